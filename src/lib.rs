@@ -21,6 +21,8 @@ pub mod client;
 pub mod codec;
 /// A node's configuration: defaults, file, environment, flags.
 pub mod config;
+/// Comma-separated values that are safe in spreadsheets.
+pub mod csv;
 /// The licensing rules: pure functions over the replicated state.
 pub mod domain;
 /// The HTTP server: listeners, TLS, limits, health and metrics endpoints; the only module that uses warp.

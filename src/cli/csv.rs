@@ -3,24 +3,22 @@
 use serde_json::Value;
 
 use super::list::in_list;
-use super::print::{Field, Kind, plain};
-
-/// Characters at the start of a cell that make a spreadsheet run it as a formula, some of them in full width.
-const FORMULA: [char; 11] = ['=', '+', '-', '@', '\t', '\r', '\n', '\u{ff1d}', '\u{ff0b}', '\u{ff0d}', '\u{ff20}'];
+use super::print::{Field, Kind};
+use crate::csv::{BOM, quoted};
 
 /// The items under a line of names.
 pub(super) fn csv(items: &[Value], columns: &[Field]) -> String {
     items.iter().fold(head(columns), |text, item| text + &row(item, columns))
 }
 
-/// The names of the columns: the last words of their pointers. A byte-order mark tells spreadsheets that it is UTF-8.
+/// The names of the columns: the last words of their pointers.
 fn head(columns: &[Field]) -> String {
     let name = |(_, at, kind): &Field| {
         let name = at.rsplit('/').next().unwrap_or_default();
         if *kind == Kind::Count { format!("{name}_count") } else { name.to_owned() }
     };
     let names: Vec<String> = columns.iter().map(name).collect();
-    format!("\u{feff}{}\n", names.join(","))
+    format!("{BOM}{}\n", names.join(","))
 }
 
 /// One item. Text is always in quotation marks, so that no other separator splits it.
@@ -46,22 +44,6 @@ fn cell(value: Option<&Value>, kind: Kind) -> String {
     }
 }
 
-/// A text as a cell that no spreadsheet runs, or takes for a number or a date. Our own dates are dates.
-fn quoted(text: &str) -> String {
-    let bare = text.trim_start_matches(' ');
-    let guard = if bare.starts_with(FORMULA) || is_like_a_number(bare) { "'" } else { "" };
-    format!("\"{guard}{}\"", plain(text).replace('"', "\"\""))
-}
-
-/// Whether a spreadsheet would change a text, such as `0012`, `1e5` or `1-2`.
-fn is_like_a_number(text: &str) -> bool {
-    let parts: Vec<&str> = text.split(['-', '/', '.', ':', ',']).collect();
-    let digits = |part: &&str| !part.is_empty() && part.len() <= 4 && part.bytes().all(|byte| byte.is_ascii_digit());
-    let is_day = matches!(parts[..], [year, month, day] if year.len() == 4 && month.len() == 2 && day.len() == 2);
-    let begins = text.starts_with(|letter: char| letter.is_ascii_digit() || letter == '.');
-    (begins && text.parse::<f64>().is_ok()) || ((2..=3).contains(&parts.len()) && parts.iter().all(digits) && !is_day)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -85,13 +67,5 @@ mod tests {
             "\u{feff}name,quota_bytes,over,slaves,members_count\n\"a \"\"b\"\"; c\",1536,true,\"x, y\",\n\
              \"'=HYPERLINK(\"\"http://x\"\")\",MAX,,,2\n"
         );
-        for text in
-            ["0012", "1e5", "1.5", "1-2", "3/4/26", "10:30", "+1", "-1", "@SUM(A1)", "\t=1", "\r=1", " =1", "\u{ff1d}1"]
-        {
-            assert!(quoted(text).starts_with("\"'"), "{text:?}");
-        }
-        for text in ["a=1", "2026-12-21", "10.0.0.5", "127.0.0.1:8090", "2026-12-21T10:00:00Z", "n1"] {
-            assert_eq!(quoted(text), format!("\"{text}\""));
-        }
     }
 }
