@@ -42,7 +42,7 @@ use reply::Reply;
 use request::{Body, Head, Request};
 use request_metrics::RequestMetrics;
 use router::{Handler, Names, Route, Router, Template};
-pub use submit::{KEY_BYTES, idempotency_key, submit};
+pub use submit::{KEY_BYTES, Preview, idempotency_key, submit};
 
 /// The limits of a request. A node's configuration can change them.
 #[derive(Debug, Clone)]

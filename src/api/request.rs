@@ -4,7 +4,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -16,6 +16,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::error::BadRequest;
 use super::pipeline::REQUEST_ID;
+use super::submit::Preview;
 use crate::domain::name::from_hex;
 use crate::text;
 
@@ -51,6 +52,8 @@ pub struct Head {
     pub record: AnsweredBy,
     /// Whether only a preview is requested: a write is decided, but changes nothing.
     pub dry_run: bool,
+    /// The states around the command of a dry run, once it is decided.
+    pub preview: OnceLock<Box<Preview>>,
 }
 
 /// The position of the record that answers a request; 0 until there is one.
@@ -129,6 +132,7 @@ impl Head {
             deadline,
             record: AnsweredBy::default(),
             dry_run: false,
+            preview: OnceLock::new(),
         };
         (head, bad_request)
     }

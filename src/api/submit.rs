@@ -12,7 +12,7 @@ use crate::domain::name::{NAME_CHARS, sha256};
 use crate::domain::origin::{ORIGINS, Origin, REASON_CHARS, client_address};
 use crate::domain::record::Outcome;
 use crate::domain::refusal::Refusal;
-use crate::replica::{Answer, Consistency, Unavailable};
+use crate::replica::{Answer, Consistency, Unavailable, View};
 
 /// Longest `Idempotency-Key`.
 pub const KEY_BYTES: usize = 255;
@@ -146,9 +146,21 @@ pub async fn submit(
     check_outcome(answer)
 }
 
+/// The states around the command of a dry run.
+#[derive(Debug, Clone)]
+pub struct Preview {
+    /// The state as it is.
+    pub before: View,
+    /// The state as it would be.
+    pub after: View,
+}
+
 /// The outcome that a command would have now, and the state after it. Nothing is proposed.
 async fn preview(cx: &Context, head: &Head, actor: &Actor, command: Command) -> Result<Answer, ApiError> {
-    check_outcome(cx.replica.view(Consistency::Linearizable, head.deadline).await?.preview(actor, command))
+    let before = cx.replica.view(Consistency::Linearizable, head.deadline).await?;
+    let answer = check_outcome(before.preview(actor, command))?;
+    head.preview.get_or_init(|| Box::new(Preview { before, after: answer.view.clone() }));
+    Ok(answer)
 }
 
 fn check_outcome(answer: Answer) -> Result<Answer, ApiError> {

@@ -112,7 +112,7 @@ impl ClientOptions {
         }
         let config = ClientConfig { nodes, ca_pem, credential, timeout: Some(self.timeout), ..ClientConfig::default() };
         let client = Client::new(config)?;
-        let client = if self.dry_run { client.with_dry_run() } else { client };
+        let client = if self.dry_run { client.with_changes(super::changes::show) } else { client };
         Ok(match &self.reason {
             Some(reason) => client.with_reason(reason)?,
             None => client,

@@ -42,6 +42,18 @@ pub(super) enum JournalCommand {
         /// Keep printing new records
         #[arg(short, long)]
         follow: bool,
+        /// Only from this date or time on, such as 2026-11-30T08:00, in the cluster's zone
+        #[arg(long, value_name = "TIME")]
+        from: Option<String>,
+        /// Only up to and including this date or time
+        #[arg(long, value_name = "TIME", conflicts_with = "follow")]
+        to: Option<String>,
+        /// Only what is about the pool, license, slave, user or seat type with this name
+        #[arg(long, value_name = "NAME")]
+        object: Option<String>,
+        /// Leave out usage reports, heartbeats and other bulk records
+        #[arg(long)]
+        audit: bool,
         /// Only this command, such as install_license
         #[arg(long)]
         kind: Option<String>,
@@ -81,11 +93,21 @@ impl JournalCommand {
         }
         let client = context.client.connect()?;
         match self {
-            JournalCommand::Tail { after, before, lines, follow, kind, actor, outcome } => {
-                let is_filtered = kind.is_some() || actor.is_some() || outcome.is_some();
+            JournalCommand::Tail { after, before, lines, follow, from, to, object, audit, kind, actor, outcome } => {
+                let audit = audit.then(|| true.to_string());
+                let filters = [
+                    ("from", from),
+                    ("to", to),
+                    ("object", object),
+                    ("audit", audit),
+                    ("kind", kind),
+                    ("actor", actor),
+                    ("outcome", outcome),
+                ];
+                let is_filtered = filters.iter().any(|(_, value)| value.is_some());
                 let journal = |after| {
-                    let journal = client.journal(after, PAGE).only("kind", kind.as_deref());
-                    journal.only("actor", actor.as_deref()).only("outcome", outcome.as_deref())
+                    let all = client.journal(after, PAGE);
+                    filters.iter().fold(all, |journal, (field, value)| journal.only(field, value.as_deref()))
                 };
                 let mut printer = Printer { context, needs_header: true };
                 match (after, before) {

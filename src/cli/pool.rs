@@ -5,6 +5,7 @@ use serde_json::{Map, Value, json};
 
 use super::list::{self, Names};
 use super::print::{Field, Kind};
+use super::search::Search;
 use super::{Context, Failure};
 use crate::client::Request;
 use crate::signing::quantity;
@@ -25,6 +26,8 @@ pub(super) enum PoolCommand {
         /// Only those of this stack
         #[arg(long)]
         stack: Option<String>,
+        #[command(flatten)]
+        search: Search,
     },
     /// Show a pool, and what each slave used of it today
     Show {
@@ -106,9 +109,9 @@ impl PoolCommand {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let client = context.client.connect()?;
         match self {
-            PoolCommand::List { stack } => {
+            PoolCommand::List { stack, search } => {
                 let request = Request::get(["pools"]).query("all", true).maybe("stack", stack);
-                context.out.list(&client.send(request).await?.json()?, &COLUMNS)
+                context.out.list(&search.list(&client, request, &["name"]).await?, &COLUMNS)
             }
             PoolCommand::Show { name } => {
                 context.out.one(&client.send(Request::get(["pools", &name])).await?.json()?, &FIELDS)

@@ -6,6 +6,7 @@ use clap::Subcommand;
 use serde_json::{Value, json};
 
 use super::print::{Field, Kind};
+use super::search::Search;
 use super::{Context, Exit, Failure, connect, now};
 use crate::client::{Client, Request};
 
@@ -17,6 +18,8 @@ pub(super) enum SlaveCommand {
         /// Only those of this pool
         #[arg(long)]
         pool: Option<String>,
+        #[command(flatten)]
+        search: Search,
         /// Most slaves to list [default: all]
         #[arg(long)]
         limit: Option<u64>,
@@ -78,13 +81,13 @@ impl SlaveCommand {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let client = context.client.connect()?;
         match self {
-            SlaveCommand::List { pool, limit } => {
+            SlaveCommand::List { pool, search, limit } => {
                 let request = Request::get(["slaves"]).maybe("pool", pool);
                 let request = match limit {
                     Some(limit) => request.query("limit", limit),
                     None => request.query("all", true),
                 };
-                context.out.list(&client.send(request).await?.json()?, &COLUMNS)
+                context.out.list(&search.list(&client, request, &["slave", "label"]).await?, &COLUMNS)
             }
             SlaveCommand::Show { guid } => {
                 context.out.one(&client.send(Request::get(["slaves", &guid])).await?.json()?, &FIELDS)

@@ -18,33 +18,38 @@ pub(super) struct Status {}
 const MAX_LAG: u64 = 10_000;
 /// From how many days before their end certificates are shown.
 const CERTIFICATE_DAYS: i64 = 30;
+/// How many items of the forecast fit on the screen.
+const FORECASTS: usize = 8;
 
 impl Status {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let client = context.client.connect()?;
         let cluster = cluster(&client).await?;
-        let stacks = match client.send(Request::get(["stacks"]).query("all", true).query("consistency", "stale")).await
-        {
-            Ok(reply) => reply.json()?["items"].clone(),
-            // show the rest without the stacks
-            Err(ClientError::Refused { .. }) => Value::Null,
-            Err(error) => return Err(error.into()),
-        };
-        let notices = match client.send(Request::get(["whoami"]).query("consistency", "stale")).await {
-            Ok(reply) => reply.json()?["notices"].clone(),
-            Err(ClientError::Refused { .. }) => Value::Null,
-            Err(error) => return Err(error.into()),
-        };
+        let stacks = part(&client, Request::get(["stacks"]).query("all", true), "items").await?;
+        let notices = part(&client, Request::get(["whoami"]), "notices").await?;
+        // without a leader no report arrives, which says nothing of the pace
+        let forecast =
+            if has_leader(&cluster) { part(&client, Request::get(["forecast"]), "items").await? } else { Value::Null };
         let problems = problems(&cluster);
         let healthy = problems.is_empty();
         let status = json!({
             "healthy": healthy, "troubles": problems, "cluster": cluster, "stacks": stacks, "notices": notices,
+            "forecast": forecast,
         });
         context.out.either(&status, || status_text(&status))?;
         match problems.first() {
             None => Ok(()),
             Some(problem) => Err(Failure::unhealthy(problem.clone()).hint("see quartermaster cluster status")),
         }
+    }
+}
+
+/// A field of an answer; null if the node refuses the request, or is too old to know it. The rest is shown without it.
+async fn part(client: &Client, request: Request, field: &str) -> Result<Value, Failure> {
+    match client.send(request.query("consistency", "stale")).await {
+        Ok(reply) => Ok(reply.json()?[field].clone()),
+        Err(ClientError::Refused { .. }) => Ok(Value::Null),
+        Err(error) => Err(error.into()),
     }
 }
 
@@ -138,6 +143,9 @@ fn status_text(status: &Value) -> String {
         let line = format!("{} of {} today ({percent} %)", quantity::human(used), quantity::human(quota));
         lines.push(("Stack", format!("{}: {line}", text(&stack["id"]))));
     }
+    let forecast = status["forecast"].as_array().map(Vec::as_slice).unwrap_or_default();
+    lines.extend(forecast.iter().take(FORECASTS).map(|item| ("Forecast", cell(item.get("text"), Kind::Plain))));
+    lines.extend((forecast.len() > FORECASTS).then(|| ("Forecast", "-o json shows what runs out later".to_owned())));
     lines.extend(members.iter().filter_map(ending_certificates).map(|line| ("Certificates", line)));
     if let Some(next) = upgrade::next_step(cluster) {
         lines.push(("Upgrade", next));

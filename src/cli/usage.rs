@@ -40,6 +40,20 @@ pub(super) enum UsageCommand {
         #[arg(long, default_value = "pool")]
         by: Dimension,
     },
+    /// Show usage of the last 48 hours
+    Hours,
+    /// Show the largest changes against the same weekday a week before
+    Changes {
+        /// The day, such as 2026-11-22 [default: yesterday]
+        #[arg(long)]
+        day: Option<String>,
+        /// What to group the usage by
+        #[arg(long, default_value = "pool")]
+        by: Dimension,
+        /// How many
+        #[arg(long, default_value_t = 10)]
+        limit: u64,
+    },
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -108,19 +122,59 @@ const RESULT: [Field; 5] = [
     ("REASON", "/reason", Kind::Plain),
 ];
 
+const HOUR: [Field; 2] = [("START", "/start", Kind::Plain), ("USED", "/bytes", Kind::Bytes)];
+
+const CHANGE: [Field; 3] = [
+    ("NAME", "/name", Kind::Plain),
+    ("A WEEK BEFORE", "/before_bytes", Kind::Bytes),
+    ("USED", "/used_bytes", Kind::Bytes),
+];
+
 impl UsageCommand {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         match self {
             UsageCommand::Report(report) => report.send(context).await,
             UsageCommand::History { from, to, by } => {
-                let by = by.to_possible_value().map(|value| value.get_name().to_owned());
-                let request = Request::get(["usage", "days"]).maybe("from", from).maybe("to", to).maybe("by", by);
+                let request =
+                    Request::get(["usage", "days"]).maybe("from", from.as_ref()).maybe("to", to).maybe("by", by.name());
                 let history = context.client.connect()?.send(request).await?.json()?;
+                if from.is_some() {
+                    say_if_not_kept(&history, "from");
+                }
                 context.out.either(&history, || {
                     if context.out.is_csv() { csv::csv(&day_rows(&history), &DAY) } else { history_table(&history) }
                 })
             }
+            UsageCommand::Hours => {
+                let hours = context.client.connect()?.send(Request::get(["usage", "hours"])).await?.json()?;
+                context.out.either(&hours, || context.out.table(rows(&hours["hours"]), &HOUR))
+            }
+            UsageCommand::Changes { day, by, limit } => {
+                let request = Request::get(["usage", "changes"]).maybe("day", day).maybe("by", by.name());
+                let changes = context.client.connect()?.send(request.query("limit", limit)).await?.json()?;
+                let [day, against] = ["day", "against"].map(|field| print::cell(changes.get(field), Kind::Plain));
+                context.out.say(&format!("{day} against {against}"));
+                say_if_not_kept(&changes, "against");
+                context.out.either(&changes, || context.out.table(rows(&changes["rows"]), &CHANGE))
+            }
         }
+    }
+}
+
+impl Dimension {
+    fn name(self) -> Option<String> {
+        self.to_possible_value().map(|value| value.get_name().to_owned())
+    }
+}
+
+fn rows(list: &Value) -> &[Value] {
+    list.as_array().map(Vec::as_slice).unwrap_or_default()
+}
+
+/// Says so if the day in this field of an answer is earlier than what the cluster keeps.
+fn say_if_not_kept(answer: &Value, field: &str) {
+    if let Some(first) = answer["kept_from"].as_str().filter(|first| answer[field].as_str() < Some(first)) {
+        print::say(&format!("this usage is known from {first} on"));
     }
 }
 

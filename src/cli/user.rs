@@ -8,6 +8,7 @@ use serde_json::{Map, Value, json};
 
 use super::list::{self, Names};
 use super::print::{Field, Kind, cell, grid, lines};
+use super::search::Search;
 use super::{Context, Failure, ask};
 use crate::client::Request;
 
@@ -25,7 +26,10 @@ Examples:
 pub(super) enum UserCommand {
     /// List users
     #[command(visible_alias = "ls")]
-    List,
+    List {
+        #[command(flatten)]
+        search: Search,
+    },
     /// Show a user
     Show {
         /// Its name
@@ -118,8 +122,8 @@ impl UserCommand {
         let client = context.client.connect()?;
         let out = context.out;
         match self {
-            UserCommand::List => {
-                out.list(&client.send(Request::get(["users"]).query("all", true)).await?.json()?, &COLUMNS)
+            UserCommand::List { search } => {
+                out.list(&search.list(&client, Request::get(["users"]).query("all", true), &["name"]).await?, &COLUMNS)
             }
             UserCommand::Show { name } => {
                 let user = client.send(Request::get(["users", &name])).await?.json()?;

@@ -55,7 +55,8 @@ impl Client {
 }
 
 impl Journal {
-    /// Returns only records whose `field` (`kind`, `actor` or `outcome`) has this value. `None` does not filter.
+    /// Returns only records whose `field` (`kind`, `actor`, `outcome`, `object`, `audit`, `from` or `to`) fits this
+    /// value. `None` does not filter.
     #[must_use]
     pub fn only(mut self, field: &str, value: Option<&str>) -> Journal {
         if let Some(value) = value {
@@ -100,6 +101,10 @@ impl Journal {
     async fn fetch(&mut self, request: Request) -> Result<Page, ClientError> {
         let request = self.filter.iter().fold(request, |request, (field, value)| request.query(field, value));
         let page: Page = self.client.send(request.maybe("cluster", self.cluster.as_ref())).await?.read()?;
+        let is_newer = |field: &&String| matches!(field.as_str(), "object" | "audit" | "from" | "to");
+        if let (None, Some(field)) = (&page.cluster_id, self.filter.iter().map(|(field, _)| field).find(is_newer)) {
+            return Err(ClientError::Config(format!("this node's version cannot filter the journal by `{field}`")));
+        }
         self.cluster = self.cluster.take().or_else(|| page.cluster_id.clone());
         Ok(page)
     }

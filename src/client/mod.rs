@@ -166,6 +166,8 @@ pub struct Client {
     inner: Arc<Inner>,
     /// The reason sent with writes, for the audit trail.
     reason: Option<HeaderValue>,
+    /// Gets the reply to each write, which is then asked for what it would change.
+    on_changes: Option<fn(&Reply)>,
     /// Whether writes are dry runs.
     dry_run: bool,
 }
@@ -217,7 +219,7 @@ impl Client {
             attempt_timeout: config.attempt_timeout.unwrap_or(ATTEMPT_TIMEOUT),
             unreachable_patience: config.unreachable_patience.unwrap_or(UNREACHABLE_PATIENCE),
         };
-        Ok(Client { inner: Arc::new(inner), reason: None, dry_run: false })
+        Ok(Client { inner: Arc::new(inner), reason: None, on_changes: None, dry_run: false })
     }
 
     /// The same client, whose writes carry a reason for the audit trail.
@@ -234,6 +236,11 @@ impl Client {
     #[must_use]
     pub fn with_dry_run(self) -> Client {
         Client { dry_run: true, ..self }
+    }
+
+    /// Like [`Client::with_dry_run`]. Each write also asks what it would change, and `show` gets its reply.
+    pub(crate) fn with_changes(self, show: fn(&Reply)) -> Client {
+        Client { on_changes: Some(show), ..self.with_dry_run() }
     }
 
     /// The nodes' addresses, in the configured order.

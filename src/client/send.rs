@@ -62,7 +62,10 @@ impl Client {
     /// # Errors
     /// See [`ClientError`].
     pub async fn send(&self, request: Request) -> Result<Reply, ClientError> {
-        self.deliver(request).await.map(|delivered| delivered.reply)
+        let show = self.on_changes.filter(|_| !request.is_read());
+        let reply = self.deliver(request.maybe("changes", show.map(|_| true))).await?.reply;
+        show.inspect(|show| show(&reply));
+        Ok(reply)
     }
 
     /// As [`Client::send`], with what the caller may need to know about the attempts.

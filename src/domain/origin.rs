@@ -12,7 +12,7 @@ use super::cluster::node::{NodeCommand, TicketCommand};
 use super::cluster::settings::ChangeSettings;
 use super::command::{Class, Command, Intent};
 use super::job::JobCommand;
-use super::name::{Name, shortened};
+use super::name::{Name, hex, shortened};
 use super::pool::Quota;
 use super::record::Outcome;
 use super::seat::SeatCommand;
@@ -93,7 +93,10 @@ impl RefusedRequest {
             Command::DistrustKey { key } => RefusedRequest::new(key, &[]),
             Command::InstallLicense(license) => RefusedRequest::new(&license.label, &[]),
             Command::ReplaceLicense(replace) => RefusedRequest::new(&replace.license.label, &[]),
-            Command::RemoveLicense { .. } | Command::RevokeLicense { .. } | Command::Mark => RefusedRequest::default(),
+            Command::RemoveLicense { license } | Command::RevokeLicense { license, .. } => {
+                RefusedRequest::new(&hex(license), &[])
+            }
+            Command::Mark => RefusedRequest::default(),
             Command::GrantBuiltin { grant } => RefusedRequest::new(grant.name(), &[]),
             Command::StartGrant(start) => RefusedRequest::new(start.grant.name(), &[]),
             Command::ActivateGroup { group } => RefusedRequest::new(group, &[]),

@@ -1,12 +1,12 @@
 //! Messages for operators. They are computed from the state, with ids that are equal on all nodes.
 
-use crate::domain::license::warning;
-use crate::domain::license::{License, LicenseId};
-use crate::domain::name::{Name, hex, sha256};
-use crate::domain::pool;
+use super::slave_search;
+use crate::domain::license::stack::Stack;
+use crate::domain::license::{License, LicenseId, warning};
+use crate::domain::name::{Name, SlaveId, from_hex, hex, sha256};
+use crate::domain::pool::{self, Pool, PoolHistory};
 use crate::domain::state::State;
 use crate::domain::time::{Day, Moment, NEVER};
-use crate::domain::usage::placement;
 
 /// How long a warning is shown as a message, in days.
 pub const MESSAGE_DAYS: u32 = 14;
@@ -76,6 +76,20 @@ impl Category {
             Category::PoolViolatedSlaveCount | Category::LicenseExpired => "ERROR",
         }
     }
+
+    /// Its place when the worst come first: by severity, and within one, what affects most.
+    const fn rank(self) -> usize {
+        match self {
+            Category::LicenseExpired => 0,
+            Category::PoolViolatedSlaveCount => 1,
+            Category::LicenseExpiring => 2,
+            Category::PoolWarningCount => 3,
+            Category::OrphanSlave => 4,
+            Category::LicenseWindow => 5,
+            Category::StackOverQuota => 6,
+            Category::PoolOverQuota => 7,
+        }
+    }
 }
 
 /// A message.
@@ -101,38 +115,146 @@ pub struct MessageView {
 
 /// All messages: pools, then stacks, then licenses, then orphans.
 pub fn messages(state: &State) -> impl Iterator<Item = MessageView> + '_ {
-    closed_days(state).chain(open_day(state)).chain(license_messages(state)).chain(orphans(state))
+    messages_after(state, &Category::ALL, None)
+}
+
+/// The messages of these categories, starting after the one with this id.
+pub fn messages_after<'a>(
+    state: &'a State,
+    categories: &'a [Category],
+    after: Option<&str>,
+) -> impl Iterator<Item = MessageView> + use<'a> {
+    let mut causes = causes(state, categories);
+    if let Some(after) = after.map(from_hex) {
+        // Messages have no index, so those of earlier pages are skipped one by one.
+        causes.find(|cause| after.is_some_and(|after| cause.id(state) == after));
+    }
+    causes.map(|cause| cause.view(state))
+}
+
+/// The worst messages of these categories, the worst first, and how many there are in all.
+#[must_use]
+pub fn worst(state: &State, categories: &[Category], most: usize) -> (Vec<MessageView>, usize) {
+    let (mut ranks, mut total) = (Category::ALL.map(|_| Vec::new()), 0);
+    causes(state, categories).for_each(|cause| {
+        let rank = &mut ranks[cause.category().rank()];
+        rank.extend((rank.len() < most).then_some(cause));
+        total += 1;
+    });
+    (ranks.into_iter().flatten().take(most).map(|cause| cause.view(state)).collect(), total)
 }
 
 /// One message.
 #[must_use]
 pub fn message(state: &State, id: &str) -> Option<MessageView> {
-    messages(state).find(|message| message.id.eq_ignore_ascii_case(id))
+    let id = from_hex(id)?;
+    causes(state, &Category::ALL).find(|cause| cause.id(state) == id).map(|cause| cause.view(state))
 }
 
-struct About<'a> {
-    category: Category,
-    pool: &'a str,
-    slave: &'a str,
-    stack: &'a str,
-    day: Day,
+/// Why there is a message. There may be hundreds of thousands, so ids and texts are made only when they are needed.
+#[derive(Clone, Copy)]
+enum Cause<'a> {
+    Warned(&'a PoolHistory, Day),
+    PoolOver { pool: &'a Pool, quota: u64 },
+    Warnings { pool: &'a Pool, most: usize },
+    Violating { pool: &'a Pool, slaves: u64 },
+    StackOver(&'a Stack),
+    Expiring(&'a License),
+    Expired(&'a License),
+    Orphan(&'a SlaveId),
 }
 
-fn view(about: &About<'_>, created: Moment, description: String) -> MessageView {
-    let day = about.day.0.to_be_bytes();
-    let parts = [about.category.name(), about.pool, about.slave, about.stack];
-    let lengths = parts.map(|part| (part.len() as u64).to_be_bytes());
-    let mut hashed: Vec<&[u8]> = vec![&day];
-    hashed.extend(lengths.iter().zip(parts).flat_map(|(length, part)| [length.as_slice(), part.as_bytes()]));
-    MessageView {
-        id: hex(&sha256(&hashed)[..16]),
-        category: about.category,
-        created,
-        description,
-        pool: about.pool.into(),
-        slave: about.slave.into(),
-        stack: about.stack.into(),
-        license: None,
+fn causes<'a>(state: &'a State, categories: &'a [Category]) -> impl Iterator<Item = Cause<'a>> {
+    let closed = categories.contains(&Category::LicenseWindow).then(|| closed_days(state));
+    let orphans = categories.contains(&Category::OrphanSlave).then(|| orphans(state));
+    let others = std::iter::once(state).flat_map(|state| open_day(state).chain(ending_licenses(state)));
+    let others = others.filter(|cause| categories.contains(&cause.category()));
+    closed.into_iter().flatten().chain(others).chain(orphans.into_iter().flatten())
+}
+
+impl<'a> Cause<'a> {
+    const fn category(self) -> Category {
+        match self {
+            Cause::Warned(..) => Category::LicenseWindow,
+            Cause::PoolOver { .. } => Category::PoolOverQuota,
+            Cause::Warnings { .. } => Category::PoolWarningCount,
+            Cause::Violating { .. } => Category::PoolViolatedSlaveCount,
+            Cause::StackOver(_) => Category::StackOverQuota,
+            Cause::Expiring(_) => Category::LicenseExpiring,
+            Cause::Expired(_) => Category::LicenseExpired,
+            Cause::Orphan(_) => Category::OrphanSlave,
+        }
+    }
+
+    /// Its pool, slave and stack; empty where it has none.
+    fn names(self) -> [&'a str; 3] {
+        match self {
+            Cause::Warned(past, _) => [&past.name, "", &past.stack],
+            Cause::PoolOver { pool, .. } | Cause::Warnings { pool, .. } | Cause::Violating { pool, .. } => {
+                [&pool.name, "", &pool.stack]
+            }
+            Cause::StackOver(stack) => ["", "", &stack.id],
+            Cause::Expiring(license) | Cause::Expired(license) => {
+                ["", "", license.meters().next().map_or("", |meter| &meter.stack)]
+            }
+            Cause::Orphan(slave) => ["", slave, ""],
+        }
+    }
+
+    const fn license(self) -> Option<LicenseId> {
+        if let Cause::Expiring(license) | Cause::Expired(license) = self { Some(license.id) } else { None }
+    }
+
+    /// Its id. That of a license's message is derived from the license's id, the only property that is always unique.
+    fn id(self, state: &State) -> [u8; 16] {
+        let category = self.category().name().as_bytes();
+        let hash = if let Some(license) = self.license() {
+            sha256(&[category, &license])
+        } else {
+            let day = match self {
+                Cause::Warned(_, day) => day,
+                Cause::Orphan(_) => Day(0),
+                _of_today => state.calendar.today,
+            };
+            let [pool, slave, stack] = self.names().map(str::as_bytes);
+            let sizes = [category, pool, slave, stack].map(|part| (part.len() as u64).to_be_bytes());
+            sha256(&[&day.0.to_be_bytes(), &sizes[0], category, &sizes[1], pool, &sizes[2], slave, &sizes[3], stack])
+        };
+        std::array::from_fn(|at| hash[at])
+    }
+
+    fn view(self, state: &State) -> MessageView {
+        let start = state.calendar.starts[0];
+        let named = |license: &License| format!("license {} ({})", license.label, hex(&license.id[..4]));
+        let (created, description) = match self {
+            Cause::Warned(past, day) => (
+                end_of(state, day),
+                format!("pool {} was over its quota on {day}: its slaves have a warning", past.name),
+            ),
+            Cause::PoolOver { quota, .. } => {
+                (start, format!("This pool has exceeded its configured poolsize={quota} bytes"))
+            }
+            Cause::Warnings { most, .. } => (start, format!("This pool contains slave(s) with {most} warnings")),
+            Cause::Violating { slaves, .. } => (start, format!("This pool contains {slaves} slave(s) in violation")),
+            Cause::StackOver(stack) => {
+                (start, format!("This stack has exceeded its quota of {} bytes", stack.quota_bytes))
+            }
+            Cause::Expiring(license) => (
+                ends_soon(license).max(license.installed),
+                format!("{} ends at {}: install a renewal before then", named(license), license.expires),
+            ),
+            Cause::Expired(license) => (
+                license.expires,
+                format!("{} ended at {}: what it gave counts no more", named(license), license.expires),
+            ),
+            Cause::Orphan(id) => {
+                let (since, label) =
+                    state.slaves.get(id).map_or((start, id), |slave| (slave.first_report, &slave.label));
+                (since, format!("slave {label} is in no pool of the active group"))
+            }
+        };
+        let (id, [pool, slave, stack]) = (hex(&self.id(state)), self.names().map(Name::from));
+        MessageView { id, category: self.category(), created, description, pool, slave, stack, license: self.license() }
     }
 }
 
@@ -145,91 +267,44 @@ fn end_of(state: &State, day: Day) -> Moment {
 }
 
 /// Warnings that were recorded when days were closed.
-fn closed_days(state: &State) -> impl Iterator<Item = MessageView> + '_ {
+fn closed_days(state: &State) -> impl Iterator<Item = Cause<'_>> {
     let since = state.calendar.today.back(MESSAGE_DAYS);
-    state.pools.histories.iter().flat_map(move |(uid, past)| {
-        let days = warning::pool_days(state, *uid).into_iter().filter(move |day| *day >= since);
-        days.map(move |day| {
-            let about =
-                About { category: Category::LicenseWindow, pool: &past.name, slave: "", stack: &past.stack, day };
-            let text = format!("pool {} was over its quota on {day}: its slaves have a warning", past.name);
-            view(&about, end_of(state, day), text)
-        })
+    state.pools.histories.values().flat_map(move |past| {
+        let days = warning::counting_days(state, past).iter().filter(move |day| **day >= since);
+        days.map(move |day| Cause::Warned(past, *day))
     })
 }
 
 /// Pools and stacks that are over their quota today, and pools whose slaves have warnings.
-fn open_day(state: &State) -> impl Iterator<Item = MessageView> + '_ {
+fn open_day(state: &State) -> impl Iterator<Item = Cause<'_>> {
     let today = state.calendar.today;
-    let start = state.calendar.starts[0];
-    let sized = pool::sized_sums(state);
-    let pools = state.pools.by_name.values().flat_map(move |pool| {
-        let about = |category| About { category, pool: &pool.name, slave: "", stack: &pool.stack, day: today };
+    let pools: Vec<&Pool> = state.pools.by_name.values().collect();
+    let (sized, warnings) = (pool::sized_sums(state), warning::of_pools(state, &pools));
+    let pools = pools.into_iter().zip(warnings).flat_map(move |(pool, warnings)| {
         let quota = pool::effective_quota(state, pool, &sized);
-        let warnings = warning::of_pool(state, pool);
-        let over = (pool.used.on(today) > quota).then(|| {
-            let text = format!("This pool has exceeded its configured poolsize={quota} bytes");
-            view(&about(Category::PoolOverQuota), start, text)
-        });
-        let warned = (warnings.most > 0).then(|| {
-            let text = format!("This pool contains slave(s) with {} warnings", warnings.most);
-            view(&about(Category::PoolWarningCount), start, text)
-        });
-        let violated = (warnings.violating > 0).then(|| {
-            let text = format!("This pool contains {} slave(s) in violation", warnings.violating);
-            view(&about(Category::PoolViolatedSlaveCount), start, text)
-        });
+        let over = (pool.used.on(today) > quota).then_some(Cause::PoolOver { pool, quota });
+        let warned = (warnings.most > 0).then_some(Cause::Warnings { pool, most: warnings.most });
+        let violated = (warnings.violating > 0).then_some(Cause::Violating { pool, slaves: warnings.violating });
         [over, warned, violated].into_iter().flatten()
     });
     let over = state.licensing.stacks.values().filter(move |stack| stack.used.on(today) > stack.quota_bytes);
-    let stacks = over.map(move |stack| {
-        let about = About { category: Category::StackOverQuota, pool: "", slave: "", stack: &stack.id, day: today };
-        view(&about, start, format!("This stack has exceeded its quota of {} bytes", stack.quota_bytes))
-    });
-    pools.chain(stacks)
+    pools.chain(over.map(Cause::StackOver))
+}
+
+/// From when a license's end causes a message.
+const fn ends_soon(license: &License) -> Moment {
+    license.expires.minus_ms(EXPIRY_DAYS * DAY_MS)
 }
 
 /// Licenses of all products that have ended or are about to.
-fn license_messages(state: &State) -> impl Iterator<Item = MessageView> + '_ {
-    let now = state.now;
-    let expiring = state.licensing.licenses.values().filter(|license| license.expires != NEVER);
-    expiring.filter_map(move |license| {
-        let soon = license.expires.minus_ms(EXPIRY_DAYS * DAY_MS);
-        let name = format!("license {} ({})", license.label, &hex(&license.id)[..8]);
-        let at = license.expires.to_string();
-        if license.expires <= now {
-            let text = format!("{name} ended at {at}: what it gave counts no more");
-            Some(of_license(license, Category::LicenseExpired, license.expires, text))
-        } else if soon <= now {
-            let text = format!("{name} ends at {at}: install a renewal before then");
-            Some(of_license(license, Category::LicenseExpiring, soon.max(license.installed), text))
-        } else {
-            None
-        }
-    })
-}
-
-/// A message about a license. Its id is derived from the license's id, the only property that is always unique.
-fn of_license(license: &License, category: Category, since: Moment, text: String) -> MessageView {
-    let id = sha256(&[category.name().as_bytes(), &license.id]);
-    let stack = license.meters().next().map(|meter| meter.stack.clone()).unwrap_or_default();
-    MessageView {
-        id: hex(&id[..16]),
-        category,
-        created: since,
-        description: text,
-        pool: Name::default(),
-        slave: Name::default(),
-        stack,
-        license: Some(license.id),
-    }
+fn ending_licenses(state: &State) -> impl Iterator<Item = Cause<'_>> {
+    let all = state.licensing.licenses.values();
+    let ending = all.filter(|license| license.expires != NEVER && ends_soon(license) <= state.now);
+    ending.map(|license| if license.expires <= state.now { Cause::Expired(license) } else { Cause::Expiring(license) })
 }
 
 /// Slaves that were in no pool when they last reported, and still are in none.
-fn orphans(state: &State) -> impl Iterator<Item = MessageView> + '_ {
-    let known = state.placements.orphans.iter().filter_map(|id| state.slaves.get(id));
-    known.filter(move |slave| placement::pool_of(state, &slave.id, &slave.requested_pool).is_none()).map(|slave| {
-        let about = About { category: Category::OrphanSlave, pool: "", slave: &slave.id, stack: "", day: Day(0) };
-        view(&about, slave.first_report, format!("slave {} is in no pool of the active group", slave.label))
-    })
+fn orphans(state: &State) -> impl Iterator<Item = Cause<'_>> {
+    let mut is_orphan = slave_search::orphans(state);
+    state.placements.orphans.iter().filter(move |id| is_orphan(id)).map(Cause::Orphan)
 }

@@ -1,10 +1,17 @@
 //! Read-only views: pure functions over one frozen state. Nothing is decided here, and nothing is stored except the
 //! usage history, which is built from records.
 
+pub mod breakdown;
+pub mod changes;
+pub mod forecast;
 pub mod groups;
+pub mod hours;
 pub mod messages;
 pub mod pools;
 pub mod seats;
+pub mod select;
+pub mod slave_search;
 pub mod slave_usage;
 pub mod slaves;
+pub mod subject;
 pub mod usage;

@@ -1,7 +1,9 @@
 //! Pools: what they may use, what was used, and by whom.
 
+use std::cmp::Reverse;
 use std::ops::Bound;
 
+use super::select::smallest;
 use crate::domain::license::warning::{self, PoolWarnings};
 use crate::domain::name::{Map, Name, SlaveId};
 use crate::domain::pool::{self, Pool, Quota};
@@ -32,18 +34,36 @@ pub struct PoolView<'a> {
 
 /// All pools, by name.
 pub fn pools(state: &State) -> impl Iterator<Item = PoolView<'_>> {
+    views(state, state.pools.by_name.values().collect())
+}
+
+/// These pools, in their order.
+pub fn views<'a>(state: &'a State, pools: Vec<&'a Pool>) -> impl Iterator<Item = PoolView<'a>> {
+    let (sized, warnings) = (pool::sized_sums(state), warning::of_pools(state, &pools));
+    pools.into_iter().zip(warnings).map(move |(pool, warnings)| view(state, pool, &sized, warnings))
+}
+
+/// Those of these pools that have used the largest part of their quota today, the fullest first.
+#[must_use]
+pub fn fullest<'a>(state: &State, pools: &[&'a Pool], most: usize) -> Vec<&'a Pool> {
     let sized = pool::sized_sums(state);
-    state.pools.by_name.values().map(move |pool| view(state, pool, &sized))
+    let part = |pool: &Pool| {
+        let used = u128::from(pool.used.on(state.calendar.today)) << u64::BITS;
+        let without_quota = if used > 0 { u128::MAX } else { 0 };
+        used.checked_div(pool::effective_quota(state, pool, &sized).into()).unwrap_or(without_quota)
+    };
+    let fullest = smallest(pools.iter().map(|pool| Reverse(part(pool))).zip(0_usize..), most);
+    fullest.into_iter().map(|(_, at)| pools[at]).collect()
 }
 
 /// One pool.
 #[must_use]
 pub fn pool<'a>(state: &'a State, name: &str) -> Option<PoolView<'a>> {
     let pool = state.pools.by_name.get(name)?;
-    Some(view(state, pool, &pool::sized_sums(state)))
+    Some(view(state, pool, &pool::sized_sums(state), warning::of_pool(state, pool)))
 }
 
-fn view<'a>(state: &'a State, pool: &'a Pool, sized: &Map<Name, u64>) -> PoolView<'a> {
+fn view<'a>(state: &'a State, pool: &'a Pool, sized: &Map<Name, u64>, warnings: PoolWarnings) -> PoolView<'a> {
     let over = warning::pool_days(state, pool.uid);
     let stack = state.licensing.stacks.get(&pool.stack);
     let in_violation = stack.is_some_and(|stack| warning::is_violation(stack, over.len()));
@@ -57,7 +77,7 @@ fn view<'a>(state: &'a State, pool: &'a Pool, sized: &Map<Name, u64>) -> PoolVie
         used_bytes: pool.used.on(state.calendar.today),
         is_active: stack.is_some_and(|stack| stack.group == state.licensing.active_group),
         days_over: over,
-        warnings: warning::of_pool(state, pool),
+        warnings,
         in_violation,
     }
 }

@@ -27,6 +27,10 @@ pub enum SlaveStatus {
 }
 
 impl SlaveStatus {
+    /// All of them.
+    pub const ALL: [SlaveStatus; 4] =
+        [SlaveStatus::Active, SlaveStatus::Silent, SlaveStatus::Orphan, SlaveStatus::Violating];
+
     /// Its name in responses.
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -80,7 +84,7 @@ pub fn slave<'a>(state: &'a State, id: &str) -> Option<SlaveView<'a>> {
     state.slaves.get(id).map(|slave| view(state, slave))
 }
 
-fn view<'a>(state: &'a State, slave: &'a Arc<Slave>) -> SlaveView<'a> {
+pub(super) fn view<'a>(state: &'a State, slave: &'a Arc<Slave>) -> SlaveView<'a> {
     let today = state.calendar.today;
     let active_pool = placement::pool_of(state, &slave.id, &slave.requested_pool).map(|pool| &pool.name);
     let warnings = warning::of_slave(state, slave);

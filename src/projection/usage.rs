@@ -3,13 +3,13 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::hours::Hours;
 use super::slave_usage::SlaveDays;
 use crate::domain::cluster::settings::Settings;
 use crate::domain::event::{DayTotals, Event};
 use crate::domain::name::{Map, Name, text_hash};
 use crate::domain::record::{Outcome, Record};
 use crate::domain::slave::ReportStatus;
-use crate::domain::slave::table::Slaves;
 use crate::domain::state::State;
 use crate::domain::time::{Day, WrongDays};
 use crate::domain::usage::report::{CodedText, CountedReport, RowRef};
@@ -77,6 +77,8 @@ pub struct UsageHistory {
     open: [Map<Name, u64>; Dimension::ALL.len()],
     /// Bytes of closed days by slave. A checkpoint has them in chunks of their own.
     pub slaves: SlaveDays,
+    /// Bytes of the last hours, in chunks of their own, too.
+    pub hours: Hours,
 }
 
 /// A history as stored in checkpoints: the open day is stored like all others.
@@ -101,7 +103,7 @@ impl From<Written> for UsageHistory {
     fn from(written: Written) -> UsageHistory {
         let Written { today, retention_days, mut days } = written;
         let open = Dimension::ALL.map(|dimension| days.remove(&(today, dimension)).unwrap_or_default());
-        UsageHistory { today, retention_days, days, open, slaves: SlaveDays::default() }
+        UsageHistory { today, retention_days, days, open, slaves: SlaveDays::default(), hours: Hours::default() }
     }
 }
 
@@ -154,18 +156,21 @@ impl UsageHistory {
     /// Bytes of a day by name, and none if there were none.
     #[must_use]
     pub fn on(&self, day: Day, dimension: Dimension) -> Map<Name, u64> {
-        if day == self.today {
-            return self.open[dimension as usize].clone();
-        }
-        self.days.get(&(day, dimension)).cloned().unwrap_or_default()
+        self.names(day, dimension).cloned().unwrap_or_default()
     }
 
-    /// Keeps the bytes of each slave, if this record closes a day. `slaves` are those after the record.
-    pub fn close_slaves(&mut self, record: &Record, slaves: &Slaves) {
+    /// Bytes of a day by name; `None` if a closed day had none, or is not kept.
+    pub(super) fn names(&self, day: Day, dimension: Dimension) -> Option<&Map<Name, u64>> {
+        if day == self.today { Some(&self.open[dimension as usize]) } else { self.days.get(&(day, dimension)) }
+    }
+
+    /// Keeps what the state counts itself, if this record ends an hour or a day. `state` is the one after the record.
+    pub fn read_counters(&mut self, record: &Record, state: &State) {
+        self.hours.follow(record, state);
         if let Outcome::Done(events) = &record.outcome
             && let [Event::DayClosed(closed)] = &events[..]
         {
-            self.slaves.close(closed.day, slaves, self.retention_days as usize);
+            self.slaves.close(closed.day, &state.slaves, self.retention_days as usize);
         }
     }
 

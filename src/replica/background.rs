@@ -169,6 +169,8 @@ pub(super) async fn poll_peers(shared: Arc<Shared>) {
     loop {
         let members = Arc::clone(&shared.published.newest().membership);
         let nodes: Vec<u64> = members.nodes().map(|(&node, _)| node).filter(|&node| node != shared.node).collect();
+        let own_seq = shared.published.newest().state.heads.seq;
+        shared.peer_statuses.measure_disk(&shared.dirs.log());
         shared.peer_statuses.begin_poll(&nodes);
         shared.state_digests.keep(|node| nodes.contains(&node));
         let requests = nodes.into_iter().map(|node| {
@@ -178,7 +180,7 @@ pub(super) async fn poll_peers(shared: Arc<Shared>) {
                 if let Ok(PeerReply::Status(status)) = reply {
                     shared.state_digests.compare(node, &status.states);
                     let build = shared.peers.build(node, Instant::now() + STATUS_INTERVAL).await;
-                    shared.peer_statuses.update(node, status, build);
+                    shared.peer_statuses.update(node, status, build, own_seq);
                 }
             }
         });

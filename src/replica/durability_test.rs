@@ -115,6 +115,8 @@ async fn a_node_that_joins_after_a_purge_gets_a_snapshot() {
     let two = fixture.restart(&two);
     two.wait_until_serving().await;
     assert_eq!(two.used("s1").await, 500);
+    let hours = one.linearizable_view().await.usage.hours.clone();
+    assert!(hours.since().is_some() && hours == two.linearizable_view().await.usage.hours);
     two.replica.stop().await;
     one.replica.stop().await;
 }

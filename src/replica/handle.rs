@@ -256,6 +256,15 @@ impl Cluster {
         blocking(move || Ok(shared.journal.get(seq)?.map(|stored| stored.digest))).await
     }
 
+    /// See [`super::Replica::audit_records`].
+    ///
+    /// # Errors
+    /// When the journal cannot be read.
+    pub async fn audit_records(&self, page: Page) -> Result<(Vec<Stored>, u64), Unavailable> {
+        let shared = Arc::clone(self.readable()?);
+        blocking(move || shared.journal.audit_page(page.after, page.limit.min(PAGE_RECORDS))).await
+    }
+
     /// See [`super::Replica::backup`].
     ///
     /// # Errors
@@ -339,6 +348,7 @@ fn roles(shared: &Shared, leader: Option<u64>, applied_seq: u64) -> Vec<MemberSt
         None => Arc::clone(&shared.published.newest().membership),
     };
     let voters: Vec<u64> = membership.voter_ids().collect();
+    let furthest_peer = shared.peer_statuses.furthest();
     let member = |(&id, member): (&u64, &super::types::Member)| {
         let last_status = shared.peer_statuses.get(id);
         let own = id == shared.node;
@@ -356,6 +366,15 @@ fn roles(shared: &Shared, leader: Option<u64>, applied_seq: u64) -> Vec<MemberSt
                 Some(applied_seq)
             } else {
                 last_status.as_ref().map(|heard| heard.status.applied_seq)
+            },
+            behind_records: if own {
+                Some(furthest_peer.saturating_sub(applied_seq))
+            } else {
+                // A status is up to a second old, so it is compared with how far this node was then.
+                last_status.as_ref().map(|heard| {
+                    let here = if ago(heard.at) > DOWN_MS { applied_seq } else { heard.own_seq };
+                    here.max(furthest_peer).saturating_sub(heard.status.applied_seq)
+                })
             },
             last_contact_ms: if own { Some(0) } else { last_status.as_ref().map(|heard| ago(heard.at)) },
             down_since: (last_status.as_ref().map(|heard| heard.at))

@@ -75,7 +75,7 @@ impl InMemory {
         let Inner { ledger, usage, .. } = &mut *inner;
         ledger.apply(&stamp, [decoded], |state, one, _| {
             usage.fold([&one.record]);
-            usage.close_slaves(&one.record, &state.slaves);
+            usage.read_counters(&one.record, state);
             applied.push(one);
         });
         inner.journal.extend(applied.iter().map(|applied| applied.stored.clone()));
@@ -110,6 +110,13 @@ impl InMemory {
         self.lock().journal.iter().rev().filter(fits).take(page.limit).cloned().collect()
     }
 
+    /// The audit records after a position, and the journal's end.
+    pub fn audit_records(&self, page: Page) -> (Vec<Stored>, u64) {
+        let inner = self.lock();
+        let audit = inner.journal.iter().filter(|stored| stored.seq > page.after && stored.class == Class::Audit);
+        (audit.take(page.limit).cloned().collect(), inner.ledger.state.heads.seq)
+    }
+
     /// The journal's digest at a position.
     pub fn digest_at(&self, seq: u64) -> Option<Hash> {
         self.lock().journal.iter().find(|stored| stored.seq == seq).map(|stored| stored.digest)
@@ -137,6 +144,7 @@ impl InMemory {
                 applied_seq: Some(state.heads.seq),
                 last_contact_ms: Some(0),
                 down_since: None,
+                behind_records: Some(0),
                 build: None,
                 clock_ahead_ms: Some(0),
             }],

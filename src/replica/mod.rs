@@ -34,7 +34,7 @@ mod released_test;
 
 pub use apply::flusher::Pace;
 pub use backup::BackupFiles;
-pub use cluster::zone::is_zone;
+pub use cluster::zone::{is_zone, zone_or_utc};
 pub use handle::Cluster;
 pub use phase::Phase;
 pub use read::published_state::Readers;
@@ -299,6 +299,18 @@ impl Replica {
         match self {
             Replica::InMemory(solo) => Ok(solo.journal_back(page)),
             Replica::Cluster(cluster) => cluster.journal_back(page).await,
+        }
+    }
+
+    /// The next audit records after a position, and the journal's end. If there are none, none is up to there. Bulk
+    /// records are not read.
+    ///
+    /// # Errors
+    /// When this node does not serve, or the records cannot be read.
+    pub async fn audit_records(&self, page: Page) -> Result<(Vec<Stored>, u64), Unavailable> {
+        match self {
+            Replica::InMemory(solo) => Ok(solo.audit_records(page)),
+            Replica::Cluster(cluster) => cluster.audit_records(page).await,
         }
     }
 

@@ -153,7 +153,11 @@ impl Shared {
     /// What this node tells about itself.
     #[must_use]
     pub(super) fn build(&self) -> Build {
-        Build { certificates_end: self.certificates_end.load(Ordering::Relaxed), ..Build::own() }
+        Build {
+            certificates_end: self.certificates_end.load(Ordering::Relaxed),
+            disk: self.peer_statuses.own_disk(),
+            ..Build::own()
+        }
     }
 
     /// Whether this node leads, as far as it knows.

@@ -73,6 +73,8 @@ pub struct MemberStatus {
     pub role: &'static str,
     /// The last record that it is known to have applied; `None` if it has not reported one.
     pub applied_seq: Option<u64>,
+    /// How many records it is behind the member that is furthest; `None` if it has not reported.
+    pub behind_records: Option<u64>,
     /// How long ago it last responded, in milliseconds; `None` if never.
     pub last_contact_ms: Option<u64>,
     /// Since when it has not responded, by this node's wall clock; `None` while it responds.

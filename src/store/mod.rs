@@ -7,6 +7,7 @@
 //! - The `log` database (`LogDb`) holds older entries and a few named values, such as the vote.
 //! - The `state` database (`StateDb`) is written after both, and only a flush makes it durable.
 
+mod audit_rows;
 mod checkpoint;
 mod error;
 mod log_db;

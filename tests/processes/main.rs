@@ -17,6 +17,7 @@ mod locks;
 mod logins;
 mod membership;
 mod node;
+mod overview;
 mod released;
 mod seats;
 mod secrets;

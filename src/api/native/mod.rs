@@ -8,6 +8,7 @@ pub mod journal_view;
 pub mod openapi;
 pub mod routes;
 pub mod schema;
+mod times;
 
 use hyper::StatusCode;
 
@@ -50,7 +51,8 @@ impl Dialect for Native {
     }
 
     async fn answer(call: &mut Call) -> Result {
-        let reply = call.handle().await?;
+        let reply =
+            if call.head.dry_run { Box::pin(handlers::dry_run::answer(call)).await? } else { call.handle().await? };
         handlers::with_age(call, reply)
     }
 

@@ -3,10 +3,14 @@
 use serde_json::{Map, Value, json};
 
 use super::routes::ROUTES;
+use super::schema::DryRunChanges;
 use crate::api::KEY_BYTES;
 use crate::api::Needs;
-use crate::api::router::{Route, Schema, Shape};
+use crate::api::router::{Route, Schema, Shape, one};
 use crate::domain::origin::REASON_CHARS;
+
+/// What a dry run adds to its answer on request.
+const CHANGES: Shape = one::<DryRunChanges>();
 
 /// The document.
 ///
@@ -17,7 +21,7 @@ pub fn document() -> Value {
     let mut schemas = Vec::new();
     let mut paths = Map::new();
     for route in ROUTES {
-        for shape in [route.docs.takes, route.docs.gives].into_iter().flatten() {
+        for shape in [route.docs.takes, route.docs.gives.or(Some(CHANGES))].into_iter().flatten() {
             if let Shape::One(schema) | Shape::Page(schema) | Shape::OneOrLines(schema) = shape {
                 (schema.collect)(&mut schemas);
             }
@@ -90,12 +94,15 @@ fn parameters(route: &Route) -> Vec<Value> {
     let mut all: Vec<Value> =
         names.map(|name| json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}})).collect();
     let query = route.query.iter().copied().chain((route.method == "GET").then_some("consistency"));
-    all.extend(
-        query.map(|name| json!({"name": name, "in": "query", "description": describe(name), "schema": kind(name)})),
-    );
+    all.extend(query.map(|name| {
+        let (says, schema) = of_route(route, name).unwrap_or_else(|| (describe(name), kind(name)));
+        json!({"name": name, "in": "query", "description": says, "schema": schema})
+    }));
     if !route.reads() {
         let says = "only say what would happen: nothing is changed, and the answer is marked by Quartermaster-Dry-Run";
         all.push(json!({"name": "dry_run", "in": "query", "description": says, "schema": {"type": "boolean"}}));
+        let says = "in a dry run: add the fields of DryRunChanges to the answer, if the caller has the right view";
+        all.push(json!({"name": "changes", "in": "query", "description": says, "schema": {"type": "boolean"}}));
         let header = |name: &str, says: &str, most: usize| {
             let schema = json!({"type": "string", "maxLength": most});
             json!({"name": name, "in": "header", "description": says, "schema": schema})
@@ -106,6 +113,23 @@ fn parameters(route: &Route) -> Vec<Value> {
     all
 }
 
+/// The description and schema of a parameter that has a meaning of its own in this route.
+fn of_route(route: &Route, name: &str) -> Option<(&'static str, Value)> {
+    let (text, word) = (json!({"type": "string"}), |word| json!({"type": "string", "enum": [word]}));
+    Some(match (route.docs.id, name) {
+        ("listPools", "sort") => ("the first `limit` by the part of their quota that is used", word("fullest")),
+        ("listMessages", "sort") => ("the worst `limit`, and the total", word("severity")),
+        ("listJournal", "from") => {
+            ("a date, or a time such as 2026-11-30T23:59; by default in the cluster's zone", text)
+        }
+        ("listJournal", "to") => ("up to and including this date or time", text),
+        ("listJournal", "object") => ("only records about the pool, license, slave, user or type with this name", text),
+        ("listJournal", "audit") => ("leave out usage reports and other bulk records", json!({"type": "boolean"})),
+        ("usageChanges", "day") => ("the license day; by default yesterday", kind("from")),
+        _ => return None,
+    })
+}
+
 fn describe(name: &str) -> &'static str {
     match name {
         "limit" => "at most so many; 0 means all, streamed",
@@ -113,6 +137,7 @@ fn describe(name: &str) -> &'static str {
         "all" => "everything, streamed",
         "consistency" => "linearizable (default), or stale: what this node has, with its age in Quartermaster-Age-Ms",
         "slaves_after" => "begin slaves_used_bytes after this GUID: the last answer's `slaves_next`",
+        "search" => "only those that have this in their name or label, in any case",
         "before" => "only records before this one",
         "wait_ms" => "wait so long for the next record, at most 30000",
         "from" => "the first license day, as 2026-11-22",
@@ -179,6 +204,8 @@ fn responses(route: &Route) -> Value {
             responses.extend(route.docs.statuses.iter().map(|status| (status.as_str().to_owned(), good("done"))));
         }
         None => {
+            let changes = json!({"description": "a dry run with changes=true", "content": content(CHANGES)});
+            responses.insert("200".to_owned(), changes);
             responses.insert("204".to_owned(), json!({"description": "done"}));
         }
     }

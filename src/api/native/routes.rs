@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 use hyper::StatusCode;
 
 use super::handlers::{
-    account, backup, cluster, history, journal, license, openapi, pool, seat, session, settings, slave, usage,
-    user_group,
+    account, backup, cluster, forecast, history, journal, license, openapi, pool, seat, session, settings, slave,
+    usage, user_group,
 };
 use super::schema;
 use crate::api::Needs;
@@ -48,7 +48,7 @@ pub static ROUTES: &[Route] = &[
     now("GET", "/api/v1/users", MANAGE_USERS, account::list_users)
         .says("listUsers", "List users")
         .gives(page::<schema::User>())
-        .query(&["limit", "after", "all"]),
+        .query(&["limit", "after", "all", "search"]),
     later("POST", "/api/v1/users", MANAGE_USERS, |call| Box::pin(account::create_user(call)))
         .says("createUser", "Create a user")
         .takes(one::<schema::NewUser>())
@@ -78,7 +78,7 @@ pub static ROUTES: &[Route] = &[
     now("GET", "/api/v1/user-groups", MANAGE_USERS, user_group::list)
         .says("listUserGroups", "List groups of users; without their members")
         .gives(page::<schema::UserGroup>())
-        .query(&["limit", "after", "all"]),
+        .query(&["limit", "after", "all", "search"]),
     now("GET", "/api/v1/user-groups/{name}", MANAGE_USERS, user_group::get)
         .says("getUserGroup", "Show a group of users")
         .gives(one::<schema::UserGroup>()),
@@ -108,7 +108,7 @@ pub static ROUTES: &[Route] = &[
     now("GET", "/api/v1/tokens", SOMEBODY, account::list_tokens)
         .says("listTokens", "List one's own tokens; with manage_users, everybody's")
         .gives(page::<schema::Token>())
-        .query(&["limit", "after", "all", "user"]),
+        .query(&["limit", "after", "all", "user", "search"]),
     later("POST", "/api/v1/tokens", SOMEBODY, |call| Box::pin(account::create_token(call)))
         .says("createToken", "Make an API token; it is shown once")
         .takes(one::<schema::NewToken>())
@@ -133,7 +133,7 @@ pub static ROUTES: &[Route] = &[
     now("GET", "/api/v1/licenses", VIEW, license::list_licenses)
         .says("listLicenses", "List installed licenses")
         .gives(page::<schema::License>())
-        .query(&["limit", "after", "all", "stack", "state"]),
+        .query(&["limit", "after", "all", "stack", "state", "search"]),
     later("POST", "/api/v1/licenses", INSTALL_LICENSES, |call| Box::pin(license::install(call)))
         .says("installLicense", "Install a license; with dry_run=true only check it")
         .takes(Shape::License)
@@ -174,7 +174,7 @@ pub static ROUTES: &[Route] = &[
     now("GET", "/api/v1/pools", VIEW, pool::list)
         .says("listPools", "List pools")
         .gives(page::<schema::Pool>())
-        .query(&["limit", "after", "all", "stack"]),
+        .query(&["limit", "after", "all", "stack", "search", "sort"]),
     later("POST", "/api/v1/pools", EDIT_POOLS, |call| Box::pin(pool::create(call)))
         .says("createPool", "Create a pool")
         .takes(one::<schema::NewPool>())
@@ -195,7 +195,7 @@ pub static ROUTES: &[Route] = &[
     now("GET", "/api/v1/slaves", VIEW, slave::list)
         .says("listSlaves", "List slaves")
         .gives(page::<schema::Slave>())
-        .query(&["limit", "after", "all", "pool", "state"]),
+        .query(&["limit", "after", "all", "pool", "state", "search"]),
     now("GET", "/api/v1/slaves/{guid}", VIEW, slave::get)
         .says("getSlave", "Show a slave")
         .gives(one::<schema::Slave>())
@@ -209,7 +209,7 @@ pub static ROUTES: &[Route] = &[
     now("GET", "/api/v1/messages", VIEW, slave::list_messages)
         .says("listMessages", "List messages that stand now")
         .gives(page::<schema::Message>())
-        .query(&["limit", "after", "all", "category", "severity"]),
+        .query(&["limit", "after", "all", "category", "severity", "sort"]),
     now("GET", "/api/v1/messages/{id}", VIEW, slave::get_message)
         .says("getMessage", "Show a message")
         .gives(one::<schema::Message>()),
@@ -222,7 +222,17 @@ pub static ROUTES: &[Route] = &[
     now("GET", "/api/v1/usage/days", VIEW, history::days)
         .says("usageDays", "Usage by license day and dimension")
         .gives(one::<schema::UsageHistory>())
-        .query(&["from", "to", "by", "limit"]),
+        .query(&["from", "to", "by", "limit", "name"]),
+    now("GET", "/api/v1/usage/hours", VIEW, history::hours)
+        .says("usageHours", "Usage of the last 48 hours, by stack")
+        .gives(one::<schema::UsageHours>()),
+    now("GET", "/api/v1/usage/changes", VIEW, history::changes)
+        .says("usageChanges", "The largest changes of a day's usage against the same weekday a week before")
+        .gives(one::<schema::UsageChanges>())
+        .query(&["by", "day", "limit"]),
+    now("GET", "/api/v1/forecast", VIEW, forecast::get)
+        .says("getForecast", "When today's quotas, the warnings left, seats and licenses run out")
+        .gives(one::<schema::Forecast>()),
     now("GET", "/api/v1/seats", SOMEBODY, seat::list_types)
         .says("listSeatTypes", "List seat types: what licenses give, what is held, kept, borrowed and waited for")
         .gives(page::<schema::SeatType>())
@@ -249,7 +259,7 @@ pub static ROUTES: &[Route] = &[
     now("GET", "/api/v1/sessions", SOMEBODY, session::list)
         .says("listSessions", "List sessions and queue entries; without the right view, one's own")
         .gives(page::<schema::Seat>())
-        .query(&["limit", "after", "all", "type", "user", "address", "state"]),
+        .query(&["limit", "after", "all", "type", "user", "address", "state", "search"]),
     later("POST", "/api/v1/sessions", TAKE_SEATS, |call| Box::pin(session::checkout(call)))
         .says("checkout", "Take a seat and workers, or wait in the queue for them; 202 while waiting")
         .takes(one::<schema::CheckoutRequest>())
@@ -334,7 +344,10 @@ pub static ROUTES: &[Route] = &[
             "Records of the journal in order; with wait_ms, wait for the next one; with before, the newest before it",
         )
         .gives(one::<schema::JournalPage>())
-        .query(&["after", "before", "limit", "kind", "actor", "outcome", "wait_ms", "cluster"])
+        .query(&[
+            "after", "before", "limit", "kind", "actor", "outcome", "wait_ms", "cluster", "from", "to", "object",
+            "audit",
+        ])
         .long(),
     later("GET", "/api/v1/journal/digest", VIEW, |call| Box::pin(journal::digest(call)))
         .says("journalDigest", "The journal's digest at a position")

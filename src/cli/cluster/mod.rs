@@ -97,7 +97,7 @@ pub(super) enum ClusterCommand {
     Time(time::Time),
 }
 
-const MEMBERS: [Field; 8] = [
+const MEMBERS: [Field; 11] = [
     ("ID", "/id", Kind::Plain),
     ("NAME", "/name", Kind::Plain),
     ("ROLE", "/role", Kind::Plain),
@@ -106,6 +106,9 @@ const MEMBERS: [Field; 8] = [
     ("APPLIED", "/applied_seq", Kind::Plain),
     ("LAST CONTACT MS", "/last_contact_ms", Kind::Plain),
     ("DOWN SINCE", "/down_since", Kind::Plain),
+    ("BEHIND", "/behind_records", Kind::Plain),
+    ("VERSION", "/version", Kind::Plain),
+    ("DISK FREE", "/disk_free_bytes", Kind::Bytes),
 ];
 
 /// How often a learner's progress is checked.

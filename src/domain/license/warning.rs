@@ -2,7 +2,7 @@
 //!
 //! A warning belongs to the slave: it stays with it when the slave moves or another group becomes active.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 use super::stack::Stack;
@@ -30,30 +30,36 @@ pub enum FeatureStatus {
     DisabledDueToViolation,
 }
 
-/// Whether a closed day counts for a stack: it is within the stack's window, and after the last reset.
-fn is_in_window(state: &State, stack: &Name, day: Day) -> bool {
-    let Some(stack) = state.licensing.stacks.get(stack) else { return true };
-    day >= state.calendar.today.back(stack.window_days) && stack.reset.is_none_or(|reset| day > reset)
-}
-
 /// The days in its stack's window on which a pool, existing or deleted, exceeded its quota.
 #[must_use]
 pub fn pool_days(state: &State, pool: PoolUid) -> Vec<Day> {
-    let Some(past) = state.pools.histories.get(&pool) else { return Vec::new() };
-    past.over_days.iter().copied().filter(|day| is_in_window(state, &past.stack, *day)).collect()
+    state.pools.histories.get(&pool).map(|past| counting_days(state, past).to_vec()).unwrap_or_default()
+}
+
+/// A pool's days over its quota that count: those within its stack's window, and after the last reset.
+#[must_use]
+pub fn counting_days<'a>(state: &State, past: &'a pool::PoolHistory) -> &'a [Day] {
+    if past.over_days.is_empty() {
+        return &[];
+    }
+    let Some(stack) = state.licensing.stacks.get(&past.stack) else { return &past.over_days };
+    let first = state.calendar.today.back(stack.window_days);
+    &past.over_days[past.over_days.partition_point(|day| *day < first || Some(*day) <= stack.reset)..]
 }
 
 /// The warnings of each slave with this history: the day, and the pool that exceeded its quota.
 #[must_use]
 pub fn of_placement(state: &State, history: &Placement) -> Vec<(Day, PoolUid)> {
-    let mut warnings = BTreeSet::new();
+    let mut warnings = Vec::new();
     let ends = history.steps.iter().skip(1).map(|(day, _)| Some(*day)).chain([None]);
     for ((from, pool), end) in history.steps.iter().zip(ends) {
         let Some(pool) = pool else { continue };
         let days = pool_days(state, *pool).into_iter();
         warnings.extend(days.filter(|day| day >= from && end.is_none_or(|end| *day < end)).map(|day| (day, *pool)));
     }
-    warnings.into_iter().collect()
+    warnings.sort_unstable();
+    warnings.dedup();
+    warnings
 }
 
 /// A slave's warnings.
@@ -196,11 +202,23 @@ pub fn of_pool(state: &State, pool: &pool::Pool) -> PoolWarnings {
     let Some(stack) = state.licensing.stacks.get(&pool.stack) else { return found };
     let all = affects_all(state, stack);
     for history in state.placements.histories.by_number().values().filter(|history| history.last() == Some(pool.uid)) {
-        let warnings = of_placement(state, history).len();
-        found.slaves += history.slaves;
-        found.most = found.most.max(warnings);
-        if all || is_violation(stack, warnings) {
-            found.violating += history.slaves;
+        found.add(state, history, stack, all);
+    }
+    found
+}
+
+/// [`of_pool`] for each of these pools, in one pass over the histories.
+#[must_use]
+pub fn of_pools(state: &State, pools: &[&pool::Pool]) -> Vec<PoolWarnings> {
+    let positions: BTreeMap<PoolUid, usize> = pools.iter().map(|pool| pool.uid).zip(0..).collect();
+    let stacks = state.licensing.stacks.iter().map(|(id, stack)| (id, (stack, affects_all(state, stack))));
+    let stacks: BTreeMap<_, _> = stacks.collect();
+    let mut found = vec![PoolWarnings::default(); pools.len()];
+    for history in state.placements.histories.by_number().values() {
+        if let Some(&at) = history.last().and_then(|uid| positions.get(&uid))
+            && let Some(&(stack, all)) = stacks.get(&pools[at].stack)
+        {
+            found[at].add(state, history, stack, all);
         }
     }
     found
@@ -215,4 +233,16 @@ pub struct PoolWarnings {
     pub most: usize,
     /// How many of them are in violation.
     pub violating: u64,
+}
+
+impl PoolWarnings {
+    /// Adds the slaves with this history. `all`: whether a violation affects all slaves of the stack.
+    fn add(&mut self, state: &State, history: &Placement, stack: &Stack, all: bool) {
+        let warnings = if state.pools.has_warnings { of_placement(state, history).len() } else { 0 };
+        self.slaves += history.slaves;
+        self.most = self.most.max(warnings);
+        if all || is_violation(stack, warnings) {
+            self.violating += history.slaves;
+        }
+    }
 }

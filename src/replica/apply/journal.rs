@@ -256,6 +256,27 @@ impl Journal {
         Ok(page)
     }
 
+    /// The next audit records after a position, in order, and the journal's end. If there are none, none is up to there.
+    ///
+    /// # Errors
+    /// When the database cannot be read.
+    pub(in crate::replica) fn audit_page(&self, after: u64, limit: usize) -> Result<(Vec<Stored>, u64), Unreadable> {
+        // The tail is read first: records that leave it afterwards are in the database already.
+        let (pieces, end) = {
+            let tail = self.tail();
+            (tail.pieces.clone(), tail.position.seq)
+        };
+        let mut rows = self.with_db(|db| db.audit_range(after, limit, PAGE_BYTES))?;
+        // a crash may have left rows beyond the end
+        rows.retain(|row| row.seq <= end);
+        if !rows.is_empty() {
+            return Ok((rows.into_iter().map(stored).collect::<Result<_, _>>()?, end));
+        }
+        let tail = Tail { pieces, ..Tail::default() };
+        let audit = tail.rows_from(after.saturating_add(1)).filter(|stored| stored.class == Class::Audit);
+        Ok((audit.take(limit).cloned().collect(), end))
+    }
+
     /// Records before a position, the newest first. There are fewer than `limit` at the journal's beginning, and when
     /// they are large.
     ///

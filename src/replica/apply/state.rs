@@ -20,6 +20,8 @@ const USAGE: u8 = 1;
 /// The tag of the projection's chunks with usage by slave. The first release does not know them, so they are written
 /// since [`ORIGINS`] only.
 const SLAVES: u8 = 2;
+/// The tag of the projection's chunks with usage by hour, which is counted since [`ORIGINS`] only.
+const HOURS: u8 = 3;
 /// The format of the projection in a checkpoint.
 const USAGE_FORMAT: u8 = 1;
 /// The size of the projection's chunks in bytes.
@@ -61,7 +63,7 @@ impl AppliedState {
         let mut sums = Sums::default();
         ledger.apply(stamp, intents, |state, applied, counted| {
             usage.fold_record(&applied.record, counted, &mut sums);
-            usage.close_slaves(&applied.record, &state.slaves);
+            usage.read_counters(&applied.record, state);
             each(applied);
         });
         usage.add(&mut sums);
@@ -89,7 +91,7 @@ impl AppliedState {
             return Err(damaged("does not continue the chain before it"));
         }
         self.usage.replay(&record, &self.ledger.state.settings);
-        self.usage.close_slaves(&record, &self.ledger.state.slaves);
+        self.usage.read_counters(&record, &self.ledger.state);
         Ok(())
     }
 }
@@ -108,6 +110,10 @@ pub(in crate::replica) fn chunks<E>(
     }
     let usage = codec::encode(USAGE_FORMAT, &*frozen.usage);
     usage.chunks(CHUNK_BYTES).try_for_each(|chunk| tagged(USAGE, chunk))?;
+    if frozen.usage.hours.since().is_some() {
+        let hours = codec::encode(USAGE_FORMAT, &frozen.usage.hours);
+        hours.chunks(CHUNK_BYTES).try_for_each(|chunk| tagged(HOURS, chunk))?;
+    }
     if frozen.state.rules < ORIGINS || frozen.usage.slaves.is_empty() {
         return Ok(());
     }
@@ -120,13 +126,14 @@ fn read(checkpoint: &Checkpoint) -> Result<AppliedState, Unloadable> {
     let seq = checkpoint.seq();
     let damaged = |what: &str| Unloadable::Damaged(format!("the checkpoint at record {seq} {what}"));
     let broken = |error: codec::Malformed| damaged(&format!("does not decode: {error}"));
-    let (mut state, mut usage, mut slaves) = (Loader::default(), Vec::new(), Vec::new());
+    let (mut state, mut usage, mut slaves, mut hours) = (Loader::default(), Vec::new(), Vec::new(), Vec::new());
     for chunk in checkpoint.chunks()? {
         let chunk = chunk?;
         match chunk.split_first() {
             Some((&STATE, chunk)) => state.take(chunk).map_err(broken)?,
             Some((&USAGE, chunk)) => usage.extend_from_slice(chunk),
             Some((&SLAVES, chunk)) => slaves.extend_from_slice(chunk),
+            Some((&HOURS, chunk)) => hours.extend_from_slice(chunk),
             Some(_) | None => return Err(damaged("has a chunk of an unknown kind")),
         }
     }
@@ -135,6 +142,9 @@ fn read(checkpoint: &Checkpoint) -> Result<AppliedState, Unloadable> {
         return Err(damaged("belongs to another position"));
     }
     let mut usage: UsageHistory = codec::decode(USAGE_FORMAT, &usage).map_err(broken)?;
+    if !hours.is_empty() {
+        usage.hours = codec::decode(USAGE_FORMAT, &hours).map_err(broken)?;
+    }
     if !slaves.is_empty() {
         usage.slaves = codec::decode(USAGE_FORMAT, &slaves).map_err(broken)?;
     }

@@ -1,12 +1,13 @@
 //! The last known status of the other nodes: their applied position, build and wall clock.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::clock;
 use crate::domain::time::Moment;
-use crate::replica::peers::messages::{Build, PeerStatus};
+use crate::replica::peers::messages::{Build, Disk, PeerStatus};
 
 /// A status that is older than this is ignored.
 const RECENT: Duration = Duration::from_secs(5);
@@ -18,6 +19,8 @@ pub(in crate::replica) struct LastStatus {
     pub status: PeerStatus,
     /// Which build it runs.
     pub build: Option<Build>,
+    /// The last record that this node had applied when it asked.
+    pub own_seq: u64,
     /// When the status was received.
     pub at: Instant,
     /// Its wall clock minus this node's, in milliseconds.
@@ -32,6 +35,8 @@ pub(in crate::replica) struct PeerStatuses {
     /// When each peer last asked this node for its status, over a connection that the peer made.
     asked_by: Mutex<BTreeMap<u64, Instant>>,
     by_node: Mutex<BTreeMap<u64, LastStatus>>,
+    /// What this node tells its peers of its own disk.
+    own_disk: Mutex<Option<Disk>>,
 }
 
 impl PeerStatuses {
@@ -40,10 +45,31 @@ impl PeerStatuses {
     }
 
     /// Stores the status that a node has just reported.
-    pub(in crate::replica) fn update(&self, node: u64, status: PeerStatus, build: Option<Build>) {
+    pub(in crate::replica) fn update(&self, node: u64, status: PeerStatus, build: Option<Build>, own_seq: u64) {
         let ours = i64::try_from(clock::wall().0).unwrap_or(i64::MAX);
         let skew_ms = status.wall_ms.saturating_sub(ours);
-        self.lock().insert(node, LastStatus { status, build, at: Instant::now(), skew_ms });
+        self.lock().insert(node, LastStatus { status, build, own_seq, at: Instant::now(), skew_ms });
+    }
+
+    /// The last record that any peer is known to have applied.
+    #[must_use]
+    pub(in crate::replica) fn furthest(&self) -> u64 {
+        self.lock().values().map(|heard| heard.status.applied_seq).max().unwrap_or(0)
+    }
+
+    /// Measures the file system of one of this node's directories.
+    pub(in crate::replica) fn measure_disk(&self, dir: &Path) {
+        let disk = rustix::fs::statvfs(dir).ok().map(|disk| Disk {
+            free_bytes: disk.f_bavail.saturating_mul(disk.f_frsize),
+            total_bytes: disk.f_blocks.saturating_mul(disk.f_frsize),
+        });
+        *self.own_disk.lock().unwrap_or_else(PoisonError::into_inner) = disk;
+    }
+
+    /// This node's disk, as it was last measured.
+    #[must_use]
+    pub(in crate::replica) fn own_disk(&self) -> Option<Disk> {
+        *self.own_disk.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Notes that a node has reached this one.

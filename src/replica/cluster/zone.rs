@@ -53,7 +53,7 @@ fn version(system: &Path) -> Option<String> {
 
 /// The time zone with this IANA name, or UTC if this node does not know it.
 #[must_use]
-pub(in crate::replica) fn zone_or_utc(name: &str) -> TimeZone {
+pub fn zone_or_utc(name: &str) -> TimeZone {
     zone(name).unwrap_or_else(|| {
         tracing::error!(zone = name, "this node does not know the cluster's time zone: its days end at midnight UTC");
         TimeZone::UTC

@@ -233,19 +233,35 @@ pub struct Build {
     /// When the first of the node's certificates from the cluster's authority ends, in seconds since 1970; 0: not
     /// known.
     pub certificates_end: u64,
+    /// The disk that the node's data are on.
+    pub disk: Option<Disk>,
+}
+
+/// The size of a file system.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Disk {
+    /// What the node can still write.
+    pub free_bytes: u64,
+    /// All of it.
+    pub total_bytes: u64,
 }
 
 impl Build {
     /// This build.
     #[must_use]
     pub fn own() -> Build {
-        Build { version: env!("CARGO_PKG_VERSION").to_owned(), newest_rules: NEWEST_RULES, certificates_end: 0 }
+        Build {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            newest_rules: NEWEST_RULES,
+            certificates_end: 0,
+            disk: None,
+        }
     }
 
     /// The first release, which cannot report its build.
     #[must_use]
     pub fn first_release() -> Build {
-        Build { version: "0.1.0".to_owned(), newest_rules: FIRST_RULES, certificates_end: 0 }
+        Build { version: "0.1.0".to_owned(), newest_rules: FIRST_RULES, certificates_end: 0, disk: None }
     }
 }
 

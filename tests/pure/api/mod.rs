@@ -1,8 +1,11 @@
 //! Every API in one process: transcripts byte for byte, rights of every route, limits over a real socket, no secrets in
 //! answers.
 
+mod changes;
+mod estate;
 mod fixture;
 mod journal;
+mod journal_filters;
 mod limits;
 mod lock_outs;
 mod logins;
@@ -12,9 +15,11 @@ mod pages;
 mod proposals;
 mod resent;
 mod routes;
+mod search;
 mod secrets;
 mod signed;
 mod splunk;
 mod transcripts;
+mod trends;
 mod upgrade;
 mod views;

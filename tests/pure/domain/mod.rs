@@ -7,6 +7,7 @@ mod bounds;
 mod checkpoints;
 mod golden;
 mod invariants;
+mod projection_properties;
 mod properties;
 mod restored;
 mod script;

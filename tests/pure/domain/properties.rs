@@ -234,7 +234,7 @@ fn command() -> impl Strategy<Value = Command> {
     ]
 }
 
-fn step() -> impl Strategy<Value = Step> {
+pub(crate) fn step() -> impl Strategy<Value = Step> {
     let day = i64::try_from(DAY_MS).expect("small");
     let clock = prop_oneof![5 => 0_i64..5_000, 3 => 0..day / 2, 1 => day..5 * day, 1 => -day..0];
     let who = prop_oneof![1 => Just(Who::System), 9 => Just(Who::Admin), 3 => (0_usize..3).prop_map(Who::User), 1 => Just(Who::Stale)];

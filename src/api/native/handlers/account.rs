@@ -25,9 +25,14 @@ const TOKEN_TTL_MS: u64 = 365 * 24 * 3_600_000;
 const LOCK_OUTS: usize = 100;
 
 pub(in crate::api::native) fn list_users(call: &Call) -> Result {
-    list::reply(call, Some(call.view().state.accounts.users.len()), |view, after, limit| {
+    let search = list::search(call);
+    let total = search.is_empty().then(|| call.view().state.accounts.users.len());
+    list::reply(call, total, move |view, after, limit| {
         let users = view.state.accounts.users.range::<_, str>(list_after(after));
-        Rows::collect(users.map(|(name, user)| (name, Some(self::user(&view.state, name, user)))), limit)
+        Rows::collect(
+            users.map(|(name, user)| (name, search.is_in(name).then(|| self::user(&view.state, name, user)))),
+            limit,
+        )
     })
 }
 
@@ -264,11 +269,15 @@ pub(in crate::api::native) fn list_tokens(call: &Call) -> Result {
         }
         None => (!all).then(|| call.caller().actor.user.clone()),
     };
-    let total = owner.is_none().then(|| call.view().state.accounts.tokens.len());
+    let search = list::search(call);
+    let total = (owner.is_none() && search.is_empty()).then(|| call.view().state.accounts.tokens.len());
     list::reply(call, total, move |view, after, limit| {
         let after = after.and_then(|after| after.parse().ok()).map_or(0, |after: u64| after.saturating_add(1));
         let tokens = view.state.accounts.tokens.by_id().range(after..);
-        let visible = |found: &Token| owner.as_ref().is_none_or(|user| *user == found.user).then(|| token(found));
+        let visible = |found: &Token| {
+            let is_owners = owner.as_ref().is_none_or(|user| *user == found.user);
+            (is_owners && (search.is_in(&found.label) || search.is_in(&found.user))).then(|| token(found))
+        };
         Rows::collect(tokens.map(|(id, token)| (*id, visible(token))), limit)
     })
 }

@@ -183,6 +183,7 @@ fn cluster(call: &Call, state: &State) -> schema::Cluster {
 }
 
 fn member(member: &MemberStatus, here: u64, applied_seq: u64) -> schema::Member {
+    let disk = member.build.as_ref().and_then(|build| build.disk);
     schema::Member {
         id: member.id,
         name: member.member.name.clone(),
@@ -200,6 +201,9 @@ fn member(member: &MemberStatus, here: u64, applied_seq: u64) -> schema::Member 
             .filter(|build| build.certificates_end > 0)
             .map(|build| Moment(build.certificates_end.saturating_mul(1_000)).to_string()),
         clock_ahead_ms: member.clock_ahead_ms,
+        behind_records: member.behind_records,
+        disk_free_bytes: disk.map(|disk| disk.free_bytes),
+        disk_total_bytes: disk.map(|disk| disk.total_bytes),
     }
 }
 

@@ -1,121 +1,114 @@
-//! Usage history: by license day, and by pool, stack, slave, sourcetype, host, source or index.
+//! Usage history: by hour, and by license day and pool, stack, slave, sourcetype, host, source or index.
+
+use std::cmp::Reverse;
 
 use super::{Call, Result, date};
 use crate::api::error::{ApiError, BadRequest};
-use crate::api::native::journal_view::pool_name;
 use crate::api::native::schema;
 use crate::api::reply::Reply;
-use crate::domain::event::{DayTotals, DayUse};
 use crate::domain::name::Name;
-use crate::domain::state::State;
+use crate::domain::slave::spelling::known_as;
 use crate::domain::time::Day;
-use crate::projection::usage::{Dimension, OTHER, totals_on};
-use crate::replica::View;
+use crate::projection::breakdown::{Breakdown, By, Row};
+use crate::projection::hours::HOURS;
+use crate::projection::select::smallest;
+use crate::projection::usage::totals_on;
 
 /// Most days in one reply.
 const DAYS: u32 = 400;
-/// How many days before the last one the history begins by default.
-const WEEK: u32 = 6;
+/// How many days the history has by default, and how far back a day is compared.
+const WEEK: u32 = 7;
 /// Most names for each day.
 const NAMES: u64 = 10_000;
-
-/// What usage is grouped by.
-#[derive(Clone, Copy)]
-enum By {
-    Pool,
-    Stack,
-    Slave,
-    Dimension(Dimension),
-}
-
-impl By {
-    fn parse(name: &str) -> Option<By> {
-        match name {
-            "pool" => Some(By::Pool),
-            "stack" => Some(By::Stack),
-            "slave" => Some(By::Slave),
-            name => Dimension::ALL.into_iter().find(|dimension| dimension.name() == name).map(By::Dimension),
-        }
-    }
-
-    const fn name(self) -> &'static str {
-        match self {
-            By::Pool => "pool",
-            By::Stack => "stack",
-            By::Slave => "slave",
-            By::Dimension(dimension) => dimension.name(),
-        }
-    }
-}
+/// How many changes are listed by default.
+const CHANGES: u64 = 10;
 
 /// Usage by day.
 pub(in crate::api::native) fn days(call: &Call) -> Result {
-    let view = call.view();
-    let today = view.state.calendar.today;
+    let today = call.view().state.calendar.today;
     let to = date(call, "to")?.unwrap_or(today).min(today);
-    let from = date(call, "from")?.unwrap_or(to.back(WEEK));
-    let by = By::parse(call.head.param("by").unwrap_or("pool"))
-        .ok_or_else(|| bad("by", "pool, stack, slave, sourcetype, host, source or index"))?;
+    let from = date(call, "from")?.unwrap_or(to.back(WEEK - 1));
+    let breakdown = breakdown(call)?;
     if from > to || to.0 - from.0 >= DAYS {
         return Err(bad("from", "the first day is not after the last, and at most 400 days before it"));
     }
-    let limit = call.head.number("limit")?.filter(|limit| *limit > 0).unwrap_or(NAMES).min(NAMES);
-    let limit = usize::try_from(limit).unwrap_or(usize::MAX);
-    let days = (from.0..=to.0).map(Day).filter_map(|day| one(view, day, by, limit)).collect();
-    Ok(Reply::ok(&schema::UsageHistory { from: from.to_string(), to: to.to_string(), by: by.name(), days }))
+    let limit = limit(call, NAMES)?;
+    let name: Option<Name> = call.head.param("name").map(|name| match breakdown.by {
+        By::Stack => name.to_ascii_lowercase().into(),
+        By::Slave => known_as(breakdown.state, name),
+        By::Pool | By::Dimension(_) => name.into(),
+    });
+    Ok(Reply::ok(&schema::UsageHistory {
+        from: from.to_string(),
+        to: to.to_string(),
+        by: breakdown.by.name(),
+        kept_from: breakdown.kept_from().to_string(),
+        days: (from.0..=to.0).filter_map(|day| one(breakdown, Day(day), name.as_deref(), limit)).collect(),
+    }))
+}
+
+/// Usage by hour.
+pub(in crate::api::native) fn hours(call: &Call) -> Result {
+    let view = call.view();
+    let hours = view.usage.hours.last(HOURS, &view.state).into_iter().map(|(start, volume)| schema::UsageHour {
+        start: start.to_string(),
+        bytes: volume.bytes,
+        stacks: volume.stacks.into_iter().map(|(stack, bytes)| (stack.to_string(), bytes)).collect(),
+    });
+    Ok(Reply::ok(&schema::UsageHours { hours: hours.collect() }))
+}
+
+/// The largest changes of a day against the same weekday a week before.
+pub(in crate::api::native) fn changes(call: &Call) -> Result {
+    let today = call.view().state.calendar.today;
+    let day = date(call, "day")?.unwrap_or(today.back(1));
+    if day > today {
+        return Err(bad("day", &format!("today is {today}, and no later day has usage")));
+    }
+    let (breakdown, limit) = (breakdown(call)?, limit(call, CHANGES)?);
+    let (against, kept_from) = (day.back(WEEK), breakdown.kept_from());
+    let largest = if against < kept_from { Vec::new() } else { breakdown.largest_changes([day, against], limit) };
+    let rows = largest.into_iter().map(|(name, [used_bytes, before_bytes])| schema::UsageChange {
+        name,
+        used_bytes,
+        before_bytes,
+    });
+    let [day, against, kept_from] = [day, against, kept_from].map(|day| day.to_string());
+    Ok(Reply::ok(&schema::UsageChanges { day, against, kept_from, rows: rows.collect() }))
+}
+
+fn breakdown(call: &Call) -> Result<Breakdown<'_>> {
+    let by = By::parse(call.head.param("by").unwrap_or("pool"))
+        .ok_or_else(|| bad("by", "pool, stack, slave, sourcetype, host, source or index"))?;
+    Ok(Breakdown { state: &call.view().state, usage: &call.view().usage, by })
+}
+
+fn limit(call: &Call, default: u64) -> Result<usize> {
+    let limit = match call.head.number("limit")?.unwrap_or(default) {
+        0 => NAMES,
+        limit => limit.min(NAMES),
+    };
+    Ok(usize::try_from(limit).unwrap_or(usize::MAX))
 }
 
 fn bad(name: &'static str, what: &str) -> ApiError {
     BadRequest::BadQuery { name, what: what.to_owned() }.into()
 }
 
-fn one(view: &View, day: Day, by: By, limit: usize) -> Option<schema::UsageDay> {
-    let totals = totals_on(&view.state, day)?;
-    let mut rows = match by {
-        By::Pool => pools(&view.state, &totals),
-        By::Stack => totals.stacks.iter().map(|(name, used)| usage_row(name.to_string(), *used)).collect(),
-        By::Slave => slaves(view, day, totals.bytes, limit),
-        By::Dimension(dimension) => {
-            view.usage.on(day, dimension).iter().map(|(name, bytes)| bare_row(name, *bytes)).collect()
-        }
-    };
-    rows.sort_by(|one, two| two.used_bytes.cmp(&one.used_bytes).then_with(|| one.name.cmp(&two.name)));
-    rows.truncate(limit);
+fn one(breakdown: Breakdown<'_>, day: Day, name: Option<&str>, limit: usize) -> Option<schema::UsageDay> {
+    let totals = totals_on(breakdown.state, day)?;
+    let rows = breakdown.rows(day, &totals).filter(|row| name.is_none_or(|name| row.name == name));
     Some(schema::UsageDay {
         day: day.to_string(),
-        closed: day < view.state.calendar.today,
+        closed: day < breakdown.state.calendar.today,
         bytes: totals.bytes,
         unpooled_bytes: totals.unpooled_bytes,
         reports: totals.reports,
-        rows,
+        rows: smallest(rows, limit).into_iter().map(row).collect(),
     })
 }
 
-/// The slaves that used most on a day. A closed day with too many slaves has one row for all.
-fn slaves(view: &View, day: Day, all_bytes: u64, limit: usize) -> Vec<schema::UsageRow> {
-    let state = &view.state;
-    let mut used: Vec<(&Name, u64)> = if day == state.calendar.today {
-        state.slaves.values().map(|slave| (&slave.id, slave.used.on(day))).filter(|(_, bytes)| *bytes > 0).collect()
-    } else if let Some(slaves) = view.usage.slaves.on(day) {
-        slaves.iter().map(|(slave, bytes)| (slave, *bytes)).collect()
-    } else {
-        return if all_bytes > 0 { vec![bare_row(OTHER, all_bytes)] } else { Vec::new() };
-    };
-    used.sort_by(|one, two| two.1.cmp(&one.1).then_with(|| one.0.cmp(two.0)));
-    used.into_iter().take(limit).map(|(slave, bytes)| bare_row(slave, bytes)).collect()
-}
-
-/// A row without a quota.
-fn bare_row(name: &str, used_bytes: u64) -> schema::UsageRow {
-    schema::UsageRow { name: name.to_owned(), used_bytes, quota_bytes: None, over: None }
-}
-
-fn pools(state: &State, totals: &DayTotals) -> Vec<schema::UsageRow> {
-    let name = |uid: &u32| pool_name(state, *uid).map_or_else(|| format!("#{uid}"), |name| name.to_string());
-    totals.pools.iter().map(|(uid, used)| usage_row(name(uid), *used)).collect()
-}
-
-fn usage_row(name: String, used: DayUse) -> schema::UsageRow {
-    let (quota_bytes, over) = (Some(used.quota_bytes), Some(used.is_over()));
-    schema::UsageRow { name, used_bytes: used.used_bytes, quota_bytes, over }
+fn row(Row { used_bytes: Reverse(used_bytes), name, quota_bytes }: Row<'_>) -> schema::UsageRow {
+    let over = quota_bytes.map(|quota| used_bytes > quota);
+    schema::UsageRow { name: name.into_owned(), used_bytes, quota_bytes, over }
 }

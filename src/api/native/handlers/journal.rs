@@ -5,12 +5,12 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::time::Instant;
 
+use super::journal_filter::Filter;
 use super::{Call, Result, missing};
 use crate::api::error::BadRequest;
 use crate::api::native::{errors, journal_view, schema};
 use crate::api::reply::Reply;
 use crate::api::{consistency, shown};
-use crate::domain::command::CommandKind;
 use crate::domain::name::hex;
 use crate::domain::record::{Record, Stored};
 use crate::domain::state::State;
@@ -27,27 +27,6 @@ const PIECE: usize = 1_000;
 /// Longest wait for the next record.
 const WAIT_MS: u64 = 30_000;
 
-/// Which records a client requests.
-struct Filter {
-    kind: Option<String>,
-    actor: Option<String>,
-    outcome: Option<String>,
-}
-
-impl Filter {
-    fn fits(&self, record: &Record) -> bool {
-        let is = |expected: &Option<String>, found: &str| expected.as_deref().is_none_or(|expected| expected == found);
-        is(&self.kind, record.kind.name())
-            && is(&self.actor, &record.actor.user)
-            && is(&self.outcome, journal_view::outcome(&record.outcome))
-    }
-
-    /// Whether only audit records can fit.
-    fn is_audit_only(&self) -> bool {
-        self.kind.as_deref().is_some_and(|kind| CommandKind::BULK.iter().all(|bulk| bulk.name() != kind))
-    }
-}
-
 /// Returns a page of the journal, up to its end when the caller was authenticated, or waits for the next record. With
 /// `before`, returns the newest records before that position instead.
 pub(in crate::api::native) async fn list(call: &mut Call) -> Result {
@@ -63,14 +42,15 @@ pub(in crate::api::native) async fn list(call: &mut Call) -> Result {
     if let Some(refusal) = refuse_position(call, after)? {
         return Ok(refusal);
     }
-    let cluster_id = call.view().state.cluster_id.to_string();
-    let param = |name| call.head.param(name).map(str::to_owned);
-    let filter = Filter { kind: param("kind"), actor: param("actor"), outcome: param("outcome") };
+    let (cluster_id, last) = (call.view().state.cluster_id.to_string(), call.view().state.heads.seq);
+    let filter = Filter::of(call).await?;
+    let next = after.max(filter.positions.start - 1);
+    let mut page = schema::JournalPage { cluster_id, records: Vec::new(), next, previous: None };
     if let Some(before) = call.head.number("before")? {
-        return newest(call, &filter, before, usize::try_from(limit).unwrap_or(usize::MAX)).await;
+        page.next = before.saturating_sub(1).min(last);
+        return newest(call, &filter, page, usize::try_from(limit).unwrap_or(usize::MAX)).await;
     }
     let until = Instant::now() + Duration::from_millis(wait_ms);
-    let mut page = schema::JournalPage { cluster_id, records: Vec::new(), next: after, previous: None };
     let mut scanned = 0;
     loop {
         let left =
@@ -115,31 +95,28 @@ fn refuse_position(call: &Call, after: u64) -> Result<Option<Reply>> {
     Ok(None)
 }
 
-/// The newest records before a position, in order. Reads at most about [`SCANNED`] records: `previous` continues there.
-async fn newest(call: &mut Call, filter: &Filter, before: u64, limit: usize) -> Result {
-    let cluster_id = call.view().state.cluster_id.to_string();
-    let end = before.min(call.view().state.heads.seq.saturating_add(1));
-    let (mut records, mut previous, mut scanned) = (Vec::new(), end, 0);
-    while previous > 1 && records.len() < limit && scanned < SCANNED {
-        let piece = PageBack { before: previous, limit: PIECE, audit_only: filter.is_audit_only() };
-        // As in `fill`, the view is released before the wait.
-        call.view = None;
+/// The newest records up to `page.next`, in order. Reads at most about [`SCANNED`] records: `previous` continues there.
+async fn newest(call: &Call, filter: &Filter, mut page: schema::JournalPage, limit: usize) -> Result {
+    let first = filter.positions.start;
+    let (mut previous, mut scanned) = (filter.positions.end.min(page.next + 1), 0);
+    while previous > first && page.records.len() < limit && scanned < SCANNED {
+        let piece = PageBack { before: previous, limit: PIECE, audit_only: filter.is_audit_only };
         let stored = call.cx.replica.journal_back(piece).await?;
         let view = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?;
         if stored.is_empty() {
-            previous = 1;
+            previous = first;
         }
         for stored in &stored {
-            if records.len() >= limit {
+            if page.records.len() >= limit || previous <= first {
                 break;
             }
             (previous, scanned) = (stored.seq, scanned + 1);
-            records.extend(fitting(stored, filter, &view.state)?);
+            page.records.extend(fitting(stored, filter, &view.state)?);
         }
     }
-    records.reverse();
-    let (next, previous) = (end.saturating_sub(1), Some(previous.max(1)));
-    Ok(Reply::ok(&schema::JournalPage { cluster_id, records, next, previous }))
+    page.records.reverse();
+    page.previous = Some(if previous > first { previous } else { 1 });
+    Ok(Reply::ok(&page))
 }
 
 /// Reads the next piece after `page.next`. Returns how many records it read.
@@ -152,7 +129,20 @@ async fn fill(
 ) -> Result<usize> {
     // Release the view before waiting: while it is held, state that changes must be copied.
     call.view = None;
-    let stored = call.cx.replica.journal(Page { after: page.next, limit: PIECE }, wait).await?;
+    let (piece, last) = (Page { after: page.next, limit: PIECE }, filter.positions.end - 1);
+    let (stored, searched_to) = if page.next >= last {
+        (Vec::new(), last)
+    } else if filter.is_audit_only {
+        if !wait.is_zero() {
+            call.cx.replica.journal(Page { limit: 1, ..piece }, wait).await?;
+        }
+        call.cx.replica.audit_records(piece).await?
+    } else {
+        (call.cx.replica.journal(piece, wait).await?, page.next)
+    };
+    if stored.is_empty() {
+        page.next = page.next.max(searched_to.min(last));
+    }
     let view = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?;
     let state = &call.view.insert(view).state;
     let mut read = 0;
@@ -160,8 +150,11 @@ async fn fill(
         if page.records.len() >= limit {
             break;
         }
+        page.next = stored.seq.min(last);
+        if stored.seq > last {
+            break;
+        }
         read += 1;
-        page.next = stored.seq;
         page.records.extend(fitting(stored, filter, state)?);
     }
     Ok(read)
@@ -173,7 +166,7 @@ fn fitting(stored: &Stored, filter: &Filter, state: &State) -> Result<Option<sch
     Ok(filter.fits(&record).then(|| journal_view::record(stored, &record, state)))
 }
 
-fn decode(stored: &Stored) -> Result<Record> {
+pub(super) fn decode(stored: &Stored) -> Result<Record> {
     Record::decode(&stored.bytes).map_err(|error| {
         tracing::error!(seq = stored.seq, %error, "a journal record cannot be read");
         Unavailable::NotServing(format!("journal record {} cannot be read", stored.seq)).into()

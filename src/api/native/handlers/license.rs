@@ -190,16 +190,18 @@ fn term(term: &Term) -> schema::Term {
 pub(in crate::api::native) fn list_licenses(call: &Call) -> Result {
     let stack = call.head.param("stack").map(str::to_lowercase);
     let expected = call.head.param("state").map(str::to_owned);
-    let all = stack.is_none() && expected.is_none();
+    let search = list::search(call);
+    let all = stack.is_none() && expected.is_none() && search.is_empty();
     let total = all.then(|| call.view().state.licensing.licenses.len());
     list::reply(call, total, move |view, after, limit| {
         let after = after.and_then(from_hex);
         let begin = after.map_or(std::ops::Bound::Unbounded, std::ops::Bound::Excluded);
         let walk = view.state.licensing.licenses.range((begin, std::ops::Bound::Unbounded)).map(|(id, found)| {
-            let item = license(found, &view.state, true);
+            let (id, state) = (hex(id), standing(found.standing(&view.state, view.state.now)));
             let in_stack = stack.as_deref().is_none_or(|stack| found.meters().any(|meter| *meter.stack == *stack));
-            let fits = in_stack && expected.as_deref().is_none_or(|state| state == item.state);
-            (hex(id), fits.then_some(item))
+            let is_found = [&*found.label, &found.owner, &found.kind, &id].iter().any(|text| search.is_in(text));
+            let fits = in_stack && is_found && expected.as_deref().is_none_or(|expected| expected == state);
+            (id, fits.then(|| license(found, &view.state, true)))
         });
         Rows::collect(walk, limit)
     })
@@ -258,7 +260,7 @@ fn one_group(state: &State, name: &str) -> Result {
 
 fn stack(stack: &Stack, state: &State) -> schema::Stack {
     let counts = |license: &License| {
-        license.standing(state, state.now) == Standing::Valid && license.meters().any(|meter| meter.stack == stack.id)
+        license.meters().any(|meter| meter.stack == stack.id) && license.standing(state, state.now) == Standing::Valid
     };
     schema::Stack {
         id: stack.id.to_string(),

@@ -9,6 +9,7 @@ use crate::api::error::BadRequest;
 use crate::api::reply::Reply;
 use crate::api::request::Head;
 use crate::domain::name::hex;
+use crate::projection::select::Search;
 use crate::replica::View;
 
 /// Default number of items on a page.
@@ -65,6 +66,29 @@ fn list_query(head: &Head) -> Result<ListQuery> {
         None => Some(PAGE),
     };
     Ok(ListQuery { limit, after: head.param("after").filter(|after| !after.is_empty()).map(position) })
+}
+
+/// The part of a name that a list is searched for.
+pub(super) fn search(call: &Call) -> Search {
+    Search::new(call.head.param("search").unwrap_or_default())
+}
+
+/// How many rows are wanted, if the list is asked for in the one other order that it has. Such a list has no next page.
+pub(super) fn sorted(call: &Call, order: &str) -> Result<Option<usize>> {
+    let Some(asked) = call.head.param("sort").filter(|asked| !asked.is_empty()) else { return Ok(None) };
+    let query = list_query(&call.head)?;
+    if asked != order {
+        return Err(BadRequest::BadQuery { name: "sort", what: format!("the only order is {order}") }.into());
+    }
+    if query.after.is_some() {
+        return Err(BadRequest::BadQuery { name: "after", what: "a sorted list has one page".to_owned() }.into());
+    }
+    Ok(Some(query.limit.unwrap_or(MOST)))
+}
+
+/// The reply with the first rows of a sorted list.
+pub(super) fn top<T: Serialize>(items: impl Iterator<Item = T>, total: usize) -> Reply {
+    Reply::ok(&Page { items: &items.collect::<Vec<_>>(), next: None, total: Some(total) })
 }
 
 /// How a cursor begins that holds the hex digits of a name.

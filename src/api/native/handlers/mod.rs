@@ -3,8 +3,11 @@
 pub(super) mod account;
 pub(super) mod backup;
 pub(super) mod cluster;
+pub(super) mod dry_run;
+pub(super) mod forecast;
 pub(super) mod history;
 pub(super) mod journal;
+mod journal_filter;
 pub(super) mod license;
 mod list;
 pub(super) mod pool;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use hyper::StatusCode;
 
+use super::account::list_after;
 use super::list::{self, Rows};
 use super::{Call, Result, bad_body, done, missing};
 use crate::api::native::journal_view::members;
@@ -21,12 +22,19 @@ const SLAVES: usize = 10_000;
 
 pub(in crate::api::native) fn list(call: &Call) -> Result {
     let stack = call.head.param("stack").map(str::to_lowercase);
-    let total = stack.is_none().then(|| call.view().state.pools.by_name.len());
+    let (state, search) = (&call.view().state, list::search(call));
+    let total = (stack.is_none() && search.is_empty()).then(|| state.pools.by_name.len());
+    let fits =
+        move |pool: &&Pool| stack.as_deref().is_none_or(|stack| *pool.stack == *stack) && search.is_in(&pool.name);
+    if let Some(limit) = list::sorted(call, "fullest")? {
+        let fitting: Vec<&Pool> = state.pools.by_name.values().filter(fits).collect();
+        let fullest = pools::views(state, pools::fullest(state, &fitting, limit));
+        return Ok(list::top(fullest.map(|view| pool(&view)), fitting.len()));
+    }
     list::reply(call, total, move |view, after, limit| {
-        let later = |view: &PoolView<'_>| after.is_none_or(|after| *view.pool.name > *after);
-        let fits = |view: &PoolView<'_>| stack.as_deref().is_none_or(|stack| *view.pool.stack == *stack);
-        let pools = pools::pools(&view.state).filter(later);
-        Rows::collect(pools.map(|view| (view.pool.name.clone(), fits(&view).then(|| pool(&view)))), limit)
+        let later = view.state.pools.by_name.range::<_, str>(list_after(after));
+        let Rows { items, next } = Rows::collect(later.map(|(name, pool)| (name, Some(pool).filter(&fits))), limit);
+        Rows { items: pools::views(&view.state, items).map(|view| pool(&view)).collect(), next }
     })
 }
 

@@ -1,5 +1,6 @@
 //! Sessions: taking a seat, waiting for one, keeping, claiming, borrowing and giving it back.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -24,7 +25,7 @@ use crate::domain::origin::client_address;
 use crate::domain::record::Outcome;
 use crate::domain::refusal::Refusal;
 use crate::domain::seat::event::SeatEvent;
-use crate::domain::seat::{Checkout, Overask, SeatCommand};
+use crate::domain::seat::{Checkout, Overask, QueueEntry, SeatCommand, Session};
 use crate::domain::state::State;
 use crate::metrics;
 use crate::projection::seats::{self, SeatView};
@@ -112,37 +113,68 @@ pub(in crate::api::native) fn list(call: &Call) -> Result {
     let (product, state, address) = (param("type"), param("state"), param("address"));
     let mine = (!call.caller().may(Right::View)).then(|| call.caller().actor.user.clone());
     let user = mine.or_else(|| param("user"));
-    let all = product.is_none() && state.is_none() && address.is_none() && user.is_none();
+    let search = list::search(call);
+    let all = product.is_none() && state.is_none() && address.is_none() && user.is_none() && search.is_empty();
     let held = &call.view().state.seats;
     let total = all.then(|| held.sessions.len() + held.queue_entries.len());
     list::reply(call, total, move |view, after, limit| {
         let frozen = &view.state;
         let after = after.and_then(|after| after.parse().ok()).map_or(0, |after: u64| after.saturating_add(1));
         let fits = |expected: &Option<Name>, found: &str| expected.as_ref().is_none_or(|expected| **expected == *found);
-        let matching = |id: u64| {
-            let seat = seat(frozen, &seats::seat(frozen, id)?);
-            let fits = fits(&product, &seat.product) && fits(&state, seat.state) && fits(&address, &seat.address);
-            fits.then_some(seat)
+        let row = |found: Listed<'_>| {
+            let fits = fits(&product, found.product)
+                && fits(&state, found.state)
+                && fits(&address, found.address)
+                && [found.user, found.product, found.address, found.client].iter().any(|text| search.is_in(text));
+            (found.id, fits.then(|| one(frozen, found.id).ok()).flatten())
         };
+        let (sessions, entries) = (&frozen.seats.sessions, &frozen.seats.queue_entries);
         match &user {
             Some(user) => {
                 let ids = frozen.seats.by_user.range((user.clone(), after)..=(user.clone(), u64::MAX));
-                Rows::collect(ids.map(|(_, id)| (*id, matching(*id))), limit)
+                let listed =
+                    |id: &u64| sessions.get(id).map(Listed::held).or_else(|| entries.get(id).map(Listed::waiting));
+                Rows::collect(ids.filter_map(|(_, id)| listed(id)).map(row), limit)
             }
             None => {
-                let sessions = frozen.seats.sessions.range(after..).map(|(id, _)| *id);
-                let entries = frozen.seats.queue_entries.range(after..).map(|(id, _)| *id);
-                Rows::collect(merge(sessions, entries).map(|id| (id, matching(id))), limit)
+                let held = sessions.range(after..).map(|(_, session)| Listed::held(session));
+                let waiting = entries.range(after..).map(|(_, entry)| Listed::waiting(entry));
+                Rows::collect(merge(held, waiting).map(row), limit)
             }
         }
     })
 }
 
-/// Merges two sorted iterators into one.
-fn merge(left: impl Iterator<Item = u64>, right: impl Iterator<Item = u64>) -> impl Iterator<Item = u64> {
+/// What the list's filters read of a session or queue entry. Its row costs more: a place in the queue is counted.
+struct Listed<'a> {
+    id: u64,
+    state: &'static str,
+    product: &'a str,
+    user: &'a str,
+    address: &'a str,
+    client: &'a str,
+}
+
+impl<'a> Listed<'a> {
+    fn held(session: &'a Arc<Session>) -> Listed<'a> {
+        let Session { id, product, user, address, client, borrowed, .. } = &**session;
+        Listed { id: *id, state: if *borrowed { "borrowed" } else { "held" }, product, user, address, client }
+    }
+
+    fn waiting(entry: &'a Arc<QueueEntry>) -> Listed<'a> {
+        let QueueEntry { id, product, user, address, client, .. } = &**entry;
+        Listed { id: *id, state: "waiting", product, user, address, client }
+    }
+}
+
+/// Merges two iterators that are sorted by id into one.
+fn merge<'a>(
+    left: impl Iterator<Item = Listed<'a>>,
+    right: impl Iterator<Item = Listed<'a>>,
+) -> impl Iterator<Item = Listed<'a>> {
     let (mut left, mut right) = (left.peekable(), right.peekable());
     std::iter::from_fn(move || match (left.peek(), right.peek()) {
-        (Some(a), Some(b)) if a > b => right.next(),
+        (Some(a), Some(b)) if a.id > b.id => right.next(),
         (None, Some(_)) => right.next(),
         (Some(_), _) => left.next(),
         (None, None) => None,

@@ -10,7 +10,8 @@ use crate::domain::name::{Name, hex};
 use crate::domain::slave::EditSlave;
 use crate::domain::slave::spelling::known_as;
 use crate::domain::state::State;
-use crate::projection::messages::{self, MessageView};
+use crate::projection::messages::{self, Category, MessageView};
+use crate::projection::slave_search::SlaveFilter;
 use crate::projection::slaves::{self, SlaveStatus, SlaveView};
 
 pub(in crate::api::native) fn get(call: &Call) -> Result {
@@ -40,17 +41,12 @@ fn one(state: &State, id: &str) -> Result {
 }
 
 pub(in crate::api::native) fn list(call: &Call) -> Result {
-    let pool = call.head.param("pool").map(str::to_owned);
-    let expected = call.head.param("state").map(str::to_owned);
-    let all = pool.is_none() && expected.is_none();
+    let param = |name| call.head.param(name).map(Name::from);
+    let filter = SlaveFilter { pool: param("pool"), status: param("state"), search: list::search(call) };
+    let all = filter.pool.is_none() && filter.status.is_none() && filter.search.is_empty();
     let total = all.then(|| call.view().state.slaves.len());
     list::reply(call, total, move |view, after, limit| {
-        let walk = slaves::slaves(&view.state, after).map(|slave| {
-            let in_pool = pool.as_deref().is_none_or(|pool| slave.pools.iter().any(|name| &***name == pool));
-            let in_state = expected.as_deref().is_none_or(|expected| slave.status.name() == expected);
-            (slave.slave.id.clone(), (in_pool && in_state).then(|| self::slave(slave)))
-        });
-        Rows::collect(walk, limit)
+        Rows::collect(filter.slaves(&view.state, after).map(|found| (&found.slave.id, Some(slave(found)))), limit)
     })
 }
 
@@ -77,21 +73,16 @@ fn slave(view: SlaveView<'_>) -> schema::Slave {
 }
 
 pub(in crate::api::native) fn list_messages(call: &Call) -> Result {
-    let param = |name| call.head.param(name).map(str::to_owned);
-    let (category, severity) = (param("category"), param("severity"));
+    let is = |name, found: &str| call.head.param(name).is_none_or(|expected| expected == found);
+    let fits = |category: &Category| is("category", category.name()) && is("severity", category.severity());
+    let categories: Vec<Category> = Category::ALL.into_iter().filter(fits).collect();
+    if let Some(limit) = list::sorted(call, "severity")? {
+        let (worst, total) = messages::worst(&call.view().state, &categories, limit);
+        return Ok(list::top(worst.iter().map(message), total));
+    }
     list::reply(call, None, move |view, after, limit| {
-        // Messages have no sorted index, so the messages of earlier pages are skipped one by one.
-        let mut past = after.is_none();
-        let walk = messages::messages(&view.state).filter_map(move |message| {
-            let before = !past;
-            past = past || after == Some(message.id.as_str());
-            (!before).then_some(message)
-        });
-        let fits = |message: &MessageView| {
-            category.as_deref().is_none_or(|expected| expected == message.category.name())
-                && severity.as_deref().is_none_or(|expected| expected == message.category.severity())
-        };
-        Rows::collect(walk.map(|message| (message.id.clone(), fits(&message).then(|| self::message(&message)))), limit)
+        let later = messages::messages_after(&view.state, &categories, after);
+        Rows::collect(later.map(|found| (found.id.clone(), Some(message(&found)))), limit)
     })
 }
 

@@ -18,9 +18,14 @@ use crate::domain::command::Command;
 use crate::domain::state::State;
 
 pub(in crate::api::native) fn list(call: &Call) -> Result {
-    list::reply(call, Some(call.view().state.accounts.user_groups.by_name().len()), |view, after, limit| {
+    let search = list::search(call);
+    let total = search.is_empty().then(|| call.view().state.accounts.user_groups.by_name().len());
+    list::reply(call, total, move |view, after, limit| {
         let groups = view.state.accounts.user_groups.by_name().range::<_, str>(list_after(after));
-        Rows::collect(groups.map(|(name, group)| (name, Some(self::group(name, group, false)))), limit)
+        Rows::collect(
+            groups.map(|(name, group)| (name, search.is_in(name).then(|| self::group(name, group, false)))),
+            limit,
+        )
     })
 }
 

@@ -160,6 +160,15 @@ pub struct Member {
     /// By how many milliseconds its clock is ahead of cluster time, if it was heard of.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub clock_ahead_ms: Option<i64>,
+    /// How many records it is behind the member that is furthest, if it was heard of.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub behind_records: Option<u64>,
+    /// Free space for its data when it was last heard of; version 0.1 does not tell.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disk_free_bytes: Option<u64>,
+    /// The size of that file system.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disk_total_bytes: Option<u64>,
 }
 
 /// An unused ticket.

@@ -120,6 +120,8 @@ pub struct UsageHistory {
     pub to: String,
     /// The dimension.
     pub by: &'static str,
+    /// From this day on, all days are kept by this dimension. Before it, a missing day or row does not mean 0.
+    pub kept_from: String,
     /// Day by day.
     pub days: Vec<UsageDay>,
 }
@@ -154,4 +156,46 @@ pub struct UsageRow {
     /// Whether more was used than allowed; for pools and stacks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub over: Option<bool>,
+}
+
+/// Usage of the last 48 hours, by when it was reported.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct UsageHours {
+    /// The open hour comes last. Hours before the cluster adopted rules 6 are left out.
+    pub hours: Vec<UsageHour>,
+}
+
+/// One hour.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct UsageHour {
+    /// When it began.
+    pub start: String,
+    /// All bytes, also those of slaves in no pool.
+    pub bytes: u64,
+    /// Bytes by stack, for those that have any.
+    pub stacks: BTreeMap<String, u64>,
+}
+
+/// How a day's usage differs from that of a week before.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct UsageChanges {
+    /// The day.
+    pub day: String,
+    /// The same weekday a week before.
+    pub against: String,
+    /// From this day on, all days are kept by this dimension. If `against` is earlier, there are no rows.
+    pub kept_from: String,
+    /// The largest difference first, up or down.
+    pub rows: Vec<UsageChange>,
+}
+
+/// One value of the dimension on both days.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct UsageChange {
+    /// The pool, stack, slave, sourcetype, host, source or index.
+    pub name: String,
+    /// Bytes on the day.
+    pub used_bytes: u64,
+    /// Bytes a week before.
+    pub before_bytes: u64,
 }

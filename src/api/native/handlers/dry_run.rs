@@ -1,0 +1,67 @@
+//! What a dry run adds to the answer of its handler. This is the one place that has the states before and after it.
+
+use std::sync::Arc;
+
+use hyper::StatusCode;
+use serde_json::{Map, Value, json};
+
+use super::license::standing;
+use super::{Call, Result};
+use crate::api::native::journal_view::members;
+use crate::api::native::schema;
+use crate::api::reply::{Content, Reply};
+use crate::api::submit::Preview;
+use crate::domain::account::user::Right;
+use crate::domain::name::hex;
+use crate::projection::changes::{self, Change};
+
+/// Most changes in one answer.
+const CHANGES: usize = 200;
+
+/// Handles a dry run.
+pub(in crate::api::native) async fn answer(call: &mut Call) -> Result {
+    // a slave or a seat's holder may write, and must not learn of others' quotas by it
+    let may_view = call.caller.as_ref().is_some_and(|caller| caller.may(Right::View));
+    let wants_changes = call.head.flag("changes")? && may_view;
+    let reply = call.handle().await?;
+    if !wants_changes {
+        return Ok(reply);
+    }
+    let head = Arc::clone(&call.head);
+    let compare = async move { json!(differences(head.preview.get().map(AsRef::as_ref))) };
+    // a quick route runs on the replica's thread, and this visits all pools
+    let added = match &call.cx.offload {
+        Some(offload) => offload.run(compare).await,
+        None => compare.await,
+    };
+    Ok(with_fields(reply, added))
+}
+
+/// Adds the fields of an object to an answer that is a JSON object or empty. A stream stays as it is.
+fn with_fields(reply: Reply, added: Value) -> Reply {
+    let (Content::Whole(body), Value::Object(added)) = (&reply.body, added) else { return reply };
+    if reply.status == StatusCode::NO_CONTENT {
+        return Reply::ok(&added);
+    }
+    let Ok(mut fields) = serde_json::from_slice::<Map<String, Value>>(body) else { return reply };
+    fields.extend(added);
+    Reply { body: Reply::ok(&fields).body, ..reply }
+}
+
+/// What a write would change. One that submits no command, such as a new leader, changes none of these things.
+fn differences(preview: Option<&Preview>) -> schema::DryRunChanges {
+    let mut all = preview.into_iter().flat_map(|preview| changes::between(&preview.before.state, &preview.after.state));
+    let changes = all.by_ref().take(CHANGES).map(change).collect();
+    schema::DryRunChanges { changes, more_changes: all.count() }
+}
+
+fn change(Change { kind, name, license, field, before, after }: Change<'_>) -> schema::Change {
+    let [before, after] = [before, after].map(|value| match value {
+        None => Value::Null,
+        Some(changes::Value::Number(number)) => number.into(),
+        Some(changes::Value::Flag(flag)) => flag.into(),
+        Some(changes::Value::Standing(found)) => standing(found).into(),
+        Some(changes::Value::Members(slaves)) => members(slaves).into(),
+    });
+    schema::Change { kind, name: name.to_owned(), license: license.map(|id| hex(id)), field, before, after }
+}

@@ -1,0 +1,94 @@
+//! Which records of the journal a client asks for, and between which positions they can be.
+
+use std::ops::{Range, RangeInclusive};
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::journal::decode;
+use super::{Call, Result};
+use crate::api::error::BadRequest;
+use crate::api::native::{journal_view, times};
+use crate::api::refusal_messages;
+use crate::domain::command::CommandKind;
+use crate::domain::record::{Outcome, Record};
+use crate::domain::time::{Moment, NEVER};
+use crate::projection::subject::Subject;
+use crate::replica::{Page, Replica, zone_or_utc};
+
+/// Which records a client requests.
+pub(super) struct Filter {
+    kind: Option<String>,
+    actor: Option<String>,
+    outcome: Option<String>,
+    object: Option<Subject>,
+    times: RangeInclusive<Moment>,
+    /// Whether only audit records can fit.
+    pub(super) is_audit_only: bool,
+    /// No record outside of these positions fits.
+    pub(super) positions: Range<u64>,
+}
+
+impl Filter {
+    /// Reads the query, and finds the positions of its times. Releases the call's view, because that waits.
+    pub(super) async fn of(call: &mut Call) -> Result<Filter> {
+        let param = |name| call.head.param(name).map(str::to_owned);
+        let (kind, actor, outcome) = (param("kind"), param("actor"), param("outcome"));
+        let is_audit_kind =
+            kind.as_deref().is_some_and(|kind| CommandKind::BULK.iter().all(|bulk| bulk.name() != kind));
+        let is_audit_only = call.head.flag("audit")? || is_audit_kind;
+        let state = &call.view().state;
+        let object = param("object").filter(|name| !name.trim().is_empty()).map(|name| Subject::new(state, &name));
+        let (from, to) = (span(call, "from")?.map(|(first, _)| first), span(call, "to")?.map(|(_, last)| last));
+        let times = from.unwrap_or_default()..=to.unwrap_or(NEVER);
+        if times.is_empty() {
+            return Err(BadRequest::BadQuery { name: "from", what: "it is later than `to`".to_owned() }.into());
+        }
+        let (end, is_in_order) = (state.heads.seq + 1, state.times_set == 0);
+        call.view = None;
+        let mut positions = 1..u64::MAX;
+        if is_in_order && from.or(to).is_some() {
+            positions.start = first_from(&call.cx.replica, *times.start(), 1..end).await?;
+            let beyond = first_from(&call.cx.replica, times.end().plus_ms(1), positions.start..end).await?;
+            positions.end = if beyond < end { beyond } else { u64::MAX };
+        }
+        Ok(Filter { kind, actor, outcome, object, times, is_audit_only, positions })
+    }
+
+    pub(super) fn fits(&self, record: &Record) -> bool {
+        let is = |expected: &Option<String>, found: &str| expected.as_deref().is_none_or(|expected| expected == found);
+        is(&self.kind, record.kind.name())
+            && is(&self.actor, &record.actor.user)
+            && is(&self.outcome, journal_view::outcome(&record.outcome))
+            && self.times.contains(&record.at)
+            && self.object.as_ref().is_none_or(|object| object.is_in(record) || is_in_refusal(object, record))
+    }
+}
+
+/// Whether the reason for a refusal names the object, such as the type of a checkout that asked for any.
+fn is_in_refusal(object: &Subject, record: &Record) -> bool {
+    let Outcome::Refused(refusal) = &record.outcome else { return false };
+    let Value::Object(numbers) = refusal_messages::refusal(refusal).numbers else { return false };
+    numbers.values().filter_map(Value::as_str).any(|text| object.is(text))
+}
+
+/// The first and the last moment of a parameter with a date or a time.
+fn span(call: &Call, name: &'static str) -> Result<Option<(Moment, Moment)>> {
+    let Some(text) = call.head.param(name).map(str::trim).filter(|text| !text.is_empty()) else { return Ok(None) };
+    let bad = || BadRequest::BadQuery { name, what: "write a time such as 2026-11-30T23:59, or a date".to_owned() };
+    Ok(Some(times::span(text, &zone_or_utc(&call.view().state.settings.zone)).ok_or_else(bad)?))
+}
+
+/// The position from which on no record is earlier than `time`, by bisection. Time must not go back within the range.
+async fn first_from(replica: &Replica, time: Moment, Range { mut start, mut end }: Range<u64>) -> Result<u64> {
+    while start < end {
+        let middle = start.midpoint(end);
+        // where bulk records were dropped, this is a later one
+        let next = replica.journal(Page { after: middle - 1, limit: 1 }, Duration::ZERO).await?;
+        match next.first().filter(|stored| stored.seq < end) {
+            Some(stored) if decode(stored)?.at < time => start = stored.seq + 1,
+            Some(_) | None => end = middle,
+        }
+    }
+    Ok(start)
+}

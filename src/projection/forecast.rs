@@ -1,0 +1,191 @@
+//! When quotas, warnings, seats and licenses run out, if things go on as they have. `docs/forecast.md` has the
+//! definitions.
+
+use std::collections::BTreeMap;
+
+use super::hours::{HOUR_MS, Hours};
+use super::select::smallest;
+use crate::domain::license::stack::Stack;
+use crate::domain::license::{LicenseId, Standing, warning};
+use crate::domain::name::Name;
+use crate::domain::pool::{self, Pool};
+use crate::domain::state::State;
+use crate::domain::time::{Day, Moment, NEVER};
+
+/// Most items of one kind, so that thousands of pools do not hide a license.
+pub const PER_KIND: usize = 20;
+/// How many days ahead warnings and seats are projected.
+const HORIZON_DAYS: u32 = 90;
+const WEEK: u32 = 7;
+const DAY_MS: u64 = 24 * HOUR_MS;
+
+/// Something that runs out. The soonest comes first in their order.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Item<'a> {
+    /// When.
+    pub at: Moment,
+    /// The stack, pool or seat type; a license's label.
+    pub name: &'a str,
+    /// What runs out, and why then.
+    pub basis: Basis<'a>,
+}
+
+/// What runs out, and the numbers that say when.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Basis<'a> {
+    /// A stack's quota of today.
+    Stack(Quota),
+    /// A pool's quota of today.
+    Pool(Quota),
+    /// The warnings that a pool may get.
+    Warnings {
+        /// How many it has.
+        count: usize,
+        /// How many are a violation.
+        limit: u32,
+        /// On how many of the last seven days it is over its quota, today included.
+        days_over: usize,
+    },
+    /// No seat of a type is free.
+    NoSeats {
+        /// How many licenses grant.
+        count: u64,
+        /// How many clients wait.
+        waiting: u64,
+    },
+    /// The peak of a seat type grows.
+    Seats {
+        /// How many licenses grant.
+        count: u64,
+        /// Most held at a time in the last seven days.
+        peak: u64,
+        /// The same in the seven days before those.
+        peak_before: u64,
+    },
+    /// A license ends.
+    License(&'a LicenseId),
+}
+
+/// Today's quota, and how fast it is used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Quota {
+    /// Bytes a day.
+    pub quota_bytes: u64,
+    /// Bytes so far.
+    pub used_bytes: u64,
+    /// The pace.
+    pub bytes_per_hour: u64,
+}
+
+impl Quota {
+    /// When it is used up, if that is still to come today.
+    fn runs_out(self, state: &State) -> Option<Moment> {
+        let left = self.quota_bytes.checked_sub(self.used_bytes)?;
+        Some(state.now.plus_ms(scaled(left, HOUR_MS, self.bytes_per_hour)?)).filter(|at| *at < state.calendar.ends)
+    }
+}
+
+/// `value * by / per`; `None` if `per` is 0 or the result is too large.
+fn scaled(value: u64, by: u64, per: u64) -> Option<u64> {
+    (u128::from(value) * u128::from(by)).checked_div(per.into())?.try_into().ok()
+}
+
+/// What runs out, the soonest first.
+#[must_use]
+pub fn forecast<'a>(state: &'a State, hours: &Hours) -> Vec<Item<'a>> {
+    let stacks = stack_quotas(state, hours);
+    let sized = pool::sized_sums(state);
+    let pools = state.pools.by_name.values().filter_map(|pool| {
+        let (stack, whole) = stacks.get(&pool.stack)?;
+        let used_bytes = pool.used.on(state.calendar.today);
+        let bytes_per_hour = scaled(whole.bytes_per_hour, used_bytes, whole.used_bytes).unwrap_or_default();
+        let quota_bytes = pool::effective_quota(state, pool, &sized);
+        Some((pool, *stack, Quota { quota_bytes, used_bytes, bytes_per_hour }))
+    });
+    let pools: Vec<_> = pools.collect();
+    let of_stacks = stacks.values().filter_map(|&(stack, quota)| {
+        Some(Item { at: quota.runs_out(state)?, name: &stack.id, basis: Basis::Stack(quota) })
+    });
+    let of_pools = pools.iter().filter_map(|&(pool, _, quota)| {
+        Some(Item { at: quota.runs_out(state)?, name: &pool.name, basis: Basis::Pool(quota) })
+    });
+    let mut items = smallest(of_stacks, PER_KIND);
+    items.extend(smallest(of_pools, PER_KIND));
+    items.extend(smallest(
+        pools.iter().filter_map(|&(pool, stack, quota)| warnings(state, pool, stack, quota)),
+        PER_KIND,
+    ));
+    items.extend(smallest(seats(state), PER_KIND));
+    items.extend(smallest(licenses(state), PER_KIND));
+    items.sort_by_key(|item| item.at);
+    items
+}
+
+/// The active stacks with their pace in this hour and the one before, or today's where hours are not counted. Less than
+/// an hour counts as one: a single report is no pace.
+fn stack_quotas<'a>(state: &'a State, hours: &Hours) -> BTreeMap<&'a Name, (&'a Stack, Quota)> {
+    let recent = hours.last(2, state);
+    let since = recent.first().map(|(start, _)| *start).max(hours.since()).unwrap_or(state.calendar.starts[0]);
+    let span_ms = state.now.0.saturating_sub(since.0).max(HOUR_MS);
+    let active = state.licensing.active_stacks.iter().filter_map(|id| state.licensing.stacks.get(id));
+    let quotas = active.map(|stack| {
+        let used_bytes = stack.used.on(state.calendar.today);
+        let lately = recent.iter().map(|(_, volume)| volume.stacks.get(&stack.id).copied().unwrap_or_default());
+        let lately = lately.reduce(u64::saturating_add).unwrap_or(used_bytes);
+        let bytes_per_hour = scaled(lately, HOUR_MS, span_ms).unwrap_or_default();
+        (&stack.id, (stack, Quota { quota_bytes: stack.quota_bytes, used_bytes, bytes_per_hour }))
+    });
+    quotas.collect()
+}
+
+/// The end of the day that puts a pool in violation, if every week is like the last seven days.
+fn warnings<'a>(state: &State, pool: &'a Pool, stack: &Stack, quota: Quota) -> Option<Item<'a>> {
+    let today = state.calendar.today;
+    let mut over = warning::pool_days(state, pool.uid);
+    let count = over.len();
+    if stack.max_violations == 0 || warning::is_violation(stack, count) {
+        return None;
+    }
+    if quota.used_bytes > quota.quota_bytes || quota.runs_out(state).is_some() {
+        over.push(today);
+    }
+    let days_over = over.iter().filter(|day| **day > today.back(WEEK)).count();
+    loop {
+        if let Some(last) = over.last().filter(|last| **last >= today) {
+            let gone = over.partition_point(|day| *day <= last.back(stack.window_days));
+            if warning::is_violation(stack, over.len() - gone) {
+                let at = state.calendar.ends.plus_ms(u64::from(last.0 - today.0) * DAY_MS);
+                let basis = Basis::Warnings { count, limit: stack.max_violations, days_over };
+                return Some(Item { at, name: &pool.name, basis });
+            }
+        }
+        let next = over.get(over.len() - days_over).map(|day| Day(day.0 + WEEK));
+        over.push(next.filter(|next| next.0 <= today.0 + HORIZON_DAYS)?);
+    }
+}
+
+/// Seat types of which none is free, and those whose weekly peak grows towards their count.
+fn seats(state: &State) -> impl Iterator<Item = Item<'_>> {
+    let today = state.calendar.today;
+    let mut peaks: BTreeMap<&Name, [Option<u64>; 2]> = BTreeMap::new();
+    for ((day, name), statistics) in state.seats.days.range((today.back(2 * WEEK - 1), Name::default())..) {
+        let peak = &mut peaks.entry(name).or_default()[usize::from(*day > today.back(WEEK))];
+        *peak = Some(statistics.peak_held).max(*peak);
+    }
+    state.seats.types.values().filter(|kind| kind.count > 0).filter_map(move |kind| {
+        let (name, count, tally) = (&kind.name, kind.count, state.seats.tally(&kind.name));
+        if tally.held >= count {
+            return Some(Item { at: state.now, name, basis: Basis::NoSeats { count, waiting: tally.waiting } });
+        }
+        let [Some(peak_before), Some(peak)] = *peaks.get(name)? else { return None };
+        let days = scaled(count.saturating_sub(peak), WEEK.into(), peak.checked_sub(peak_before)?)?;
+        let basis = Basis::Seats { count, peak, peak_before };
+        (days <= HORIZON_DAYS.into()).then(|| Item { at: state.calendar.ends.plus_ms(days * DAY_MS), name, basis })
+    })
+}
+
+fn licenses(state: &State) -> impl Iterator<Item = Item<'_>> {
+    let ending = state.licensing.licenses.values().filter(|license| license.expires != NEVER);
+    let valid = ending.filter(|license| license.standing(state, state.now) == Standing::Valid);
+    valid.map(|license| Item { at: license.expires, name: &license.label, basis: Basis::License(&license.id) })
+}

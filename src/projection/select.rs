@@ -1,0 +1,50 @@
+//! Selects the few rows of a long list that are shown, before any of them is built.
+
+use std::collections::BinaryHeap;
+
+/// A part of a name that is searched for, in any case. The empty one is in every name.
+#[derive(Debug, Clone, Default)]
+pub struct Search(String);
+
+impl Search {
+    /// A search for this text, without the blanks around it.
+    #[must_use]
+    pub fn new(part: &str) -> Search {
+        // upper case, because a Greek sigma has two lower cases
+        Search(part.trim().to_uppercase())
+    }
+
+    /// Whether it finds everything.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Whether it is a part of this text.
+    #[must_use]
+    pub fn is_in(&self, text: &str) -> bool {
+        let part = self.0.as_bytes();
+        let Some(first) = part.first() else { return true };
+        if !text.is_ascii() {
+            return text.to_uppercase().contains(&self.0);
+        }
+        let text = text.as_bytes();
+        memchr::memchr2_iter(*first, first.to_ascii_lowercase(), text)
+            .any(|at| text.get(at..at + part.len()).is_some_and(|found| found.eq_ignore_ascii_case(part)))
+    }
+}
+
+/// The `most` smallest items, in order. No more than these are held at a time.
+pub fn smallest<T: Ord>(items: impl IntoIterator<Item = T>, most: usize) -> Vec<T> {
+    let mut kept = BinaryHeap::new();
+    for item in items {
+        if kept.len() < most {
+            kept.push(item);
+        } else if let Some(mut largest) = kept.peek_mut()
+            && item < *largest
+        {
+            *largest = item;
+        }
+    }
+    kept.into_sorted_vec()
+}

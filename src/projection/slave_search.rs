@@ -1,0 +1,110 @@
+//! Finds slaves by pool, status and name. A search may pass all slaves, so it looks up as little as it can for each.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+use std::sync::Arc;
+
+use super::select::Search;
+use super::slaves::{self, SlaveStatus, SlaveView};
+use crate::domain::license::warning;
+use crate::domain::name::Name;
+use crate::domain::pool::Pool;
+use crate::domain::slave::Slave;
+use crate::domain::state::State;
+use crate::domain::usage::{self, placement};
+
+/// Which slaves are wanted.
+#[derive(Debug, Clone, Default)]
+pub struct SlaveFilter {
+    /// Those that are in this pool.
+    pub pool: Option<Name>,
+    /// Those whose status has this name.
+    pub status: Option<Name>,
+    /// Those that have this in their GUID or label.
+    pub search: Search,
+}
+
+type Slaves<'a> = Box<dyn Iterator<Item = &'a Arc<Slave>> + 'a>;
+
+impl SlaveFilter {
+    /// The slaves that fit, ordered by GUID and starting after `after`.
+    pub fn slaves<'a>(&'a self, state: &'a State, after: Option<&'a str>) -> impl Iterator<Item = SlaveView<'a>> {
+        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let all = state.slaves.range(from, Bound::Unbounded);
+        let in_pool: Slaves<'a> = match self.pool.as_ref().map(|name| state.pools.by_name.get(name)) {
+            None => Box::new(all),
+            Some(None) => Box::new(std::iter::empty()),
+            Some(Some(pool)) if pool.members.all => {
+                let mut is_elsewhere = named_by(state, |other| other.stack == pool.stack && other.uid != pool.uid);
+                Box::new(all.filter(move |slave| !is_elsewhere(&slave.id)))
+            }
+            Some(Some(pool)) => {
+                let named = pool.members.named.range::<_, str>((from, Bound::Unbounded));
+                Box::new(named.filter_map(|id| state.slaves.get(id)))
+            }
+        };
+        let found = in_pool.filter(|slave| {
+            self.search.is_in(&slave.id) || (slave.label != slave.id && self.search.is_in(&slave.label))
+        });
+        let fitting = match &self.status {
+            Some(status) => with_status(state, status, found),
+            None => Box::new(found),
+        };
+        fitting.map(|slave| slaves::view(state, slave))
+    }
+}
+
+/// Those of these slaves whose status has this name.
+fn with_status<'a>(state: &'a State, name: &str, slaves: impl Iterator<Item = &'a Arc<Slave>> + 'a) -> Slaves<'a> {
+    let reports = |slave: &&Arc<Slave>| !usage::is_silent(state, slave);
+    let (mut is_orphan, mut is_violating) = (orphans(state), violating(state));
+    match SlaveStatus::ALL.into_iter().find(|status| status.name() == name) {
+        Some(SlaveStatus::Silent) => Box::new(slaves.filter(move |slave| !reports(slave))),
+        Some(SlaveStatus::Orphan) => Box::new(slaves.filter(move |slave| is_orphan(&slave.id)).filter(reports)),
+        Some(SlaveStatus::Violating) => {
+            Box::new(slaves.filter(reports).filter(move |slave| is_violating(slave) && !is_orphan(&slave.id)))
+        }
+        Some(SlaveStatus::Active) => {
+            Box::new(slaves.filter(reports).filter(move |slave| !is_orphan(&slave.id) && !is_violating(slave)))
+        }
+        None => Box::new(std::iter::empty()),
+    }
+}
+
+/// Tells whether one of the pools that count names a slave. It must be asked in the order of GUIDs.
+fn named_by<'a>(state: &'a State, counts: impl Fn(&Pool) -> bool + 'a) -> impl FnMut(&Name) -> bool + 'a {
+    let others = state.pools.by_name.values().filter(|pool| !pool.members.named.is_empty() && !counts(pool));
+    let others: BTreeSet<&Name> = others.map(|pool| &pool.name).collect();
+    let mut named = state.pools.by_slave.iter().peekable();
+    move |id| {
+        while named.next_if(|(slave, _)| *slave < id).is_some() {}
+        named
+            .next_if(|(slave, _)| *slave == id)
+            .is_some_and(|(_, pools)| pools.len() > others.len() || pools.iter().any(|pool| !others.contains(pool)))
+    }
+}
+
+/// Tells whether a slave is in no pool of the active group. It must be asked in the order of GUIDs.
+pub(super) fn orphans(state: &State) -> impl FnMut(&Name) -> bool + '_ {
+    let is_active = |pool: &Pool| state.licensing.active_stacks.binary_search(&pool.stack).is_ok();
+    let mut is_named = placement::pool_for_all(state).is_none().then(|| named_by(state, is_active));
+    move |id| is_named.as_mut().is_some_and(|is_named| !is_named(id))
+}
+
+/// Tells whether a slave is in violation. Its pool is looked up only if the active stacks judge its warnings differently.
+fn violating(state: &State) -> impl FnMut(&Slave) -> bool + '_ {
+    let stacks = state.licensing.active_stacks.iter().filter_map(|id| state.licensing.stacks.get(id));
+    let stacks: Vec<_> = stacks.map(|stack| (stack, warning::affects_all(state, stack))).collect();
+    let mut by_history = BTreeMap::new();
+    move |slave| {
+        if !state.pools.has_warnings {
+            return false;
+        }
+        let (warnings, agreed) = *by_history.entry(slave.placement).or_insert_with(|| {
+            let warnings = warning::of_slave(state, slave).len();
+            let violated = stacks.iter().filter(|(stack, all)| *all || warning::is_violation(stack, warnings)).count();
+            (warnings, (violated == 0 || violated == stacks.len()).then_some(violated > 0))
+        });
+        agreed.unwrap_or_else(|| warning::is_violating(state, slave, warnings))
+    }
+}

@@ -1,0 +1,41 @@
+//! What an operator's overview is made of, from real nodes: hours, members, audit records, previews.
+
+use serde_json::Value;
+
+use super::harness::Cluster;
+use super::node::wait_for;
+
+fn list(value: &Value) -> Vec<Value> {
+    value.as_array().expect("a list").clone()
+}
+
+#[test]
+fn every_node_has_the_hours_the_audit_records_and_all_disks_also_after_a_restart() {
+    let mut cluster = Cluster::licensed(2);
+    cluster.report("A", 5);
+    cluster.nodes[1].stop();
+    cluster.nodes[1].start();
+    cluster.wait_ready(1);
+    cluster.report("A", 7);
+    assert!(cluster.cli(&["pool", "create", "web", "--quota", "1MB"]).status.success());
+    for node in 0..2 {
+        let hours = list(&cluster.get(node, "/api/v1/usage/hours")["hours"]);
+        assert_eq!(hours.iter().filter_map(|hour| hour["stacks"]["enterprise"].as_u64()).sum::<u64>(), 12);
+        wait_for("the audit records and the status of all members", || {
+            let mut audit = list(&cluster.get(node, "/api/v1/journal")["records"]);
+            audit.retain(|record| record["class"] == "audit");
+            let found = list(&cluster.get(node, "/api/v1/journal?audit=true&from=2020-01-01")["records"]);
+            let members = list(&cluster.view(node)["members"]);
+            let is_known = |member: &Value| {
+                let [free, total] = ["disk_free_bytes", "disk_total_bytes"].map(|field| member[field].as_u64());
+                free.is_some() && free <= total && member["behind_records"] == 0
+            };
+            if found == audit && members.iter().all(is_known) { Ok(()) } else { Err(format!("{found:?} {members:?}")) }
+        });
+    }
+    let beyond = cluster.get(0, &format!("/api/v1/journal?after={}", u64::MAX));
+    assert!(list(&beyond["records"]).is_empty());
+    let preview = cluster.cli(&["--dry-run", "pool", "edit", "web", "--quota", "2MB"]);
+    let words = String::from_utf8_lossy(&preview.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(words.contains("pool web quota_bytes 1 MB 2 MB"), "{words}");
+}

@@ -1,0 +1,97 @@
+//! A cluster in memory with a stack of 1,000 bytes a day, and short ways to fill and ask it.
+
+use std::cell::Cell;
+
+use quartermaster::domain::account::user::{Actor, Credential};
+use quartermaster::domain::command::Command;
+use quartermaster::domain::license::License;
+use quartermaster::domain::record::Outcome;
+use serde_json::{Value, json};
+
+use super::fixture::{BEGIN, Cluster, stamp};
+use crate::domain::world::{issuer, license, system};
+
+pub(super) const HOUR: u64 = 3_600_000;
+pub(super) const DAY: u64 = 24 * HOUR;
+/// The pool that comes with the stack.
+pub(super) const REST: &str = "auto_generated_pool_enterprise";
+
+pub(super) struct Estate {
+    pub(super) cluster: Cluster,
+    sequence: Cell<u64>,
+}
+
+impl Estate {
+    /// Under the newest rules, at 2026-11-22T10:00:00Z.
+    pub(super) fn new() -> Estate {
+        let estate = Estate::of_first_release();
+        estate.cluster.upgrade();
+        estate
+    }
+
+    pub(super) fn of_first_release() -> Estate {
+        let estate = Estate { cluster: Cluster::new(), sequence: Cell::new(0) };
+        estate.run(Command::TrustKey(issuer()));
+        estate.install(license("main", 1_000));
+        estate
+    }
+
+    pub(super) fn run(&self, command: Command) {
+        let admin = Actor { user: "admin".into(), credential: Credential::Password { version: 1 } };
+        let outcome = self.cluster.solo.submit(admin, None, command).outcome;
+        assert!(!matches!(outcome, Outcome::Refused(_)), "{outcome:?}");
+    }
+
+    pub(super) fn install(&self, license: License) {
+        self.run(Command::InstallLicense(Box::new(license)));
+    }
+
+    /// Lets time pass until so long after the beginning.
+    pub(super) fn at(&self, ms: u64) {
+        self.cluster.solo.set_time(stamp(BEGIN + ms));
+        self.cluster.solo.submit(system(), None, Command::Mark);
+    }
+
+    /// Sets cluster time back to so long after the beginning.
+    pub(super) fn set_back(&self, ms: u64) {
+        self.cluster.solo.set_time(stamp(BEGIN + ms));
+        self.run(Command::SetTime(self.cluster.solo.right_time()));
+    }
+
+    /// The answer to `METHOD PATH`, which must have this status.
+    pub(super) async fn ask(&self, status: u16, request: &str, body: Value) -> Value {
+        let (method, path) = request.split_once(' ').expect("a method and a path");
+        let (found, text) = self.cluster.ask_as("admin", method, &format!("/api/v1/{path}"), &body.to_string()).await;
+        assert_eq!(found, status, "{request}: {text}");
+        serde_json::from_str(&text).unwrap_or_default()
+    }
+
+    pub(super) async fn get(&self, path: &str) -> Value {
+        self.ask(200, &format!("GET {path}"), json!({})).await
+    }
+
+    pub(super) async fn refuses(&self, path: &str) {
+        assert_eq!(self.ask(400, &format!("GET {path}"), json!({})).await["error"]["done"], "no");
+    }
+
+    pub(super) async fn pool(&self, name: &str, quota: u64, slave: &str) {
+        self.ask(201, "POST pools", json!({"name": name, "stack": "enterprise", "quota": quota, "slaves": [slave]}))
+            .await;
+    }
+
+    pub(super) async fn report(&self, slave: &str, bytes: u64) {
+        self.report_rows(slave, json!([{"bytes": bytes, "host": slave}])).await;
+    }
+
+    pub(super) async fn report_rows(&self, slave: &str, rows: Value) {
+        self.sequence.set(self.sequence.get() + 1);
+        self.ask(200, "POST usage", json!({"slave": slave, "sequence": self.sequence.get(), "rows": rows})).await;
+    }
+}
+
+/// These fields of each item of a list, as a line.
+pub(super) fn lines(list: &Value, fields: &[&str]) -> Vec<String> {
+    let cell = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let line = |item: &Value| fields.iter().map(|field| cell(&item[field])).collect::<Vec<_>>().join(" ");
+    list.as_array().expect("a list").iter().map(line).collect()
+}

@@ -1,0 +1,154 @@
+//! Usage by hour, its changes from week to week, and the forecast.
+
+use quartermaster::domain::command::Command;
+use quartermaster::domain::license::License;
+use quartermaster::domain::time::Moment;
+use quartermaster::projection::slave_usage::SLAVES_PER_DAY;
+use quartermaster::projection::usage::NAMES_PER_DAY;
+use serde_json::json;
+
+use super::estate::{DAY, Estate, HOUR, lines};
+use super::fixture::{BEGIN, stamp};
+use crate::domain::world::{license, report, seats};
+
+async fn hours(estate: &Estate) -> Vec<String> {
+    lines(&estate.get("usage/hours").await["hours"], &["bytes"])
+}
+
+async fn forecast(estate: &Estate) -> Vec<String> {
+    lines(&estate.get("forecast").await["items"], &["kind", "name", "runs_out_at"])
+}
+
+#[tokio::test]
+async fn hours_begin_with_the_upgrade_and_outlast_a_wrong_clock() {
+    let estate = Estate::of_first_release();
+    estate.report("a", 1).await;
+    assert!(hours(&estate).await.is_empty());
+    estate.cluster.upgrade();
+    estate.report("a", 2).await;
+    estate.at(100 * DAY);
+    estate.report("a", 4).await;
+    assert_eq!(hours(&estate).await, [vec!["0"; 47], vec!["4"]].concat());
+    estate.set_back(2 * HOUR);
+    estate.report("a", 8).await;
+    assert_eq!(hours(&estate).await, ["2", "0", "8"]);
+}
+
+#[tokio::test]
+async fn an_hour_in_which_the_day_ends_has_the_bytes_of_both_days() {
+    let estate = Estate::new();
+    estate.report("a", 1).await;
+    let mut midnight = stamp(BEGIN + DAY);
+    midnight.at = Moment(BEGIN + HOUR / 2);
+    midnight.calendar.starts[0] = midnight.at;
+    estate.cluster.solo.set_time(midnight);
+    estate.report("a", 2).await;
+    assert_eq!(hours(&estate).await, ["3"]);
+    assert_eq!(lines(&estate.get("usage/days").await["days"], &["bytes"]), ["1", "2"]);
+}
+
+#[tokio::test]
+async fn changes_are_against_a_week_before_and_never_against_what_is_not_kept() {
+    let estate = Estate::new();
+    for (day, slave, bytes) in
+        [(0, "gone", 50), (0, "grew", 10), (0, "same", 99), (7, "grew", 70), (7, "new", 5), (7, "same", 99)]
+    {
+        estate.at(day * DAY);
+        estate.report(slave, bytes).await;
+    }
+    let early = json!({"day": "2026-11-28", "against": "2026-11-21", "kept_from": "2026-11-22", "rows": []});
+    assert_eq!(estate.get("usage/changes").await, early);
+    estate.at(8 * DAY);
+    for by in ["slave", "host"] {
+        let changes = estate.get(&format!("usage/changes?by={by}")).await;
+        assert_eq!(
+            lines(&changes["rows"], &["name", "before_bytes", "used_bytes"]),
+            ["grew 10 70", "gone 50 0", "new 0 5"]
+        );
+        let one = estate.get(&format!("usage/days?by={by}&name=new&limit=1")).await;
+        assert_eq!(one["days"][0]["rows"], json!([{"name": "new", "used_bytes": 5}]));
+    }
+    for bad in ["day=2026-12-01", "day=monday", "by=colour", "limit=-1"] {
+        estate.refuses(&format!("usage/changes?{bad}")).await;
+    }
+
+    for first in (0..SLAVES_PER_DAY).step_by(1_000) {
+        let reports: Vec<_> = (first..first + 1_000).map(|number| report(&format!("s{number}"), 1, 1)).collect();
+        estate.run(Command::ReportUsage { reports: reports.into() });
+    }
+    estate.at(9 * DAY);
+    assert_eq!(estate.get("usage/days?by=slave").await["kept_from"], "2026-12-01");
+    assert_eq!(estate.get("usage/days?by=host").await["kept_from"], "2026-11-22");
+}
+
+#[tokio::test]
+async fn a_name_that_was_summed_up_with_the_rest_did_not_grow_from_nothing() {
+    let estate = Estate::new();
+    estate
+        .report_rows("a", (0..NAMES_PER_DAY).map(|host| json!({"bytes": 1, "host": host.to_string()})).collect())
+        .await;
+    estate.report("late", 500).await;
+    estate.at(7 * DAY);
+    estate.report("late", 600).await;
+    let changes = estate.get("usage/changes?by=host&day=2026-11-29&limit=2").await;
+    assert_eq!(lines(&changes["rows"], &["name"]), ["(other)", "0"]);
+}
+
+#[tokio::test]
+async fn quotas_run_out_at_the_pace_of_the_last_hours() {
+    let estate = Estate::new();
+    estate.install(License { expires: Moment(BEGIN + 40 * DAY), ..license("extra", 0) });
+    estate.pool("web", 150, "a").await;
+    estate.report("a", 100).await;
+    estate.report("b", 20).await;
+    estate.at(HOUR + HOUR / 2);
+    assert_eq!(
+        forecast(&estate).await,
+        [
+            "pool web 2026-11-22T12:15:27.272Z",
+            "stack enterprise 2026-11-22T22:30:00.000Z",
+            "warnings web 2026-12-21T00:00:00.000Z",
+            "license extra 2027-01-01T10:00:00.000Z"
+        ]
+    );
+    estate.at(2 * HOUR);
+    assert_eq!(forecast(&estate).await.len(), 1, "nothing was reported lately");
+
+    let old = Estate::of_first_release();
+    old.report("a", 500).await;
+    assert_eq!(forecast(&old).await[0], "stack enterprise 2026-11-22T20:00:00.000Z", "the pace since midnight");
+}
+
+#[tokio::test]
+async fn a_violation_comes_when_it_was_forecast() {
+    for weekdays in [&[0][..], &[6], &[1, 2], &[0, 3, 5, 6], &[2, 3, 4, 5, 6]] {
+        let estate = Estate::new();
+        estate.pool("web", 1, "a").await;
+        let (mut day, mut forecasts) = (0, Vec::new());
+        while estate.get("pools/web").await["in_violation"] == false {
+            estate.report("a", if weekdays.contains(&(day % 7)) { 2 } else { 0 }).await;
+            forecasts.push(forecast(&estate).await);
+            day += 1;
+            estate.at(day * DAY);
+        }
+        let came = [format!("warnings web {}", stamp(BEGIN + day * DAY).calendar.starts[0])];
+        assert!(day > 6 && forecasts[6..].iter().all(|told| *told == came), "{weekdays:?}: {came:?} {forecasts:?}");
+        assert!(forecast(&estate).await.is_empty());
+    }
+}
+
+#[tokio::test]
+async fn seats_run_out_when_their_weekly_peak_grows() {
+    let estate = Estate::new();
+    estate.install(seats("desks", "review", 4, 0));
+    let take = async || {
+        estate.ask(201, "POST sessions", json!({})).await;
+        forecast(&estate).await
+    };
+    assert!(take().await.is_empty());
+    estate.at(7 * DAY);
+    assert!(take().await.is_empty(), "the first lease has ended");
+    assert_eq!(take().await, ["seats review 2026-12-14T00:00:00.000Z"]);
+    assert_eq!(take().await, ["seats review 2026-12-03T00:00:00.000Z"]);
+    assert_eq!(take().await, ["seats review 2026-11-29T10:00:00.000Z"]);
+}
