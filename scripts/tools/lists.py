@@ -41,7 +41,8 @@ def begin(by: Author) -> None:
     node = by.node
     by.password_file.write_text(PASSWORD, encoding="utf-8")
     places = ["--data-dir", node.data, "--operator-dir", by.home / "operator", "--peer", node.peer, "--api", node.api]
-    by.offline(0, "cluster", "init", *places, "--zone", "UTC", "--host", "127.0.0.1", "--admin-password-file", by.password_file)
+    names = ["--name", "lists", "--zone", "UTC", "--host", "127.0.0.1"]
+    by.offline(0, "cluster", "init", *places, *names, "--admin-password-file", by.password_file)
     node.start()
     by.token("admin", by.do(201, "POST", "/api/v1/tokens", {"label": "lists"})["token"])
     by.do(201, "POST", "/api/v1/keys", {"public_key": by.issuer("first"), "label": "first"})
