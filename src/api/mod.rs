@@ -188,6 +188,10 @@ pub trait Dialect: 'static {
     fn prepare(_cx: &Context, _head: &mut Head) -> Result<(), ApiError> {
         Ok(())
     }
+    /// Whether a request may take long, even if its route is quick.
+    fn is_long(_head: &Head) -> bool {
+        false
+    }
     /// Handles a request. A dialect can add steps here that all its routes share, before and after the handler.
     fn answer(call: &mut Call) -> impl Future<Output = router::Result> + Send {
         call.handle()

@@ -57,13 +57,14 @@ pub(super) async fn serve<D: Dialect>(cx: Arc<Context>, request: Request) -> Rep
     let counters = Arc::clone(&cx);
     let (path, result, mut rest) = match found {
         Ok((route, names)) => {
-            let deadline = head.deadline + if route.is_long { cx.limits.stream } else { Duration::ZERO };
+            let (is_long, is_quick) = if D::is_long(&head) { (true, false) } else { (route.is_long, route.is_quick) };
+            let deadline = head.deadline + if is_long { cx.limits.stream } else { Duration::ZERO };
             let write = head.method != Method::GET && head.method != Method::HEAD;
-            let (offload, _permit) = choose_runtime(&cx, &head, &body, route.is_quick);
+            let (offload, _permit) = choose_runtime(&cx, &head, &body, is_quick);
             // Boxed, because the surrounding futures would otherwise move all of it several times in each request.
             let handling = Box::pin(authenticate_and_handle::<D>(cx, Arc::clone(&head), (route, names), body));
             let outcome = match &offload {
-                None if route.is_quick => Ok(handling.await),
+                None if is_quick => Ok(handling.await),
                 None => timeout_at(deadline, handling).await,
                 Some(offload) => timeout_at(deadline, offload.run(handling)).await,
             };

@@ -2,13 +2,14 @@
 //! from arguments, which other users of the machine can read.
 
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use clap::Args;
 
 use super::{Failure, ask};
 use crate::agent::AgentSettings;
-use crate::client::{Client, ClientConfig, Credential, Secret};
+use crate::client::{AsOf, Client, ClientConfig, Credential, Secret};
 
 /// The default of `--addr`: a node on this machine.
 const DEFAULT_ADDR: &str = "https://127.0.0.1:8089";
@@ -41,12 +42,32 @@ pub(super) struct ClientOptions {
     /// Only show what a change would do; nothing is changed
     #[arg(long, global = true)]
     dry_run: bool,
+    /// Answer as of a record (8419), a time in the cluster's zone (2026-11-30T23:59) or the end of a day (2026-11-30)
+    #[arg(long, global = true, value_name = "WHEN")]
+    at: Option<String>,
+    /// The client that asks about the past. It knows which moment the answers were of.
+    #[arg(skip)]
+    past: OnceLock<Client>,
 }
 
 impl ClientOptions {
     /// A client that signs in.
     pub(super) fn connect(&self) -> Result<Client, Failure> {
-        self.client(self.credential()?)
+        let client = self.client(self.credential()?)?;
+        Ok(match &self.at {
+            Some(when) => self.past.get_or_init(|| client.at(when)).clone(),
+            None => client,
+        })
+    }
+
+    /// Whether the command asks about the past.
+    pub(super) const fn looks_back(&self) -> bool {
+        self.at.is_some()
+    }
+
+    /// The moment of the past that the last answer was of.
+    pub(super) fn answered_as_of(&self) -> Option<AsOf> {
+        self.past.get()?.answered_as_of()
     }
 
     /// A client without credentials, for health checks.
@@ -92,9 +113,7 @@ impl ClientOptions {
             user: given.user.or_else(|| file.user.clone().filter(|_| !own_credential)),
             password_file: given.password_file.or_else(|| from_file(&file.password_file)),
             token_file: given.token_file.or_else(|| from_file(&file.token_file)),
-            timeout: given.timeout,
-            reason: given.reason,
-            dry_run: given.dry_run,
+            ..given
         }
     }
 

@@ -18,6 +18,7 @@ Examples:
   quartermaster journal tail --actor jane -n 100
   quartermaster journal tail --after 0 --kind install_license -o json
   quartermaster journal show 17
+  quartermaster journal explain 17
   quartermaster journal verify
   quartermaster journal verify --data-dir /var/lib/quartermaster";
 
@@ -63,6 +64,11 @@ pub(super) enum JournalCommand {
         /// Only this outcome: done, refused or repeated
         #[arg(long)]
         outcome: Option<String>,
+    },
+    /// Say why a record came out as it did: the rule, its numbers, who held what, what would have made it pass
+    Explain {
+        /// Its position
+        seq: u64,
     },
     /// Show one record
     Show {
@@ -127,6 +133,7 @@ impl JournalCommand {
                     }
                 }
             }
+            JournalCommand::Explain { seq } => super::explain::run(context, &client, seq).await,
             JournalCommand::Show { seq } => {
                 let record = client.send(Request::get(["journal".to_owned(), seq.to_string()])).await?.json()?;
                 context.out.text(&format!("{record:#}\n"))

@@ -10,6 +10,7 @@ mod cluster;
 mod connect;
 mod csv;
 mod exit;
+mod explain;
 mod files;
 mod group;
 mod health;
@@ -19,6 +20,7 @@ mod license;
 mod list;
 mod man;
 mod message;
+mod past;
 mod pool;
 mod print;
 mod role;
@@ -190,6 +192,9 @@ impl Cli {
     /// When the command fails. The failure has the exit code.
     pub fn run(self) -> Result<(), Failure> {
         let Cli { client, output, command } = self;
+        if client.looks_back() {
+            past::check(&command)?;
+        }
         if client.is_dry_run() {
             if !command.can_preview() {
                 return Err(Failure::usage("this command has no --dry-run"));
@@ -209,7 +214,7 @@ impl Cli {
             .map_err(|error| Failure::failed(format!("cannot start the async runtime: {error}")))?;
         let ended = runtime.block_on(async {
             tokio::select! {
-                result = dispatch(command, &context) => result,
+                result = past::run(command, &context) => result,
                 interrupted = tokio::signal::ctrl_c() => Err(match interrupted {
                     Ok(()) => Failure::interrupted(),
                     Err(error) => Failure::failed(format!("signals cannot be received: {error}")),

@@ -57,7 +57,7 @@ async fn part(client: &Client, request: Request, field: &str) -> Result<Value, F
 /// Without a quorum, it may be stale.
 pub(super) async fn cluster(client: &Client) -> Result<Value, Failure> {
     let first = ask(client).await?;
-    if has_leader(&first) {
+    if has_leader(&first) || client.answered_as_of().is_some() {
         return Ok(first);
     }
     for node in client.nodes() {

@@ -56,11 +56,12 @@ impl Client {
         struct Shape {
             error: ApiError,
         }
-        let mut tried = Vec::new();
+        let (request, mut tried) = (self.dated(request)?, Vec::new());
         for index in self.node_order() {
             let (url, node) = (request.url_on(&self.inner.nodes[index])?, display_url(&self.inner.nodes[index]));
             let sent = self.inner.http.get(url).headers(self.headers(&request)).send();
             let why = match timeout(PIECE_TIMEOUT, sent).await {
+                Ok(Ok(response)) if !self.is_of_asked_moment(&request, &response) => super::past::OUTDATED.to_owned(),
                 Ok(Ok(response)) if response.status().is_success() => return Ok(Download { response, node }),
                 Ok(Ok(response)) => {
                     let status = response.status().as_u16();

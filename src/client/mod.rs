@@ -57,6 +57,7 @@ mod download;
 mod error;
 mod journal;
 mod pace;
+mod past;
 mod request;
 mod send;
 mod tls;
@@ -78,6 +79,7 @@ pub use download::Download;
 pub use error::{ApiError, Attempt, ClientError};
 pub use journal::{Journal, Newest};
 pub use pace::Pace;
+pub use past::AsOf;
 pub use request::{Reply, Request};
 pub use send::ANSWER_BYTES;
 pub(crate) use usage::Delivery;
@@ -170,6 +172,8 @@ pub struct Client {
     on_changes: Option<fn(&Reply)>,
     /// Whether writes are dry runs.
     dry_run: bool,
+    /// The moment that reads are as of; `None` for the present.
+    past: Option<Arc<past::Past>>,
 }
 
 struct Inner {
@@ -219,7 +223,7 @@ impl Client {
             attempt_timeout: config.attempt_timeout.unwrap_or(ATTEMPT_TIMEOUT),
             unreachable_patience: config.unreachable_patience.unwrap_or(UNREACHABLE_PATIENCE),
         };
-        Ok(Client { inner: Arc::new(inner), reason: None, on_changes: None, dry_run: false })
+        Ok(Client { inner: Arc::new(inner), reason: None, on_changes: None, dry_run: false, past: None })
     }
 
     /// The same client, whose writes carry a reason for the audit trail.

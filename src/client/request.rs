@@ -136,9 +136,14 @@ impl Request {
         self.method == Method::GET
     }
 
+    /// Whether it has this query parameter.
+    pub(super) fn has_query(&self, name: &str) -> bool {
+        self.query.iter().any(|(known, _)| known == name)
+    }
+
     /// The dry run of this request.
     pub(super) fn preview(mut self) -> Request {
-        let is_dry_run = self.query.iter().any(|(name, _)| name == "dry_run");
+        let is_dry_run = self.has_query("dry_run");
         if !self.is_read() && !is_dry_run && self.path.starts_with(&["api".to_owned(), "v1".to_owned()]) {
             self.path.insert(2, "dry-run".to_owned());
         }

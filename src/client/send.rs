@@ -31,6 +31,8 @@ enum AttemptResult {
     NotConnected(String),
     /// The request was sent, but there was no response.
     Lost(String),
+    /// The node was asked about the past, and answered with the present.
+    Outdated,
     /// The node cannot serve the request now; `unknown` means that a write may have been applied.
     Unserved { why: String, unknown: bool, retry_after: Option<Duration> },
 }
@@ -69,7 +71,8 @@ impl Client {
     }
 
     /// As [`Client::send`], with what the caller may need to know about the attempts.
-    pub(super) async fn deliver(&self, mut request: Request) -> Result<Delivered, ClientError> {
+    pub(super) async fn deliver(&self, request: Request) -> Result<Delivered, ClientError> {
+        let mut request = self.dated(request)?;
         if !request.is_read() && request.key.is_none() {
             request.key = Some(uuid::Uuid::new_v4().to_string());
         }
@@ -82,6 +85,7 @@ impl Client {
         let mut pause = PAUSE_FIRST;
         loop {
             tries.retry_after = None;
+            let (mut outdated, mut may_serve) = (false, false);
             for node in self.node_order() {
                 let asked = self.try_node(node, &request, deadline).await;
                 if let AttemptResult::Settled(result) = asked {
@@ -89,12 +93,14 @@ impl Client {
                     let repeated = tries.maybe_done;
                     return result.map(|delivered| Delivered { repeated, ..delivered });
                 }
+                outdated |= matches!(asked, AttemptResult::Outdated);
+                may_serve |= matches!(asked, AttemptResult::Lost(_) | AttemptResult::Unserved { .. });
                 tries.note(display_url(&self.inner.nodes[node]), asked, &request);
                 if Instant::now() + TRY_LEAST >= deadline {
                     return Err(tries.give_up(&request));
                 }
             }
-            if !tries.connected && begin.elapsed() >= self.inner.unreachable_patience {
+            if (outdated && !may_serve) || (!tries.connected && begin.elapsed() >= self.inner.unreachable_patience) {
                 return Err(tries.give_up(&request));
             }
             let wait = jittered(pause).max(tries.retry_after.unwrap_or_default());
@@ -115,7 +121,7 @@ impl Client {
         if let Some((_, body)) = &request.body {
             http = http.body(body.clone());
         }
-        let attempt = deadline.min(Instant::now() + self.inner.attempt_timeout + request.long_poll);
+        let attempt = deadline.min(Instant::now() + self.attempt_timeout(request));
         let response = match timeout_at(attempt, http.send()).await {
             Ok(Ok(response)) => response,
             Ok(Err(error)) if error.is_connect() => return AttemptResult::NotConnected(cause(&error)),
@@ -135,6 +141,9 @@ impl Client {
             // it may have counted the reports, and may itself be restored one day
             return AttemptResult::Unserved { why, unknown: true, retry_after: None };
         }
+        if !self.is_of_asked_moment(request, &response) {
+            return AttemptResult::Outdated;
+        }
         let unsure = response.headers().get("quartermaster-write").is_some_and(|write| write == "unknown");
         let body = match timeout_at(attempt, collect(response)).await {
             Ok(Ok(Some(body))) => body,
@@ -150,6 +159,13 @@ impl Client {
             return AttemptResult::Settled(Ok(Delivered { reply, repeated: false, nodes, cluster }));
         }
         interpret_error(name, status, retry_after, unsure, &body)
+    }
+
+    /// A node that rebuilds an earlier state gets most of the time, because the next one would have to begin anew.
+    fn attempt_timeout(&self, request: &Request) -> Duration {
+        let rebuilds = request.has_query("at") || request.has_query("explain");
+        let least = if rebuilds { self.inner.timeout / 3 * 2 } else { Duration::ZERO };
+        self.inner.attempt_timeout.max(least) + request.long_poll
     }
 
     pub(super) fn headers(&self, request: &Request) -> HeaderMap {
@@ -189,6 +205,10 @@ impl Tries {
         let why = match asked {
             AttemptResult::Settled(_) => return,
             AttemptResult::NotConnected(why) => why,
+            AttemptResult::Outdated => {
+                self.connected = true;
+                super::past::OUTDATED.to_owned()
+            }
             AttemptResult::Lost(why) => {
                 self.connected = true;
                 self.maybe_done |= !request.is_read();

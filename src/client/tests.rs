@@ -293,3 +293,18 @@ async fn a_journal_s_position_is_sent_with_the_cluster_that_it_belongs_to() {
         "{seen:?}"
     );
 }
+
+#[tokio::test]
+async fn the_present_is_never_taken_for_the_past() {
+    const THEN: Act = Act::Answer("200 OK\r\nquartermaster-at-record: 7\r\nquartermaster-at-time: then", "{}");
+    let (old, new) = (Node::start(&[Act::Answer("404 Not Found", ""), OK]).await, Node::start(&[THEN]).await);
+    for _ in 0..2 {
+        let refused = client(&[&old.url], 60_000).at(7).send(Request::get(["pools"])).await;
+        assert!(matches!(refused, Err(ClientError::NotServed { .. })), "{refused:?}");
+    }
+    let both = client(&[&old.url, &new.url], 60_000).at(7);
+    assert!(matches!(both.send(Request::delete(["pools", "web"])).await, Err(ClientError::Config(_))));
+    assert_eq!(old.seen().len(), 2, "it is asked once each time, and would have deleted the pool");
+    assert_eq!(both.send(Request::get(["pools"])).await.expect("an answer").node, new.url);
+    assert_eq!(both.answered_as_of(), Some(AsOf { record: 7, time: "then".to_owned() }));
+}

@@ -175,6 +175,13 @@ pub fn encode_chunks(state: &State) -> impl Iterator<Item = Vec<u8>> + '_ {
     chunks.map(move |chunk| codec::encode(format, &chunk))
 }
 
+/// Whether an encoded chunk holds slaves or the ids of their reports. Only its format and its variant are read.
+#[must_use]
+pub fn is_about_slaves(chunk: &[u8]) -> bool {
+    let kinds = [Chunk::Slaves(Vec::new()), Chunk::PoolUsers(Vec::new()), Chunk::ReportIds(Vec::new())];
+    kinds.iter().any(|kind| codec::encode(CHUNK_FORMAT, kind).get(1) == chunk.get(1))
+}
+
 /// Splits entries into chunks of at most [`PER_CHUNK`].
 fn chunked<I: Iterator>(
     mut entries: I,

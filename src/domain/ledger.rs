@@ -17,8 +17,8 @@ use super::refusal::Refusal;
 use super::slave::table::PREFETCHED;
 use super::state::{NEWEST_RULES, State};
 use super::time::{Moment, Stamp};
-use super::usage::apply;
 use super::usage::report::CountedReport;
+use super::usage::{apply, batch};
 use super::{checkpoint, deadline, decide, evolve, pass_time, seat};
 use crate::codec::{self, Malformed};
 
@@ -117,18 +117,48 @@ impl Ledger {
     /// When the bytes are not a record, it is not the next one, or it adopts rules that this build does not know.
     pub fn replay(&mut self, bytes: Bytes) -> Result<Applied, Malformed> {
         let record = Record::decode(&bytes)?;
-        let next = self.state.heads.seq + 1;
-        if record.seq != next {
-            return Err(Malformed::Value(format!("found record {} instead of {next}", record.seq)));
-        }
-        let stored = if let Outcome::Counted(batch) = &record.outcome {
-            self.apply_record(&record, &batch.reports(), bytes)
-        } else {
-            // Reports among other events are applied with those events.
-            self.apply_record(&record, &[], bytes)
-        };
-        known_rules(self.state.rules)?;
+        let stored = self.replay_decoded(&record, &record.outcome.reports(), bytes)?;
         Ok(Applied { record, stored })
+    }
+
+    /// Like [`Ledger::replay`], for a caller that has decoded the record and its [reports](Outcome::reports).
+    ///
+    /// # Errors
+    /// As [`Ledger::replay`].
+    pub fn replay_decoded(
+        &mut self,
+        record: &Record,
+        reports: &[CountedReport<'_>],
+        bytes: Bytes,
+    ) -> Result<Stored, Malformed> {
+        self.check_next(record.seq)?;
+        // Reports among other events are applied with those events.
+        let reports = if matches!(record.outcome, Outcome::Counted(_)) { reports } else { &[] };
+        let stored = self.apply_record(record, reports, bytes);
+        known_rules(self.state.rules)?;
+        Ok(stored)
+    }
+
+    /// Like [`Ledger::replay`], but passes over records about slaves and their usage. Licenses, seats, accounts and
+    /// settings do not depend on them. The rest of the state becomes wrong, the heads of the chains too.
+    ///
+    /// # Errors
+    /// As [`Ledger::replay`].
+    pub fn replay_without_usage(&mut self, stored: &Stored) -> Result<(), Malformed> {
+        self.check_next(stored.seq)?;
+        if !matches!(stored.bytes.first(), Some(&(batch::BATCH_FORMAT | batch::UNIFORM_FORMAT))) {
+            let record = Record::decode(&stored.bytes)?;
+            if !matches!(record.kind, CommandKind::ReportUsage | CommandKind::EditSlave | CommandKind::ForgetSlave) {
+                self.replay_decoded(&record, &[], stored.bytes.clone())?;
+            }
+        }
+        self.state.heads.seq = stored.seq;
+        Ok(())
+    }
+
+    fn check_next(&self, seq: u64) -> Result<(), Malformed> {
+        let next = self.state.heads.seq + 1;
+        if seq == next { Ok(()) } else { Err(Malformed::Value(format!("found record {seq} instead of {next}"))) }
     }
 
     /// SHA-256 over the canonical encoding of the whole state: equal on all nodes at the same position.

@@ -115,16 +115,6 @@ impl UsageHistory {
         self.add(&mut sums);
     }
 
-    /// Adds a record that is replayed, with the settings that it was written under. Its report batch may be the one of
-    /// the intent, with more names than the squash threshold allows in a history.
-    pub fn replay(&mut self, record: &Record, settings: &Settings) {
-        let mut reports = record.outcome.reports();
-        usage::squash(&mut reports, settings.squash_threshold);
-        let mut sums = Sums::default();
-        self.fold_record(record, &reports, &mut sums);
-        self.add(&mut sums);
-    }
-
     /// Adds a record, except for bytes of the open day. These go to `sums`, because most reports of one apply share
     /// their names, and must be [added](UsageHistory::add) after the last record. `decoded` has the record's
     /// [reports](Outcome::reports) if they are decoded already; if it is empty, they are read from the record.

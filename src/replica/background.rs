@@ -306,13 +306,16 @@ async fn wait_until_snapshot_known(raft: &Raft, shared: &Shared) -> bool {
     timeout(SNAPSHOT, known).await.is_ok()
 }
 
-/// Drops bulk records, whole days at a time, when they are too old or take too much space.
+/// Drops bulk records, whole days at a time, when they are too old or take too much space. Frees past states, too.
 pub(super) async fn sweep(shared: Arc<Shared>) {
     loop {
         sleep(SWEEP).await;
         let swept = Arc::clone(&shared);
-        let done = tokio::task::spawn_blocking(move || super::apply::retention::sweep(&swept)).await;
-        if let Ok(Err(error)) = done {
+        let done = tokio::task::spawn_blocking(move || {
+            swept.past.free_unused();
+            super::apply::retention::sweep(&swept)
+        });
+        if let Ok(Err(error)) = done.await {
             tracing::warn!(%error, "expired bulk records could not be dropped; will retry");
         }
     }

@@ -10,18 +10,18 @@ use crate::domain::command::{Command, Intent};
 use crate::domain::record::{Outcome, Record};
 
 /// The flusher writes only on request, so the disk has exactly what the test asked for.
-fn manual_pace() -> Pace {
+pub(super) fn manual_pace() -> Pace {
     let never = Duration::from_secs(1_000_000);
     Pace { write: never, flush: never, checkpoint: never, checkpoint_bytes: u64::MAX, keep_log_bytes: u64::MAX }
 }
 
-async fn reports(node: &Node, sequences: std::ops::RangeInclusive<u64>) {
+pub(super) async fn reports(node: &Node, sequences: std::ops::RangeInclusive<u64>) {
     for sequence in sequences {
         node.report("s1", sequence, 10).await.expect("an answer");
     }
 }
 
-async fn checkpoint(node: &Node) {
+pub(super) async fn checkpoint(node: &Node) {
     let shared = node.cluster.parts();
     let seq = node.applied_seq();
     shared.flusher.order(Order::Checkpoint);
@@ -35,7 +35,7 @@ async fn checkpoint(node: &Node) {
 }
 
 /// Reports from sequence `first` to 45. Then the log has only the last five of them, and a snapshot has the others.
-async fn reports_and_purge(node: &Node, first: u64) {
+pub(super) async fn reports_and_purge(node: &Node, first: u64) {
     reports(node, first..=40).await;
     checkpoint(node).await;
     let checkpointed = *node.cluster.parts().published.applied().borrow();

@@ -179,7 +179,7 @@ impl Cluster {
 
     /// For reads that may be old: a node that waits for a majority shows what it has. One that has just joined has
     /// nothing, not even users.
-    fn readable(&self) -> Result<&Arc<Shared>, Unavailable> {
+    pub(super) fn readable(&self) -> Result<&Arc<Shared>, Unavailable> {
         match self.shared.get() {
             Some(shared) if self.phase.borrow().runs() && !shared.published.newest().state.cluster_id.is_empty() => {
                 Ok(shared)
@@ -228,7 +228,7 @@ impl Cluster {
     /// # Errors
     /// When it cannot be read.
     pub async fn journal(&self, page: Page, wait: Duration) -> Result<Vec<Stored>, Unavailable> {
-        let shared = Arc::clone(self.serving()?);
+        let shared = Arc::clone(self.readable()?);
         let limit = page.limit.min(PAGE_RECORDS);
         let mut last_seq = shared.journal.subscribe();
         if *last_seq.borrow() <= page.after {
@@ -243,7 +243,7 @@ impl Cluster {
     /// # Errors
     /// When it cannot be read.
     pub async fn journal_back(&self, page: PageBack) -> Result<Vec<Stored>, Unavailable> {
-        let shared = Arc::clone(self.serving()?);
+        let shared = Arc::clone(self.readable()?);
         blocking(move || shared.journal.page_back(PageBack { limit: page.limit.min(PAGE_RECORDS), ..page })).await
     }
 
@@ -252,7 +252,7 @@ impl Cluster {
     /// # Errors
     /// When the journal cannot be read.
     pub async fn digest_at(&self, seq: u64) -> Result<Option<Hash>, Unavailable> {
-        let shared = Arc::clone(self.serving()?);
+        let shared = Arc::clone(self.readable()?);
         blocking(move || Ok(shared.journal.get(seq)?.map(|stored| stored.digest))).await
     }
 

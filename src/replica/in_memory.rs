@@ -1,8 +1,14 @@
 //! A replica without peers or disk, for API transcripts. Its user sets the clock, and ids are predictable.
 
+use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use super::apply::journal::Unreadable;
+use super::apply::state::{self, AppliedState};
+use super::past::{Archive, Past, Scope};
+use super::read::published_state::FrozenState;
 use super::{Answer, MemberStatus, Page, PageBack, Status, View};
 use crate::domain::account::user::Actor;
 use crate::domain::cluster::time::SetTime;
@@ -17,6 +23,7 @@ use crate::projection::usage::UsageHistory;
 /// A replica that keeps one ledger in memory.
 pub struct InMemory {
     inner: Mutex<Inner>,
+    pub(super) past: Past,
 }
 
 struct Inner {
@@ -25,6 +32,10 @@ struct Inner {
     stamp: Stamp,
     next: u64,
     journal: Vec<Stored>,
+    /// The chunks of each checkpoint, by position.
+    checkpoints: BTreeMap<u64, Vec<Vec<u8>>>,
+    /// The position up to which bulk records were dropped.
+    dropped: u64,
 }
 
 impl InMemory {
@@ -38,7 +49,10 @@ impl InMemory {
                 stamp,
                 next: 0,
                 journal: Vec::new(),
+                checkpoints: BTreeMap::new(),
+                dropped: 0,
             }),
+            past: Past::default(),
         }
     }
 
@@ -92,6 +106,25 @@ impl InMemory {
     pub fn right_time(&self) -> SetTime {
         let Stamp { at: to, calendar, .. } = self.lock().stamp;
         SetTime { to, calendar }
+    }
+
+    /// Keeps a checkpoint of the current state, in the bytes that a node writes.
+    pub fn checkpoint(&self) {
+        let mut inner = self.lock();
+        let (View { state, usage, .. }, mut chunks) = (inner.view(), Vec::new());
+        let seq = state.heads.seq;
+        let Ok(()) = state::chunks::<Infallible>(&FrozenState { state, usage, ..FrozenState::default() }, |chunk| {
+            chunks.push(chunk.to_vec());
+            Ok(())
+        });
+        inner.checkpoints.insert(seq, chunks);
+    }
+
+    /// Drops the bulk records up to a position, as a node does with old days.
+    pub fn drop_bulk(&self, upto: u64) {
+        let mut inner = self.lock();
+        inner.journal.retain(|stored| stored.seq > upto || stored.class == Class::Audit);
+        inner.dropped = upto;
     }
 
     /// The current state.
@@ -152,6 +185,29 @@ impl InMemory {
             problem: None,
             ..Status::default()
         }
+    }
+}
+
+impl Archive for InMemory {
+    fn dropped(&self) -> Result<u64, Unreadable> {
+        Ok(self.lock().dropped)
+    }
+
+    fn checkpoints(&self) -> Result<Vec<u64>, Unreadable> {
+        Ok(self.lock().checkpoints.keys().rev().copied().collect())
+    }
+
+    fn load(&self, seq: u64, scope: Scope) -> Option<AppliedState> {
+        let chunks = self.lock().checkpoints.get(&seq)?.clone();
+        Some(state::from_chunks(seq, chunks.into_iter().map(Ok), scope).expect("what was just encoded decodes"))
+    }
+
+    fn records(&self, page: Page) -> Result<Vec<Stored>, Unreadable> {
+        Ok(self.journal(page))
+    }
+
+    fn records_back(&self, page: PageBack) -> Result<Vec<Stored>, Unreadable> {
+        Ok(self.journal_back(page))
     }
 }
 

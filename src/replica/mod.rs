@@ -11,6 +11,7 @@ mod handle;
 pub mod in_memory;
 pub mod log;
 pub mod offline;
+pub mod past;
 mod peer_requests;
 pub mod peers;
 mod phase;

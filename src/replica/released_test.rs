@@ -21,7 +21,7 @@ use crate::store::StateDb;
 const AT_A_TIME: u64 = 500;
 
 /// Unpacks the data directory of a stopped node of the first release.
-fn released(to: &Path) -> Dirs {
+pub(super) fn released(to: &Path) -> Dirs {
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/f014c14/node.tar.gz");
     let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(to).status().expect("tar runs");
     assert!(unpacked.success());

@@ -16,6 +16,7 @@ use super::backup::Turns;
 use super::cluster::clock::Clock;
 use super::cluster::peer_status::PeerStatuses;
 use super::counters::Counters;
+use super::past::Past;
 use super::peers::Peers;
 use super::peers::messages::Build;
 use super::phase::Phase;
@@ -102,7 +103,9 @@ pub(super) struct Shared {
     /// Election timers.
     pub timing: Timing,
     /// All records that this node has.
-    pub journal: Journal,
+    pub journal: Arc<Journal>,
+    /// Questions about earlier states.
+    pub past: Past,
     /// The state that readers see.
     pub published: PublishedState,
     /// Cluster time.

@@ -25,6 +25,7 @@ use super::counters::Counters;
 use super::founding::{self, FirstCommand};
 use super::ignore;
 use super::log::{LogHandle, LogOptions, LogStore, SyncObserver};
+use super::past::Past;
 use super::peer_requests::PeerRequests;
 use super::peers::messages::{PeerCall, PeerReply};
 use super::peers::{Local, Peers, Security, ServeOptions, Timeouts, log_went_back, serve};
@@ -206,7 +207,8 @@ pub(super) async fn start(
         member: options.member.clone(),
         dirs: Dirs { root: options.dir.clone() },
         timing: options.timing,
-        journal: Journal::new(db, position.clone()),
+        journal: Arc::new(Journal::new(db, position.clone())),
+        past: Past::default(),
         published,
         clock,
         waiters: PendingProposals::new(options.node, fresh_run()),

@@ -1,5 +1,5 @@
-//! Checkpoints: files in the directory of the `state` database. Each is written once and never changed; the newest two
-//! are kept. A file gets its final name only when it, and every row up to its sequence number, is on disk.
+//! Checkpoints: files in the directory of the `state` database. Each is written once and never changed.
+//! A file gets its final name only when it, and every row up to its sequence number, is on disk.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read, Write};
@@ -23,8 +23,6 @@ const UNFINISHED: &str = "unfinished-checkpoint";
 const END: u32 = u32::MAX;
 /// The file is synced after this many bytes: the log syncs to the same disk, and must not wait for the whole file.
 const SYNC_BYTES: usize = 8 << 20;
-/// How many finished checkpoints are kept: the newest, and one to fall back on.
-const KEPT: usize = 2;
 
 /// A finished checkpoint.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -88,11 +86,10 @@ impl<'a> CheckpointWriter<'a> {
         Ok(())
     }
 
-    /// Makes the checkpoint and every row up to it durable, gives the file its final name, and removes all but the
-    /// newest two checkpoints.
+    /// Makes the checkpoint and every row up to it durable, and gives the file its final name.
     ///
     /// # Errors
-    /// When a file cannot be written, renamed or removed.
+    /// When a file cannot be written or renamed.
     pub fn finish(mut self) -> Result<(), StoreError> {
         let ended = self.end();
         ended.map_err(|error| StoreError::system(WHAT, &self.path, "write", &error))?;
@@ -100,11 +97,7 @@ impl<'a> CheckpointWriter<'a> {
         let _checkpoint_names = self.db.checkpoint_names.lock().unwrap_or_else(PoisonError::into_inner);
         let finished = path_of(self.db.dir(), self.seq);
         fs::rename(&self.path, &finished).map_err(|error| StoreError::system(WHAT, &finished, "finish", &error))?;
-        sync_dir(self.db.dir())?;
-        for old in Checkpoint::all(self.db.dir())?.iter().skip(KEPT) {
-            fs::remove_file(&old.path).map_err(|error| StoreError::system(WHAT, &old.path, "remove", &error))?;
-        }
-        Ok(())
+        sync_dir(self.db.dir())
     }
 
     fn end(&mut self) -> io::Result<()> {
@@ -112,6 +105,17 @@ impl<'a> CheckpointWriter<'a> {
         self.file.write_all(&self.chunks.to_be_bytes())?;
         self.file.flush()?;
         self.file.get_ref().sync_all()
+    }
+}
+
+impl StateDb {
+    /// Removes the checkpoint as of `seq`, if there is one. Whoever is reading it can finish.
+    ///
+    /// # Errors
+    /// When the file cannot be removed.
+    pub fn remove_checkpoint(&self, seq: u64) -> Result<(), StoreError> {
+        let _checkpoint_names = self.checkpoint_names.lock().unwrap_or_else(PoisonError::into_inner);
+        remove(&path_of(self.dir(), seq))
     }
 }
 
@@ -129,13 +133,7 @@ impl Checkpoint {
 
     /// Removes the unfinished checkpoint that a crash left, if any.
     pub(super) fn clear_unfinished(dir: &Path) -> Result<(), StoreError> {
-        let path = dir.join(UNFINISHED);
-        match fs::remove_file(&path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                Err(StoreError::system(WHAT, &path, "remove", &error))
-            }
-            Ok(()) | Err(_) => Ok(()),
-        }
+        remove(&dir.join(UNFINISHED))
     }
 
     /// Creates hard links to the finished checkpoints in another directory.
@@ -231,6 +229,13 @@ impl Iterator for CheckpointChunks {
         // After an error nothing more comes.
         self.ended = !matches!(next, Some(Ok(_)));
         next
+    }
+}
+
+fn remove(path: &Path) -> Result<(), StoreError> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(StoreError::system(WHAT, path, "remove", &error)),
+        Ok(()) | Err(_) => Ok(()),
     }
 }
 

@@ -15,6 +15,7 @@ mod newest_first;
 mod record_block;
 mod replacement;
 mod state_db;
+mod stretch;
 mod tuning;
 mod wal;
 

@@ -196,7 +196,7 @@ fn newest(db: &StateDb) -> Option<(u64, Vec<Vec<u8>>)> {
 }
 
 #[test]
-fn a_finished_checkpoint_is_durable_and_the_newest_two_stay() {
+fn a_finished_checkpoint_is_durable_and_stays_until_it_is_removed() {
     let dir = temporary();
     let db = made(&dir);
     assert!(newest(&db).is_none());
@@ -206,6 +206,7 @@ fn a_finished_checkpoint_is_durable_and_the_newest_two_stay() {
     let (_dir, after) = crash(&db);
     let (seq, chunks) = newest(&after).expect("a checkpoint");
     assert_eq!((seq, chunks.len(), chunks[4][0]), (30, 5, 4));
+    db.remove_checkpoint(10).and_then(|()| db.remove_checkpoint(10)).expect("it is removed, or gone already");
     let kept: Vec<_> = db.checkpoints().expect("reads").iter().map(super::Checkpoint::seq).collect();
     assert_eq!(kept, [30, 20]);
     checkpoint(&db, 40, 0);

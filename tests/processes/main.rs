@@ -18,6 +18,7 @@ mod logins;
 mod membership;
 mod node;
 mod overview;
+mod past;
 mod released;
 mod seats;
 mod secrets;

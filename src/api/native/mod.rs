@@ -1,7 +1,9 @@
 //! Our own API, `/api/v1`: JSON over HTTP. It is a dialect, so that it has the same trait, errors, metrics and tests as
 //! the APIs of the products.
 
+mod as_of;
 mod errors;
+mod explain;
 mod fast_json;
 mod handlers;
 pub mod journal_view;
@@ -50,9 +52,19 @@ impl Dialect for Native {
         Ok(())
     }
 
+    fn is_long(head: &Head) -> bool {
+        as_of::is_asked(head)
+    }
+
     async fn answer(call: &mut Call) -> Result {
-        let reply =
-            if call.head.dry_run { Box::pin(handlers::dry_run::answer(call)).await? } else { call.handle().await? };
+        // The rare ways are boxed, so that they do not enlarge the future of every request.
+        let reply = if as_of::is_asked(&call.head) {
+            Box::pin(as_of::answer(call)).await?
+        } else if call.head.dry_run {
+            Box::pin(handlers::dry_run::answer(call)).await?
+        } else {
+            call.handle().await?
+        };
         handlers::with_age(call, reply)
     }
 

@@ -94,6 +94,7 @@ fn parameters(route: &Route) -> Vec<Value> {
     let mut all: Vec<Value> =
         names.map(|name| json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}})).collect();
     let query = route.query.iter().copied().chain((route.method == "GET").then_some("consistency"));
+    let query = query.chain(super::as_of::has_past(route).then_some("at"));
     all.extend(query.map(|name| {
         let (says, schema) = of_route(route, name).unwrap_or_else(|| (describe(name), kind(name)));
         json!({"name": name, "in": "query", "description": says, "schema": schema})
@@ -132,6 +133,8 @@ fn of_route(route: &Route, name: &str) -> Option<(&'static str, Value)> {
 
 fn describe(name: &str) -> &'static str {
     match name {
+        "at" => "answer as of this record, time or end of a day; see Quartermaster-At-Record and Quartermaster-At-Time",
+        "explain" => "add the rule, its numbers, who held what, and what would have made the request pass",
         "limit" => "at most so many; 0 means all, streamed",
         "after" => "begin after this: the last page's `next`",
         "all" => "everything, streamed",
@@ -150,7 +153,7 @@ fn describe(name: &str) -> &'static str {
 fn kind(name: &str) -> Value {
     match name {
         "limit" | "wait_ms" | "seq" | "before" => json!({"type": "integer", "minimum": 0}),
-        "all" => json!({"type": "boolean"}),
+        "all" | "explain" => json!({"type": "boolean"}),
         "series" => json!({"type": "string", "enum": ["true", "false"]}),
         "consistency" => json!({"type": "string", "enum": ["linearizable", "stale"]}),
         "by" => json!({"type": "string", "enum": ["pool", "stack", "slave", "sourcetype", "host", "source", "index"]}),

@@ -355,6 +355,8 @@ pub static ROUTES: &[Route] = &[
         .query(&["seq"]),
     later("GET", "/api/v1/journal/{seq}", READ_JOURNAL, |call| Box::pin(journal::get(call)))
         .says("getRecord", "One record of the journal")
-        .gives(one::<schema::JournalRecord>()),
+        .gives(one::<schema::JournalRecord>())
+        .query(&["explain"])
+        .long(),
     now("GET", "/api/v1/openapi.json", SOMEBODY, openapi).says("openapi", "This document").gives(Shape::OpenApi),
 ];

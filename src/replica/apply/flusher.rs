@@ -11,6 +11,7 @@ use ::metrics::gauge;
 use tokio::sync::{oneshot, watch};
 
 use super::journal::{Position, Unreadable};
+use super::kept_checkpoints;
 use crate::metrics;
 use crate::replica::ignore;
 use crate::replica::phase::Phase;
@@ -20,6 +21,13 @@ use crate::replica::shared::Shared;
 const ORDERS_WAITING: usize = 64;
 /// How many nodes of a cluster write their checkpoints at different times: the largest usual size of a cluster.
 const PHASES: u64 = 5;
+/// A state whose checkpoint has at most so many bytes is small: it is written in a moment, so it gets extra checkpoints
+/// for questions about the past.
+const SMALL_BYTES: u64 = 32 << 20;
+/// The least log bytes before an extra checkpoint.
+const EXTRA_BYTES: u64 = 16 << 20;
+/// The log also grows by so many times the checkpoint's size before it, so that it costs next to nothing.
+const EXTRA_TIMES: u64 = 32;
 
 /// How often data is written, flushed and checkpointed, and how much of the log is kept.
 #[derive(Debug, Clone, Copy)]
@@ -102,6 +110,7 @@ impl Flusher {
             // All nodes apply the same bytes. Without different offsets, all would be slow at the same time.
             checkpoint_offset: pace.checkpoint_bytes / PHASES * (shared.node % PHASES),
             bytes_at_checkpoint: 0,
+            extra: Extra::from_now(shared),
             checkpoint: None,
         };
         let thread = std::thread::Builder::new().name("write-behind".to_owned()).spawn(move || worker.run(&orders))?;
@@ -147,8 +156,39 @@ struct Worker {
     checkpoint_offset: u64,
     /// The counted log bytes when the last checkpoint began.
     bytes_at_checkpoint: u64,
+    extra: Extra,
     /// The thread that writes the last checkpoint.
     checkpoint: Option<JoinHandle<()>>,
+}
+
+/// When the next extra checkpoint is due. They do not move the regular ones, which nodes write at different times.
+struct Extra {
+    /// The applied log bytes at the last checkpoint of either kind.
+    log_bytes: u64,
+    /// Where the last day had been closed then.
+    day_closed: Option<u64>,
+    /// The size of that checkpoint, once it is known.
+    bytes: Option<u64>,
+}
+
+impl Extra {
+    fn from_now(shared: &Shared) -> Extra {
+        let day_closed = shared.journal.position().days.last().map(|(_, seq)| *seq);
+        Extra { log_bytes: shared.counters.log_bytes(), day_closed, bytes: None }
+    }
+
+    /// Whether the state is small, and a day has begun or the log has grown enough.
+    fn is_due(&mut self, shared: &Shared) -> bool {
+        self.bytes = self.bytes.or_else(|| newest_bytes(shared).ok());
+        let Some(bytes) = self.bytes.filter(|bytes| *bytes <= SMALL_BYTES) else { return false };
+        let now = Extra::from_now(shared);
+        now.day_closed != self.day_closed || now.log_bytes - self.log_bytes >= EXTRA_BYTES.max(EXTRA_TIMES * bytes)
+    }
+}
+
+/// The size of the newest checkpoint.
+fn newest_bytes(shared: &Shared) -> Result<u64, Unreadable> {
+    shared.journal.with_db(|db| db.newest_checkpoint()?.map_or(Ok(0), |newest| newest.bytes()))
 }
 
 impl Worker {
@@ -184,6 +224,9 @@ impl Worker {
         };
         match done.map(|()| self.checkpoint_due()) {
             Ok(Ok(true)) => self.checkpoint(),
+            Ok(Ok(false)) if !self.is_writing_checkpoint() && self.extra.is_due(&self.shared) => {
+                self.write_checkpoint()
+            }
             Ok(Ok(false)) => {}
             Ok(Err(error)) => failed("the last checkpoint cannot be read", error),
             Err(error) => failed("the journal cannot be written", error),
@@ -203,9 +246,7 @@ impl Worker {
         if !self.pace.is_checkpoint_due(grown, since, 0) {
             return Ok(false);
         }
-        let newest =
-            self.shared.journal.with_db(|db| db.newest_checkpoint()?.map_or(Ok(0), |newest| newest.bytes()))?;
-        Ok(self.pace.is_checkpoint_due(grown, since, newest))
+        Ok(self.pace.is_checkpoint_due(grown, since, newest_bytes(&self.shared)?))
     }
 
     fn counted(&self) -> u64 {
@@ -228,7 +269,7 @@ impl Worker {
         Ok(position)
     }
 
-    /// Writes a checkpoint of the published state in a thread of its own, because a large state takes seconds.
+    /// Begins a regular checkpoint.
     fn checkpoint(&mut self) {
         // two would write to the same file
         if self.is_writing_checkpoint() {
@@ -236,6 +277,12 @@ impl Worker {
         }
         self.last = Instant::now();
         self.bytes_at_checkpoint = self.counted();
+        self.write_checkpoint();
+    }
+
+    /// Writes a checkpoint of the published state in a thread of its own, because a large state takes seconds.
+    fn write_checkpoint(&mut self) {
+        self.extra = Extra::from_now(&self.shared);
         let shared = Arc::clone(&self.shared);
         let work = move || {
             let frozen = shared.published.newest();
@@ -245,11 +292,12 @@ impl Worker {
             }
             let seq = frozen.state.heads.seq;
             // The rows up to the checkpoint must be in the database before it becomes valid.
-            let done = shared.journal.write_tail().and_then(|_| {
+            let done = shared.journal.write_tail().and_then(|position| {
                 shared.journal.with_db(|db| {
                     let mut writer = db.begin_checkpoint(seq)?;
                     super::state::chunks(&frozen, |chunk| writer.put(chunk))?;
-                    writer.finish()
+                    writer.finish()?;
+                    kept_checkpoints::thin_out(db, &position.days, &frozen.state.settings)
                 })
             });
             match done {

@@ -2,6 +2,7 @@
 
 pub(super) mod flusher;
 pub(super) mod journal;
+pub(super) mod kept_checkpoints;
 pub(super) mod retention;
 pub(super) mod snapshot;
 pub(super) mod state;

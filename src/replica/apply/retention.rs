@@ -3,6 +3,7 @@
 
 use super::flusher::Order;
 use super::journal::{Position, Unreadable};
+use super::kept_checkpoints;
 use crate::domain::cluster::settings::Settings;
 use crate::domain::time::Day;
 use crate::replica::shared::Shared;
@@ -28,14 +29,21 @@ pub(in crate::replica) fn sweep(shared: &Shared) -> Result<(), Unreadable> {
 
 /// Drops what is due. Returns whether that has to wait for a checkpoint: a restart replays the rows after the newest one,
 /// so only rows before it may be dropped.
-fn sweep_db(db: &StateDb, position: &Position, settings: &Settings, today: Day) -> Result<bool, StoreError> {
+pub(in crate::replica) fn sweep_db(
+    db: &StateDb,
+    position: &Position,
+    settings: &Settings,
+    today: Day,
+) -> Result<bool, StoreError> {
     let dropped = dropped(db)?;
-    let Some(upto) = due(position, settings, today, dropped, db.sizes().tables) else { return Ok(false) };
+    let bytes = db.sizes().tables + kept_checkpoints::bytes(db)?;
+    let Some(upto) = due(position, settings, today, dropped, bytes) else { return Ok(false) };
     if db.newest_checkpoint()?.is_none_or(|checkpoint| checkpoint.seq() < upto) {
         return Ok(true);
     }
     tracing::info!(first = dropped + 1, last = upto, "dropping expired bulk records; their days' chain heads stay");
     db.drop_range(Retention::Bulk, dropped + 1, upto, &[(DROPPED_KEY, &upto.to_be_bytes())])?;
+    kept_checkpoints::thin_out(db, &position.days, settings)?;
     Ok(false)
 }
 

@@ -4,12 +4,15 @@ use std::sync::Arc;
 
 use super::journal::{POSITION_KEY, Position, stored};
 use crate::codec;
-use crate::domain::checkpoint::{Loader, encode_chunks};
+use crate::domain::checkpoint::{Loader, encode_chunks, is_about_slaves};
 use crate::domain::command::Intent;
 use crate::domain::ledger::{Applied, Ledger};
 use crate::domain::origin::ORIGINS;
+use crate::domain::record::{Record, Stored};
 use crate::domain::time::Stamp;
+use crate::domain::usage::squash;
 use crate::projection::usage::{Sums, UsageHistory};
+use crate::replica::past::Scope;
 use crate::replica::read::published_state::FrozenState;
 use crate::store::{Checkpoint, REPLACE, StateDb, StoreError};
 
@@ -82,15 +85,34 @@ impl AppliedState {
 
     /// Applies a stored row, and verifies that it continues the journal's chain.
     pub(in crate::replica) fn replay_row(&mut self, row: crate::store::StoredRow) -> Result<(), Unloadable> {
-        let seq = row.seq;
-        let damaged = |what: &str| Unloadable::Damaged(format!("row {seq} of the journal {what}"));
-        let stored = stored(row).map_err(|error| damaged(&error.to_string()))?;
-        let Applied { record, stored: replayed } =
-            self.ledger.replay(stored.bytes.clone()).map_err(|error| damaged(&error.to_string()))?;
-        if replayed != stored {
-            return Err(damaged("does not continue the chain before it"));
+        let stored = stored(row).map_err(|error| Unloadable::Damaged(error.to_string()))?;
+        self.replay(&[stored], Scope::Everything).map_err(Unloadable::Damaged)
+    }
+
+    /// Applies stored records. With [`Scope::Everything`], verifies that they continue the journal's chain.
+    pub(in crate::replica) fn replay(&mut self, records: &[Stored], scope: Scope) -> Result<(), String> {
+        let mut sums = Sums::default();
+        for stored in records {
+            let replayed = match scope {
+                Scope::Everything => self.replay_one(stored, &mut sums),
+                Scope::WithoutUsage => self.ledger.replay_without_usage(stored).map_err(|error| error.to_string()),
+            };
+            replayed.map_err(|what| format!("row {} of the journal {what}", stored.seq))?;
         }
-        self.usage.replay(&record, &self.ledger.state.settings);
+        self.usage.add(&mut sums);
+        Ok(())
+    }
+
+    fn replay_one(&mut self, stored: &Stored, sums: &mut Sums) -> Result<(), String> {
+        let record = Record::decode(&stored.bytes).map_err(|error| error.to_string())?;
+        let mut reports = record.outcome.reports();
+        let replayed = self.ledger.replay_decoded(&record, &reports, stored.bytes.clone());
+        if replayed.map_err(|error| error.to_string())? != *stored {
+            return Err("does not continue the chain before it".to_owned());
+        }
+        // The record may hold the request's own rows, with more names than a history takes.
+        squash(&mut reports, self.ledger.state.settings.squash_threshold);
+        self.usage.fold_record(&record, &reports, sums);
         self.usage.read_counters(&record, &self.ledger.state);
         Ok(())
     }
@@ -122,14 +144,23 @@ pub(in crate::replica) fn chunks<E>(
 }
 
 /// Reads a checkpoint.
-fn read(checkpoint: &Checkpoint) -> Result<AppliedState, Unloadable> {
-    let seq = checkpoint.seq();
+pub(in crate::replica) fn read(checkpoint: &Checkpoint, scope: Scope) -> Result<AppliedState, Unloadable> {
+    from_chunks(checkpoint.seq(), checkpoint.chunks()?, scope)
+}
+
+/// Reads the chunks of the checkpoint at `seq`.
+pub(in crate::replica) fn from_chunks(
+    seq: u64,
+    chunks: impl Iterator<Item = Result<Vec<u8>, StoreError>>,
+    scope: Scope,
+) -> Result<AppliedState, Unloadable> {
     let damaged = |what: &str| Unloadable::Damaged(format!("the checkpoint at record {seq} {what}"));
     let broken = |error: codec::Malformed| damaged(&format!("does not decode: {error}"));
     let (mut state, mut usage, mut slaves, mut hours) = (Loader::default(), Vec::new(), Vec::new(), Vec::new());
-    for chunk in checkpoint.chunks()? {
+    for chunk in chunks {
         let chunk = chunk?;
         match chunk.split_first() {
+            Some((&tag, chunk)) if scope == Scope::WithoutUsage && (tag != STATE || is_about_slaves(chunk)) => {}
             Some((&STATE, chunk)) => state.take(chunk).map_err(broken)?,
             Some((&USAGE, chunk)) => usage.extend_from_slice(chunk),
             Some((&SLAVES, chunk)) => slaves.extend_from_slice(chunk),
@@ -140,6 +171,9 @@ fn read(checkpoint: &Checkpoint) -> Result<AppliedState, Unloadable> {
     let state = state.finish().map_err(broken)?;
     if state.heads.seq != seq {
         return Err(damaged("belongs to another position"));
+    }
+    if scope == Scope::WithoutUsage {
+        return Ok(AppliedState { ledger: Ledger { state }, usage: UsageHistory::default() });
     }
     let mut usage: UsageHistory = codec::decode(USAGE_FORMAT, &usage).map_err(broken)?;
     if !hours.is_empty() {
@@ -167,7 +201,7 @@ pub(in crate::replica) fn load(
         .map_err(|error| Unloadable::Damaged(format!("the state database's position does not decode: {error}")))?;
     let mut applied_state = AppliedState::default();
     for checkpoint in db.checkpoints()?.iter().filter(|checkpoint| checkpoint.seq() <= position.seq) {
-        match read(checkpoint) {
+        match read(checkpoint, Scope::Everything) {
             Ok(read) => {
                 applied_state = read;
                 break;

@@ -12,6 +12,7 @@ mod logins;
 mod manual;
 mod openapi;
 mod pages;
+mod past;
 mod proposals;
 mod resent;
 mod routes;

@@ -5,7 +5,7 @@ mod admin_reset;
 mod batches;
 mod bounds;
 mod checkpoints;
-mod golden;
+pub(crate) mod golden;
 mod invariants;
 mod projection_properties;
 mod properties;

@@ -4,7 +4,7 @@ use hyper::http::uri::Authority;
 use hyper::{StatusCode, Uri};
 
 use super::{Call, Result, bad_body, done};
-use crate::api::native::schema;
+use crate::api::native::{as_of, schema};
 use crate::api::reply::Reply;
 use crate::api::submit::needs_upgrade;
 use crate::domain::cluster::node::{CreateTicket, TicketCommand};
@@ -23,7 +23,9 @@ const TICKET_TTL_MS: u64 = 3_600_000;
 const SLIGHT_MS: u64 = 1_000;
 
 pub(in crate::api::native) fn get(call: &Call) -> Result {
-    Ok(Reply::ok(&cluster(call, &call.view().state)))
+    let state = &call.view().state;
+    let cluster = cluster(call, state);
+    Ok(Reply::ok(&if as_of::is_asked(&call.head) { as_of::cluster(cluster, state) } else { cluster }))
 }
 
 pub(in crate::api::native) async fn revoke_ticket(call: &mut Call) -> Result {
@@ -154,7 +156,7 @@ fn cluster(call: &Call, state: &State) -> schema::Cluster {
         leader: status.leader,
         quorum_lost_ms: status.quorum_lost.map(|lost| u64::try_from(lost.as_millis()).unwrap_or(u64::MAX)),
         removed: status.is_removed,
-        term: status.term,
+        term: Some(status.term),
         members: status.members.iter().map(|member| self::member(member, status.node, state.heads.seq)).collect(),
         applied_seq: state.heads.seq,
         digest: hex(&state.journal_digest()),

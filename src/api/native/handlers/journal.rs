@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::journal_filter::Filter;
 use super::{Call, Result, missing};
 use crate::api::error::BadRequest;
-use crate::api::native::{errors, journal_view, schema};
+use crate::api::native::{as_of, errors, explain, journal_view, schema};
 use crate::api::reply::Reply;
 use crate::api::{consistency, shown};
 use crate::domain::name::hex;
@@ -50,7 +50,7 @@ pub(in crate::api::native) async fn list(call: &mut Call) -> Result {
         page.next = before.saturating_sub(1).min(last);
         return newest(call, &filter, page, usize::try_from(limit).unwrap_or(usize::MAX)).await;
     }
-    let until = Instant::now() + Duration::from_millis(wait_ms);
+    let until = Instant::now() + Duration::from_millis(if filter.then.is_some() { 0 } else { wait_ms });
     let mut scanned = 0;
     loop {
         let left =
@@ -163,7 +163,7 @@ async fn fill(
 /// The record as the API shows it, if it fits.
 fn fitting(stored: &Stored, filter: &Filter, state: &State) -> Result<Option<schema::JournalRecord>> {
     let record = decode(stored)?;
-    Ok(filter.fits(&record).then(|| journal_view::record(stored, &record, state)))
+    Ok(filter.fits(&record).then(|| journal_view::record(stored, &record, filter.then.as_deref().unwrap_or(state))))
 }
 
 pub(super) fn decode(stored: &Stored) -> Result<Record> {
@@ -178,15 +178,21 @@ pub(in crate::api::native) async fn digest(call: &Call) -> Result {
     let seq = call.head.number("seq")?.unwrap_or(state.heads.seq);
     let digest =
         if seq == state.heads.seq { Some(state.journal_digest()) } else { call.cx.replica.digest_at(seq).await? };
+    let digest = digest.filter(|_| !as_of::is_later(call, seq));
     let digest = digest.ok_or_else(|| missing("journal position", &seq.to_string()))?;
     Ok(Reply::ok(&schema::Digest { seq, digest: hex(&digest) }))
 }
 
-pub(in crate::api::native) async fn get(call: &Call) -> Result {
+pub(in crate::api::native) async fn get(call: &mut Call) -> Result {
     let seq = call.number()?;
     let gone = || missing("journal record", &seq.to_string());
-    let after = seq.checked_sub(1).ok_or_else(gone)?;
+    let after = seq.checked_sub(1).filter(|_| !as_of::is_later(call, seq)).ok_or_else(gone)?;
     let stored = call.cx.replica.journal(Page { after, limit: 1 }, Duration::ZERO).await?;
     let stored = stored.first().filter(|stored| stored.seq == seq).ok_or_else(gone)?;
-    Ok(Reply::ok(&journal_view::record(stored, &decode(stored)?, &call.view().state)))
+    let record = decode(stored)?;
+    let mut shown = journal_view::record(stored, &record, &call.view().state);
+    if call.head.flag("explain")? {
+        shown.explanation = Some(explain::explain(call, stored, &record).await?);
+    }
+    Ok(Reply::ok(&shown))
 }

@@ -1,6 +1,7 @@
 //! Which records of the journal a client asks for, and between which positions they can be.
 
 use std::ops::{Range, RangeInclusive};
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -8,10 +9,11 @@ use serde_json::Value;
 use super::journal::decode;
 use super::{Call, Result};
 use crate::api::error::BadRequest;
-use crate::api::native::{journal_view, times};
+use crate::api::native::{as_of, journal_view, times};
 use crate::api::refusal_messages;
 use crate::domain::command::CommandKind;
 use crate::domain::record::{Outcome, Record};
+use crate::domain::state::State;
 use crate::domain::time::{Moment, NEVER};
 use crate::projection::subject::Subject;
 use crate::replica::{Page, Replica, zone_or_utc};
@@ -27,6 +29,8 @@ pub(super) struct Filter {
     pub(super) is_audit_only: bool,
     /// No record outside of these positions fits.
     pub(super) positions: Range<u64>,
+    /// With `at`: the state of then. The journal ends there, and pools have their names from it.
+    pub(super) then: Option<Arc<State>>,
 }
 
 impl Filter {
@@ -45,6 +49,7 @@ impl Filter {
             return Err(BadRequest::BadQuery { name: "from", what: "it is later than `to`".to_owned() }.into());
         }
         let (end, is_in_order) = (state.heads.seq + 1, state.times_set == 0);
+        let then = as_of::is_asked(&call.head).then(|| Arc::clone(state));
         call.view = None;
         let mut positions = 1..u64::MAX;
         if is_in_order && from.or(to).is_some() {
@@ -52,7 +57,10 @@ impl Filter {
             let beyond = first_from(&call.cx.replica, times.end().plus_ms(1), positions.start..end).await?;
             positions.end = if beyond < end { beyond } else { u64::MAX };
         }
-        Ok(Filter { kind, actor, outcome, object, times, is_audit_only, positions })
+        if then.is_some() {
+            positions.end = positions.end.min(end);
+        }
+        Ok(Filter { kind, actor, outcome, object, times, is_audit_only, positions, then })
     }
 
     pub(super) fn fits(&self, record: &Record) -> bool {

@@ -60,6 +60,7 @@ pub fn record(stored: &Stored, record: &Record, state: &State) -> JournalRecord 
         origin: record.details.as_ref().map(|details| origin(&details.origin)),
         asked: record.details.as_ref().and_then(|details| details.refused_request.as_ref()).map(asked),
         digest: hex(&stored.digest),
+        explanation: None,
     }
 }
 

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::{Ancestor, Backups};
+use super::{Ancestor, Backups, Explanation};
 
 /// The cluster's settings.
 #[derive(Debug, Serialize, ToSchema)]
@@ -96,8 +96,8 @@ pub struct Cluster {
     /// Whether the answering node was removed from the cluster; absent if not.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub removed: bool,
-    /// The Raft term.
-    pub term: u64,
+    /// The Raft term; null only with `at`.
+    pub term: Option<u64>,
     /// The members.
     pub members: Vec<Member>,
     /// The answering node's last applied record.
@@ -129,13 +129,13 @@ pub struct Cluster {
 }
 
 /// One member.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Default, Serialize, ToSchema)]
 pub struct Member {
     /// Its id.
     pub id: u64,
     /// Its name.
     pub name: String,
-    /// `leader`, `follower` or `learner`.
+    /// `leader`, `follower` or `learner`; with `at`, `unknown`.
     pub role: &'static str,
     /// The last record that it was known to have applied.
     pub applied_seq: Option<u64>,
@@ -306,4 +306,7 @@ pub struct JournalRecord {
     pub asked: Option<Asked>,
     /// The journal's digest up to and with this record.
     pub digest: String,
+    /// Why it came out so; only with `explain=true`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub explanation: Option<Explanation>,
 }

@@ -4,6 +4,7 @@
 mod account;
 mod backup;
 mod cluster;
+mod explanation;
 mod license;
 mod outlook;
 mod pool;
@@ -13,6 +14,7 @@ mod usage;
 pub use account::*;
 pub use backup::*;
 pub use cluster::*;
+pub use explanation::*;
 pub use license::*;
 pub use outlook::*;
 pub use pool::*;

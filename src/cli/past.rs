@@ -1,0 +1,111 @@
+//! `--at`: which commands can look back, and the status of a cluster as it was.
+
+use serde_json::{Value, json};
+
+use super::cluster::ClusterCommand as Cluster;
+use super::group::GroupCommand as Group;
+use super::journal::JournalCommand as Journal;
+use super::key::KeyCommand as Key;
+use super::license::LicenseCommand as License;
+use super::pool::PoolCommand as Pool;
+use super::print::{self, Field, Kind};
+use super::role::RoleCommand as Role;
+use super::seat::SeatCommand as Seat;
+use super::settings::SettingsCommand as Settings;
+use super::slave::SlaveCommand as Slave;
+use super::token::TokenCommand as Token;
+use super::usage::UsageCommand as Usage;
+use super::user::UserCommand as User;
+use super::user_group::UserGroupCommand as UserGroup;
+use super::{Command, Context, Failure, dispatch};
+use crate::client::Request;
+
+const CLUSTER: [Field; 7] = [
+    ("Cluster", "/name", Kind::Plain),
+    ("Id", "/cluster_id", Kind::Plain),
+    ("Record", "/applied_seq", Kind::Plain),
+    ("Digest", "/digest", Kind::Plain),
+    ("Time", "/time", Kind::Plain),
+    ("Day", "/day", Kind::Plain),
+    ("Active group", "/active_group", Kind::Plain),
+];
+const MEMBERS: [Field; 4] = [
+    ("ID", "/id", Kind::Plain),
+    ("NAME", "/name", Kind::Plain),
+    ("PEER", "/peer", Kind::Plain),
+    ("API", "/api", Kind::Plain),
+];
+const STACKS: [Field; 3] =
+    [("STACK", "/id", Kind::Plain), ("USED", "/used_bytes", Kind::Bytes), ("QUOTA", "/quota_bytes", Kind::Bytes)];
+
+/// Refuses a command that would change something, or ignore `--at`.
+pub(super) fn check(command: &Command) -> Result<(), Failure> {
+    match command {
+        Command::Status(_)
+        | Command::Stack(_)
+        | Command::Message(_)
+        | Command::Cluster(Cluster::Status | Cluster::Members)
+        | Command::License(License::List | License::Show { .. } | License::Text { .. })
+        | Command::Key(Key::List | Key::Show { .. })
+        | Command::Group(Group::List)
+        | Command::Pool(Pool::List { .. } | Pool::Show { .. })
+        | Command::Slave(Slave::List { .. } | Slave::Show { .. })
+        | Command::Seat(
+            Seat::List | Seat::Show { .. } | Seat::Sessions { .. } | Seat::Queue { .. } | Seat::History { .. },
+        )
+        | Command::Usage(Usage::History { .. })
+        | Command::User(User::List { .. } | User::Show { .. } | User::Rights { .. } | User::Whoami)
+        | Command::UserGroup(UserGroup::List | UserGroup::Show { .. })
+        | Command::Role(Role::List | Role::Show { .. })
+        | Command::Token(Token::List { .. })
+        | Command::Settings(Settings::Show)
+        | Command::Journal(Journal::Tail { follow: false, .. } | Journal::Show { .. } | Journal::Explain { .. }) => {
+            Ok(())
+        }
+        _other => Err(Failure::usage("this command has no --at").hint("it goes with list, show, status and history")),
+    }
+}
+
+/// Runs a command. With `--at`, says afterwards which moment its answer is of.
+pub(super) async fn run(command: Command, context: &Context) -> Result<(), Failure> {
+    let done = match command {
+        Command::Status(_) if context.client.looks_back() => status(context).await,
+        Command::Cluster(Cluster::Status) if context.client.looks_back() => cluster(context).await,
+        command => dispatch(command, context).await,
+    };
+    if let Some(as_of) = context.client.answered_as_of() {
+        context.out.say(&format!("as of record {}, {}", as_of.record, as_of.time));
+    }
+    done
+}
+
+/// The journal does not say whether the cluster was healthy, so neither does the exit code.
+async fn status(context: &Context) -> Result<(), Failure> {
+    let client = context.client.connect()?;
+    let cluster = client.send(stale("cluster")).await?.json()?;
+    let stacks = client.send(stale("stacks").query("all", true)).await?.json()?;
+    let notices = &client.send(stale("whoami")).await?.json()?["notices"];
+    let status = json!({"healthy": null, "cluster": cluster, "stacks": stacks["items"], "notices": notices});
+    context.out.either(&status, || {
+        let notices = items(notices).iter().map(|notice| format!("\n{}\n", print::cell(Some(notice), Kind::Plain)));
+        let stacks = print::table(items(&stacks["items"]), &STACKS);
+        format!("{}\n{stacks}{}", print::lines(&cluster, &CLUSTER), notices.collect::<String>())
+    })
+}
+
+async fn cluster(context: &Context) -> Result<(), Failure> {
+    let cluster = context.client.connect()?.send(stale("cluster")).await?.json()?;
+    let members = context.out.table(items(&cluster["members"]), &MEMBERS);
+    let head = if context.out.is_csv() { String::new() } else { print::lines(&cluster, &CLUSTER) + "\n" };
+    context.out.either(&cluster, || head + &members)
+}
+
+/// Like today's status, that of the past needs no quorum.
+fn stale(path: &str) -> Request {
+    Request::get([path]).query("consistency", "stale")
+}
+
+/// The items of a JSON array.
+pub(super) fn items(list: &Value) -> &[Value] {
+    list.as_array().map(Vec::as_slice).unwrap_or_default()
+}
