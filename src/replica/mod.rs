@@ -9,6 +9,7 @@ mod counters;
 mod founding;
 mod handle;
 pub mod in_memory;
+mod joint;
 pub mod log;
 pub mod offline;
 pub mod past;
