@@ -152,7 +152,7 @@ pub struct Settings {
 /// A node's complete configuration, with defaults filled in.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeConfig {
-    /// The node's data directory; created by `cluster init` or `cluster join`, never by `serve`.
+    /// The node's data directory; created by `cluster init`, `cluster join` or `serve --form`.
     pub data_dir: PathBuf,
     /// Address of the API.
     pub listen: SocketAddr,

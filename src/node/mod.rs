@@ -8,6 +8,7 @@ mod join;
 mod logging;
 mod open_files;
 mod peers_left;
+mod promotion;
 mod signals;
 
 use std::fs::{File, OpenOptions};
@@ -44,7 +45,7 @@ pub use peers_left::answering;
 use signals::Signal;
 
 /// The file that a node locks while it uses the data directory.
-const LOCK_FILE: &str = "lock";
+pub(crate) const LOCK_FILE: &str = "lock";
 /// Up to this number of cores, the replica's own thread also serves the connections: passing requests between threads
 /// would cost more in context switches than another thread gains. On two cores, two threads that handle requests, or
 /// that steal work from each other, took 10 to 28 % more CPU per request and had a lower throughput.
@@ -90,6 +91,14 @@ pub fn verify(data_dir: &Path, seen: impl FnMut(u64, u64)) -> Result<Verified, N
 /// # Errors
 /// If the node cannot start, or fails while it runs.
 pub fn run(config: NodeConfig) -> Result<(), NodeError> {
+    run_forming(&config, None::<std::future::Ready<_>>)
+}
+
+/// Like [`run`]. If there is a `form`, it fills the locked data directory first, and the node makes itself a voter.
+pub(crate) fn run_forming<E: From<NodeError>>(
+    config: &NodeConfig,
+    form: Option<impl Future<Output = Result<(), E>>>,
+) -> Result<(), E> {
     logging::start(&config.log, config.log_format)?;
     let _lock = lock(&config.data_dir)?;
     let threads = config.request_threads.unwrap_or_else(request_threads);
@@ -99,9 +108,20 @@ pub fn run(config: NodeConfig) -> Result<(), NodeError> {
         .enable_all()
         .build()
         .map_err(NodeError::new)?;
-    let ran = runtime.block_on(serve(&config, if threads == 0 { Readers::SameThread } else { Readers::OtherThreads }));
+    let mut signals = runtime.block_on(async { signals::listen() }).map_err(NodeError::new)?;
+    let promotes_itself = form.is_some();
+    if let Some(form) = form {
+        let Some(formed) = runtime.block_on(signals.unless_stopped(form)) else {
+            // does not wait for a name server
+            runtime.shutdown_background();
+            return Ok(());
+        };
+        formed?;
+    }
+    let readers = if threads == 0 { Readers::SameThread } else { Readers::OtherThreads };
+    let ran = runtime.block_on(serve(config, readers, signals, promotes_itself));
     runtime.shutdown_timeout(config.drain_timeout);
-    ran
+    Ok(ran?)
 }
 
 /// Default number of threads that handle requests; 0 means the replica's own thread.
@@ -129,9 +149,13 @@ fn lock_file(data_dir: &Path, file: File) -> Result<File, NodeError> {
 
 /// Runs the node. With [`Readers::SameThread`], the replica's own thread serves the connections, and this runtime only
 /// runs requests that may take long.
-async fn serve(config: &NodeConfig, readers: Readers) -> Result<(), NodeError> {
+async fn serve(
+    config: &NodeConfig,
+    readers: Readers,
+    mut signals: signals::Signals,
+    promotes_itself: bool,
+) -> Result<(), NodeError> {
     let together = readers == Readers::SameThread;
-    let mut signals = signals::listen().map_err(NodeError::new)?;
     let recorder = Recorder::install().map_err(NodeError)?;
     let file = NodeFile::read(&config.data_dir).map_err(NodeError::new)?;
     known_rules(file.needs_a_quartermaster_that_knows_rules.unwrap_or_default()).map_err(NodeError::new)?;
@@ -171,6 +195,7 @@ async fn serve(config: &NodeConfig, readers: Readers) -> Result<(), NodeError> {
         let sign = Arc::from(certificates.prover());
         tokio::spawn(backups::Backups { replica, node: file.node, folder, ca, sign }.run())
     });
+    let promotion = promotes_itself.then(|| tokio::spawn(promotion::run(replica.clone(), file.clone())));
     let warned = Arc::clone(&certificates);
     let warnings = tokio::spawn(async move { warned.warn_daily().await });
     let ended = run_until_stopped(&mut signals, phase, || certificates.reload()).await;
@@ -184,8 +209,8 @@ async fn serve(config: &NodeConfig, readers: Readers) -> Result<(), NodeError> {
     warnings.abort();
     gauges.abort();
     reset.abort();
-    if let Some(backups) = backups {
-        backups.abort();
+    for task in backups.into_iter().chain(promotion) {
+        task.abort();
     }
     tracing::info!("the node has stopped");
     ended

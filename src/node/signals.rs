@@ -39,7 +39,15 @@ impl Signals {
         }
     }
 
-    /// Waits for another stop signal while the node is already stopping.
+    /// The result of `work`, or `None` if a stop signal comes first.
+    pub(super) async fn unless_stopped<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            done = work => Some(done),
+            () = self.wait_for_stop() => None,
+        }
+    }
+
+    /// Waits for a stop signal, and ignores the others.
     pub(super) async fn wait_for_stop(&mut self) {
         while self.next().await != Signal::Stop {}
     }

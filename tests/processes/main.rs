@@ -9,6 +9,7 @@ mod curl;
 mod damage;
 mod failover;
 mod files;
+mod form;
 mod harness;
 mod health;
 mod hostile;

@@ -87,6 +87,8 @@ pub(crate) struct Node {
     pub(crate) peer_addresses: String,
     /// Where it saves scheduled backups.
     pub(crate) backup_folder: Option<PathBuf>,
+    /// More arguments of `serve`.
+    pub(crate) arguments: Vec<String>,
     child: Option<Child>,
 }
 
@@ -105,6 +107,7 @@ impl Node {
             days_ahead: 0,
             peer_addresses: String::new(),
             backup_folder: None,
+            arguments: Vec::new(),
             child: None,
         }
     }
@@ -134,6 +137,7 @@ impl Node {
             .arg(&self.data)
             .args(["--listen", &self.api.to_string(), "--peer-listen", &self.peer.to_string()])
             .args(["--metrics-listen", &self.metrics.to_string()])
+            .args(&self.arguments)
             .envs(SETTINGS)
             .stdin(Stdio::null())
             .stdout(log.try_clone().expect("a second handle"))

@@ -28,39 +28,39 @@ const PASSWORD_BYTES: std::ops::RangeInclusive<usize> = 8..=1024;
 pub(crate) struct Init {
     /// The first node's data directory; must not exist yet, or be empty
     #[arg(long, value_name = "DIR")]
-    data_dir: PathBuf,
+    pub(super) data_dir: PathBuf,
     /// Directory for the cluster's CA, whose key certifies new nodes; keep it off the nodes
     #[arg(long, value_name = "DIR")]
-    operator_dir: PathBuf,
+    pub(super) operator_dir: PathBuf,
     /// The cluster's name
     #[arg(long)]
-    name: String,
+    pub(super) name: String,
     /// The time zone whose midnight ends the license day, such as Europe/Berlin
     #[arg(long, default_value = "UTC")]
-    zone: String,
+    pub(super) zone: String,
     /// The first node's name
     #[arg(long, default_value = "n1")]
-    node_name: String,
+    pub(super) node_name: String,
     /// The node's address for other nodes
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:8090")]
-    peer: String,
+    pub(super) peer: String,
     /// The node's URL for clients
     #[arg(long, value_name = "URL", default_value = "https://127.0.0.1:8089")]
-    api: String,
+    pub(super) api: String,
     /// The first administrator's name
     #[arg(long, default_value = "admin")]
-    admin: String,
+    pub(super) admin: String,
     /// File with the administrator's password, - for standard input; without it you are prompted
     #[arg(long, value_name = "FILE")]
-    admin_password_file: Option<PathBuf>,
+    pub(super) admin_password_file: Option<PathBuf>,
     /// A name or address in the API's certificate, besides loopback's; may be given several times [default: the host of --api]
     #[arg(long = "host", value_name = "HOST", value_delimiter = ',')]
-    hosts: Vec<String>,
+    pub(super) hosts: Vec<String>,
 }
 
 impl Init {
-    /// Writes the operator's directory, then the node's.
-    pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
+    /// Checks the names, the zone and the peer address.
+    pub(super) fn check(&self) -> Result<(), Failure> {
         check_admin(&self.admin)?;
         for (flag, name) in [("--name", &self.name), ("--node-name", &self.node_name)] {
             if !is_name(name) {
@@ -74,15 +74,14 @@ impl Init {
                 Failure::usage(format!("--zone {}: no such zone", self.zone)).hint("write for example Europe/Berlin")
             );
         }
-        check_peer(&self.peer)?;
-        let hosts = hosts(self.hosts, &self.api)?;
-        let password = ask::new_secret(self.admin_password_file.as_deref(), "password", "--admin-password-file FILE")?;
-        let password = hash(password.expose())?;
-        files::make_empty_dir(&self.data_dir)?;
+        check_peer(&self.peer)
+    }
 
+    /// Writes the operator's directory, then the node's.
+    pub(super) fn write(&self, hosts: &[String], password: Name) -> Result<NodeFile, Failure> {
         let cluster = uuid::Uuid::new_v4().to_string();
         let authority = ClusterCa::create(&cluster)?;
-        let identity = certify(&authority, FIRST, &hosts)?;
+        let identity = certify(&authority, FIRST, hosts)?;
         authority.write(&self.operator_dir)?;
         let address = NodeAddress {
             name: self.node_name.as_str().into(),
@@ -92,7 +91,7 @@ impl Init {
         let first = InitCluster {
             cluster_id: cluster.as_str().into(),
             name: self.name.as_str().into(),
-            zone: self.zone.into(),
+            zone: self.zone.as_str().into(),
             node: address,
             admin: self.admin.as_str().into(),
             password,
@@ -101,12 +100,23 @@ impl Init {
         let file = NodeFile {
             cluster,
             node: FIRST,
-            name: self.node_name,
-            peer: self.peer,
-            api: self.api,
+            name: self.node_name.clone(),
+            peer: self.peer.clone(),
+            api: self.api.clone(),
             needs_a_quartermaster_that_knows_rules: None,
         };
         write_node(&self.data_dir, &identity, &file)?;
+        Ok(file)
+    }
+
+    /// Creates the cluster, and says how to go on.
+    pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
+        self.check()?;
+        let hosts = hosts(self.hosts.clone(), &self.api)?;
+        let password = ask::new_secret(self.admin_password_file.as_deref(), "password", "--admin-password-file FILE")?;
+        let password = hash(password.expose())?;
+        files::make_empty_dir(&self.data_dir)?;
+        let file = self.write(&hosts, password)?;
 
         let output = json!({
             "cluster_id": file.cluster,

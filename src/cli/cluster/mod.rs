@@ -1,11 +1,13 @@
 //! `cluster`: creates a cluster, joins it and changes its members.
 
 mod cert;
+pub(super) mod form;
 mod found;
 mod next_step;
 mod rescue;
 mod reset_admin;
 mod restore;
+mod setup_dir;
 mod ticket;
 pub(super) mod time;
 pub(super) mod upgrade;

@@ -1,6 +1,6 @@
 //! Adds a node to a cluster: the operator creates a ticket, and the new node joins with it.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
@@ -13,7 +13,7 @@ use super::next_step::NewNode;
 use super::{check_peer, host, with_loopback};
 use crate::cli::print::{self, Field, Kind};
 use crate::cli::{Context, Failure, connect, files};
-use crate::client::Request;
+use crate::client::{Client, Request};
 use crate::config::NodeFile;
 use crate::domain::cluster::node::NodeAddress;
 use crate::domain::name::{hex, is_name, sha256};
@@ -56,30 +56,10 @@ impl TicketArgs {
     /// Gets a new node id from the cluster, and creates its certificates.
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let authority = ClusterCa::load(&self.operator_dir)?;
-        let mut secret = [0; SECRET_BYTES];
-        aws_lc_rs::rand::fill(&mut secret).map_err(|_unspecified| Failure::failed("the machine has no randomness"))?;
-        let secret = hex(&secret);
-        let body = json!({
-            "secret_hash": hex(&sha256(&[secret.as_bytes()])),
-            "ttl_ms": connect::millis(self.ttl),
-        });
-        let client = context.client.connect()?;
-        let granted: TicketResponse = client.send(Request::post(["cluster", "tickets"]).json(&body)).await?.read()?;
-        if !authority.is_of(granted.authority.as_deref().unwrap_or(&granted.cluster_id)) {
-            let cluster = granted.cluster_id;
-            return Err(Failure::usage(format!("the CA in --operator-dir is not that of cluster {cluster}")));
-        }
         let hosts = with_loopback(self.hosts);
-        let ticket = Ticket {
-            cluster: granted.cluster_id,
-            node: granted.node,
-            secret: Secret::new(secret),
-            members: granted.members,
-            identity: certify(&authority, granted.node, &hosts)?,
-        };
+        let (ticket, expires) = request(&context.client.connect()?, &authority, self.ttl, &hosts).await?;
         ticket.write(&self.out)?;
-        let output =
-            json!({ "node": granted.node, "expires": granted.expires, "ticket_file": self.out, "hosts": hosts });
+        let output = json!({ "node": ticket.node, "expires": expires, "ticket_file": self.out, "hosts": hosts });
         const FIELDS: [Field; 4] = [
             ("Node", "/node", Kind::Plain),
             ("Expires", "/expires", Kind::Plain),
@@ -137,16 +117,7 @@ impl Join {
             let hint = "is a member reachable from here, and is the ticket still valid? quartermaster cluster status";
             Failure::from(error).hint(hint)
         })?;
-        let file = NodeFile {
-            cluster: ticket.cluster.clone(),
-            node: ticket.node,
-            name: self.node_name,
-            peer: self.peer,
-            api: self.api,
-            needs_a_quartermaster_that_knows_rules: None,
-        };
-        node::create(&self.data_dir, None)?;
-        write_node(&self.data_dir, &ticket.identity, &file)?;
+        let file = write_joined(&self.data_dir, &ticket, &address)?;
         let output = json!({ "node": file.node, "cluster_id": file.cluster, "data_dir": self.data_dir });
         const FIELDS: [Field; 3] = [
             ("Node", "/node", Kind::Plain),
@@ -159,4 +130,53 @@ impl Join {
         context.out.say(&format!("then let it vote: quartermaster cluster promote {}", file.node));
         Ok(())
     }
+}
+
+/// Random bytes in hexadecimal.
+pub(super) fn random_hex(bytes: usize) -> Result<String, Failure> {
+    let mut random = vec![0; bytes];
+    aws_lc_rs::rand::fill(&mut random).map_err(|_unspecified| Failure::failed("the machine has no randomness"))?;
+    Ok(hex(&random))
+}
+
+/// Asks the cluster for a ticket. Returns it with the time at which it expires.
+pub(super) async fn request(
+    client: &Client,
+    authority: &ClusterCa,
+    ttl: Duration,
+    hosts: &[String],
+) -> Result<(Ticket, String), Failure> {
+    let secret = random_hex(SECRET_BYTES)?;
+    let body = json!({
+        "secret_hash": hex(&sha256(&[secret.as_bytes()])),
+        "ttl_ms": connect::millis(ttl),
+    });
+    let granted: TicketResponse = client.send(Request::post(["cluster", "tickets"]).json(&body)).await?.read()?;
+    if !authority.is_of(granted.authority.as_deref().unwrap_or(&granted.cluster_id)) {
+        let cluster = granted.cluster_id;
+        return Err(Failure::usage(format!("the CA in --operator-dir is not that of cluster {cluster}")));
+    }
+    let ticket = Ticket {
+        cluster: granted.cluster_id,
+        node: granted.node,
+        secret: Secret::new(secret),
+        members: granted.members,
+        identity: certify(authority, granted.node, hosts)?,
+    };
+    Ok((ticket, granted.expires))
+}
+
+/// Fills the data directory of a node that has joined with this ticket.
+pub(super) fn write_joined(data_dir: &Path, ticket: &Ticket, address: &NodeAddress) -> Result<NodeFile, Failure> {
+    let file = NodeFile {
+        cluster: ticket.cluster.clone(),
+        node: ticket.node,
+        name: address.name.to_string(),
+        peer: address.peer.to_string(),
+        api: address.api.to_string(),
+        needs_a_quartermaster_that_knows_rules: None,
+    };
+    node::create(data_dir, None)?;
+    write_node(data_dir, &ticket.identity, &file)?;
+    Ok(file)
 }
