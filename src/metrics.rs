@@ -133,6 +133,7 @@ names! {
     SEAT_RELEASES = "quartermaster_seat_releases_total";
     SESSION_DURATION = "quartermaster_session_duration_seconds";
     DAY_ROLLOVER = "quartermaster_day_rollover_timestamp_seconds";
+    DAY_ENDS = "quartermaster_day_ends_timestamp_seconds";
     MESSAGES = "quartermaster_messages";
     RAFT_HAS_LEADER = "quartermaster_raft_has_leader";
     RAFT_QUORUM_LOST = "quartermaster_raft_quorum_lost_seconds";
@@ -221,6 +222,7 @@ pub const ALL: &[Metric] = &[
     recorded(SESSION_DURATION, Histogram, "How long sessions were held that this node was told the end of.")
         .labelled(&["product"], &[]),
     scraped(DAY_ROLLOVER, "When the open license day began.", &[]),
+    scraped(DAY_ENDS, "When the open license day ends.", &[]),
     scraped(MESSAGES, "Messages that stand now.", &["category", "severity"]),
     scraped(RAFT_HAS_LEADER, "Whether a majority confirms this node's leader, so that it takes writes.", &[]),
     scraped(RAFT_QUORUM_LOST, "How long no majority has confirmed a leader to this node; 0 while one does.", &[]),

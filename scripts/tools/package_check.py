@@ -1,4 +1,4 @@
-"""Makes the packages of a binary, and checks what is in them.
+"""Makes the packages and the image's files of a binary, and checks what is in them.
 
 package_check.py --binary BINARY
 """
@@ -9,6 +9,8 @@ import subprocess
 import tarfile
 import tempfile
 from pathlib import Path
+
+import image_check
 
 ROOT = Path(__file__).resolve().parents[2]
 BOTH = [
@@ -100,6 +102,7 @@ def main() -> None:
         [top] = (work / "tarball").iterdir()
         has_files(top, TARBALL)
         check_content(work / "deb/usr", work)
+        image_check.check(tarball, work / "image")
 
 
 if __name__ == "__main__":

@@ -194,6 +194,7 @@ fn volumes(text: &mut Exposition, state: &State) {
     each(metrics::POOL_WARNINGS_LIMIT, &limit);
     each(metrics::POOL_VIOLATION, &|view| u64::from(view.in_violation));
     text.one(metrics::DAY_ROLLOVER, value(state.calendar.starts[0].seconds()));
+    text.one(metrics::DAY_ENDS, value(state.calendar.ends.seconds()));
 }
 
 /// Counts slaves by state. This iterates over all slaves, which takes 0.1 seconds for a million, so it must not run on

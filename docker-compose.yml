@@ -1,0 +1,98 @@
+# For one machine, not for production: the volume `setup` gives every node the CA's key and the administrator's password.
+#
+# `scripts/stack up` builds the images and starts this; see docs/containers.md. Needs Compose 1.29 or newer.
+
+x-service: &service
+  restart: unless-stopped
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+  logging:
+    driver: json-file
+    options: { max-size: 10m, max-file: "3" }
+
+# No node depends on another one's health: after `down` and `up`, none is ready until a majority runs.
+x-node: &node
+  <<: *service
+  image: quartermaster:local
+  pull_policy: never
+  read_only: true
+  stop_grace_period: 30s
+  # For commands such as `docker compose exec n1 quartermaster status`.
+  environment: &client
+    QUARTERMASTER_ADDR: https://n1:8089,https://n2:8089,https://n3:8089
+    QUARTERMASTER_CA: /setup/operator/ca.pem
+    QUARTERMASTER_USER: admin
+    QUARTERMASTER_PASSWORD_FILE: /setup/admin.password
+
+services:
+  n1:
+    <<: *node
+    command: serve --form /setup --node-name n1 --expect n1,n2,n3 --zone ${QM_ZONE:-UTC}
+    volumes: ["n1:/data", "setup:/setup"]
+    ports: ["127.0.0.1:${QM_N1_PORT:-8089}:8089"]
+  n2:
+    <<: *node
+    command: serve --form /setup --node-name n2 --expect n1,n2,n3 --zone ${QM_ZONE:-UTC}
+    volumes: ["n2:/data", "setup:/setup"]
+    ports: ["127.0.0.1:${QM_N2_PORT:-8189}:8089"]
+  n3:
+    <<: *node
+    command: serve --form /setup --node-name n3 --expect n1,n2,n3 --zone ${QM_ZONE:-UTC}
+    volumes: ["n3:/data", "setup:/setup"]
+    ports: ["127.0.0.1:${QM_N3_PORT:-8289}:8089"]
+
+  prometheus:
+    <<: *service
+    image: prom/prometheus:v3.5.0
+    read_only: true
+    command:
+      - --config.file=/etc/prometheus/prometheus.yml
+      - --storage.tsdb.path=/prometheus
+      - --storage.tsdb.retention.time=35d
+    volumes:
+      - ./prometheus:/etc/prometheus:ro,z
+      - prometheus:/prometheus
+    ports: ["127.0.0.1:${QM_PROMETHEUS_PORT:-9090}:9090"]
+
+  grafana:
+    <<: *service
+    image: grafana/grafana:11.6.1
+    environment:
+      # Anybody on this machine may look. There is no account, and so no default password.
+      GF_AUTH_ANONYMOUS_ENABLED: "true"
+      GF_AUTH_ANONYMOUS_ORG_ROLE: Viewer
+      GF_AUTH_DISABLE_LOGIN_FORM: "true"
+      GF_SECURITY_DISABLE_INITIAL_ADMIN_CREATION: "true"
+      GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/grafana/dashboards/licenses.json
+      GF_ANALYTICS_REPORTING_ENABLED: "false"
+      GF_ANALYTICS_CHECK_FOR_UPDATES: "false"
+      GF_ANALYTICS_CHECK_FOR_PLUGIN_UPDATES: "false"
+      GF_NEWS_NEWS_FEED_ENABLED: "false"
+      GF_PLUGINS_PREINSTALL_DISABLED: "true"
+    volumes:
+      - ./grafana/provisioning/datasources:/etc/grafana/provisioning/datasources:ro,z
+      - ./grafana/provisioning/dashboards:/etc/grafana/provisioning/dashboards:ro,z
+      - ./grafana/dashboards:/etc/grafana/dashboards:ro,z
+      # The panels link to the manual.
+      - ./docs:/usr/share/grafana/public/quartermaster:ro,z
+      - grafana:/var/lib/grafana
+    ports: ["127.0.0.1:${QM_GRAFANA_PORT:-3000}:3000"]
+
+  demo:
+    <<: *service
+    profiles: [demo]
+    image: quartermaster-demo:local
+    pull_policy: never
+    read_only: true
+    stop_grace_period: 2s
+    environment: *client
+    volumes: ["demo:/data", "setup:/setup:ro"]
+
+volumes:
+  n1:
+  n2:
+  n3:
+  setup:
+  prometheus:
+  grafana:
+  demo:

@@ -1,0 +1,10 @@
+# For docker-compose.yml. docs/monitoring.md has the settings for a Prometheus of your own.
+global:
+  scrape_interval: 5s
+  evaluation_interval: 15s
+rule_files: [alerts.rules.yml]
+scrape_configs:
+  - job_name: quartermaster
+    static_configs:
+      - targets: ["n1:8091", "n2:8091", "n3:8091"]
+        labels: { cluster: demo }
