@@ -129,7 +129,7 @@ pub(super) fn cluster(live: schema::Cluster, then: &State) -> schema::Cluster {
         leader: None,
         quorum_lost_ms: None,
         removed: false,
-        term: None,
+        term: 0,
         members: members.collect(),
         clocks_ahead_ms: None,
         must_set_time: false,

@@ -156,7 +156,7 @@ fn cluster(call: &Call, state: &State) -> schema::Cluster {
         leader: status.leader,
         quorum_lost_ms: status.quorum_lost.map(|lost| u64::try_from(lost.as_millis()).unwrap_or(u64::MAX)),
         removed: status.is_removed,
-        term: Some(status.term),
+        term: status.term,
         members: status.members.iter().map(|member| self::member(member, status.node, state.heads.seq)).collect(),
         applied_seq: state.heads.seq,
         digest: hex(&state.journal_digest()),

@@ -96,8 +96,8 @@ pub struct Cluster {
     /// Whether the answering node was removed from the cluster; absent if not.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub removed: bool,
-    /// The Raft term; null only with `at`.
-    pub term: Option<u64>,
+    /// The Raft term; with `at` it is 0, which no leader has.
+    pub term: u64,
     /// The members.
     pub members: Vec<Member>,
     /// The answering node's last applied record.
