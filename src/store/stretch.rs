@@ -15,3 +15,23 @@ impl StateDb {
         [Retention::Audit, Retention::Bulk].into_iter().flat_map(sizes).sum()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::store::{Retention, Row, StateDb};
+
+    #[test]
+    fn a_stretch_is_measured_over_audit_and_bulk_rows() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let db = StateDb::create(&dir.path().join("state")).expect("a database");
+        // bytes that cannot be compressed
+        let mut bytes = vec![0; 1_000_000];
+        blake3::Hasher::new().finalize_xof().fill(&mut bytes);
+        let retentions = [Retention::Audit, Retention::Bulk].into_iter().cycle();
+        let rows = (1..).zip(retentions).zip(bytes.chunks(1_000));
+        db.append(rows.map(|((seq, retention), row)| Row { seq, retention, parts: [row, &[]] }), &[]).expect("written");
+        db.flush().expect("flushed");
+        let half = db.bytes_between(250, 750);
+        assert!((400_000..600_000).contains(&half), "{half}");
+    }
+}
