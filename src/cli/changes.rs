@@ -1,9 +1,15 @@
 //! Shows what a dry run would change.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
-use super::print::{Kind, cell, grid, say};
+use super::print::{Kind, cell, grid, plain, say};
 use crate::client::Reply;
+use crate::signing::quantity::human;
+
+/// How many of the slaves that leave or join a pool are named.
+const NAMED: usize = 2;
 
 /// Prints the changes in a reply on standard error, if it has any. Standard output has what the real write would print.
 pub(super) fn show(reply: &Reply) {
@@ -17,10 +23,30 @@ pub(super) fn show(reply: &Reply) {
 }
 
 fn row(change: &Value) -> Vec<String> {
-    let values = |kind| ["before", "after"].map(|when| cell(change.get(when), kind));
-    let is_volume = change["field"].as_str().is_some_and(|field| field.ends_with("_bytes"));
-    // rounded volumes may look alike
-    let rounded = Some(values(Kind::Bytes)).filter(|[before, after]| is_volume && before != after);
-    let names = ["kind", "name", "field"].map(|name| cell(change.get(name), Kind::Plain));
-    names.into_iter().chain(rounded.unwrap_or_else(|| values(Kind::Plain))).collect()
+    let [kind, name, field] = ["kind", "name", "field"].map(|name| cell(change.get(name), Kind::Plain));
+    let (before, after) = (&change["before"], &change["after"]);
+    let unit = if field.ends_with("_bytes") { Kind::Bytes } else { Kind::Plain };
+    let [before, after] = match (before.as_u64(), after.as_u64()) {
+        // rounded volumes may look alike
+        (Some(old), Some(new)) if unit == Kind::Bytes => {
+            let sign = if new < old { '-' } else { '+' };
+            [human(old), format!("{} ({sign}{})", human(new), human(old.abs_diff(new)))]
+        }
+        _ if before.is_array() || after.is_array() => [only_in(before, after), only_in(after, before)],
+        _ => [before, after].map(|value| cell(Some(value), unit)),
+    };
+    vec![kind, name, field, before, after]
+}
+
+/// A list of up to thousands of names: the first that the other list lacks, and the number of the rest.
+fn only_in(list: &Value, other: &Value) -> String {
+    let [list, other]: [BTreeSet<&str>; 2] =
+        [list, other].map(|names| names.as_array().into_iter().flatten().filter_map(Value::as_str).collect());
+    let named: Vec<String> = list.difference(&other).take(NAMED).map(|name| plain(name)).collect();
+    match (named.len(), list.len() - named.len()) {
+        (0, 0) => "-".to_owned(),
+        (0, rest) => format!("{rest} in all"),
+        (_, 0) => named.join(","),
+        (_, rest) => format!("{} and {rest} more", named.join(",")),
+    }
 }

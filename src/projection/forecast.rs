@@ -160,7 +160,8 @@ fn warnings<'a>(state: &State, pool: &'a Pool, stack: &Stack, quota: Quota) -> O
             }
         }
         let next = over.get(over.len() - days_over).map(|day| Day(day.0 + WEEK));
-        over.push(next.filter(|next| next.0 <= today.0 + HORIZON_DAYS)?);
+        // without any warning, today alone is no pattern
+        over.push(next.filter(|next| count > 0 && next.0 <= today.0 + HORIZON_DAYS)?);
     }
 }
 

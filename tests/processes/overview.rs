@@ -17,7 +17,7 @@ fn every_node_has_the_hours_the_audit_records_and_all_disks_also_after_a_restart
     cluster.nodes[1].start();
     cluster.wait_ready(1);
     cluster.report("A", 7);
-    assert!(cluster.cli(&["pool", "create", "web", "--quota", "1MB"]).status.success());
+    assert!(cluster.cli(&["pool", "create", "web", "--quota", "1MB", "--slave", "b,c"]).status.success());
     for node in 0..2 {
         let hours = list(&cluster.get(node, "/api/v1/usage/hours")["hours"]);
         assert_eq!(hours.iter().filter_map(|hour| hour["stacks"]["enterprise"].as_u64()).sum::<u64>(), 12);
@@ -35,7 +35,10 @@ fn every_node_has_the_hours_the_audit_records_and_all_disks_also_after_a_restart
     }
     let beyond = cluster.get(0, &format!("/api/v1/journal?after={}", u64::MAX));
     assert!(list(&beyond["records"]).is_empty());
-    let preview = cluster.cli(&["--dry-run", "pool", "edit", "web", "--quota", "2MB"]);
+    let preview = cluster.cli(&["--dry-run", "pool", "edit", "web", "--quota", "2MB", "--slave", "c,d,e,f"]);
     let words = String::from_utf8_lossy(&preview.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(words.contains("pool web quota_bytes 1 MB 2 MB"), "{words}");
+    assert!(
+        words.contains("pool web quota_bytes 1 MB 2 MB (+1 MB) pool web slaves b and 1 more d,e and 2 more"),
+        "{words}"
+    );
 }

@@ -107,7 +107,6 @@ async fn quotas_run_out_at_the_pace_of_the_last_hours() {
         [
             "pool web 2026-11-22T12:15:27.272Z",
             "stack enterprise 2026-11-22T22:30:00.000Z",
-            "warnings web 2026-12-21T00:00:00.000Z",
             "license extra 2027-01-01T10:00:00.000Z"
         ]
     );
@@ -121,7 +120,7 @@ async fn quotas_run_out_at_the_pace_of_the_last_hours() {
 
 #[tokio::test]
 async fn a_violation_comes_when_it_was_forecast() {
-    for weekdays in [&[0][..], &[6], &[1, 2], &[0, 3, 5, 6], &[2, 3, 4, 5, 6]] {
+    for weekdays in [&[0][..], &[5], &[1, 2], &[0, 3, 5, 6], &[2, 3, 4, 5, 6]] {
         let estate = Estate::new();
         estate.pool("web", 1, "a").await;
         let (mut day, mut forecasts) = (0, Vec::new());
