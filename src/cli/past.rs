@@ -53,7 +53,7 @@ pub(super) fn check(command: &Command) -> Result<(), Failure> {
         | Command::Seat(
             Seat::List | Seat::Show { .. } | Seat::Sessions { .. } | Seat::Queue { .. } | Seat::History { .. },
         )
-        | Command::Usage(Usage::History { .. })
+        | Command::Usage(Usage::History { .. } | Usage::Hours | Usage::Changes { .. })
         | Command::User(User::List { .. } | User::Show { .. } | User::Rights { .. } | User::Whoami)
         | Command::UserGroup(UserGroup::List | UserGroup::Show { .. })
         | Command::Role(Role::List | Role::Show { .. })

@@ -3,6 +3,8 @@
 //! Time only goes back where an administrator set it. Between two such records a binary search finds the moment. One
 //! that occurred twice means its last occurrence, because the time before was wrong.
 
+mod runs;
+
 use super::{Archive, NoPast, Point, Question, When};
 use crate::domain::command::CommandKind;
 use crate::domain::event::Event;

@@ -64,6 +64,8 @@ async fn times_are_in_the_clusters_zone_and_found_also_after_time_was_set_back()
 async fn times_and_audit_records_are_found_behind_more_records_than_a_request_reads() {
     let estate = Estate::new();
     (0..51_000).for_each(|_| estate.at(HOUR));
+    estate.at(HOUR + 1_000);
+    estate.set_back(HOUR);
     estate.at(2 * HOUR);
     estate.pool("web", 1, "a").await;
     for (query, command) in [

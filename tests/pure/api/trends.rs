@@ -110,7 +110,9 @@ async fn quotas_run_out_at_the_pace_of_the_last_hours() {
             "license extra 2027-01-01T10:00:00.000Z"
         ]
     );
+    let then = estate.get("forecast").await;
     estate.at(2 * HOUR);
+    assert_eq!(estate.get("forecast?at=2026-11-22T11:30").await, then);
     assert_eq!(forecast(&estate).await.len(), 1, "nothing was reported lately");
 
     let old = Estate::of_first_release();

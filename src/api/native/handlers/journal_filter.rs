@@ -48,14 +48,12 @@ impl Filter {
         if times.is_empty() {
             return Err(BadRequest::BadQuery { name: "from", what: "it is later than `to`".to_owned() }.into());
         }
-        let (end, is_in_order) = (state.heads.seq + 1, state.times_set == 0);
+        let (end, times_set) = (state.heads.seq + 1, state.times_set);
         let then = as_of::is_asked(&call.head).then(|| Arc::clone(state));
         call.view = None;
         let mut positions = 1..u64::MAX;
-        if is_in_order && from.or(to).is_some() {
-            positions.start = first_from(&call.cx.replica, *times.start(), 1..end).await?;
-            let beyond = first_from(&call.cx.replica, times.end().plus_ms(1), positions.start..end).await?;
-            positions.end = if beyond < end { beyond } else { u64::MAX };
+        if from.or(to).is_some() {
+            positions = positions_of(&call.cx.replica, &times, end, times_set).await?;
         }
         if then.is_some() {
             positions.end = positions.end.min(end);
@@ -85,6 +83,26 @@ fn span(call: &Call, name: &'static str) -> Result<Option<(Moment, Moment)>> {
     let Some(text) = call.head.param(name).map(str::trim).filter(|text| !text.is_empty()) else { return Ok(None) };
     let bad = || BadRequest::BadQuery { name, what: "write a time such as 2026-11-30T23:59, or a date".to_owned() };
     Ok(Some(times::span(text, &zone_or_utc(&call.view().state.settings.zone)).ok_or_else(bad)?))
+}
+
+/// The positions between which all records of these times are. If time was set back, others may be among them.
+async fn positions_of(
+    replica: &Replica,
+    times: &RangeInclusive<Moment>,
+    end: u64,
+    times_set: u32,
+) -> Result<Range<u64>> {
+    let mut positions = end..end;
+    for run in replica.runs(end - 1, times_set).await? {
+        let first = first_from(replica, *times.start(), run.clone()).await?;
+        let beyond = first_from(replica, times.end().plus_ms(1), first..run.end).await?;
+        // at the journal's end, more may come
+        let beyond = if beyond == end { u64::MAX } else { beyond };
+        if first < beyond {
+            positions = positions.start.min(first)..beyond;
+        }
+    }
+    Ok(positions)
 }
 
 /// The position from which on no record is earlier than `time`, by bisection. Time must not go back within the range.
