@@ -1,13 +1,14 @@
 """Compares the instructions that two binaries need for writes and reads, counted by valgrind in a single node.
 
-Requests come one after the other, so both binaries do the same work. What an idle node does in the same time is
-subtracted. The run is too short for a checkpoint.
+Requests come one after the other, in short rounds on a connection each. Valgrind counts from the connection's accept to
+its shutdown. Timers, flushes and checkpoints only ever add to a round, so the cheapest round counts. Use optimized
+builds; a binary compared with itself shows the noise.
 """
 
 import argparse
 import os
+import re
 import shutil
-import subprocess
 import sys
 import tempfile
 import time
@@ -19,7 +20,9 @@ from typing import Any
 from nodes import Daemon, Problem, local, say
 
 SLAVES = 1_000
-IDLE_SECONDS = 5
+ROUND = 20
+# Lets the node finish what the last round left.
+SETTLE_SECONDS = 0.1
 
 
 def workloads(api: Any) -> dict[str, Callable[[], object]]:
@@ -39,14 +42,23 @@ def workloads(api: Any) -> dict[str, Callable[[], object]]:
     }
 
 
-def dump(node: Daemon, folder: Path) -> tuple[int, float]:
-    """The instructions since the last call, and the time."""
-    subprocess.run(["callgrind_control", "--dump", str(node.process.pid)], check=True, capture_output=True)
-    newest = max(folder.glob("counts.*"), key=lambda file: int(file.suffix[1:]))
-    return int(newest.read_text(encoding="utf-8", errors="replace").split("\nsummary:")[1].split()[0]), time.monotonic()
+def round_of(request: Callable[[], object], api: Any, folder: Path) -> int:
+    """The instructions of one round."""
+    time.sleep(SETTLE_SECONDS)
+    for file in folder.glob("counts.*"):
+        file.unlink()
+    for _ in range(ROUND):
+        request()
+    api.close()
+
+    def totals() -> list[bytes]:
+        return [found for file in folder.glob("counts.*") for found in re.findall(rb"\ntotals: (\d+)\n", file.read_bytes())]
+
+    local.wait_for("valgrind writes its counts", 60, lambda: (bool(totals()), "it has not"))
+    return max(map(int, totals()))
 
 
-def measure(binary: str, folder: Path, requests: int) -> dict[str, float]:
+def measure(binary: str, folder: Path, rounds: int) -> dict[str, float]:
     """Instructions for one request of each kind."""
     say(f"counting {binary}")
     builder = local.Builder(folder, 1, True, binary)
@@ -57,24 +69,14 @@ def measure(binary: str, folder: Path, requests: int) -> dict[str, float]:
     finally:
         local.stop_all(builder.nodes)
     valgrind = ["valgrind", "--tool=callgrind", f"--callgrind-out-file={folder}/counts"]
+    valgrind += ["--zero-before=accept4", "--dump-before=shutdown"]
     daemon = Daemon([*valgrind, *node["start"], "--request-timeout-ms", 60_000], Path(node["log_file"]), None)
-
-    def counted(work: Callable[[], object], times: int) -> tuple[int, float]:
-        _, begun = dump(daemon, folder)
-        for _ in range(times):
-            work()
-        instructions, ended = dump(daemon, folder)
-        return instructions, ended - begun
-
     try:
         local.wait_ready(node, daemon.process, seconds=300)
-        idle, idle_seconds = counted(lambda: time.sleep(1), IDLE_SECONDS)
         results = {}
         for name, request in workloads(api).items():
-            for _ in range(SLAVES // 50):
-                request()
-            instructions, seconds = counted(request, requests)
-            results[name] = (instructions - idle * seconds / idle_seconds) / requests
+            round_of(request, api, folder)  # warms up
+            results[name] = min(round_of(request, api, folder) for _ in range(rounds)) / ROUND
         return results
     finally:
         daemon.kill()
@@ -84,16 +86,16 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("kind", choices=["instructions"])
     parser.add_argument("--old", required=True, type=Path, help="the binary to compare with, built in the same way")
-    parser.add_argument("--requests", type=int, default=1_000, help="requests of each kind (default: 1000)")
+    parser.add_argument("--rounds", type=int, default=40, help=f"rounds of {ROUND} requests of each kind (default: 40)")
     options = parser.parse_args()
-    if options.requests < 1 or not options.old.is_file():
-        parser.error("--old is a file, and --requests at least 1")
+    if options.rounds < 1 or not options.old.is_file():
+        parser.error("--old is a file, and --rounds at least 1")
     if not shutil.which("valgrind"):
         sys.exit("error: valgrind is missing: apt-get install --no-install-recommends valgrind")
     with tempfile.TemporaryDirectory(prefix="quartermaster-instructions-") as folder:
         try:
-            old = measure(str(options.old.resolve()), Path(folder, "old"), options.requests)
-            new = measure(os.environ["QUARTERMASTER_BIN"], Path(folder, "new"), options.requests)
+            old = measure(str(options.old.resolve()), Path(folder, "old"), options.rounds)
+            new = measure(os.environ["QUARTERMASTER_BIN"], Path(folder, "new"), options.rounds)
         except (Problem, local.Problem) as problem:
             sys.exit(f"error: {problem}")
     print(f"{'instructions for a':24} {'old':>12} {'new':>12}   change")
