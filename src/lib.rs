@@ -7,6 +7,8 @@
 pub mod agent;
 /// The HTTP APIs (dialects) that the server speaks: its own and those of other products.
 pub mod api;
+/// Evidence for others: true-up reports and signed positions of the journal.
+pub mod audit;
 /// Authentication and authorization: passwords, tokens, lock-out, rights.
 pub mod auth;
 /// Backup files: written, read back, loaded on trial.

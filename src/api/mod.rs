@@ -90,6 +90,8 @@ pub struct Context {
     pub offload: Option<Offload>,
     /// Signs proofs that a seat is borrowed; `None` when this node has no certificate of a cluster.
     pub prover: Option<Box<borrow_proof::Prover>>,
+    /// Held by a request that reads all audit records, so that they take turns.
+    pub audit_turn: tokio::sync::Mutex<()>,
 }
 
 impl Context {
@@ -97,7 +99,16 @@ impl Context {
     #[must_use]
     pub fn new(replica: Replica, limits: Limits) -> Context {
         let (access, request_metrics) = (Access::new(replica.clone()), RequestMetrics::default());
-        Context { access, replica, limits, request_metrics, license_folder: None, offload: None, prover: None }
+        Context {
+            access,
+            replica,
+            limits,
+            request_metrics,
+            license_folder: None,
+            offload: None,
+            prover: None,
+            audit_turn: tokio::sync::Mutex::default(),
+        }
     }
 
     /// Sets the folder that licenses can be installed from.

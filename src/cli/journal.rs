@@ -20,6 +20,8 @@ Examples:
   quartermaster journal show 17
   quartermaster journal explain 17
   quartermaster journal verify
+  quartermaster journal checkpoint > position.txt
+  quartermaster journal verify --checkpoint position.txt
   quartermaster journal verify --data-dir /var/lib/quartermaster";
 
 /// Records per page.
@@ -80,7 +82,12 @@ pub(super) enum JournalCommand {
         /// A stopped node's data directory
         #[arg(long, value_name = "DIR")]
         data_dir: Option<PathBuf>,
+        /// A signed position: check that the records up to it are still the same; exit code 6 if not
+        #[arg(long, value_name = "FILE")]
+        checkpoint: Option<PathBuf>,
     },
+    /// Print a signed position; whoever keeps it can tell later whether history was rewritten
+    Checkpoint,
 }
 
 const COLUMNS: [Field; 6] = [
@@ -94,7 +101,10 @@ const COLUMNS: [Field; 6] = [
 
 impl JournalCommand {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
-        if let JournalCommand::Verify { data_dir: Some(dir) } = self {
+        if let JournalCommand::Verify { data_dir, checkpoint: Some(file) } = self {
+            return super::position::verify(context, &file, data_dir.as_deref()).await;
+        }
+        if let JournalCommand::Verify { data_dir: Some(dir), .. } = self {
             return recompute(context, &dir);
         }
         let client = context.client.connect()?;
@@ -139,6 +149,7 @@ impl JournalCommand {
                 context.out.text(&format!("{record:#}\n"))
             }
             JournalCommand::Verify { .. } => compare(context, &client).await,
+            JournalCommand::Checkpoint => super::position::print(context, &client).await,
         }
     }
 }
@@ -240,7 +251,7 @@ async fn compare(context: &Context, client: &Client) -> Result<(), Failure> {
 /// Recomputes both hash chains of a stopped node's journal.
 fn recompute(context: &Context, data_dir: &Path) -> Result<(), Failure> {
     let bar = print::bar(u64::MAX, "checking records");
-    let verified = node::verify(data_dir, |done, all| {
+    let verified = node::verify(data_dir, None, |done, all| {
         bar.set_length(all);
         bar.set_position(done);
     });

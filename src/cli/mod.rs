@@ -22,7 +22,9 @@ mod man;
 mod message;
 mod past;
 mod pool;
+mod position;
 mod print;
+mod report;
 mod role;
 mod search;
 mod seat;
@@ -138,6 +140,9 @@ enum Command {
     /// The tamper-evident journal of all commands
     #[command(subcommand)]
     Journal(journal::JournalCommand),
+    /// True-up reports: what was owned and used, signed
+    #[command(subcommand)]
+    Report(report::ReportCommand),
     /// Measure one node under load
     Bench(bench::Bench),
     /// Probes for containers and monitoring
@@ -174,6 +179,7 @@ impl Command {
                         | Cluster::Rescue(_)
                 )
                 | Command::Backup(_)
+                | Command::Report(_)
                 | Command::License(License::Keygen { .. } | License::Sign { .. })
         )
     }
@@ -256,6 +262,7 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Login(create) => create.run(context).await,
         Command::Settings(command) => command.run(context).await,
         Command::Journal(command) => command.run(context).await,
+        Command::Report(command) => command.run(context).await,
         Command::Bench(bench) => bench.run(context).await,
         Command::Health(command) => command.run(context).await,
         Command::Completion { shell } => {

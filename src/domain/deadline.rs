@@ -46,7 +46,9 @@ pub(super) fn next(state: &State, stamp: &Stamp, budget: usize) -> Option<(Comma
         return Some((CommandKind::ExpireLicense, events));
     }
     if day_has_ended {
-        return Some((CommandKind::CloseDay, vec![day::close(state, &stamp.calendar)]));
+        let mut events = vec![day::close(state, &stamp.calendar)];
+        events.extend(day::settle(state, &stamp.calendar));
+        return Some((CommandKind::CloseDay, events));
     }
     if stamp.calendar.today == state.calendar.today && stamp.calendar != state.calendar {
         return Some((CommandKind::PassTime, vec![Event::CalendarChanged { calendar: stamp.calendar }]));

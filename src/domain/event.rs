@@ -292,6 +292,13 @@ pub enum Event {
     Backup(BackupEvent),
     /// The cluster goes on from a backup or a surviving disk, under a new id.
     ClusterRestored(Box<RestoreCluster>),
+    /// A closed day takes no more late reports. Its final totals are recorded, because the reports are dropped by age.
+    DaySettled {
+        /// The day.
+        day: Day,
+        /// Its totals, late reports included.
+        totals: Box<DayTotals>,
+    },
 }
 
 /// A usage report and its result.
@@ -365,7 +372,7 @@ pub struct DayUse {
 
 impl DayTotals {
     /// Adds what was counted on the same day.
-    pub(super) fn add(&mut self, other: &DayTotals) {
+    pub fn add(&mut self, other: &DayTotals) {
         self.bytes = self.bytes.saturating_add(other.bytes);
         self.unpooled_bytes = self.unpooled_bytes.saturating_add(other.unpooled_bytes);
         self.reports = self.reports.saturating_add(other.reports);

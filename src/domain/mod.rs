@@ -149,7 +149,7 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::TicketsEnded { nodes } => cluster::node::tickets_ended(state, nodes),
         Event::NodeJoined { node, address } => cluster::node::joined(state, *node, address),
         Event::NodeRemoved { node } => cluster::node::removed(state, *node),
-        Event::StateMarked => {}
+        Event::StateMarked | Event::DaySettled { .. } => {}
         Event::Seat(event) => seat::evolve(state, event),
         Event::UserGroupPut { name, roles } => account::user_group::put_roles(state, name, roles),
         Event::UserGroupMembers { name, joined, left } => account::user_group::members_moved(state, name, joined, left),

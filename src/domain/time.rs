@@ -134,6 +134,12 @@ pub struct Calendar {
 }
 
 impl Calendar {
+    /// The oldest day that still takes late reports.
+    #[must_use]
+    pub const fn oldest(&self) -> Day {
+        self.today.back(LATE_DAYS as u32)
+    }
+
     /// The day that holds `moment`: today or one of the last [`LATE_DAYS`]; `None` if older. A moment after
     /// `ends` (a slave's clock runs ahead) counts as today.
     #[must_use]

@@ -79,11 +79,11 @@ pub fn create(data_dir: &Path, first: Option<&InitCluster>) -> Result<(), NodeEr
 ///
 /// # Errors
 /// If the node is running, a record cannot be read, or a chain does not match.
-pub fn verify(data_dir: &Path, seen: impl FnMut(u64, u64)) -> Result<Verified, NodeError> {
+pub fn verify(data_dir: &Path, asked: Option<u64>, seen: impl FnMut(u64, u64)) -> Result<Verified, NodeError> {
     NodeFile::read(data_dir).map_err(NodeError::new)?;
     // nothing is written, so that anybody can verify a copy on a read-only disk
     let _lock = File::open(data_dir.join(LOCK_FILE)).ok().map(|file| lock_file(data_dir, file)).transpose()?;
-    crate::replica::apply::verify::verify(data_dir, seen).map_err(NodeError::new)
+    crate::replica::apply::verify::verify(data_dir, asked, seen).map_err(NodeError::new)
 }
 
 /// Runs a node until it receives a signal to stop.

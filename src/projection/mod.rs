@@ -14,4 +14,6 @@ pub mod slave_search;
 pub mod slave_usage;
 pub mod slaves;
 pub mod subject;
+pub mod trail;
 pub mod usage;
+pub mod what_if;

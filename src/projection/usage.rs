@@ -158,7 +158,7 @@ impl UsageHistory {
     pub fn read_counters(&mut self, record: &Record, state: &State) {
         self.hours.follow(record, state);
         if let Outcome::Done(events) = &record.outcome
-            && let [Event::DayClosed(closed)] = &events[..]
+            && let [Event::DayClosed(closed)] | [Event::DayClosed(closed), Event::DaySettled { .. }, ..] = &events[..]
         {
             self.slaves.close(closed.day, &state.slaves, self.retention_days as usize);
         }

@@ -2,6 +2,7 @@
 //! This is the only module that uses openraft.
 
 pub mod apply;
+mod audit_records;
 mod background;
 mod backup;
 mod cluster;

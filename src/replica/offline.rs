@@ -30,7 +30,7 @@ const ENTRIES_AT_A_TIME: u64 = 1_024;
 /// When something is missing or was changed.
 pub fn check(dir: &Path, mut seen: impl FnMut(u64, u64)) -> Result<(State, Verified), CannotStart> {
     let db = StateDb::open_read_only(dir)?;
-    let verified = verify_database(&db, &mut seen).map_err(CannotStart::other)?;
+    let verified = verify_database(&db, None, &mut seen).map_err(CannotStart::other)?;
     let (loaded, position, _) = state::load(&db, |_, _| {}).map_err(CannotStart::other)?;
     let state = loaded.ledger.state;
     if (position.seq, state.journal_digest()) != (verified.seq, verified.digest) {

@@ -26,7 +26,7 @@ fn succeeded(output: Output) -> String {
 }
 
 /// The arguments that begin a node from a backup.
-fn restore(cluster: &Cluster, file: &Path, node: &Node) -> Command {
+pub(super) fn restore(cluster: &Cluster, file: &Path, node: &Node) -> Command {
     let mut command = Command::new(binary());
     command.args(["cluster", "restore"]).arg(file).arg("--data-dir").arg(&node.data).arg("--operator-dir");
     command.arg(cluster.path("operator")).args(["--node-name", &node.name, "--peer", &node.peer.to_string()]);
@@ -42,7 +42,7 @@ fn rescue(cluster: &Cluster, data: &Path) -> Command {
 }
 
 /// Goes on with this node alone, which has its data already.
-fn go_on(cluster: &mut Cluster, mut node: Node) {
+pub(super) fn go_on(cluster: &mut Cluster, mut node: Node) {
     cluster.nodes.clear();
     node.start();
     cluster.nodes.push(node);

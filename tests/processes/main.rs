@@ -3,6 +3,7 @@
 
 mod agent;
 mod api;
+mod audit;
 mod backups;
 mod clocks;
 mod curl;

@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 use hyper::StatusCode;
 
 use super::handlers::{
-    account, backup, cluster, forecast, history, journal, license, openapi, pool, seat, session, settings, slave,
-    usage, user_group,
+    account, audit, backup, cluster, forecast, history, journal, license, openapi, pool, seat, session, settings,
+    slave, usage, user_group,
 };
 use super::schema;
 use crate::api::Needs;
@@ -303,6 +303,11 @@ pub static ROUTES: &[Route] = &[
         .says("setPolicy", "Choose for one policy, where a product and its documentation differ")
         .takes(one::<schema::NewChoice>())
         .gives(one::<schema::Settings>()),
+    later("GET", "/api/v1/reports/true-up", READ_JOURNAL, |call| Box::pin(audit::true_up(call)))
+        .says("trueUpReport", "What was owned and used in a period, as a signed file")
+        .gives(Shape::Archive)
+        .query(&["from", "to", "person", "anonymous"])
+        .long(),
     later("GET", "/api/v1/backup", MANAGE_CLUSTER, |call| Box::pin(backup::get(call)))
         .says("getBackup", "Stream a backup; also needs the rights manage_users and read_license_text")
         .gives(Shape::Archive),
@@ -348,6 +353,14 @@ pub static ROUTES: &[Route] = &[
             "after", "before", "limit", "kind", "actor", "outcome", "wait_ms", "cluster", "from", "to", "object",
             "audit",
         ])
+        .long(),
+    now("GET", "/api/v1/journal/checkpoint", VIEW, audit::checkpoint)
+        .says("signPosition", "Where the journal stands, signed by this node")
+        .gives(one::<schema::SignedPosition>()),
+    later("GET", "/api/v1/journal/chain", READ_JOURNAL, |call| Box::pin(audit::chain(call)))
+        .says("journalChain", "Compute the audit chain again up to a position, to compare it with a signed one")
+        .gives(one::<schema::JournalChain>())
+        .query(&["seq"])
         .long(),
     later("GET", "/api/v1/journal/digest", VIEW, |call| Box::pin(journal::digest(call)))
         .says("journalDigest", "The journal's digest at a position")

@@ -85,7 +85,7 @@ pub(super) fn count_end(day: &mut SeatDay, cause: EndCause, held_ms: u64) {
 
 /// Counts a refused checkout. It is read from the record, because a refusal has no events.
 #[expect(clippy::wildcard_enum_match_arm, reason = "other refusals are not about how many seats there are")]
-pub(in crate::domain) fn count_refusal(state: &mut State, record: &Record) {
+pub fn count_refusal(state: &mut State, record: &Record) {
     let (Outcome::Refused(refusal), CommandKind::TakeSeat) = (&record.outcome, record.kind) else { return };
     let today = state.calendar.today;
     let count: (&Name, fn(&mut SeatDay)) = match refusal {

@@ -57,6 +57,15 @@ pub(in crate::domain) fn close(state: &State, calendar: &Calendar) -> Event {
     }))
 }
 
+/// Settles the closed days that take late reports now, and none under the next calendar.
+pub(in crate::domain) fn settle(state: &State, next: &Calendar) -> Vec<Event> {
+    if state.rules < ORIGINS {
+        return Vec::new();
+    }
+    let days = state.usage.days.range(state.calendar.oldest()..).take_while(|(day, _)| **day < next.oldest());
+    days.map(|(day, totals)| Event::DaySettled { day: *day, totals: Box::new(totals.clone()) }).collect()
+}
+
 pub(in crate::domain) fn closed(state: &mut State, closed: &DayClosed) {
     let horizon = closed.calendar.today.back(WINDOW_DAYS + 1);
     for (pool, used) in &closed.totals.pools {

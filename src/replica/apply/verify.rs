@@ -31,6 +31,8 @@ pub struct Verified {
     pub records: u64,
     /// Records of old days that were dropped; the chain heads of their days in the audit chain still prove them.
     pub dropped: u64,
+    /// The audit chain's head at the position that was asked for, and the digest unless that day's records were dropped.
+    pub asked: Option<(Hash, Option<Hash>)>,
 }
 
 /// Why a journal is not valid.
@@ -76,19 +78,23 @@ pub enum Broken {
 ///
 /// # Errors
 /// When the journal cannot be read, or is not valid.
-pub fn verify(data_dir: &Path, seen: impl FnMut(u64, u64)) -> Result<Verified, Broken> {
-    verify_database(&StateDb::open_read_only(&Dirs { root: data_dir.to_owned() }.state())?, seen)
+pub fn verify(data_dir: &Path, asked: Option<u64>, seen: impl FnMut(u64, u64)) -> Result<Verified, Broken> {
+    verify_database(&StateDb::open_read_only(&Dirs { root: data_dir.to_owned() }.state())?, asked, seen)
 }
 
 /// Recomputes the chains of the journal in a database.
-pub(in crate::replica) fn verify_database(db: &StateDb, mut seen: impl FnMut(u64, u64)) -> Result<Verified, Broken> {
+pub(in crate::replica) fn verify_database(
+    db: &StateDb,
+    asked: Option<u64>,
+    mut seen: impl FnMut(u64, u64),
+) -> Result<Verified, Broken> {
     let position = match db.meta(POSITION_KEY)? {
         Some(bytes) => {
             Position::decode(&bytes).map_err(|error| Broken::NoRecord { seq: 0, why: error.to_string() })?.seq
         }
         None => 0,
     };
-    let mut chains = Chains::new(dropped(db)?);
+    let mut chains = Chains { asked, ..Chains::new(dropped(db)?) };
     loop {
         let rows = db.range(chains.heads.seq, PAGE_ROWS, PAGE_BYTES)?;
         if rows.is_empty() {
@@ -103,7 +109,13 @@ pub(in crate::replica) fn verify_database(db: &StateDb, mut seen: impl FnMut(u64
         return Err(Broken::Short { last: chains.heads.seq, position });
     }
     let digest = chains.last;
-    Ok(Verified { seq: chains.heads.seq, digest, records: chains.records, dropped: chains.dropped })
+    Ok(Verified {
+        seq: chains.heads.seq,
+        digest,
+        records: chains.records,
+        dropped: chains.dropped,
+        asked: chains.found,
+    })
 }
 
 /// The chains as far as they were computed.
@@ -115,6 +127,9 @@ struct Chains {
     bulk_head_known: bool,
     /// Bulk records up to this position may have been dropped.
     droppable: u64,
+    /// A position, and what [`Verified::asked`] says about it.
+    asked: Option<u64>,
+    found: Option<(Hash, Option<Hash>)>,
     last: Hash,
     records: u64,
     dropped: u64,
@@ -127,6 +142,8 @@ impl Chains {
             rules: 0,
             bulk_head_known: true,
             droppable,
+            asked: None,
+            found: None,
             last: Hash::default(),
             records: 0,
             dropped: 0,
@@ -139,6 +156,9 @@ impl Chains {
         if missing > 0 {
             if seq - 1 > self.droppable {
                 return Err(Broken::Missing(self.heads.seq.max(self.droppable) + 1));
+            }
+            if self.asked.is_some_and(|asked| self.heads.seq < asked && asked < seq) {
+                self.found = Some((self.heads.audit, None));
             }
             self.dropped += missing;
             self.bulk_head_known = false;
@@ -160,6 +180,9 @@ impl Chains {
         }
         if self.bulk_head_known && self.heads.digest() != stored.digest {
             return Err(Broken::Changed(seq));
+        }
+        if self.asked == Some(seq) {
+            self.found = Some((self.heads.audit, self.bulk_head_known.then_some(stored.digest)));
         }
         self.last = stored.digest;
         self.records += 1;
@@ -251,16 +274,30 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_byte_is_found_wherever_it_is() {
-        for at in 0..6 {
-            let mut journal = journal();
-            let mut bytes = journal[at].bytes.to_vec();
-            // The time of the record, so that it still decodes.
-            let moment = bytes.iter().position(|byte| *byte == 5).expect("the moment");
-            bytes[moment] = 6;
-            journal[at].bytes = Bytes::from(bytes);
-            assert!(check(&journal, 0).is_err(), "record {}", at + 1);
+    fn any_flipped_bit_is_found() {
+        for (at, stored) in journal().iter().enumerate() {
+            for bit in 0..8 * (stored.digest.len() + stored.bytes.len()) {
+                let (mut journal, mut row) = (journal(), [&stored.digest[..], &stored.bytes].concat());
+                row[bit / 8] ^= 1 << (bit % 8);
+                journal[at].bytes = Bytes::from(row.split_off(stored.digest.len()));
+                journal[at].digest.copy_from_slice(&row);
+                assert!(check(&journal, 0).is_err(), "bit {bit} of record {}", at + 1);
+            }
         }
+    }
+
+    #[test]
+    fn a_dropped_record_has_an_audit_head_but_no_digest() {
+        let journal = journal();
+        let found = |journal: &[Stored], seq| {
+            let mut chains = Chains { asked: Some(seq), ..Chains::new(4) };
+            journal.iter().try_for_each(|stored| chains.take(stored)).expect("untouched");
+            chains.found
+        };
+        assert_eq!(found(&journal, 2), Some((Hash::default(), Some(journal[1].digest))));
+        assert_eq!(found(&journal[3..], 2), Some((Hash::default(), None)));
+        assert_eq!(found(&journal[3..], 6), found(&journal, 6));
+        assert_eq!(found(&journal, 7), None);
     }
 
     #[test]

@@ -9,9 +9,9 @@ use quartermaster::api::{Language, router};
 use serde_json::{Value, json};
 
 /// The first six need several nodes; they answer like `GET /cluster`, or without a body. The next two need newer rules than
-/// the transcripts begin with: `unlockUser` answers like `getUser`, `savedBackup` without a body. A backup needs files. The
-/// last is the document itself.
-const UNSEEN: [&str; 10] = [
+/// the transcripts begin with: `unlockUser` answers like `getUser`, `savedBackup` without a body. A backup needs files, a
+/// signature a key. The last is the document itself.
+const UNSEEN: [&str; 12] = [
     "promote",
     "removeMember",
     "transferLeader",
@@ -21,6 +21,8 @@ const UNSEEN: [&str; 10] = [
     "unlockUser",
     "savedBackup",
     "getBackup",
+    "signPosition",
+    "trueUpReport",
     "openapi",
 ];
 

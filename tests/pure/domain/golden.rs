@@ -123,7 +123,7 @@ fn events() -> Vec<Event> {
         Event::ReportCounted(counted(ReportStatus::Late(Day(3)))),
         Event::ReportCounted(counted(ReportStatus::Refused(ReportRefusal::TooOld))),
         Event::ReportCounted(counted(ReportStatus::Refused(ReportRefusal::Malformed))),
-        Event::DayClosed(Box::new(DayClosed { day: Day(3), totals, bulk_head: [5; 32], calendar })),
+        Event::DayClosed(Box::new(DayClosed { day: Day(3), totals: totals.clone(), bulk_head: [5; 32], calendar })),
         Event::SlaveEdited { slave: "S1".into(), label: "web".into() },
         Event::SlaveForgotten { slave: "S1".into() },
         Event::UserPut { name: "ann".into(), user },
@@ -156,6 +156,7 @@ fn events() -> Vec<Event> {
         Event::Backup(BackupEvent::Began { node: 2 }),
         Event::Backup(BackupEvent::Ended(Box::new(backup()))),
         Event::ClusterRestored(Box::new(restore())),
+        Event::DaySettled { day: Day(3), totals: Box::new(totals) },
     ]
     .into_iter()
     .chain(seat_events())
@@ -335,6 +336,7 @@ fn variant_name(event: &Event) -> &'static str {
         Event::Backup(BackupEvent::Began { .. }) => "BackupBegan",
         Event::Backup(BackupEvent::Ended(_)) => "BackupEnded",
         Event::ClusterRestored(_) => "ClusterRestored",
+        Event::DaySettled { .. } => "DaySettled",
     }
 }
 

@@ -129,7 +129,7 @@ pub(crate) fn event_names(event: &SeatEvent, kind: CommandKind) -> Vec<String> {
 }
 
 /// A history of seats: people who may take them, licenses that come and go, time that passes by minutes.
-fn history() -> impl Strategy<Value = Vec<Step>> {
+pub(crate) fn history() -> impl Strategy<Value = Vec<Step>> {
     let begin = || {
         let users = USERS.map(|name| {
             let (name, roles) = (name.into(), Set::unit("seat_holder".into()));

@@ -131,6 +131,9 @@ fn event(event: &Event, state: &State) -> Value {
             "event": "day_closed", "day": closed.day.to_string(), "totals": totals(&closed.totals, state),
             "bulk_head": hex(&closed.bulk_head), "next_day": closed.calendar.today.to_string(),
         }),
+        Event::DaySettled { day, totals } => {
+            json!({"event": "day_settled", "day": day.to_string(), "totals": self::totals(totals, state)})
+        }
         Event::SlaveEdited { slave, label } => json!({"event": "slave_edited", "slave": slave, "label": label}),
         Event::SlaveForgotten { slave } => json!({"event": "slave_forgotten", "slave": slave}),
         Event::UserPut { name, user } => json!({"event": "user_put", "user": name, "account": account(user)}),

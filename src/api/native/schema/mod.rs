@@ -2,6 +2,7 @@
 //! are refused.
 
 mod account;
+mod audit;
 mod backup;
 mod cluster;
 mod explanation;
@@ -12,6 +13,7 @@ mod seat;
 mod usage;
 
 pub use account::*;
+pub use audit::*;
 pub use backup::*;
 pub use cluster::*;
 pub use explanation::*;

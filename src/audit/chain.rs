@@ -1,0 +1,46 @@
+//! Computes the audit chain again from the bytes of its records.
+
+use super::{Invalid, invalid};
+use crate::domain::command::Class;
+use crate::domain::event::Event;
+use crate::domain::name::Hash;
+use crate::domain::record::{Record, Stored};
+use crate::domain::state::Heads;
+
+/// The audit chain up to some record.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Chain {
+    /// The position of that record.
+    pub seq: u64,
+    /// The chain's head after it.
+    pub head: Hash,
+    /// The rules after it.
+    pub rules: u32,
+}
+
+impl Chain {
+    /// Adds the next audit record, and returns it decoded.
+    ///
+    /// # Errors
+    /// When its bytes are not the record of that position.
+    pub fn add(&mut self, stored: &Stored) -> Result<Record, Invalid> {
+        let record = decode(stored.seq, &stored.bytes)?;
+        for event in record.outcome.events().iter() {
+            if let Event::ClusterInitialized { rules, .. } | Event::RulesAdopted { rules } = event {
+                self.rules = *rules;
+            }
+        }
+        self.head = Heads { audit: self.head, ..Heads::default() }.after(self.rules, Class::Audit, &stored.bytes).audit;
+        self.seq = stored.seq;
+        Ok(record)
+    }
+}
+
+/// Decodes the audit record of a position.
+pub(super) fn decode(seq: u64, bytes: &[u8]) -> Result<Record, Invalid> {
+    let record = Record::decode(bytes).map_err(|error| invalid(format!("record {seq} cannot be read: {error}")))?;
+    if record.seq != seq || record.kind.class() != Class::Audit {
+        return Err(invalid(format!("record {seq} is out of place")));
+    }
+    Ok(record)
+}

@@ -1,0 +1,22 @@
+//! Evidence for people outside of the cluster: signed positions of the journal, and true-up reports. A node signs them,
+//! and the certificate of the cluster's CA is all that it takes to verify them.
+
+mod chain;
+mod note;
+mod position;
+pub mod report;
+
+pub use chain::Chain;
+pub use position::{Found, Position};
+
+/// Signs bytes with a node's key: returns the signature, and the certificate that goes with it as PEM.
+pub type Sign = dyn Fn(&[u8]) -> Result<(Vec<u8>, String), String> + Send + Sync;
+
+/// Why something is no evidence, or none can be made.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct Invalid(String);
+
+fn invalid(why: impl ToString) -> Invalid {
+    Invalid(why.to_string())
+}

@@ -1,0 +1,206 @@
+//! True-up reports: what was owned and what was used in a period, as tables, a printable page and an excerpt of the
+//! journal, under one signature. They are made from audit records, which are kept for ever.
+
+mod archive;
+mod columns;
+mod days;
+mod excerpt;
+mod licenses;
+mod page;
+mod summary;
+mod table;
+mod verify;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+pub use verify::{Verified, verify};
+
+use super::{Chain, Invalid, Position, Sign, invalid};
+use crate::domain::command::CommandKind;
+use crate::domain::event::Event;
+use crate::domain::name::Name;
+use crate::domain::record::{Outcome, Record, Stored};
+use crate::domain::refusal::Refusal;
+use crate::domain::state::State;
+use crate::domain::time::Day;
+use crate::projection::trail::Trail;
+use days::Days;
+use excerpt::Excerpt;
+use licenses::Licenses;
+use table::Table;
+
+/// Most days in a report: three years, a usual term of a contract.
+pub const DAYS: u32 = 1_100;
+/// Largest report, in bytes. The limits of its parts keep it below that.
+pub const BYTES: usize = 512 << 20;
+
+/// What a report is about.
+#[derive(Debug, Clone)]
+pub struct Scope {
+    /// Its first license day.
+    pub from: Day,
+    /// Its last one.
+    pub to: Day,
+    /// Whose refusals are listed; `None`: everybody's. Those of others are only counted.
+    pub people: Option<BTreeSet<Name>>,
+}
+
+impl Scope {
+    fn has(&self, day: Day) -> bool {
+        (self.from..=self.to).contains(&day)
+    }
+}
+
+/// The code and the message of a refusal, as its client got them.
+pub type Describe = fn(&Refusal) -> (&'static str, String);
+
+/// A report in the making. It takes every audit record up to its position, in order.
+pub struct Report {
+    scope: Scope,
+    position: Position,
+    describe: Describe,
+    chain: Chain,
+    trail: Trail,
+    days: Days,
+    licenses: Licenses,
+    excerpt: Excerpt,
+    refusals: Table,
+    refused_by_code: BTreeMap<&'static str, u64>,
+    notes: Vec<String>,
+}
+
+impl Report {
+    /// Begins a report as of a state.
+    #[must_use]
+    pub fn new(scope: Scope, state: &State, describe: Describe) -> Report {
+        Report {
+            days: Days::new(scope.from, state),
+            scope,
+            position: Position::of(state),
+            describe,
+            chain: Chain::default(),
+            trail: Trail::default(),
+            licenses: Licenses::default(),
+            excerpt: Excerpt::default(),
+            refusals: Table::new(&columns::REFUSALS),
+            refused_by_code: BTreeMap::new(),
+            notes: Vec::new(),
+        }
+    }
+
+    /// Takes the next audit record.
+    ///
+    /// # Errors
+    /// When it cannot be read.
+    pub fn add(&mut self, stored: &Stored) -> Result<(), Invalid> {
+        let before = self.chain;
+        let record = self.chain.add(stored)?;
+        let mut is_shown = false;
+        self.trail.apply(&record, |state, event| {
+            self.days.before(state, record.seq, event);
+            // Setting the time closes a day, too, but that record names a person.
+            is_shown |= record.kind == CommandKind::CloseDay
+                && days::totals_in(event).is_some_and(|(day, _)| self.scope.has(day));
+            self.notes.extend(remark(&self.scope, state, record.seq, event));
+        });
+        self.days.after(&self.trail.state);
+        self.licenses.after(&self.trail.state, &record);
+        let today = self.trail.state.calendar.today;
+        is_shown |= self.scope.has(today) && self.list_refusal(&record);
+        self.excerpt.add((&before, &self.chain), &stored.bytes, today >= self.scope.from, is_shown);
+        Ok(())
+    }
+
+    /// Counts a record that refuses something licensed. Returns whether it is listed, too.
+    fn list_refusal(&mut self, record: &Record) -> bool {
+        let Outcome::Refused(refusal) = &record.outcome else { return false };
+        let wants_seat =
+            matches!(record.kind, CommandKind::TakeSeat | CommandKind::BorrowSeat | CommandKind::SubmitJob);
+        if !wants_seat && !matches!(refusal, Refusal::NoAccountSeat { .. }) {
+            return false;
+        }
+        let (code, message) = (self.describe)(refusal);
+        *self.refused_by_code.entry(code).or_default() += 1;
+        // A refused account is about somebody else than who asked.
+        let is_listed =
+            self.scope.people.as_ref().is_none_or(|people| wants_seat && people.contains(&record.actor.user));
+        is_listed && self.refusals.push([refusal_cells(record), vec![code.to_owned(), message]].concat())
+    }
+
+    /// The signed file.
+    ///
+    /// # Errors
+    /// When the records do not lead to the report's position, or the node cannot sign.
+    pub fn finish(self, sign: &Sign) -> Result<Vec<u8>, Invalid> {
+        let Report {
+            scope, position, chain, trail, days, licenses, excerpt, refusals, refused_by_code, mut notes, ..
+        } = self;
+        if chain.head != position.audit {
+            return Err(invalid("its journal was changed: the audit records do not lead to the chain's head"));
+        }
+        let period = days.finish(&trail.state, &scope);
+        let mut refused = Table::new(&columns::REFUSED);
+        refused.extend(refused_by_code.iter().map(|(code, count)| vec![(*code).to_owned(), count.to_string()]));
+        let tables = [
+            summary::stacks(&period),
+            summary::seats(&period),
+            licenses.table(&scope),
+            refused,
+            refusals,
+            period.stacks(),
+            period.pools(),
+            period.seats(),
+            period.accounts(),
+            period.totals(),
+        ];
+        notes.extend(summary::notes(&period, &scope));
+        notes.extend(tables.iter().filter_map(Table::note).chain(excerpt.notes()));
+        let page = page::render(&trail.state, (&scope, &position), &period, &tables, &notes).map_err(invalid)?;
+        let mut files = vec![("report.html", page), ("definitions.csv", table::definitions(&tables))];
+        files.extend(tables.into_iter().map(|table| (table.layout.file, table.csv)));
+        files.push((excerpt::FILE, excerpt.finish(&position)));
+        let mut fields = position.fields();
+        fields.extend([("from", scope.from.to_string()), ("to", scope.to.to_string())]);
+        fields.extend(notes.into_iter().map(|note| ("note", note)));
+        archive::write(fields, &files, position.time, sign)
+    }
+}
+
+/// The first cells of a refusal's row: those that its record proves.
+fn refusal_cells(record: &Record) -> Vec<String> {
+    let details = record.details.as_deref().cloned().unwrap_or_default();
+    vec![
+        record.seq.to_string(),
+        record.at.to_string(),
+        record.actor.user.to_string(),
+        details.origin.address.to_string(),
+        record.kind.name().to_owned(),
+        details.refused_request.unwrap_or_default().object.to_string(),
+    ]
+}
+
+/// What the reader must know about an event that may have changed the period's numbers.
+fn remark(scope: &Scope, state: &State, seq: u64, event: &Event) -> Option<String> {
+    let (now, calendar) = (state.now, state.calendar);
+    let matters = calendar.oldest() <= scope.to;
+    match event {
+        // Its record has the time of the backup. The gap after that may reach into the period.
+        Event::ClusterRestored(restored)
+            if matters && restored.now.seconds() / 86_400 + 1 >= u64::from(scope.from.0) =>
+        {
+            Some(format!(
+                "Record {seq}: the cluster was restored at {} to its state of {now}. What happened in between is \
+                 missing, except usage that was sent again.",
+                restored.now
+            ))
+        }
+        Event::TimeSet { to, wrong: Some(_), .. } if matters && calendar.today >= scope.from => Some(format!(
+            "Record {seq}: cluster time was set back from {now} to {to}. Use under wrong dates was moved to the right \
+             days; quotas, licenses and refusals are as the wrong time had them."
+        )),
+        Event::SettingsChanged { settings } if settings.zone != state.settings.zone && calendar.today >= scope.from => {
+            Some(format!("Record {seq}: until {now}, days ended at midnight in {}.", state.settings.zone))
+        }
+        _other => None,
+    }
+}

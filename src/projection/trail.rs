@@ -1,0 +1,37 @@
+//! Follows the audit records alone, from the first one. They are kept for ever, so this reaches any day of the past.
+
+use crate::domain::event::Event;
+use crate::domain::evolve;
+use crate::domain::record::Record;
+use crate::domain::seat::history;
+use crate::domain::state::State;
+
+/// The state as far as audit records tell it: licenses, pools, people, and who holds which seat. It has no slaves, no
+/// usage of the open day, and no renewed leases.
+#[derive(Debug, Default)]
+pub struct Trail {
+    /// The state after the last record.
+    pub state: State,
+}
+
+impl Trail {
+    /// Applies the next audit record. `before` sees each of its events with the state before that event.
+    pub fn apply(&mut self, record: &Record, mut before: impl FnMut(&State, &Event)) {
+        self.state.now = record.at;
+        for event in record.outcome.events().iter() {
+            before(&self.state, event);
+            // Slaves appear in bulk records, and tokens and lock-outs end there.
+            let needs_bulk = matches!(
+                event,
+                Event::SlaveEdited { .. }
+                    | Event::SlaveForgotten { .. }
+                    | Event::TokenPut { .. }
+                    | Event::LockedOut { .. }
+            );
+            if !needs_bulk {
+                evolve(&mut self.state, event);
+            }
+        }
+        history::count_refusal(&mut self.state, record);
+    }
+}

@@ -1,0 +1,131 @@
+//! True-up reports, signed positions and what-if replays: their numbers, and that no change to them goes unnoticed.
+
+mod numbers;
+mod signatures;
+mod what_if;
+
+use std::collections::BTreeMap;
+use std::io::Read as _;
+
+use quartermaster::api::refusal_messages;
+use quartermaster::audit::report::{Report, Scope};
+use quartermaster::audit::{Invalid, Sign};
+use quartermaster::domain::account::user::UserCommand;
+use quartermaster::domain::command::{Class, Command};
+use quartermaster::domain::name::Set;
+use quartermaster::domain::record::{Outcome, Stored};
+use quartermaster::domain::seat::{Checkout, Overask, SeatCommand};
+use quartermaster::domain::slave;
+use quartermaster::domain::state::NEWEST_RULES;
+use quartermaster::domain::time::Moment;
+use quartermaster::domain::usage::batch::ReportBatch;
+use quartermaster::identity::{CertifiedKey, NodeIdentity, Secret, Signer};
+use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, date_time_ymd};
+
+use crate::domain::world::{DAY_MS, START, World, report, seats, stamp, system};
+
+/// A CA, and a node of it.
+pub(crate) struct Keys {
+    pub ca: String,
+    pub sign: Box<Sign>,
+}
+
+impl Keys {
+    /// The node's certificate is valid until this year begins, whatever the machine's clock says.
+    pub(crate) fn of(cluster: &str, until: i32) -> Keys {
+        let [ca_key, key] = [(); 2].map(|()| KeyPair::generate().expect("a key"));
+        let mut authority = CertificateParams::default();
+        authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        let ca = authority.self_signed(&ca_key).expect("a CA").pem();
+        let mut node = CertificateParams::new([format!("node-1.{cluster}.quartermaster")]).expect("a name");
+        node.not_after = date_time_ymd(until, 1, 1);
+        let certificate = node.signed_by(&key, &Issuer::new(authority, ca_key)).expect("a certificate").pem();
+        let node = CertifiedKey { certificate, key: Secret::new(key.serialize_pem()) };
+        let signer = Signer::new(&NodeIdentity { ca: ca.clone(), api: node.clone(), node }).expect("a signer");
+        Keys { ca, sign: Box::new(move |bytes| Ok((signer.sign(bytes).expect("signed"), signer.certificate().into()))) }
+    }
+
+    fn new() -> Keys {
+        Keys::of("7f4c", 2100)
+    }
+}
+
+impl World {
+    #[track_caller]
+    fn must(&mut self, command: Command) {
+        let outcome = self.run(self.admin(), command);
+        assert!(!matches!(outcome, Outcome::Refused(_)), "{outcome:?}");
+    }
+
+    fn upgrade(&mut self) {
+        self.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
+    }
+
+    fn days_pass(&mut self, days: u64) {
+        for _ in 0..days {
+            self.now += DAY_MS;
+            self.pass();
+        }
+    }
+
+    fn uses(&mut self, slave: &str, bytes: u64, days_ago: u64) {
+        let time = Some(Moment(self.now - days_ago * DAY_MS));
+        let report = slave::Report { time, epoch: self.journal.len().to_string().into(), ..report(slave, 1, bytes) };
+        self.must(Command::ReportUsage { reports: ReportBatch::from(vec![report]) });
+    }
+
+    fn hires(&mut self, name: &str) {
+        let (name, password, roles) = (name.into(), "$argon2id$secret".into(), Set::unit("seat_holder".into()));
+        self.must(Command::User(UserCommand::CreateUser { name, password, roles, slave: None }));
+    }
+
+    fn takes(&mut self, user: &str, workers: Option<u64>) {
+        let (product, address, client) = (Some("review".into()), "10.0.0.5".into(), "".into());
+        let checkout =
+            Checkout { product, workers, overask: Overask::Refuse, hash: None, queue: false, address, client };
+        self.run(self.user(user), Command::Seat(SeatCommand::Checkout(checkout)));
+    }
+
+    fn audit_records(&self) -> impl Iterator<Item = &Stored> {
+        self.journal.iter().filter(|stored| stored.class == Class::Audit)
+    }
+
+    /// From the first day to the open one, with everybody.
+    fn everything(&self) -> Scope {
+        Scope { from: stamp(START).calendar.today, to: self.ledger.state.calendar.today, people: None }
+    }
+
+    fn true_up(&self, scope: Scope, keys: &Keys) -> Result<Vec<u8>, Invalid> {
+        let mut report = Report::new(scope, &self.ledger.state, |refusal| {
+            let told = refusal_messages::refusal(refusal);
+            (told.code, told.message)
+        });
+        self.audit_records().try_for_each(|stored| report.add(stored))?;
+        report.finish(&keys.sign)
+    }
+}
+
+/// Five days. On the first, `bytes` of 100 are used, and two people find the only seat taken.
+fn dispute(bytes: u64) -> World {
+    let mut world = World::licensed(100);
+    world.upgrade();
+    world.must(Command::InstallLicense(Box::new(seats("seats", "review", 1, 0))));
+    for user in ["the-holder", "the-claimant", "a-bystander"] {
+        world.hires(user);
+        world.takes(user, None);
+    }
+    world.uses("S1", bytes, 0);
+    world.days_pass(4);
+    world
+}
+
+/// The files of a report, by name.
+fn files(report: &[u8]) -> BTreeMap<String, String> {
+    let mut archive = tar::Archive::new(report);
+    let entries = archive.entries().expect("an archive").map(|entry| {
+        let (mut entry, mut text) = (entry.expect("an entry"), String::new());
+        entry.read_to_string(&mut text).expect("text");
+        (entry.path().expect("a name").display().to_string(), text)
+    });
+    entries.collect()
+}

@@ -1,0 +1,160 @@
+//! What a true-up report says.
+
+use std::collections::BTreeMap;
+
+use proptest::collection::vec;
+use proptest::prelude::*;
+use quartermaster::audit::report::{Scope, verify};
+use quartermaster::domain::cluster::time::SetTime;
+use quartermaster::domain::command::Command;
+use quartermaster::domain::ledger::Ledger;
+use quartermaster::domain::license::License;
+use quartermaster::domain::state::NEWEST_RULES;
+use quartermaster::domain::time::{Day, Moment};
+use quartermaster::domain::usage::day;
+
+use super::{Keys, dispute, files};
+use crate::domain::properties::{Step, Who, run, step};
+use crate::domain::seat_properties::history;
+use crate::domain::world::{DAY_MS, START, World, license, stamp};
+
+/// The files of a report that verifies.
+fn verified(world: &World, scope: Scope) -> BTreeMap<String, String> {
+    let keys = Keys::new();
+    let report = world.true_up(scope, &keys).expect("a report");
+    verify(&report, &keys.ca).expect("it verifies");
+    files(&report)
+}
+
+/// Some columns of each row, with blanks between them.
+fn rows(csv: &str, columns: &str) -> Vec<String> {
+    let mut lines =
+        csv.lines().map(|line| line.split(',').map(|cell| cell.trim_matches(['"', '\'', '\u{feff}'])).collect());
+    let head: Vec<&str> = lines.next().expect("a head");
+    let at = |name| head.iter().position(|column| *column == name).expect("a column");
+    lines.map(|row| columns.split(' ').map(|name| row[at(name)]).collect::<Vec<_>>().join(" ")).collect()
+}
+
+#[test]
+fn a_late_report_still_amends_its_day_a_year_later() {
+    for (is_upgraded, later) in [(true, "2026-11-22 120 30 final"), (false, "2026-11-22 90 0 as_closed")] {
+        let mut world = World::licensed(100);
+        if is_upgraded {
+            world.upgrade();
+        }
+        let scope = world.everything();
+        let first =
+            |world: &World| rows(&verified(world, scope.clone())["days.csv"], "day used_bytes late_bytes status");
+        world.uses("S1", 90, 0);
+        assert_eq!(first(&world), ["2026-11-22 90 0 open"]);
+        world.days_pass(3);
+        world.uses("S1", 30, 3);
+        assert_eq!(first(&world), ["2026-11-22 120 30 provisional"]);
+        world.days_pass(1);
+        assert_eq!(first(&world), ["2026-11-22 120 30 final"]);
+        world.days_pass(361);
+        assert_eq!(first(&world), [later]);
+        let year = verified(&world, world.everything());
+        assert_eq!(rows(&year["stack-days.csv"], "quota_bytes"), ["100"; 366]);
+        for warning in ["Days marked as_closed", "are from before rules 6"] {
+            assert_eq!(year["signature.txt"].contains(warning), !is_upgraded, "{warning}");
+        }
+    }
+}
+
+#[test]
+fn the_period_is_summed_up() {
+    let mut world = dispute(130);
+    world.uses("S1", 100, 0);
+    let report = verified(&world, world.everything());
+    let volume = rows(&report["stacks.csv"], "total_bytes peak_day peak_bytes days_over over_bytes");
+    assert_eq!(volume, ["230 2026-11-22 130 1 30"]);
+    assert_eq!(rows(&report["seats.csv"], "type seats peak_held granted true_denials"), ["review 1 1 1 2"]);
+    assert_eq!(rows(&report["refusals.csv"], "user"), ["the-claimant", "a-bystander"]);
+}
+
+#[test]
+fn licenses_are_listed_for_the_time_that_they_counted() {
+    let mut world = World::licensed(100);
+    let (starts, expires) = (Moment(START + DAY_MS / 4), Moment(START + 9 * DAY_MS / 4));
+    for license in [License { starts, expires, ..license("term", 5) }, license("gone", 7)] {
+        world.now += 1_000;
+        world.must(Command::InstallLicense(Box::new(license)));
+    }
+    world.days_pass(1);
+    world.must(Command::RevokeLicense { license: license("gone", 7).id, series: false });
+    world.days_pass(3);
+    let owned = |scope| rows(&verified(&world, scope)["licenses.csv"], "label amount from until ended");
+    let expected = [
+        "main 100 2026-11-22T12:00:00.000Z  ",
+        "gone 7 2026-11-22T12:00:02.000Z 2026-11-23T12:00:02.000Z revoked",
+        "term 5 2026-11-22T18:00:00.000Z 2026-11-24T18:00:00.000Z expired",
+    ];
+    assert_eq!(owned(world.everything()), expected);
+    assert_eq!(owned(Scope { from: world.everything().to, ..world.everything() }), expected[..1]);
+}
+
+#[test]
+fn use_under_a_wrong_date_is_reported_on_the_right_one() {
+    let mut world = dispute(10);
+    world.uses("S1", 5, 0);
+    world.now += 300 * DAY_MS;
+    world.uses("S1", 7, 0);
+    world.now -= 299 * DAY_MS;
+    world.must(Command::SetTime(SetTime { to: Moment(world.now), calendar: stamp(world.now).calendar }));
+    world.days_pass(310);
+    let report = verified(&world, world.everything());
+    assert_eq!(rows(&report["stacks.csv"], "total_bytes peak_day peak_bytes"), ["22 2026-11-26 12"]);
+    assert!(report["report.html"].contains("cluster time was set back"));
+}
+
+#[test]
+fn what_people_typed_stays_text() {
+    let mut world = World::new();
+    world.must(Command::InstallLicense(Box::new(license("=1+1<script>", 5))));
+    let report = verified(&world, world.everything());
+    assert!(report["licenses.csv"].contains(",\"'=1+1<script>\","));
+    assert!(report["report.html"].contains("=1+1") && !report["report.html"].contains("<script>"));
+}
+
+/// Compares a report, made from audit records long after, with what all records gave at the time.
+fn check(steps: Vec<Step>) {
+    let intents = vec![(Who::System, None, Command::UpgradeRules { rules: NEWEST_RULES })];
+    let (mut world, _) = run(&[Step { clock: 0, intents, again: false }].into_iter().chain(steps).collect::<Vec<_>>());
+    world.days_pass(40);
+    let (mut ledger, mut volume, mut peaks) = (Ledger::new(), BTreeMap::new(), BTreeMap::new());
+    for stored in &world.journal {
+        ledger.replay(stored.bytes.clone()).expect("a record");
+        let (state, today) = (&ledger.state, ledger.state.calendar.today);
+        volume.extend(state.usage.days.update(today, day::totals(state)));
+        for (product, tally) in state.seats.tallies.iter().filter(|(_, tally)| tally.held > 0) {
+            let peak = peaks.entry((today, product.clone())).or_insert(0);
+            *peak = tally.held.max(*peak);
+        }
+    }
+    let report = verified(&world, Scope { from: Day(20_700), ..world.everything() });
+    let pools = volume.iter().flat_map(|(day, totals)| {
+        totals.pools.iter().map(move |(pool, used)| format!("{day} {pool} {} {}", used.used_bytes, used.quota_bytes))
+    });
+    assert_eq!(rows(&report["pool-days.csv"], "day pool_number used_bytes quota_bytes"), pools.collect::<Vec<_>>());
+    assert!(!report["days.csv"].contains("as_closed"));
+    let above_zero = |columns| -> Vec<String> {
+        rows(&report["seat-days.csv"], columns).into_iter().filter(|row| !row.ends_with(" 0")).collect()
+    };
+    let peaks = peaks.iter().map(|((day, product), peak)| format!("{day} {product} {peak}"));
+    assert_eq!(above_zero("day type peak_held"), peaks.collect::<Vec<_>>());
+    let denials = ledger.state.seats.days.iter().filter_map(|((day, product), seats)| {
+        let denials = seats.no_seats + seats.no_workers + seats.expired + seats.unserved;
+        (denials > 0).then(|| format!("{day} {product} {denials}"))
+    });
+    assert_eq!(above_zero("day type true_denials"), denials.collect::<Vec<_>>());
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 60, max_shrink_iters: 200, failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn the_report_of_any_history_has_its_numbers(steps in prop_oneof![vec(step(), 1..60), history()]) {
+        check(steps);
+    }
+}

@@ -1,0 +1,115 @@
+//! A replay says what a cluster would have done that had the change from the start.
+
+use proptest::collection::vec;
+use proptest::prelude::*;
+use quartermaster::domain::account::user::UserCommand;
+use quartermaster::domain::command::Command;
+use quartermaster::domain::ledger::Ledger;
+use quartermaster::domain::name::Set;
+use quartermaster::domain::pool::{CreatePool, Members, Quota};
+use quartermaster::domain::record::{Outcome, Record};
+use quartermaster::domain::seat::SeatCommand;
+use quartermaster::projection::slave_usage::SlaveDays;
+use quartermaster::projection::usage::{UsageHistory, totals_on};
+use quartermaster::projection::what_if::seats::SeatReplay;
+use quartermaster::projection::what_if::volume::{Meter, replay};
+
+use crate::domain::world::{World, seats};
+
+fn web(bytes: u64) -> Command {
+    let (quota, members) = (Quota::Bytes(bytes), Members { all: false, named: Set::unit("S1".into()) });
+    Command::CreatePool(CreatePool {
+        pool: "web".into(),
+        stack: "enterprise".into(),
+        quota,
+        members,
+        description: "".into(),
+    })
+}
+
+fn records(world: &World) -> impl Iterator<Item = Record> {
+    world.audit_records().map(|stored| Record::decode(&stored.bytes).expect("a record"))
+}
+
+fn check_volume(quota: u64, days: &[[u64; 3]]) {
+    let [mut real, mut other] = [(); 2].map(|()| World::licensed(100));
+    other.must(web(quota));
+    for world in [&mut real, &mut other] {
+        world.upgrade();
+        for [one, two, late] in days {
+            world.uses("S1", *one, 0);
+            world.uses("S2", *two, 0);
+            world.days_pass(1);
+            world.uses("S1", *late, 1);
+        }
+    }
+    let (mut ledger, mut history) = (Ledger::new(), UsageHistory::default());
+    for stored in &real.journal {
+        let record = ledger.replay(stored.bytes.clone()).expect("a record").record;
+        history.fold([&record]);
+        history.close_slaves(&record, &ledger.state.slaves);
+    }
+    real.must(web(quota));
+    let replayed = replay(&ledger.state, &real.ledger.state, &history.slaves, real.everything().from);
+    let state = &other.ledger.state;
+    assert_eq!((replayed.meters.len(), replayed.days_without_slaves), (2, 0));
+    for pool in state.pools.by_name.values() {
+        let over = replayed.meters[&Meter::Pool(pool.name.clone())].iter().filter(|over| over.used.is_over());
+        let warned = state.pools.histories[&pool.uid].over_days.iter();
+        let expected = warned.map(|day| (*day, totals_on(state, *day).expect("a day").pools[&pool.uid]));
+        assert_eq!(over.map(|over| (over.day, over.used)).collect::<Vec<_>>(), expected.collect::<Vec<_>>());
+    }
+}
+
+/// In each step somebody new takes a seat, and an earlier one may return theirs or lose the account.
+fn check_seats(steps: &[(u64, usize, bool)]) {
+    let (small, extra) = (seats("small", "review", 3, 6), seats("extra", "review", 50, 200));
+    let [mut real, mut other] = [(); 2].map(|()| World::new());
+    real.must(Command::InstallLicense(Box::new(extra.clone())));
+    for world in [&mut real, &mut other] {
+        world.must(Command::InstallLicense(Box::new(small.clone())));
+        for (nth, (workers, back, is_deleted)) in steps.iter().enumerate() {
+            world.hires(&format!("u{nth}"));
+            world.takes(&format!("u{nth}"), Some(*workers));
+            let name = format!("u{}", nth.wrapping_sub(*back)).into();
+            let Some(id) = world.ledger.state.seats.ids_of_user(&name).next() else { continue };
+            world.must(match is_deleted {
+                true => Command::User(UserCommand::DeleteUser { name }),
+                false => Command::Seat(SeatCommand::Release { id, even_borrowed: false }),
+            });
+        }
+    }
+    let mut replay = SeatReplay::new(&real.ledger.state, &other.ledger.state, real.everything().from);
+    records(&real).for_each(|record| replay.add(&record));
+    let refused = records(&other).filter(|record| matches!(record.outcome, Outcome::Refused(_)));
+    assert_eq!(
+        replay.refused.into_iter().map(|refused| refused.session.user).collect::<Vec<_>>(),
+        refused.map(|record| record.actor.user).collect::<Vec<_>>()
+    );
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 60, failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn the_days_over_are_those_of_a_cluster_with_that_pool(quota in 1_u64..100, days in vec([1_u64..70, 1..70, 0..9], 1..9)) {
+        check_volume(quota, &days);
+    }
+
+    #[test]
+    fn the_refused_seats_are_those_of_a_cluster_with_fewer(steps in vec((1_u64..4, 0_usize..5, any::<bool>()), 1..25)) {
+        check_seats(&steps);
+    }
+}
+
+#[test]
+fn without_bytes_by_slave_a_day_stays_in_its_pool() {
+    let mut world = World::licensed(100);
+    world.uses("S1", 80, 0);
+    world.days_pass(1);
+    let before = world.ledger.state.clone();
+    world.must(web(30));
+    let replayed = replay(&before, &world.ledger.state, &SlaveDays::default(), world.everything().from);
+    let rest = replayed.meters[&Meter::Pool("auto_generated_pool_enterprise".into())][0];
+    assert_eq!((replayed.days_without_slaves, rest.used.used_bytes, rest.used.quota_bytes), (1, 80, 70));
+}
