@@ -3,6 +3,7 @@
 //! Every stored or sent value starts with a format number; decoding is bounded and takes the whole input.
 
 pub mod blake3;
+pub(crate) mod collections;
 pub mod dictionary;
 pub mod intern;
 pub mod sha256;

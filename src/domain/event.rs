@@ -152,6 +152,7 @@ pub enum Event {
         /// Its name.
         name: Name,
         /// What it allows.
+        #[serde(deserialize_with = "crate::codec::collections::set")]
         rights: Set<Right>,
         /// Whether it came with the cluster.
         builtin: bool,
@@ -237,6 +238,7 @@ pub enum Event {
         /// Its name.
         name: Name,
         /// Roles that its members have besides their own.
+        #[serde(deserialize_with = "crate::codec::collections::set")]
         roles: Set<Name>,
     },
     /// Users joined and left a user group. Holds only the changes, because a group may have thousands of members.
@@ -356,8 +358,10 @@ pub struct DayTotals {
     pub reports: u64,
     /// Usage by pool number, without pools that used nothing. On the open day it holds deleted pools only, because
     /// existing pools have their own counters.
+    #[serde(deserialize_with = "crate::codec::collections::map")]
     pub pools: Map<PoolUid, DayUse>,
     /// Usage by stack. On the open day it holds removed stacks only.
+    #[serde(deserialize_with = "crate::codec::collections::map")]
     pub stacks: Map<Name, DayUse>,
 }
 

@@ -28,6 +28,7 @@ pub struct Members {
     /// `*`: every slave that no pool of the stack names.
     pub all: bool,
     /// Slaves by GUID.
+    #[serde(deserialize_with = "crate::codec::collections::set")]
     pub named: Set<SlaveId>,
 }
 

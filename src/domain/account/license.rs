@@ -33,8 +33,10 @@ pub struct AccountGrant {
     /// How many accounts may be added beyond `seats` before the limit applies.
     pub soft_seats: u64,
     /// Features, and whether each is on.
+    #[serde(deserialize_with = "crate::codec::collections::map")]
     pub features: Map<Name, bool>,
     /// Kinds of data sources, and whether each is on.
+    #[serde(deserialize_with = "crate::codec::collections::map")]
     pub handlers: Map<Name, bool>,
     /// Whether people are shut out when the license ends. If not, they only see a notice.
     pub hard_expiration: bool,

@@ -120,6 +120,7 @@ pub struct User {
     /// Counts up with every change of password, roles or `disabled`, so that a cached verification goes stale.
     pub password_version: u64,
     /// Names of roles.
+    #[serde(deserialize_with = "crate::codec::collections::set")]
     pub roles: Set<Name>,
     /// Whether the account is disabled: it is refused everywhere, and so are its tokens.
     pub disabled: bool,

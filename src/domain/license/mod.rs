@@ -112,7 +112,7 @@ pub enum Term {
     /// A limit for something that slaves report as a gauge.
     Level(LevelLimit),
     /// Features that belong to no stack.
-    Features(Set<Name>),
+    Features(#[serde(deserialize_with = "crate::codec::collections::set")] Set<Name>),
     /// The name of the only cluster that may install it.
     Cluster(Name),
     /// Its number among the issues of one license.
@@ -133,8 +133,10 @@ pub struct Meter {
     /// The window in days.
     pub window_days: u32,
     /// Feature names that it enables.
+    #[serde(deserialize_with = "crate::codec::collections::set")]
     pub features: Set<Name>,
     /// Sourcetypes that it allows; empty: all.
+    #[serde(deserialize_with = "crate::codec::collections::set")]
     pub sourcetypes: Set<Name>,
 }
 

@@ -74,14 +74,17 @@ impl std::fmt::Display for Principal {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SeatRules {
     /// Who may have seats; `None`: everybody with the right.
+    #[serde(deserialize_with = "crate::codec::collections::optional_set")]
     pub allow: Option<Set<Principal>>,
     /// Who may not have seats, even if `allow` names them.
+    #[serde(deserialize_with = "crate::codec::collections::set")]
     pub deny: Set<Principal>,
     /// Most seats and queue entries of one user.
     pub per_user: Option<u32>,
     /// Most seats and queue entries of one address.
     pub per_address: Option<u32>,
     /// Priorities in the queue: 1 to 255, all others have 0. The highest priority of a user's principals counts.
+    #[serde(deserialize_with = "crate::codec::collections::map")]
     pub priorities: Map<Principal, u8>,
     /// How long a session lives without a heartbeat, in milliseconds.
     pub lease_ms: u64,

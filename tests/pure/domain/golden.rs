@@ -450,3 +450,15 @@ fn every_record_and_batch_that_was_ever_written_is_read_and_written_again_unchan
         );
     }
 }
+
+/// A decoder that believed the length would end the process.
+#[test]
+fn a_huge_length_anywhere_in_an_event_takes_no_memory() {
+    for event in events() {
+        let bytes = codec::encode(1, &event);
+        for at in 1..bytes.len() {
+            let forged = [&bytes[..at], &[253], &(1_u64 << 60).to_le_bytes(), &bytes[at + 1..]].concat();
+            assert_ne!(codec::decode::<Event>(1, &forged).as_ref(), Ok(&event));
+        }
+    }
+}
