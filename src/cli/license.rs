@@ -5,7 +5,9 @@ use std::path::PathBuf;
 use clap::{Subcommand, ValueEnum};
 use serde_json::{Value, json};
 
+use super::license_help::{ADD_EXAMPLES, REVOKE_EXAMPLES, SIGN_EXAMPLES};
 use super::print::{self, Field, Kind};
+use super::replay::Replay;
 use super::{Context, Exit, Failure, files, key, now};
 use crate::client::{Client, Request};
 use crate::domain::license::issuer_key::Algorithm;
@@ -15,69 +17,6 @@ use crate::domain::time::{Moment, NEVER};
 use crate::signing::claims::ClaimsFile;
 use crate::signing::keys::{KEY_BYTES, SigningKey};
 use crate::signing::{self, DOCUMENT_BYTES, FORMATS, Signature, Verdict, quantity};
-
-const SIGN_EXAMPLES: &str = "\
-Examples:
-  quartermaster license sign --key issuer.pem --claims acme.toml --out acme.lic
-  printf 'label = \"Acme\"\\nquota = \"10TB\"\\n' | quartermaster license sign --key issuer.pem --claims -
-
-Claims of the native format, in TOML or JSON:
-  quota           bytes a day, as \"10TB\", \"500MB\" (powers of 1024) or a number; required without seats
-  id              a UUID; random when absent
-  label, owner    texts for people
-  kind (or type)  such as \"enterprise\", the default
-  issued          a date or a time in RFC 3339; now when absent
-  starts, expires the same; absent: from the issue date, without an end. Dates are whole days in UTC
-  group, stack    \"Enterprise\" and \"enterprise\" when absent
-  max_violations  5 when absent, within window_period days, 30 when absent
-  features        a list; absent: the usual Enterprise features
-  sourcetypes     a list; absent or empty: all
-  [[seats]]       floating seats, a table for each type: type and count; workers (0 when absent), description,
-                  can_choose_workers (true), audited (false), audit_threshold (bytes)
-
-Claims of the immuta format:
-  seats           required; softSeats (0), features, handlers, uuid (random), createdAt (now), expires (never),
-                  hardExpiration and hardDelete (false), notice, noticeOnExpire
-
-Claims of the nuix format:
-  shortname       required, and count; workers (0), description, canChooseWorkers (true), audited (false),
-                  auditThreshold (bytes), expiry (never; a date, RFC 3339 or ms), concurrentUserLimit,
-                  legalHoldHoldCountLimit, id (random), issued (now)
-
-Claims of --format splunk, in its own names; only quota is required:
-  type            such as \"enterprise\", the default, or \"fixed-sourcetype\"
-  group_id        the group of the stack when absent
-  stack_id        the type's own stack when absent
-  quota           as above
-  max_violations  5 when absent, within window_period days, 30 when absent
-  label, guid     texts; random when absent
-  creation_time   seconds since 1970, a date or RFC 3339; now when absent
-  expiration_time the same; absent: never
-  features, sourcetypes
-                  as above
-
-Claims of format elastic (RSA key), in the product's own keys:
-  type            missing, trial, basic, standard, dev, silver, gold, platinum or enterprise
-  issued_to, issuer
-  max_nodes, or for enterprise max_resource_units
-  expiry_date_in_millis or expiry_date; basic may have none
-  uid, issue_date_in_millis (or issue_date), start_date_in_millis (or start_date), version (2 to 5): may be absent
-
-Claims of format redis (Ed25519 key), in the product's own keys:
-  expiration_date a date, or RFC 3339 in whole seconds; activation_date: now when absent
-  owner, cluster_name, shards_limit, ram_shards_limit, flash_shards_limit, features: may be absent
-  issue           a number that counts up; a lower one never replaces a higher one";
-
-const REVOKE_EXAMPLES: &str = "\
-Examples:
-  quartermaster license revoke 3f2a --yes
-  quartermaster license revoke 3f2a --series";
-
-const ADD_EXAMPLES: &str = "\
-Examples:
-  quartermaster license add acme.lic
-  quartermaster license add --dry-run acme.lic
-  quartermaster license add licenses/*.lic -o json";
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(super) enum KeyKind {
@@ -131,6 +70,11 @@ pub(super) enum LicenseCommand {
         /// The documents, - for standard input
         #[arg(required = true)]
         files: Vec<PathBuf>,
+        #[command(flatten)]
+        replay: Replay,
+        /// Replay as if it took the place of this installed license
+        #[arg(long, value_name = "ID", requires = "replay")]
+        instead_of: Option<String>,
     },
     /// Create a built-in license, which needs no issuer
     Grant {
@@ -150,6 +94,8 @@ pub(super) enum LicenseCommand {
     Remove {
         /// Its id, or the beginning of it
         id: String,
+        #[command(flatten)]
+        replay: Replay,
     },
     /// Revoke a license permanently: it is removed, and cannot be installed again
     #[command(before_help = REVOKE_EXAMPLES)]
@@ -162,6 +108,8 @@ pub(super) enum LicenseCommand {
         /// Do not ask for confirmation
         #[arg(short, long)]
         yes: bool,
+        #[command(flatten)]
+        replay: Replay,
     },
     /// Print a license's document, byte for byte
     Text {
@@ -218,7 +166,10 @@ impl LicenseCommand {
                 }
             }
             LicenseCommand::Inspect { file, key } => inspect(context, file, key),
-            LicenseCommand::Add { files } => add(context, files).await,
+            LicenseCommand::Add { files, replay, instead_of } if replay.is_asked() => {
+                try_out(context, &files, replay, instead_of).await
+            }
+            LicenseCommand::Add { files, .. } => add(context, files).await,
             LicenseCommand::Grant { grant } => {
                 let request = Request::post(["grants"]).json(&json!({ "grant": grant }));
                 context.out.one(&context.client.connect()?.send(request).await?.json()?, &FIELDS)
@@ -232,21 +183,19 @@ impl LicenseCommand {
                 let id = full_id(&client, id).await?;
                 context.out.one(&client.send(Request::get(["licenses".to_owned(), id])).await?.json()?, &FIELDS)
             }
-            LicenseCommand::Remove { id } => {
+            LicenseCommand::Remove { id, replay } => {
                 let client = context.client.connect()?;
                 let id = full_id(&client, id).await?;
-                client.send(Request::delete(["licenses".to_owned(), id.clone()])).await?;
-                context.out.say(&format!("removed license {id}"));
-                Ok(())
+                let request = Request::delete(["licenses".to_owned(), id.clone()]);
+                replay.send_and_say(context, client, request, &format!("removed license {id}")).await
             }
-            LicenseCommand::Revoke { id, series, yes } => {
+            LicenseCommand::Revoke { id, series, yes, replay } => {
                 let client = context.client.connect()?;
                 let id = full_id(&client, id).await?;
-                context.client.confirm(&format!("revoke license {id} for ever?"), yes)?;
+                context.client.confirm(&format!("revoke license {id} for ever?"), yes || replay.is_asked())?;
                 let path = ["licenses".to_owned(), id.clone(), "revoke".to_owned()];
-                client.send(Request::post(path).query("series", series)).await?;
-                context.out.say(&format!("revoked license {id}"));
-                Ok(())
+                let request = Request::post(path).query("series", series);
+                replay.send_and_say(context, client, request, &format!("revoked license {id}")).await
             }
             LicenseCommand::Text { id } => {
                 let client = context.client.connect()?;
@@ -443,6 +392,22 @@ async fn add(context: &Context, files: Vec<PathBuf>) -> Result<(), Failure> {
             Err(Failure { exit: last.exit, ..Failure::refused("not all licenses were added") })
         }
     }
+}
+
+/// Replays the past with one more license, or with one in the place of another.
+async fn try_out(
+    context: &Context,
+    files: &[PathBuf],
+    replay: Replay,
+    instead_of: Option<String>,
+) -> Result<(), Failure> {
+    let [file] = files else { return Err(Failure::usage("--replay takes one license at a time")) };
+    let client = context.client.connect()?;
+    let mut request = Request::post(["licenses"]).body("text/plain; charset=utf-8", files::read(file, DOCUMENT_BYTES)?);
+    if let Some(id) = instead_of {
+        request = request.query("instead_of", full_id(&client, id).await?);
+    }
+    replay.send(context, client, request, |_| Ok(())).await
 }
 
 /// A short description of what a license grants.

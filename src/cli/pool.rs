@@ -5,6 +5,7 @@ use serde_json::{Map, Value, json};
 
 use super::list::{self, Names};
 use super::print::{Field, Kind};
+use super::replay::Replay;
 use super::search::Search;
 use super::{Context, Failure};
 use crate::client::Request;
@@ -15,6 +16,7 @@ Examples:
   quartermaster pool create web --stack enterprise --quota 500GB --slave 4F2C… --slave 9A01…
   quartermaster pool create rest --stack enterprise --quota MAX --slave '*'
   quartermaster pool edit web --quota 600GB
+  quartermaster pool edit web --quota 400GB --replay 30d
   quartermaster pool show web -o json";
 
 #[derive(Debug, Subcommand)]
@@ -51,6 +53,8 @@ pub(super) enum PoolCommand {
         /// What it is for
         #[arg(long)]
         description: Option<String>,
+        #[command(flatten)]
+        replay: Replay,
     },
     /// Change a pool; options that are not given stay unchanged
     Edit {
@@ -71,12 +75,16 @@ pub(super) enum PoolCommand {
         /// What it is for
         #[arg(long)]
         description: Option<String>,
+        #[command(flatten)]
+        replay: Replay,
     },
     /// Delete a pool
     #[command(visible_alias = "rm", aliases = ["remove"])]
     Delete {
         /// Its name
         name: String,
+        #[command(flatten)]
+        replay: Replay,
     },
 }
 
@@ -116,12 +124,13 @@ impl PoolCommand {
             PoolCommand::Show { name } => {
                 context.out.one(&client.send(Request::get(["pools", &name])).await?.json()?, &FIELDS)
             }
-            PoolCommand::Create { name, stack, quota, slaves, description } => {
+            PoolCommand::Create { name, stack, quota, slaves, description, replay } => {
                 let description = description.unwrap_or_default();
                 let body = json!({ "name": name, "stack": stack, "quota": quota, "slaves": list::all(slaves), "description": description });
-                context.out.one(&client.send(Request::post(["pools"]).json(&body)).await?.json()?, &FIELDS)
+                let request = Request::post(["pools"]).json(&body);
+                replay.send(context, client, request, |pool| context.out.one(&pool, &FIELDS)).await
             }
-            PoolCommand::Edit { name, quota, slaves, append, no_slaves, description } => {
+            PoolCommand::Edit { name, quota, slaves, append, no_slaves, description, replay } => {
                 let mut body = Map::new();
                 body.extend(quota.map(|quota| ("quota".to_owned(), quota)));
                 body.extend(description.map(|text| ("description".to_owned(), text.into())));
@@ -134,12 +143,13 @@ impl PoolCommand {
                 if body.is_empty() {
                     return Err(Failure::usage("nothing to change").hint("see quartermaster pool edit --help"));
                 }
-                context.out.one(&client.send(Request::patch(["pools", &name]).json(&body)).await?.json()?, &FIELDS)
+                let request = Request::patch(["pools", &name]).json(&body);
+                replay.send(context, client, request, |pool| context.out.one(&pool, &FIELDS)).await
             }
-            PoolCommand::Delete { name } => {
-                client.send(Request::delete(["pools", &name])).await?;
-                context.out.say(&format!("deleted pool {name}"));
-                Ok(())
+            PoolCommand::Delete { name, replay } => {
+                replay
+                    .send_and_say(context, client, Request::delete(["pools", &name]), &format!("deleted pool {name}"))
+                    .await
             }
         }
     }

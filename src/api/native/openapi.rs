@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::routes::ROUTES;
-use super::schema::DryRunChanges;
+use super::schema::{DryRunChanges, DryRunReplay};
 use crate::api::KEY_BYTES;
 use crate::api::Needs;
 use crate::api::router::{Route, Schema, Shape, one};
@@ -11,6 +11,7 @@ use crate::domain::origin::REASON_CHARS;
 
 /// What a dry run adds to its answer on request.
 const CHANGES: Shape = one::<DryRunChanges>();
+const REPLAY: Shape = one::<DryRunReplay>();
 
 /// The document.
 ///
@@ -21,7 +22,8 @@ pub fn document() -> Value {
     let mut schemas = Vec::new();
     let mut paths = Map::new();
     for route in ROUTES {
-        for shape in [route.docs.takes, route.docs.gives.or(Some(CHANGES))].into_iter().flatten() {
+        let replay = route.query.contains(&"replay").then_some(REPLAY);
+        for shape in [route.docs.takes, route.docs.gives.or(Some(CHANGES)), replay].into_iter().flatten() {
             if let Shape::One(schema) | Shape::Page(schema) | Shape::OneOrLines(schema) = shape {
                 (schema.collect)(&mut schemas);
             }
@@ -144,6 +146,8 @@ fn describe(name: &str) -> &'static str {
         "before" => "only records before this one",
         "wait_ms" => "wait so long for the next record, at most 30000",
         "from" => "the first license day, as 2026-11-22",
+        "replay" => "in a dry run: replay so many days, as 30d, and add the field of DryRunReplay to the answer",
+        "instead_of" => "in a replay: leave out the installed license with this id",
         "person" => "list only this user's refusals; may be given several times",
         "anonymous" => "count refusals, and name nobody",
         "to" => "the last license day",
@@ -210,7 +214,12 @@ fn responses(route: &Route) -> Value {
             responses.extend(route.docs.statuses.iter().map(|status| (status.as_str().to_owned(), good("done"))));
         }
         None => {
-            let changes = json!({"description": "a dry run with changes=true", "content": content(CHANGES)});
+            let mut changes = json!({"description": "a dry run with changes=true", "content": content(CHANGES)});
+            if route.query.contains(&"replay") {
+                let either = [CHANGES, REPLAY].map(|shape| content(shape)["application/json"]["schema"].take());
+                changes["description"] = json!("a dry run with changes=true or replay");
+                changes["content"]["application/json"]["schema"] = json!({"anyOf": either});
+            }
             responses.insert("200".to_owned(), changes);
             responses.insert("204".to_owned(), json!({"description": "done"}));
         }

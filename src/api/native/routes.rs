@@ -136,6 +136,7 @@ pub static ROUTES: &[Route] = &[
         .query(&["limit", "after", "all", "stack", "state", "search"]),
     later("POST", "/api/v1/licenses", INSTALL_LICENSES, |call| Box::pin(license::install(call)))
         .says("installLicense", "Install a license; with dry_run=true only check it")
+        .query(&["replay", "instead_of"])
         .takes(Shape::License)
         .gives(one::<schema::License>())
         .statuses(CREATED),
@@ -143,10 +144,11 @@ pub static ROUTES: &[Route] = &[
         .says("getLicense", "Show a license without its document")
         .gives(one::<schema::License>()),
     later("DELETE", "/api/v1/licenses/{id}", INSTALL_LICENSES, |call| Box::pin(license::remove(call)))
-        .says("removeLicense", "Remove a license"),
+        .says("removeLicense", "Remove a license")
+        .query(&["replay"]),
     later("POST", "/api/v1/licenses/{id}/revoke", INSTALL_LICENSES, |call| Box::pin(license::revoke(call)))
         .says("revokeLicense", "Revoke a license for ever, installed or not; with series=true every issue of it")
-        .query(&["series"]),
+        .query(&["series", "replay"]),
     now("GET", "/api/v1/licenses/{id}/text", READ_LICENSE_TEXT, license::text)
         .says("getLicenseText", "A license's document, byte for byte")
         .gives(Shape::Text),
@@ -177,6 +179,7 @@ pub static ROUTES: &[Route] = &[
         .query(&["limit", "after", "all", "stack", "search", "sort"]),
     later("POST", "/api/v1/pools", EDIT_POOLS, |call| Box::pin(pool::create(call)))
         .says("createPool", "Create a pool")
+        .query(&["replay"])
         .takes(one::<schema::NewPool>())
         .gives(one::<schema::Pool>())
         .statuses(CREATED),
@@ -187,11 +190,13 @@ pub static ROUTES: &[Route] = &[
         .quick(),
     later("PATCH", "/api/v1/pools/{name}", EDIT_POOLS, |call| Box::pin(pool::edit(call)))
         .says("editPool", "Change a pool; absent fields stay")
+        .query(&["replay"])
         .takes(one::<schema::PoolChanges>())
         .gives(one::<schema::Pool>())
         .quick(),
     later("DELETE", "/api/v1/pools/{name}", EDIT_POOLS, |call| Box::pin(pool::delete(call)))
-        .says("deletePool", "Delete a pool"),
+        .says("deletePool", "Delete a pool")
+        .query(&["replay"]),
     now("GET", "/api/v1/slaves", VIEW, slave::list)
         .says("listSlaves", "List slaves")
         .gives(page::<schema::Slave>())

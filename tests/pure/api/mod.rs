@@ -14,6 +14,7 @@ mod openapi;
 mod pages;
 mod past;
 mod proposals;
+mod replay;
 mod resent;
 mod routes;
 mod search;

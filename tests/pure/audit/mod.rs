@@ -25,14 +25,14 @@ use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, date_tim
 use crate::domain::world::{DAY_MS, START, World, report, seats, stamp, system};
 
 /// A CA, and a node of it.
-pub(crate) struct Keys {
-    pub ca: String,
-    pub sign: Box<Sign>,
+struct Keys {
+    ca: String,
+    sign: Box<Sign>,
 }
 
 impl Keys {
     /// The node's certificate is valid until this year begins, whatever the machine's clock says.
-    pub(crate) fn of(cluster: &str, until: i32) -> Keys {
+    fn of(cluster: &str, until: i32) -> Keys {
         let [ca_key, key] = [(); 2].map(|()| KeyPair::generate().expect("a key"));
         let mut authority = CertificateParams::default();
         authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

@@ -6,7 +6,7 @@ use hyper::StatusCode;
 use serde_json::{Map, Value, json};
 
 use super::license::standing;
-use super::{Call, Result};
+use super::{Call, Result, replay};
 use crate::api::native::journal_view::members;
 use crate::api::native::schema;
 use crate::api::reply::{Content, Reply};
@@ -23,7 +23,11 @@ pub(in crate::api::native) async fn answer(call: &mut Call) -> Result {
     // a slave or a seat's holder may write, and must not learn of others' quotas by it
     let may_view = call.caller.as_ref().is_some_and(|caller| caller.may(Right::View));
     let wants_changes = call.head.flag("changes")? && may_view;
-    let reply = call.handle().await?;
+    let days = replay::days(call)?;
+    let mut reply = call.handle().await?;
+    if let Some(days) = days {
+        reply = with_fields(reply, json!(schema::DryRunReplay { replay: replay::answer(call, days).await? }));
+    }
     if !wants_changes {
         return Ok(reply);
     }

@@ -12,6 +12,7 @@ mod journal_filter;
 pub(super) mod license;
 mod list;
 pub(super) mod pool;
+pub(super) mod replay;
 pub(super) mod seat;
 pub(super) mod session;
 pub(super) mod settings;

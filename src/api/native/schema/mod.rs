@@ -9,6 +9,7 @@ mod explanation;
 mod license;
 mod outlook;
 mod pool;
+mod replay;
 mod seat;
 mod usage;
 
@@ -20,6 +21,7 @@ pub use explanation::*;
 pub use license::*;
 pub use outlook::*;
 pub use pool::*;
+pub use replay::*;
 pub use seat::*;
 pub use usage::*;
 
