@@ -59,7 +59,7 @@ pub(super) static SEATS: Layout = Layout {
     columns: &[
         TYPE,
         ("peak_day", "The first day on which most seats were held."),
-        ("seats", "Seats that licenses granted at the end of the type's last day in the period."),
+        ("seats", "Seats that licenses granted at the end of that day."),
         PEAK_HELD,
         PEAK_WORKERS,
         GRANTED,
@@ -88,7 +88,7 @@ pub(super) static LICENSES: Layout = Layout {
 
 pub(super) static REFUSED: Layout = Layout {
     file: "refusal-counts.csv",
-    title: "Refusals by rule",
+    title: "Refusals by cause",
     printed: PRINTED,
     columns: &[
         CODE,

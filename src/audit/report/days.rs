@@ -51,9 +51,11 @@ pub(super) struct SeatUse {
 }
 
 impl SeatUse {
-    /// Adds a later day.
+    /// Adds a later day. The seats are those of the day with the peak.
     pub(super) fn add(&mut self, later: &SeatUse) {
-        self.seats = later.seats;
+        if later.peak_held > self.peak_held {
+            self.seats = later.seats;
+        }
         self.peak_held = self.peak_held.max(later.peak_held);
         self.peak_workers = self.peak_workers.max(later.peak_workers);
         self.granted += later.granted;
@@ -197,7 +199,7 @@ impl Days {
             facts.account_seats = facts.account_seats.or(moved.account_seats);
             facts.peak_accounts = facts.peak_accounts.max(moved.peak_accounts);
             for (product, used) in moved.seats {
-                facts.seats.entry(product).or_default().add(&used);
+                facts.seats.entry(product).and_modify(|sum| sum.add(&used)).or_insert(used);
             }
         }
     }

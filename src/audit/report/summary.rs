@@ -43,7 +43,10 @@ pub(super) fn seats(period: &Period) -> Table {
     let mut types: BTreeMap<&Name, (Day, SeatUse)> = BTreeMap::new();
     for (day, facts) in &period.days {
         for (product, used) in &facts.seats {
-            let (peak_day, sum) = types.entry(product).or_insert((*day, SeatUse::default()));
+            let Some((peak_day, sum)) = types.get_mut(product) else {
+                types.insert(product, (*day, *used));
+                continue;
+            };
             if used.peak_held > sum.peak_held {
                 *peak_day = *day;
             }
