@@ -39,15 +39,15 @@ pub(super) fn is_asked(head: &Head) -> bool {
     head.param(AT).is_some()
 }
 
-/// Whether a route takes `at`. A backup is made of today's files.
+/// Whether a route takes `at`. A backup is made of today's files, and a signature is never dated back.
 pub(super) fn has_past(route: &Route) -> bool {
-    route.method == "GET" && route.path != "/api/v1/backup"
+    route.method == "GET" && !matches!(route.docs.id, "getBackup" | "signPosition" | "trueUpReport")
 }
 
 /// Answers from the state of then. An error of the handler names its moment, too: a pool may be missing only then.
 pub(super) async fn answer(call: &mut Call) -> Result {
     if !has_past(call.route) {
-        return Err(bad("only reads can be as of an earlier moment; writes and backups cannot"));
+        return Err(bad("only reads can be as of an earlier moment; writes, backups and signed files cannot"));
     }
     let today = call.view();
     let when = parse(call.head.param(AT).unwrap_or_default(), &today.state)?;

@@ -53,14 +53,14 @@ impl Dialect for Native {
     }
 
     fn is_long(head: &Head) -> bool {
-        as_of::is_asked(head)
+        as_of::is_asked(head) || (head.dry_run && handlers::replay::is_asked(head))
     }
 
     async fn answer(call: &mut Call) -> Result {
         // The rare ways are boxed, so that they do not enlarge the future of every request.
         let reply = if as_of::is_asked(&call.head) {
             Box::pin(as_of::answer(call)).await?
-        } else if call.head.dry_run {
+        } else if call.head.dry_run || handlers::replay::is_asked(&call.head) {
             Box::pin(handlers::dry_run::answer(call)).await?
         } else {
             call.handle().await?

@@ -14,6 +14,8 @@ use serde_json::{Value, json};
 use super::fixture::{BEGIN, Cluster, HASH, PASSWORD, basic, stamp};
 use super::transcripts::{license, public_key};
 
+/// The reads that refuse `at`.
+const TODAY_ONLY: [&str; 3] = ["backup", "journal/checkpoint", "reports/true-up"];
 const MINUTE: u64 = 60_000;
 const DAY: u64 = 24 * 60 * MINUTE;
 const POOL: &str = "auto_generated_pool_enterprise";
@@ -131,7 +133,7 @@ impl World {
         let key = self.cluster.solo.view().state.licensing.keys.keys().next().expect("a key").to_string();
         let license = self.license(0);
         let paths = ROUTES.iter().filter(|route| route.method == "GET").map(|route| &route.path["/api/v1/".len()..]);
-        let paths = paths.filter(|path| !matches!(*path, "backup" | "openapi.json")).map(|path| {
+        let paths = paths.filter(|path| *path != "openapi.json" && !TODAY_ONLY.contains(path)).map(|path| {
             let name = match path.split('/').next().expect("a segment") {
                 "users" => "u1",
                 "user-groups" => "team",
@@ -293,7 +295,9 @@ async fn todays_rights_decide_and_the_past_takes_no_writes() {
     world.write("DELETE", "users/ann", "").await;
     assert_eq!(ask(then).await, 401);
     let last = world.last();
-    for route in ROUTES.iter().filter(|route| route.method != "GET" || route.path.ends_with("backup")) {
+    for route in
+        ROUTES.iter().filter(|route| route.method != "GET" || TODAY_ONLY.iter().any(|path| route.path.ends_with(path)))
+    {
         let (status, text) = world.cluster.ask_as("admin", route.method, &format!("{}?at=1", route.path), "{}").await;
         assert!(status == 400 && text.contains("parameter at"), "{} {}: {text}", route.method, route.path);
     }

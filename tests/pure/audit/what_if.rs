@@ -47,7 +47,7 @@ fn check_volume(quota: u64, days: &[[u64; 3]]) {
     for stored in &real.journal {
         let record = ledger.replay(stored.bytes.clone()).expect("a record").record;
         history.fold([&record]);
-        history.close_slaves(&record, &ledger.state.slaves);
+        history.read_counters(&record, &ledger.state);
     }
     real.must(web(quota));
     let replayed = replay(&ledger.state, &real.ledger.state, &history.slaves, real.everything().from);
