@@ -273,7 +273,7 @@ pub(crate) fn restore() -> RestoreCluster {
 }
 
 /// How many variants [`named`] names.
-const EVENTS: usize = 59;
+const EVENTS: usize = 60;
 
 fn variant_name(event: &Event) -> &'static str {
     match event {
