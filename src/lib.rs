@@ -23,10 +23,14 @@ pub mod client;
 pub mod codec;
 /// A node's configuration: defaults, file, environment, flags.
 pub mod config;
+/// The web console.
+pub mod console;
 /// Comma-separated values that are safe in spreadsheets.
 pub mod csv;
 /// The licensing rules: pure functions over the replicated state.
 pub mod domain;
+/// A cluster's health in words.
+mod health;
 /// The HTTP server: listeners, TLS, limits, health and metrics endpoints; the only module that uses warp.
 pub mod http;
 /// A node's identity: the cluster's certificate authority, certificates, join tickets.
@@ -41,6 +45,8 @@ pub mod projection;
 pub mod replica;
 /// License documents: parsing, verification and signing.
 pub mod signing;
+/// Time spans as people write and read them.
+mod span;
 /// Storage on disk; the only module that uses RocksDB.
 pub mod store;
 /// Text that people bring: byte-order marks and encodings.

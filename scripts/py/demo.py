@@ -44,9 +44,9 @@ def quiet_zone():
     return f"Etc/GMT{-ahead:+d}" if ahead else "UTC"
 
 
-def begin(folder, zone):
+def begin(folder, zone, plain_http=False):
     local.say("2/4  starting three nodes, with an issuer key, a license and pools")
-    builder = local.Builder(folder, 3, False, os.environ["QUARTERMASTER_BIN"], name="demo", zone=zone)
+    builder = local.Builder(folder, 3, plain_http, os.environ["QUARTERMASTER_BIN"], name="demo", zone=zone)
     return builder.up(progress=lambda text: print(f"    {text}", file=sys.stderr, flush=True))
 
 
@@ -192,10 +192,11 @@ def screen(cluster, fleet, folder, crew):
     """One screen: where it is, who may in, what to try."""
     node, admin = cluster["nodes"][0], cluster["admin"]
     other = cluster["nodes"][-1]
-    curl = f"curl -s --cacert {cluster['ca_file']} -u {admin['username']}:$(cat {folder}/admin.password)"
-    lines = ["", "Quartermaster runs: three nodes, one truth.", ""]
+    curl = f"curl -s -u {admin['username']}:$(cat {folder}/admin.password)"
+    lines = ["", f"Console: {node['api']}/ui/   user {admin['username']}   password {admin['password']}"]
+    lines += ["", "Quartermaster runs: three nodes, one truth.", ""]
     lines += [f"  {each['name']}  {each['api']}   metrics {each['metrics']}/metrics" for each in cluster["nodes"]]
-    lines += ["", f"  user {admin['username']}   password {admin['password']}   CA {cluster['ca_file']}", ""]
+    lines += ["", f"  CA {cluster['ca_file']}", ""]
     lines += [f"  {size:>12}  {name}" for name, size in ((n, human(s)) for n, s in fleet.expected().items())]
     lines += [
         "",
@@ -240,7 +241,8 @@ def main():
     folder = options.dir or tempfile.mkdtemp(prefix="quartermaster-demo-")
     cluster = crew = None
     try:
-        cluster = begin(folder, quiet_zone() if options.once else "UTC")
+        # plain HTTP, on loopback: no browser trusts the CA of a new cluster
+        cluster = begin(folder, quiet_zone() if options.once else "UTC", plain_http=True)
         local.say("3/4  measuring log files and source trees, and reporting them")
         files = usage.measured_files(PROJECT)
         print(f"    {len(files)} files, {human(sum(size for _, size, _ in files))}", file=sys.stderr)

@@ -190,7 +190,7 @@ pub trait Dialect: 'static {
     /// # Errors
     /// When there is none, or the API does not support it.
     fn credentials(head: &Head) -> Result<Credentials, AuthError> {
-        Credentials::from_headers(&head.headers)
+        head.credentials.as_deref().cloned().map_or_else(|| Credentials::from_headers(&head.headers), Ok)
     }
     /// Reads what applies to every route: how long the client waits, or that it only wants a preview.
     ///

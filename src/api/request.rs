@@ -17,6 +17,7 @@ use tokio::time::{Instant, timeout_at};
 use super::error::BadRequest;
 use super::pipeline::REQUEST_ID;
 use super::submit::Preview;
+use crate::auth::Credentials;
 use crate::domain::name::from_hex;
 use crate::text;
 
@@ -42,6 +43,8 @@ pub struct Head {
     pub query: Vec<(String, String)>,
     /// The headers.
     pub headers: HeaderMap,
+    /// The credential of a request that the console makes inside this node. It counts in place of the headers'.
+    pub credentials: Option<Box<Credentials>>,
     /// The client's address: the other end of the connection, or whom a trusted proxy names.
     pub peer: IpAddr,
     /// The request's id in logs and replies, in visible ASCII.
@@ -127,6 +130,7 @@ impl Head {
             encoded_path: path,
             query: pairs.unwrap_or_default(),
             headers,
+            credentials: None,
             peer,
             id,
             deadline,

@@ -52,7 +52,7 @@ impl<K: Hash + Eq, V> SeriesCache<K, V> {
 
 impl RequestMetrics {
     /// Counts a request and records how long it took.
-    pub(super) fn record_request(&self, kind: Kind, took: Duration) {
+    pub(crate) fn record_request(&self, kind: Kind, took: Duration) {
         let make = || {
             let Kind { dialect, route, method, code } = kind;
             let code = code.to_string();

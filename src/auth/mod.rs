@@ -8,6 +8,7 @@ pub mod password;
 mod password_cache;
 pub mod token;
 
+use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -113,6 +114,14 @@ pub enum Credentials {
     },
     /// A token.
     Token(String),
+    /// A password that this node has checked before; good until it is changed. No header can hold this.
+    Verified(Actor),
+}
+
+impl fmt::Debug for Credentials {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Credentials")
+    }
 }
 
 impl Credentials {
@@ -186,6 +195,9 @@ impl Access {
     ) -> Result<Caller, AuthError> {
         match credentials {
             Credentials::Token(token) => by_token(token, state),
+            Credentials::Verified(actor) => {
+                Some(with_password(state, &actor.user)?).filter(|caller| caller.actor == *actor).ok_or(AuthError::Wrong)
+            }
             // Boxed: this future has about 1500 bytes. Otherwise every request would contain them, and move them along.
             Credentials::Password { user, password } => {
                 let address = client_address(state.rules, peer);
@@ -206,11 +218,9 @@ impl Access {
         if !self.is_right(user, password, account, &Origin { address, state }).await? {
             return Err(AuthError::Wrong);
         }
-        let account = live_user(state, user)?;
+        let caller = with_password(state, user)?;
         self.failures.forget(user, address);
-        let credential = Credential::Password { version: account.password_version };
-        let actor = Actor { user: user.into(), credential };
-        Ok(Caller { actor, rights: rights_of(state, user), slave: account.slave.clone(), closing: false })
+        Ok(caller)
     }
 
     /// Whether this is the account's password. If it was verified recently, the check costs microseconds. An account
@@ -301,6 +311,13 @@ struct Origin<'a> {
 /// A number that grows whenever the user is unlocked. Each node sees it, and forgets what it has counted before.
 fn unlocked(state: &State, user: &str) -> Option<u64> {
     state.accounts.locks.unlocked().get(user).copied()
+}
+
+/// A user who has given the right password.
+fn with_password(state: &State, user: &str) -> Result<Caller, AuthError> {
+    let account = live_user(state, user)?;
+    let actor = Actor { user: user.into(), credential: Credential::Password { version: account.password_version } };
+    Ok(Caller { actor, rights: rights_of(state, user), slave: account.slave.clone(), closing: false })
 }
 
 fn by_token(token: &str, state: &State) -> Result<Caller, AuthError> {

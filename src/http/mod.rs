@@ -22,6 +22,7 @@ use ::metrics::{Gauge, gauge};
 
 use crate::api::Context;
 use crate::config::Network;
+use crate::console::Console;
 use crate::metrics::{self, Recorder};
 use health::Health;
 use limits::{ConnectionLimiter, Limits};
@@ -30,7 +31,7 @@ use seat_releases::SeatReleases;
 /// What a listener serves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Serves {
-    /// The dialects, health checks, and metrics for users with the right to read them.
+    /// The dialects, the console, health checks, and metrics for users with the right to read them.
     Api,
     /// Health checks and metrics without credentials, for a loopback address or a protected network.
     Metrics,
@@ -40,6 +41,7 @@ pub enum Serves {
 pub struct ServerState {
     /// The context for the dialects.
     pub context: Arc<Context>,
+    console: Console,
     /// This node's health.
     pub health: Health,
     /// The recorded metrics; `None` if the process records none (in tests).
@@ -74,6 +76,7 @@ impl ServerState {
         let health = Health::new(context.replica.clone());
         let in_flight = gauge!(metrics::HTTP_IN_FLIGHT);
         Arc::new(ServerState {
+            console: Console::new(context.clone()),
             context,
             health,
             recorder,

@@ -24,6 +24,7 @@ use crate::api::Language;
 use crate::api::error::{ApiError, BadRequest};
 use crate::api::reply::{Content, Reply};
 use crate::api::request::{Body, Head, Raw, Request};
+use crate::console::Console;
 
 /// The address at the other end of the connection, which the listener adds to each request's extensions.
 #[derive(Debug, Clone, Copy)]
@@ -165,6 +166,9 @@ impl ParsedRequest {
                 });
                 let deadline = at + state.limits.body.min(state.limits.request.mul_f32(BODY_SHARE));
                 let body = pieces.map_or_else(Body::empty, |pieces| Body::new(pieces, deadline));
+                if Console::owns(&head) {
+                    return Box::pin(state.console.serve(Request { head, body })).await;
+                }
                 language.serve(state.context.clone(), Request { head, body }).await
             }
         }

@@ -19,6 +19,7 @@ use super::reply::Reply;
 use super::request::Head;
 use super::router::{self, Result, Route, Router, Template};
 use super::{Call, Context, Dialect};
+pub(crate) use handlers::settings::default_settings;
 
 /// The path segment after `/api/v1` that requests a preview. The first release replies to such a path with 404, so a
 /// client that uses it never changes anything there. `dry_run=true` would.

@@ -92,7 +92,7 @@ mod tests {
         match credentials(&map) {
             Ok(Credentials::Token(token)) => Some(token),
             Ok(Credentials::Password { user, password }) => Some(format!("{user}:{password}")),
-            Err(_) => None,
+            Ok(Credentials::Verified(_)) | Err(_) => None,
         }
     }
 

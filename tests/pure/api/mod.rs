@@ -2,6 +2,7 @@
 //! answers.
 
 mod changes;
+mod console;
 mod estate;
 mod fixture;
 mod journal;

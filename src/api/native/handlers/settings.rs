@@ -76,6 +76,11 @@ pub(in crate::api::native) async fn change(call: &mut Call) -> Result {
     Ok(Reply::ok(&settings))
 }
 
+/// The settings of a new cluster.
+pub(crate) fn default_settings() -> schema::Settings {
+    all(&State::default())
+}
+
 /// All settings, with the current choice for each policy.
 fn all(state: &State) -> schema::Settings {
     let current = |policy: Policy| (policy.name(), policy::current_choice(state, policy).name());

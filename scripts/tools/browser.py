@@ -1,0 +1,113 @@
+"""Chromium, used as a person uses it: by labels and by the text of links and buttons."""
+
+import base64
+import os
+import shutil
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+from nodes import Problem, local
+from selenium import webdriver
+from selenium.common.exceptions import WebDriverException
+from selenium.webdriver.common.by import By
+from selenium.webdriver.remote.webelement import WebElement
+
+PATIENCE_SECONDS = 90
+FLAGS = "headless disable-gpu disable-quic no-first-run disable-background-networking disable-component-update disable-sync"
+WIDE, PHONE = 1360, 390
+
+
+def until(what: str, holds: Callable[[], object]) -> None:
+    def check() -> tuple[bool, str]:
+        try:
+            return bool(holds()), "no"
+        except (WebDriverException, local.Refused) as error:  # the page or the leader changed meanwhile
+            return False, str(error)
+
+    local.wait_for(what, PATIENCE_SECONDS, check)
+
+
+class Browser:
+    """One window. It trusts any certificate, and reaches nothing but loopback."""
+
+    def __init__(self, downloads: Path, script: bool = True) -> None:
+        program, driver = shutil.which("chromium"), shutil.which("chromedriver")
+        if not program or not driver:
+            raise Problem("chromium or chromedriver is missing: apt-get install chromium chromium-driver")
+        options = webdriver.ChromeOptions()
+        options.binary_location = program
+        options.accept_insecure_certs = True
+        flags = [*FLAGS.split(), "disable-dev-shm-usage", "no-proxy-server", "hide-scrollbars"]
+        flags += ["host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"] + (["no-sandbox"] if os.geteuid() == 0 else [])
+        for flag in flags:
+            options.add_argument(f"--{flag}")
+        scripts = {"profile.managed_default_content_settings.javascript": 1 if script else 2}
+        options.add_experimental_option("prefs", {"download.default_directory": str(downloads), **scripts})
+        options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
+        self.driver: Any = webdriver.Chrome(options, webdriver.ChromeService(driver))
+        self.driver.set_script_timeout(PATIENCE_SECONDS)
+        self.look(WIDE, "light")
+
+    def look(self, width: int, scheme: str) -> None:
+        metrics = {"width": width, "height": 800, "deviceScaleFactor": 1, "mobile": False}
+        self.driver.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", metrics)
+        features = [{"name": "prefers-color-scheme", "value": scheme}]
+        self.driver.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": features})
+
+    def find(self, xpath: str) -> WebElement:
+        found: list[WebElement] = self.driver.find_elements(By.XPATH, xpath)
+        if not found:
+            raise Problem(f"no {xpath} on {self.driver.current_url}:\n{self.text()}")
+        return found[0]
+
+    def text(self) -> str:
+        return str(self.driver.execute_script("return document.body.innerText"))
+
+    def sees(self, *texts: str) -> None:
+        shown = self.text()
+        if missing := [text for text in texts if text not in shown]:
+            raise Problem(f"no {missing} on {self.driver.current_url}:\n{shown}")
+
+    def field(self, label: str) -> WebElement:
+        named = f'//label[starts-with(normalize-space(), "{label}")]'
+        return self.find(f"//*[@id={named}/@for] | {named}/input")
+
+    def fill(self, values: dict[str, str]) -> None:
+        """Types into fields, chooses files and options, and clicks checkboxes."""
+        for label, value in values.items():
+            field = self.field(label)
+            kind = field.get_property("type")
+            if kind == "checkbox":
+                field.click()
+            elif kind in ("select-one", "date", "datetime-local"):  # which keys these take depends on the language
+                self.driver.execute_script("arguments[0].value = arguments[1]", field, value)
+            else:
+                field.clear()
+                field.send_keys(value)
+
+    def leave(self, how: Callable[[], object]) -> None:
+        """Does something that leads to another page, and waits for it."""
+        loaded = "return document.readyState == 'complete' && performance.timeOrigin"
+        before = self.driver.execute_script(loaded)
+        how()
+        until("the next page", lambda: self.driver.execute_script(loaded) not in (False, before))
+
+    def press(self, text: str, row: str = "") -> None:
+        """Follows a link or presses a button, in the row with some text if one is given."""
+        within = f'//tr[contains(., "{row}")]' if row else ""
+        self.leave(self.find(f'{within}//*[self::a or self::button][normalize-space()="{text}"]').click)
+
+    def faults(self, axe: str) -> list[str]:
+        """What axe finds on the page, whether it is wider than the window, and errors of script or security policy."""
+        self.driver.execute_script(f"if (!window.axe) {{ {axe}\n }}")
+        found = self.driver.execute_script("return axe.run({resultTypes: ['violations']}).then(all => all.violations)")
+        faults = [f"{each['id']} ({each['impact']}): {each['nodes'][0]['html'][:200]}" for each in found]
+        if self.driver.execute_script("return document.documentElement.scrollWidth > innerWidth"):
+            faults.append("it is wider than the window")
+        log = self.driver.get_log("browser")
+        return faults + [line["message"] for line in log if line["source"] in ("javascript", "security")]
+
+    def screenshot(self, file: Path) -> None:
+        picture = self.driver.execute_cdp_cmd("Page.captureScreenshot", {"captureBeyondViewport": True})
+        file.write_bytes(base64.b64decode(picture["data"]))

@@ -1,0 +1,188 @@
+//! Calls `/api/v1` inside this node, on behalf of a browser.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use hyper::header::{HeaderValue, USER_AGENT};
+use hyper::{HeaderMap, Method, StatusCode};
+use serde_json::Value;
+use tokio::time::Instant;
+
+use super::url::Url;
+use crate::api::error::ApiError;
+use crate::api::reply::{Content, Reply};
+use crate::api::request::{Head, Raw, Request};
+use crate::api::{Context, Language};
+use crate::auth::Credentials;
+
+/// How long one call may take.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+pub(super) type Result<T> = std::result::Result<T, Problem>;
+
+/// Why something could not be shown or done, mostly in the API's words.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Problem {
+    pub(super) status: StatusCode,
+    pub(super) message: String,
+    /// The API's `error` object, if it was the API that refused.
+    pub(super) error: Box<Value>,
+    /// The journal record of a rule's refusal.
+    pub(super) record: Option<String>,
+}
+
+impl Problem {
+    pub(super) fn new(status: StatusCode, message: impl Into<String>) -> Problem {
+        Problem { status, message: message.into(), ..Problem::default() }
+    }
+
+    pub(super) fn bad_input(message: impl Into<String>) -> Problem {
+        Problem::new(StatusCode::BAD_REQUEST, message)
+    }
+
+    pub(super) fn no_page() -> Problem {
+        Problem::new(StatusCode::NOT_FOUND, "there is no such page")
+    }
+
+    pub(super) fn of(head: &Head, error: impl Into<ApiError>) -> Problem {
+        Problem::in_reply(&Language::Native.error(head, &error.into()))
+    }
+
+    fn in_reply(reply: &Reply) -> Problem {
+        let error = Box::new(json(reply)["error"].take());
+        let record = header(reply, "quartermaster-record").map(str::to_owned);
+        Problem { status: reply.status, message: error.text("message").to_owned(), error, record }
+    }
+
+    pub(super) fn may_have_been_done(&self) -> bool {
+        self.error["done"] == "unknown"
+    }
+}
+
+/// A request to the API.
+#[derive(Clone)]
+pub(super) struct Call {
+    pub(super) method: Method,
+    pub(super) url: Url,
+    pub(super) body: Bytes,
+    /// The idempotency key; may be empty.
+    pub(super) key: String,
+    /// A person's reason, for the journal; may be empty.
+    pub(super) reason: String,
+}
+
+impl Call {
+    pub(super) fn new(method: Method, url: Url, body: impl Into<Bytes>) -> Call {
+        Call { method, url, body: body.into(), key: String::new(), reason: String::new() }
+    }
+}
+
+/// The API, as one browser's request reaches it.
+#[derive(Clone)]
+pub(super) struct Api {
+    pub(super) cx: Arc<Context>,
+    /// The browser's request.
+    pub(super) head: Arc<Head>,
+    pub(super) credential: Option<Credentials>,
+    /// The past moment that reads are about; empty for now.
+    pub(super) at: String,
+}
+
+impl Api {
+    pub(super) const fn new(cx: Arc<Context>, head: Arc<Head>) -> Api {
+        Api { cx, head, credential: None, at: String::new() }
+    }
+
+    /// Reads what this node has. A visit has waited before until that is up to date, or says how old it is.
+    pub(super) fn read(&self, url: Url) -> BoxFuture<'static, Result<Reply>> {
+        self.send(&Call::new(Method::GET, url.with("consistency", "stale").with("at", &self.at), ""))
+    }
+
+    pub(super) async fn get(&self, url: Url) -> Result<Value> {
+        self.read(url).await.map(|reply| json(&reply))
+    }
+
+    /// Sends a write, and once more if a failover got in its way. Its key keeps it from being done twice.
+    pub(super) async fn write(&self, call: &Call) -> Result<Reply> {
+        match self.send(call).await {
+            Err(first) if first.status.is_server_error() && self.has_majority() => {
+                // only a rule's answer shows what became of the first attempt
+                let is_open = |second: &Problem| first.may_have_been_done() && second.record.is_none();
+                self.send(call).await.map_err(|second| if is_open(&second) { first.clone() } else { second })
+            }
+            answer => answer,
+        }
+    }
+
+    pub(super) fn has_majority(&self) -> bool {
+        self.cx.replica.status().quorum_lost.is_none()
+    }
+
+    pub(super) fn send(&self, call: &Call) -> BoxFuture<'static, Result<Reply>> {
+        let (cx, request) = (Arc::clone(&self.cx), self.request(call));
+        Box::pin(async move {
+            let reply = Language::Native.serve(cx, request?).await;
+            if reply.status.is_success() { Ok(reply) } else { Err(Problem::in_reply(&reply)) }
+        })
+    }
+
+    fn request(&self, call: &Call) -> Result<Request> {
+        let mut headers = HeaderMap::new();
+        headers.insert(USER_AGENT, HeaderValue::from_static("quartermaster-console"));
+        for (name, text) in [("idempotency-key", &call.key), ("quartermaster-reason", &call.reason)] {
+            if !text.is_empty() {
+                let value = HeaderValue::from_bytes(text.as_bytes());
+                headers.insert(name, value.map_err(|_invalid| Problem::bad_input("the form has control characters"))?);
+            }
+        }
+        let raw = Raw { method: call.method.clone(), path: call.url.path.clone(), query: call.url.query(), headers };
+        let (mut head, _always_utf8) = Head::of(raw, self.head.peer, Instant::now() + PATIENCE);
+        head.credentials = self.credential.clone().map(Box::new);
+        Ok(Request { head: Arc::new(head), body: call.body.clone().into() })
+    }
+}
+
+/// A reply's JSON; null if it has none.
+pub(super) fn json(reply: &Reply) -> Value {
+    match &reply.body {
+        Content::Whole(bytes) => serde_json::from_slice(bytes).unwrap_or_default(),
+        Content::Pieces(_) => Value::Null,
+    }
+}
+
+pub(super) fn header<'a>(reply: &'a Reply, name: &str) -> Option<&'a str> {
+    reply.headers.iter().find(|(other, _)| other == name)?.1.to_str().ok()
+}
+
+/// Reads the fields of an answer. One that is absent or null is empty.
+pub(super) trait Fields {
+    fn text(&self, name: &str) -> &str;
+    fn number(&self, name: &str) -> u64;
+    fn list(&self, name: &str) -> &[Value];
+}
+
+impl Fields for Value {
+    fn text(&self, name: &str) -> &str {
+        self[name].as_str().unwrap_or_default()
+    }
+
+    fn number(&self, name: &str) -> u64 {
+        self[name].as_u64().unwrap_or_default()
+    }
+
+    fn list(&self, name: &str) -> &[Value] {
+        self[name].as_array().map_or(&[], Vec::as_slice)
+    }
+}
+
+/// A value as text, without JSON's quotes.
+pub(super) fn plain(value: &Value) -> String {
+    match value {
+        Value::Null => String::new(),
+        Value::String(text) => text.clone(),
+        Value::Array(items) => items.iter().map(plain).collect::<Vec<_>>().join(", "),
+        other => other.to_string(),
+    }
+}

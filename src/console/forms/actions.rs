@@ -1,0 +1,328 @@
+//! Every action of the console, by screen.
+
+use serde_json::json;
+
+use super::action::{Action, Confirm, Then, action};
+use super::field::{Field, Kind, field};
+use super::subject::Subject;
+use crate::console::api::plain;
+
+/// An action and its screen.
+pub(super) fn find(id: &str) -> Option<(&'static str, &'static Action)> {
+    let screens = [
+        ("licenses", LICENSES),
+        ("pools", POOLS),
+        ("usage", USAGE),
+        ("seats", SEATS),
+        ("journal", JOURNAL),
+        ("cluster", CLUSTER),
+        ("people", PEOPLE),
+    ];
+    screens.into_iter().find_map(|(screen, actions)| Some((screen, actions.iter().find(|action| action.id == id)?)))
+}
+
+const LICENSE: Subject = Subject::Item("licenses", "label");
+const SLAVE: Subject = Subject::Item("slaves", "label");
+const USER: Subject = Subject::Item("users", "name");
+
+const NAME: Field = field("name", "Name", Kind::Name, "");
+const QUOTA: Field = field("quota", "Quota", Kind::Name, "A day, such as 500GB. MAX is what the other pools leave.");
+const SLAVES: Field = field("slaves", "Slaves", Kind::Names, "A GUID on each line. * takes all that no pool names.");
+const DESCRIPTION: Field = field("description", "Description", Kind::Text, "");
+const PASSWORD: Field = field("password", "Password", Kind::Password, "At least 8 characters.");
+const ROLES: Field = field("roles", "Roles", Kind::AnyOf("roles"), "");
+const RIGHTS: Field = field("rights", "Rights", Kind::AnyOf("rights"), "");
+const MEMBERS: Field = field("members", "Members", Kind::Names, "A user on each line.");
+const ONLY_SLAVE: Field = field("slave", "Reports only for", Kind::NameOrNull, "A slave's GUID. Empty: any slave.");
+
+pub(in crate::console) const SEAT_RULES: &[Field] = &[
+    field("allow", "Allowed", Kind::NamesOrNull, "user:NAME or group:NAME on each line. Empty: everybody."),
+    field("deny", "Denied", Kind::Names, "user:NAME or group:NAME on each line."),
+    field("per_user", "Seats per user", Kind::NumberOrNull, "Empty: no limit."),
+    field("per_address", "Seats per address", Kind::NumberOrNull, "Empty: no limit."),
+    field("lease_ms", "Lease", Kind::Span, "How long a session lives without a heartbeat, such as 5m."),
+    field("place_ms", "Place in the queue", Kind::Span, "How long it is kept without a heartbeat."),
+    field("borrow_seats", "Seats to borrow", Kind::Number, ""),
+    field("borrow_ms", "Longest borrow", Kind::Span, ""),
+];
+
+pub(in crate::console) const SETTINGS: &[Field] = &[
+    field("zone", "Time zone", Kind::Name, "Such as Europe/Berlin. Its midnight ends the license day."),
+    field("retention_days", "Days of usage records", Kind::Number, "Older records are dropped for good."),
+    field("retention_bytes", "Room for usage records", Kind::Bytes, "Above this, the oldest day is dropped for good."),
+    field("report_interval_ms", "Slaves report every", Kind::Span, ""),
+    field("silent_after_ms", "A slave is silent after", Kind::Span, ""),
+    field("squash_threshold", "Squash threshold", Kind::Number, "A report with more rows loses its hosts and sources."),
+    field("lockout_failures", "Wrong passwords until a lock-out", Kind::Number, ""),
+    field("lockout_ms", "A lock-out lasts", Kind::Span, ""),
+    field("session_ms", "A login lasts", Kind::Span, ""),
+    field("backup_every_ms", "Back up every", Kind::Span, "0: no scheduled backups."),
+    field("backup_keep", "Backups kept by each node", Kind::Number, ""),
+];
+
+const LICENSES: &[Action] = &[
+    Action {
+        fields: &[field("text", "License file", Kind::Document, "")],
+        effect: "A license in any of the known formats, signed with a trusted key. You see what it changes before \
+                 it is installed.",
+        confirm: Confirm::Preview,
+        replays: true,
+        body: |_, fields| plain(&fields["text"]),
+        ..action("install-license", "Install license", "Install or renew", "installLicense")
+    },
+    Action {
+        subject: LICENSE,
+        effect: "What it gives stops counting at once. Only its file can bring it back.",
+        confirm: Confirm::Name,
+        replays: true,
+        ..action("remove-license", "Remove license", "Remove", "removeLicense")
+    },
+    Action {
+        subject: LICENSE,
+        effect: "It is removed, and can never be installed in this cluster again.",
+        confirm: Confirm::Name,
+        replays: true,
+        ..action("revoke-license", "Revoke license", "Revoke", "revokeLicense")
+    },
+    Action {
+        subject: LICENSE,
+        effect: "The document as it was installed.",
+        then: Then::Download("license"),
+        ..action("license-text", "Download license", "Download", "getLicenseText")
+    },
+    Action {
+        subject: Subject::Item("groups", "name"),
+        effect: "From now on, usage counts against the stacks and pools of this group alone.",
+        confirm: Confirm::Preview,
+        ..action("activate-group", "Activate group", "Activate", "activateGroup")
+    },
+    Action {
+        fields: &[field("public_key", "Public key file", Kind::Document, ""), field("label", "Label", Kind::Line, "")],
+        effect: "Licenses that are signed with this key can be installed, and count.",
+        ..action("trust-key", "Trust key", "Trust a key", "trustKey")
+    },
+    Action {
+        subject: Subject::Item("keys", "label"),
+        effect: "Every license that this key has signed stops counting at once.",
+        confirm: Confirm::Name,
+        ..action("distrust-key", "Distrust key", "Distrust", "distrustKey")
+    },
+];
+
+const POOLS: &[Action] = &[
+    Action {
+        fields: &[NAME, field("stack", "Stack", Kind::Stack, ""), QUOTA, SLAVES, DESCRIPTION],
+        effect: "A pool gives some slaves a share of a stack's daily volume.",
+        ..action("create-pool", "Create pool", "New pool", "createPool")
+    },
+    Action {
+        subject: Subject::Pool,
+        fields: &[QUOTA, SLAVES, DESCRIPTION],
+        effect: "You see what changes before it is saved. A new quota holds for all of today.",
+        confirm: Confirm::Preview,
+        replays: true,
+        then: Then::Page("pool"),
+        ..action("edit-pool", "Edit pool", "Edit", "editPool")
+    },
+    Action {
+        subject: Subject::Pool,
+        effect: "Its slaves go to the pool that takes all others. Without such a pool they are in none.",
+        confirm: Confirm::Name,
+        replays: true,
+        ..action("delete-pool", "Delete pool", "Delete", "deletePool")
+    },
+    Action {
+        subject: SLAVE,
+        fields: &[field("name", "To pool", Kind::Name, "The pool's name.")],
+        effect: "Its next reports count in the new pool. What it has used today stays where it was counted.",
+        body: |slave, _| json!({"slaves": [slave], "append_slaves": true}).to_string(),
+        then: Then::Page("slave"),
+        ..action("move-slave", "Move slave", "Move", "editPool")
+    },
+    Action {
+        subject: SLAVE,
+        fields: &[field("label", "Label", Kind::Name, "")],
+        effect: "Lists and messages call the slave by its label.",
+        then: Then::Page("slave"),
+        ..action("label-slave", "Label slave", "Label", "editSlave")
+    },
+    Action {
+        subject: SLAVE,
+        effect: "The cluster forgets it, with its warnings and which of its reports were counted. Do this only for \
+                 a slave that will not come back.",
+        confirm: Confirm::Name,
+        ..action("forget-slave", "Forget slave", "Forget", "forgetSlave")
+    },
+];
+
+const USAGE: &[Action] = &[Action {
+    subject: Subject::Year,
+    fields: &[field("from", "First day", Kind::Date, ""), field("to", "Last day", Kind::Date, "")],
+    effect: "One signed file with what was owned and used on each day. Anybody with the cluster's ca.pem can \
+                 check it: quartermaster report verify FILE --ca ca.pem",
+    then: Then::Download("report"),
+    ..action("true-up", "Download true-up report", "True-up report", "trueUpReport")
+}];
+
+const SEATS: &[Action] = &[
+    Action {
+        subject: Subject::Item("sessions", "user"),
+        fields: &[field("even_borrowed", "Even if it is borrowed", Kind::Flag, "Its proof stays good until it ends.")],
+        effect: "The session ends at once, and its seat goes to the next in the queue.",
+        confirm: Confirm::Name,
+        ..action("release-seat", "Release seat", "Release", "releaseSession")
+    },
+    Action {
+        subject: Subject::Item("seats", "type"),
+        fields: &[
+            field("for", "For", Kind::Name, "user:NAME or group:NAME"),
+            field("seats", "Seats", Kind::Number, "0 ends the reservation."),
+        ],
+        effect: "Nobody else gets the seats that are reserved.",
+        then: Then::Page("seat-type"),
+        ..action("reserve-seats", "Reserve seats", "Reserve", "reserveSeats")
+    },
+    Action {
+        subject: Subject::SeatRules,
+        fields: SEAT_RULES,
+        effect: "They hold for new requests. Seats that are held stay.",
+        then: Then::Page("seat-type"),
+        ..action("limit-seats", "Set limits", "Set limits", "setSeatRules")
+    },
+];
+
+const JOURNAL: &[Action] = &[Action {
+    effect: "Whoever keeps this file can tell later whether history was rewritten: quartermaster journal verify \
+                 --checkpoint FILE",
+    then: Then::Download("position"),
+    ..action("signed-position", "Download signed position", "Signed position", "signPosition")
+}];
+
+const CLUSTER: &[Action] = &[
+    Action {
+        effect: "The file has everything that the cluster holds, password hashes too. Check it once it is saved: \
+                 quartermaster backup verify FILE --ca ca.pem",
+        then: Then::Download("backup"),
+        ..action("back-up", "Download backup", "Back up now", "getBackup")
+    },
+    Action {
+        subject: Subject::Member,
+        effect: "It becomes a voter, and counts for the majority from then on.",
+        ..action("promote-node", "Promote node", "Promote", "promote")
+    },
+    Action {
+        subject: Subject::Member,
+        effect: "The leader hands over to this node. Writes wait for a moment.",
+        body: |node, _| json!({"node": node.parse::<u64>().ok()}).to_string(),
+        ..action("hand-over", "Make leader", "Make leader", "transferLeader")
+    },
+    Action {
+        subject: Subject::Member,
+        effect: "It leaves the cluster for good. The machine can only come back with an empty disk and a new \
+                 ticket.",
+        confirm: Confirm::Name,
+        ..action("remove-node", "Remove node", "Remove", "removeMember")
+    },
+    Action {
+        subject: Subject::Cluster,
+        effect: "The cluster adopts the newest rules. No node can go back to an older version afterwards.",
+        confirm: Confirm::Name,
+        ..action("finalize", "Finalize upgrade", "Finalize upgrade", "upgradeRules")
+    },
+];
+
+const PEOPLE: &[Action] = &[
+    Action {
+        fields: &[NAME, PASSWORD, ROLES, ONLY_SLAVE],
+        effect: "You can only give rights that you have yourself.",
+        ..action("create-user", "Create user", "New user", "createUser")
+    },
+    Action {
+        subject: USER,
+        fields: &[ROLES, ONLY_SLAVE, field("disabled", "Disabled", Kind::Flag, "")],
+        effect: "The change holds at once, also for tokens.",
+        then: Then::Page("user"),
+        ..action("edit-user", "Edit user", "Edit", "editUser")
+    },
+    Action {
+        subject: USER,
+        fields: &[PASSWORD],
+        effect: "This ends the user's logins and lock-outs. API tokens stay.",
+        then: Then::Page("user"),
+        ..action("set-password", "Set password", "Set password", "setPassword")
+    },
+    Action {
+        subject: USER,
+        effect: "The user can sign in again at once, from every address.",
+        then: Then::Page("user"),
+        ..action("unlock-user", "Unlock user", "Unlock", "unlockUser")
+    },
+    Action {
+        subject: USER,
+        effect: "The account and its tokens end. The journal keeps what it did.",
+        confirm: Confirm::Name,
+        ..action("delete-user", "Delete user", "Delete", "deleteUser")
+    },
+    Action {
+        fields: &[
+            field("label", "Label", Kind::Line, ""),
+            field("user", "User", Kind::NameOrNull, "Empty: yourself."),
+            field("ttl_ms", "Good for", Kind::Span, "Such as 12h or 90d; 366d at most."),
+        ],
+        effect: "A token has the rights of its user. It is shown once.",
+        then: Then::Token,
+        ..action("create-token", "Create token", "New token", "createToken")
+    },
+    Action {
+        subject: Subject::Named,
+        effect: "Whatever uses this token is refused from now on.",
+        confirm: Confirm::Name,
+        ..action("revoke-token", "Revoke token", "Revoke", "deleteToken")
+    },
+    Action {
+        fields: &[NAME, RIGHTS],
+        effect: "It replaces a role of the same name.",
+        ..action("create-role", "Create role", "New role", "putRole")
+    },
+    Action {
+        subject: Subject::Item("roles", "name"),
+        fields: &[RIGHTS],
+        effect: "The change holds at once for everybody with this role.",
+        ..action("edit-role", "Edit role", "Edit", "putRole")
+    },
+    Action {
+        subject: Subject::Item("roles", "name"),
+        effect: "Only a role that nobody has can be deleted.",
+        confirm: Confirm::Name,
+        ..action("delete-role", "Delete role", "Delete", "deleteRole")
+    },
+    Action {
+        fields: &[NAME, ROLES, MEMBERS],
+        effect: "It replaces a group of the same name.",
+        ..action("create-user-group", "Create group", "New group", "putUserGroup")
+    },
+    Action {
+        subject: Subject::Item("user-groups", "name"),
+        fields: &[ROLES, MEMBERS],
+        effect: "Members have the group's roles besides their own.",
+        ..action("edit-user-group", "Edit group", "Edit", "putUserGroup")
+    },
+    Action {
+        subject: Subject::Item("user-groups", "name"),
+        effect: "Its members stay, and lose the group's roles.",
+        confirm: Confirm::Name,
+        ..action("delete-user-group", "Delete group", "Delete", "deleteUserGroup")
+    },
+    Action {
+        subject: Subject::Settings,
+        fields: SETTINGS,
+        effect: "They hold for the whole cluster. Write times as 30s, 15m, 12h or 7d.",
+        ..action("edit-settings", "Edit settings", "Edit", "changeSettings")
+    },
+    Action {
+        subject: Subject::Policy,
+        fields: &[field("choice", "Choice", Kind::Choice, "")],
+        effect: "A policy decides where a vendor's product and its documentation differ.",
+        ..action("set-policy", "Set policy", "Change", "setPolicy")
+    },
+];

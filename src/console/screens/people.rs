@@ -1,0 +1,151 @@
+//! People and settings: who may do what?
+
+use serde_json::{Value, json};
+
+use crate::api::native::default_settings;
+use crate::console::api::{Fields as _, Result, plain};
+use crate::console::forms::SETTINGS;
+use crate::console::list::{List, SEARCH};
+use crate::console::url::Url;
+use crate::console::view::{Block, Cell, Page, Section, Table, Tone, words};
+use crate::console::visit::Visit;
+use crate::domain::account::user::Right;
+
+pub(super) async fn screen(visit: &Visit) -> Result<Page> {
+    let page = Page::new("people", "People and settings");
+    let page = if visit.may(Right::ManageUsers) {
+        page.section(users(visit).await).section(groups(visit).await)
+    } else {
+        page.lead("Other users and their groups are shown with the right manage_users.")
+    };
+    let page = page.section(roles(visit).await).section(tokens(visit, "").await);
+    Ok(match visit.api.get(Url::api("settings")).await {
+        Ok(all) => page.section(settings(visit, &all)).section(policies(visit, &all)),
+        Err(problem) => page.section(Section::new("Settings").block(problem)),
+    })
+}
+
+async fn users(visit: &Visit) -> Section {
+    let heads = &["User", "State", "Roles", "Groups", "Actions"];
+    let list = List { title: "Users", name: "users", filters: &[SEARCH], heads, ..List::default() };
+    let row = |user: &Value| {
+        let name = user.text("name");
+        let actions = visit.actions(if is_locked(user) { &["unlock-user", "edit-user"] } else { &["edit-user"] }, name);
+        vec![visit.named("user", name), state(user), names(user, "roles"), names(user, "groups"), Cell::links(actions)]
+    };
+    list.section(visit, row).await.links(visit.actions(&["create-user"], ""))
+}
+
+async fn groups(visit: &Visit) -> Section {
+    let heads = &["Group", "Roles", "Members", "Actions"];
+    let empty = "A group gives roles and reserved seats to many users at once.";
+    let list = List { title: "Groups", name: "user-groups", filters: &[SEARCH], heads, empty, ..List::default() };
+    let row = |group: &Value| {
+        let actions = visit.actions(&["edit-user-group", "delete-user-group"], group.text("name"));
+        vec![
+            names(group, "name"),
+            names(group, "roles"),
+            Cell::number(group.number("member_count")),
+            Cell::links(actions),
+        ]
+    };
+    list.section(visit, row).await.links(visit.actions(&["create-user-group"], ""))
+}
+
+async fn roles(visit: &Visit) -> Section {
+    let list = List { title: "Roles", name: "roles", heads: &["Role", "Rights", "Actions"], ..List::default() };
+    let row = |role: &Value| {
+        let actions =
+            visit.actions(if role["builtin"] == true { &[] } else { &["edit-role", "delete-role"] }, role.text("name"));
+        vec![names(role, "name"), names(role, "rights"), Cell::links(actions)]
+    };
+    list.section(visit, row).await.links(visit.actions(&["create-role"], ""))
+}
+
+/// The tokens of a user, or all that the reader may see.
+async fn tokens(visit: &Visit, user: &str) -> Section {
+    let list = List {
+        title: "Tokens",
+        name: "tokens",
+        only: &[("user", user)],
+        filters: &[SEARCH],
+        heads: &["Token", "User", "Label", "Kind", "Made", "Ends", "Actions"],
+        empty: "No tokens.",
+    };
+    let row = |token: &Value| {
+        vec![
+            names(token, "id").note(if token["id"] == visit.identity["token_id"] { "This session" } else { "" }),
+            visit.named("user", token.text("user")),
+            names(token, "label"),
+            names(token, "kind"),
+            visit.clock.relative(token.text("created")),
+            visit.clock.relative(token.text("expires")),
+            Cell::links(visit.actions(&["revoke-token"], &plain(&token["id"]))),
+        ]
+    };
+    list.section(visit, row).await.links(visit.actions(&["create-token"], ""))
+}
+
+fn settings(visit: &Visit, settings: &Value) -> Section {
+    let defaults = json!(default_settings());
+    let rows = SETTINGS.iter().map(|setting| {
+        let value = |of: &Value| Cell::field(&visit.clock, setting.name, &of[setting.name]);
+        vec![Cell::text(setting.label), value(settings), value(&defaults)]
+    });
+    let table = Table::new(&["Setting", "Value", "Default"], rows);
+    Section::new("Settings").half().links(visit.actions(&["edit-settings"], "")).block(Block::Table(table))
+}
+
+fn policies(visit: &Visit, settings: &Value) -> Section {
+    let rows = settings["policies"].as_object().into_iter().flatten().map(|(name, choice)| {
+        vec![Cell::text(words(name)), Cell::text(plain(choice)), Cell::links(visit.actions(&["set-policy"], name))]
+    });
+    Section::new("Policies").half().block(Block::Table(Table::new(&["Policy", "Choice", "Actions"], rows)))
+}
+
+pub(super) async fn user(visit: &Visit) -> Result<Page> {
+    let name = visit.name()?;
+    let url = Url::api("users").join(name);
+    let (user, rights) = (visit.api.get(url.clone()).await?, visit.api.get(url.join("rights")).await?);
+    let facts = [
+        ("State", state(&user)),
+        ("Roles", names(&user, "roles")),
+        ("Groups", names(&user, "groups")),
+        ("Rights", names(&rights, "rights")),
+        ("Reports only for", names(&user, "slave")),
+        ("Created", visit.clock.time(user.text("created"))),
+    ];
+    let products = rights["dialects"].as_object().into_iter().flatten();
+    let products =
+        products.map(|(product, its)| vec![Cell::text(words(product)), names(its, "roles"), names(its, "privileges")]);
+    let products = Block::Table(Table::new(&["Product", "Roles", "Privileges"], products));
+    let lock_outs = is_locked(&user).then(|| {
+        let table = Block::Table(Table::of_objects(&visit.clock, user.list("lock_outs")));
+        Section::new("Locked out").links(visit.actions(&["unlock-user"], name)).block(table)
+    });
+    Ok(Page::new("people", name)
+        .links(visit.history(name))
+        .links(visit.actions(&["edit-user", "set-password", "delete-user"], name))
+        .section(lock_outs)
+        .section(Section::new("Account").half().block(Block::facts(facts)))
+        .section(Section::new("In each product's words").half().block(products))
+        .section(tokens(visit, name).await))
+}
+
+fn names(of: &Value, field: &str) -> Cell {
+    Cell::text(plain(&of[field]))
+}
+
+fn is_locked(user: &Value) -> bool {
+    !user.list("lock_outs").is_empty()
+}
+
+fn state(user: &Value) -> Cell {
+    if user["disabled"] == true {
+        Cell::badge(Tone::Info, "disabled")
+    } else if is_locked(user) {
+        Cell::badge(Tone::Warning, "locked out")
+    } else {
+        Cell::badge(Tone::Good, "enabled")
+    }
+}

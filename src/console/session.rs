@@ -1,0 +1,186 @@
+//! Signing in and out, the session cookie, and the check that a form comes from the console itself.
+
+use std::collections::VecDeque;
+use std::net::IpAddr;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use hyper::header::{COOKIE, HOST, ORIGIN};
+use hyper::http::uri::Authority;
+use hyper::{Method, StatusCode};
+use serde_json::json;
+use tokio::time::Instant;
+
+use super::api::{self, Api, Call, Fields as _, Problem, Result};
+use super::forms::Values;
+use super::url::Url;
+use super::view::{Control, Form, Input, Notice, Page, Section, Tone, bare_page};
+use crate::api::reply::Reply;
+use crate::api::request::Head;
+use crate::auth::{Credentials, token};
+use crate::domain::name::{Hash, sha256};
+use crate::replica::{Consistency, Unavailable};
+
+/// The cookie with the token. Browsers take a name like this only over HTTPS, and only from this very host.
+const SECURE_COOKIE: &str = "__Host-qm";
+/// The same over plain HTTP, which nodes speak on loopback only.
+const PLAIN_COOKIE: &str = "qm";
+/// How long a sign-in lasts that only this node knows.
+const LOCAL_TIME: Duration = Duration::from_secs(600);
+/// Most of those at a time; one more ends the oldest.
+const LOCAL_SESSIONS: usize = 1_000;
+
+const USER: &str = "_user";
+const PASSWORD: &str = "_password";
+
+/// A session is a token of the API's login. That is a write, so without a majority a node keeps read-only sessions of its
+/// own here.
+#[derive(Default)]
+pub(super) struct Sessions(Mutex<VecDeque<LocalSession>>);
+
+struct LocalSession {
+    hash: Hash,
+    credential: Credentials,
+    ends: Instant,
+}
+
+impl Sessions {
+    /// What a request's cookie stands for.
+    pub(super) fn credential(&self, head: &Head) -> Option<Credentials> {
+        let token = cookie(head)?;
+        let hash = sha256(&[token.as_bytes()]);
+        let local = self.local().iter().find(|session| session.hash == hash).map(|session| session.credential.clone());
+        local.or_else(|| Some(Credentials::Token(token.to_owned())))
+    }
+
+    fn local(&self) -> MutexGuard<'_, VecDeque<LocalSession>> {
+        let mut sessions = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = Instant::now();
+        sessions.retain(|session| session.ends > now);
+        sessions
+    }
+
+    /// Checks the sign-in form, and gives `api` the new credential. Returns the `Set-Cookie` header.
+    pub(super) async fn sign_in(&self, api: &mut Api, values: &Values) -> Result<String> {
+        if is_plain(&api.head) && !is_loopback(&api.head) {
+            return Err(Problem::bad_input("open the console with https://; plain HTTP works on loopback only"));
+        }
+        let (user, password) = (values.get(USER), values.get(PASSWORD));
+        if api.has_majority() {
+            let body = json!({"username": user, "password": password, "label": "console"});
+            match api.write(&Call::new(Method::POST, Url::api("login"), body.to_string())).await {
+                Ok(reply) => {
+                    let login = api::json(&reply);
+                    api.credential = Some(Credentials::Token(login.text("token").to_owned()));
+                    return Ok(set_cookie(&api.head, login.text("token")));
+                }
+                Err(problem) if api.has_majority() => return Err(problem),
+                Err(_majority_lost) => {}
+            }
+        }
+        self.sign_in_here(api, Credentials::Password { user: user.to_owned(), password: password.to_owned() }).await
+    }
+
+    async fn sign_in_here(&self, api: &mut Api, password: Credentials) -> Result<String> {
+        let head = &api.head;
+        let view = api.cx.replica.view(Consistency::Stale, head.deadline).await;
+        let state = view.map_err(|error| Problem::of(head, error))?.state;
+        let caller = api.cx.access.authenticate(&password, &state, head.peer).await;
+        let credential = Credentials::Verified(caller.map_err(|error| Problem::of(head, error))?.actor);
+        let (token, hash) = token::fresh().map_err(|why| Problem::of(head, Unavailable::NotServing(why)))?;
+        let mut sessions = self.local();
+        sessions.truncate(LOCAL_SESSIONS - 1);
+        sessions.push_front(LocalSession { hash, credential: credential.clone(), ends: Instant::now() + LOCAL_TIME });
+        api.credential = Some(credential);
+        Ok(set_cookie(head, &token))
+    }
+
+    /// Ends the session. The browser forgets it, even if the cluster cannot.
+    pub(super) async fn sign_out(&self, api: &Api) -> Reply {
+        let hash = cookie(&api.head).map(|token| sha256(&[token.as_bytes()]));
+        self.local().retain(|session| Some(session.hash) != hash);
+        let logout = Call::new(Method::POST, Url::api("logout"), "");
+        let is_left = matches!(api.credential, Some(Credentials::Token(_)))
+            && (!api.has_majority() || api.write(&logout).await.is_err_and(|problem| problem.status.is_server_error()));
+        let reply = if is_left {
+            let text =
+                "This browser has forgotten the session. The cluster could not revoke its token, which ends by itself.";
+            let notice = Notice::new(Tone::Warning, text).link("Sign in", Url::page(""));
+            bare_page(&Page::new("", "Signed out").notice(notice))
+        } else {
+            Url::page("").redirect()
+        };
+        reply.with("set-cookie", &format!("{}; Max-Age=0", set_cookie(&api.head, "")))
+    }
+}
+
+pub(super) fn is_sign_in(values: &Values) -> bool {
+    values.has(USER)
+}
+
+/// The sign-in form. It carries along what was typed into another form.
+pub(super) fn sign_in_page(head: &Head, carried: Values, problem: Option<Problem>) -> Reply {
+    let mut page = Page::new("", "Sign in");
+    page.status = problem.as_ref().map_or(StatusCode::UNAUTHORIZED, |problem| problem.status);
+    page.notices.extend(problem.map(|problem| match problem.status {
+        StatusCode::UNAUTHORIZED => Notice::new(Tone::Bad, "The user name or the password is wrong."),
+        _ => problem.into(),
+    }));
+    if !carried.is_empty() {
+        page = page.notice(Notice::new(Tone::Info, "Your session has ended. Sign in to go on with your form."));
+    }
+    let inputs = vec![
+        Input { is_required: true, autocomplete: "username", ..Input::new(USER, "User name", Control::Line("text")) },
+        Input {
+            is_required: true,
+            autocomplete: "current-password",
+            ..Input::new(PASSWORD, "Password", Control::Line("password"))
+        },
+    ];
+    let form = Form { hidden: carried.into_pairs(), ..Form::post(&Url::of(head), inputs, "Sign in") };
+    bare_page(&page.section(Section::new("").block(form))).with("www-authenticate", "Cookie realm=\"quartermaster\"")
+}
+
+/// Refuses a form that another site has sent. Browsers say so in `Sec-Fetch-Site`, older ones only by `Origin`.
+pub(super) fn check_origin(head: &Head, own_url: &str) -> Result<()> {
+    let is_ours = match (head.header("sec-fetch-site"), head.header(ORIGIN)) {
+        (Some(site), _) => site == "same-origin",
+        (None, Some(origin)) => {
+            let scheme = if is_plain(head) && is_loopback(head) { "http" } else { "https" };
+            origin == own_url || head.header(HOST).is_some_and(|host| origin == format!("{scheme}://{host}"))
+        }
+        (None, None) => false,
+    };
+    let message = "this form did not come from the console, so nothing was done";
+    if is_ours { Ok(()) } else { Err(Problem::new(StatusCode::FORBIDDEN, message)) }
+}
+
+fn cookie(head: &Head) -> Option<&str> {
+    // by bytes: other applications on this host may set cookies that are not ASCII
+    let named = |name: &str| {
+        let mut all = head.headers.get_all(COOKIE).iter().flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
+        all.find_map(|pair| std::str::from_utf8(pair).ok()?.trim().strip_prefix(name)?.strip_prefix('='))
+    };
+    named(PLAIN_COOKIE).filter(|_| is_loopback(head)).or_else(|| named(SECURE_COOKIE))
+}
+
+/// `SameSite=Strict` would send everybody who follows a link in an alert to the sign-in form.
+fn set_cookie(head: &Head, token: &str) -> String {
+    if is_plain(head) {
+        format!("{PLAIN_COOKIE}={token}; Path=/ui; HttpOnly; SameSite=Lax")
+    } else {
+        format!("{SECURE_COOKIE}={token}; Path=/; Secure; HttpOnly; SameSite=Lax")
+    }
+}
+
+/// Whether the browser that sent a form uses plain HTTP. Only it can tell: a proxy may stand in between.
+fn is_plain(head: &Head) -> bool {
+    head.header(ORIGIN).is_some_and(|origin| origin.starts_with("http://"))
+}
+
+fn is_loopback(head: &Head) -> bool {
+    head.header(HOST).and_then(|host| host.parse::<Authority>().ok()).is_some_and(|authority| {
+        let host = authority.host().trim_matches(['[', ']']);
+        host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
+    })
+}

@@ -1,0 +1,49 @@
+//! A table. On a narrow screen, the style sheet makes a card of each row.
+
+use askama::Template;
+use serde_json::Value;
+
+use super::glossary::Term;
+use super::{Block, Cell, Clock, words};
+
+/// Fields that say what a row is about, and so come first.
+const NAMES: [&str; 8] = ["day", "user", "name", "label", "type", "pool", "slave", "stack"];
+
+#[derive(Template)]
+#[template(path = "console/table.html")]
+pub(crate) struct Table {
+    pub(super) heads: Vec<Term>,
+    rows: Vec<Vec<Cell>>,
+}
+
+impl Table {
+    /// A last column in which no row has a button is left out.
+    pub(crate) fn new(heads: &[impl AsRef<str>], rows: impl IntoIterator<Item = Vec<Cell>>) -> Table {
+        let mut heads: Vec<Term> = heads.iter().map(|head| Term::new(head.as_ref())).collect();
+        let rows: Vec<Vec<Cell>> = rows.into_iter().collect();
+        if rows.iter().all(|row| row.last().is_some_and(Cell::is_blank)) {
+            heads.pop();
+        }
+        Table { heads, rows }
+    }
+
+    /// Objects of any kind, with a column for each field.
+    pub(crate) fn of_objects(clock: &Clock, objects: &[Value]) -> Table {
+        let mut names: Vec<&String> = objects.iter().filter_map(Value::as_object).flat_map(|row| row.keys()).collect();
+        names.sort_by_key(|name| (NAMES.iter().position(|first| first == name).unwrap_or(NAMES.len()), *name));
+        names.dedup();
+        let row = |object: &Value| names.iter().map(|name| Cell::field(clock, name, &object[name])).collect();
+        Table::new(&names.iter().map(|name| words(name)).collect::<Vec<_>>(), objects.iter().map(row))
+    }
+
+    /// The table, or this text if it has no rows.
+    pub(crate) fn or(self, empty: &'static str) -> Block {
+        if self.rows.is_empty() { Block::Empty(empty) } else { Block::Table(self) }
+    }
+
+    /// Each column's head and class. Only a column of nothing but numbers is aligned as such.
+    fn columns(&self) -> Vec<(&Term, &'static str)> {
+        let class = |column: usize| self.rows.iter().filter_map(|row| row.get(column)).map(Cell::class).min();
+        self.heads.iter().enumerate().map(|(column, head)| (head, class(column).unwrap_or_default())).collect()
+    }
+}

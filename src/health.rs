@@ -1,0 +1,102 @@
+//! What the API's answer about a cluster says of its health, for `quartermaster status` and the console alike.
+
+use serde_json::Value;
+
+use crate::span::rough_span;
+
+/// A member that is behind by more records than this is reported as a problem. Under load, some hundred records are
+/// always in flight.
+const MAX_LAG: u64 = 10_000;
+
+/// How many members vote, and how many of them are up.
+pub(crate) struct Voters {
+    pub(crate) all: usize,
+    pub(crate) up: usize,
+}
+
+impl Voters {
+    pub(crate) fn of(cluster: &Value) -> Voters {
+        let voters =
+            || cluster["members"].as_array().into_iter().flatten().filter(|member| member["role"] != "learner");
+        Voters { all: voters().count(), up: voters().filter(|member| is_up(member)).count() }
+    }
+
+    /// How many more may fail while a majority stays.
+    pub(crate) const fn can_lose(&self) -> usize {
+        self.up.saturating_sub(self.all / 2 + 1)
+    }
+}
+
+pub(crate) fn is_up(member: &Value) -> bool {
+    !member["applied_seq"].is_null() && member["down_since"].is_null()
+}
+
+/// Why the last backup failed, if it did.
+pub(crate) fn backup_error(backups: &Value) -> Option<&str> {
+    backups["last_scheduled"]["error"].as_str().or(backups["last"]["error"].as_str())
+}
+
+/// The problems of a cluster, worst first.
+pub(crate) fn problems(cluster: &Value) -> Vec<String> {
+    let mut problems = Vec::new();
+    let members = cluster["members"].as_array().map(Vec::as_slice).unwrap_or_default();
+    if cluster["removed"] == true {
+        let node = &cluster["node"];
+        problems.push(format!("node {node} was removed from the cluster: stop it, and ask another node"));
+    } else if let Some(ms) = cluster["quorum_lost_ms"].as_u64() {
+        problems.push(format!("no majority has confirmed a leader for {} s: the cluster takes no writes", ms / 1_000));
+    } else if cluster["leader"].is_null() {
+        problems.push("no leader is known: the cluster has no quorum, or an election is under way".to_owned());
+    }
+    problems.extend(time_problem(cluster));
+    let applied = members.iter().filter_map(|member| member["applied_seq"].as_u64()).max().unwrap_or_default();
+    for member in members {
+        let name = member["name"].as_str().unwrap_or("?");
+        if let Some(since) = member["down_since"].as_str() {
+            problems.push(format!("node {name} is down since {since}"));
+            continue;
+        }
+        match member["applied_seq"].as_u64() {
+            None => problems.push(format!("node {name} does not respond")),
+            Some(seq) if applied - seq > MAX_LAG => {
+                problems.push(format!("node {name} is behind by {} records", applied - seq));
+            }
+            Some(_) => {}
+        }
+    }
+    problems
+}
+
+/// What is wrong with cluster time if an administrator has to set it.
+pub(crate) fn time_problem(cluster: &Value) -> Option<String> {
+    let ahead = cluster["clocks_ahead_ms"].as_i64().filter(|_| cluster["must_set_time"] == true)?;
+    let far = to_cluster_time(-ahead).replace("ahead", "ahead of");
+    Some(format!(
+        "cluster time is {far} the nodes' clocks: if these are right, run quartermaster cluster time --accept"
+    ))
+}
+
+/// How far a node's clock is from cluster time.
+pub(crate) fn to_cluster_time(ahead_ms: i64) -> String {
+    let far = rough_span(ahead_ms.unsigned_abs() / 1_000);
+    match ahead_ms {
+        -999..=999 => "right".to_owned(),
+        1_000.. => format!("{far} ahead"),
+        _ => format!("{far} behind"),
+    }
+}
+
+/// The next step of an upgrade; `None` when there is none.
+pub(crate) fn next_upgrade_step(cluster: &Value) -> Option<String> {
+    let rules = cluster["rules"].as_u64()?;
+    let members = cluster["members"].as_array()?;
+    let newest_rules = |member: &Value| member["newest_rules"].as_u64();
+    members.iter().filter_map(newest_rules).max().filter(|&newest| newest > rules)?;
+    let outdated = members.iter().filter(|member| newest_rules(member).is_none_or(|newest| newest <= rules));
+    let outdated: Vec<&str> = outdated.filter_map(|member| member["name"].as_str()).collect();
+    Some(if outdated.is_empty() {
+        "every node is upgraded: quartermaster cluster upgrade --finalize".to_owned()
+    } else {
+        format!("still to upgrade: {}", outdated.join(", "))
+    })
+}

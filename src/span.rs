@@ -1,0 +1,45 @@
+//! Time spans as people write and read them.
+
+use std::time::Duration;
+
+/// The units of a time span in milliseconds, and what people call them. The first name is written.
+const UNITS: [(u64, &[&str]); 6] = [
+    (604_800_000, &["w", "week", "weeks"]),
+    (86_400_000, &["d", "day", "days"]),
+    (3_600_000, &["h", "hr", "hour", "hours"]),
+    (60_000, &["m", "min", "mins", "minute", "minutes"]),
+    (1_000, &["s", "sec", "secs", "second", "seconds", ""]),
+    (1, &["ms", "millisecond", "milliseconds"]),
+];
+
+/// Parses a time span such as `15s`, `2 min` or `12 hours`.
+pub(crate) fn duration(text: &str) -> Result<Duration, String> {
+    let bad = || format!("`{text}` is not a time span; write for example 500ms, 15s, 2m, 12h or 30d");
+    let lower = text.trim().to_lowercase();
+    let split = lower.find(|c: char| !c.is_ascii_digit()).unwrap_or(lower.len());
+    let (number, unit) = lower.split_at(split);
+    let number: u64 = number.parse().map_err(|_unspecified| bad())?;
+    let (ms, _) = UNITS.iter().find(|(_, names)| names.contains(&unit.trim())).ok_or_else(bad)?;
+    number.checked_mul(*ms).filter(|ms| *ms > 0).map(Duration::from_millis).ok_or_else(bad)
+}
+
+/// Formats milliseconds as a time span that [`duration`] reads back: in the largest unit that leaves no rest.
+pub(crate) fn span(ms: u64) -> String {
+    let whole = UNITS.iter().skip(1).find(|(unit, _)| ms.is_multiple_of(*unit));
+    whole.map_or_else(|| format!("{ms}ms"), |(unit, names)| format!("{}{}", ms / unit, names[0]))
+}
+
+/// A time span in whole milliseconds, as the API takes it.
+pub(crate) fn millis(span: Duration) -> u64 {
+    u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Formats seconds as whole seconds, minutes, hours or days.
+pub(crate) fn rough_span(seconds: u64) -> String {
+    match seconds {
+        0..60 => format!("{seconds}s"),
+        60..3_600 => format!("{}m", seconds / 60),
+        3_600..172_800 => format!("{}h", seconds / 3_600),
+        _ => format!("{}d", seconds / 86_400),
+    }
+}

@@ -1,0 +1,176 @@
+//! The console's forms.
+
+use serde_json::json;
+
+use super::{Desk, OURS, PASSWORD, Pairs, between};
+
+const NEW_PASSWORD: Pairs = &[("password", "another password"), ("_repeated", "another password")];
+
+#[tokio::test]
+async fn each_action_does_what_it_says() {
+    let desk = Desk::new().await;
+    let user = [&[("name", "u"), ("roles", "viewer\nr")], NEW_PASSWORD].concat();
+    let gone = || json!("not_found");
+    let steps: [(&str, Pairs, &str, _); 22] = [
+        ("edit-pool?name=web", &[("quota", "9GB")], "pools/web /quota_bytes", json!(9_u64 << 30)),
+        ("create-pool", &[("name", "db"), ("quota", "1.5 KB")], "pools/db /quota_bytes", json!(1_536)),
+        ("move-slave?name=web-1", &[("name", "db")], "pools/web /slaves", json!(["web-2"])),
+        ("move-slave?name=web-1", &[("name", "db")], "pools/db /slaves", json!(["web-1"])),
+        ("label-slave?name=web-1", &[("label", "front")], "slaves/web-1 /label", json!("front")),
+        ("forget-slave?name=web-1", &[("_confirmed", "front")], "slaves/web-1 /error/code", gone()),
+        ("delete-pool?name=db", &[("_confirmed", " db ")], "pools/db /error/code", gone()),
+        (
+            "reserve-seats?name=review",
+            &[("for", "user:admin"), ("seats", "1")],
+            "seats/review /reservations/0/seats",
+            json!(1),
+        ),
+        ("limit-seats?name=review", &[("per_user", "2")], "seats/review /rules/per_user", json!(2)),
+        ("limit-seats?name=review", &[("per_user", "")], "seats/review /rules/per_user", json!(null)),
+        ("create-role", &[("name", "r"), ("rights", "view")], "roles/r /rights", json!(["view"])),
+        ("edit-role?name=r", &[("rights", "take_seats")], "roles/r /rights", json!(["take_seats"])),
+        ("create-user", &user, "users/u /roles", json!(["r", "viewer"])),
+        ("edit-user?name=u", &[("disabled", "true")], "users/u /disabled", json!(true)),
+        ("create-user-group", &[("name", "g"), ("members", "u")], "users/u /groups", json!(["g"])),
+        ("edit-user-group?name=g", &[("roles", "auditor")], "user-groups/g /members", json!(["u"])),
+        ("delete-user-group?name=g", &[("_confirmed", "g")], "users/u /groups", json!([])),
+        ("delete-user?name=u", &[("_confirmed", "u")], "users/u /error/code", gone()),
+        ("delete-role?name=r", &[("_confirmed", "r")], "roles/r /error/code", gone()),
+        ("edit-settings", &[("lockout_ms", "5 min")], "settings /lockout_ms", json!(300_000)),
+        (
+            "set-policy?name=elastic_signed_basic",
+            &[("choice", "refuse")],
+            "settings /policies/elastic_signed_basic",
+            json!("refuse"),
+        ),
+        ("activate-group?name=Free", &[], "cluster /active_group", json!("Free")),
+    ];
+    for (action, typed, place, expected) in steps {
+        desk.act(action, typed).await;
+        let (path, pointer) = place.split_once(' ').unwrap();
+        assert_eq!(desk.read(path).await.pointer(pointer), Some(&expected), "{action}");
+    }
+    for action in ["remove-license", "revoke-license"] {
+        desk.install(json!({"label": "Extra", "quota": "1GB"})).await;
+        let id = desk.read("licenses?search=Extra").await["items"][0]["id"].as_str().unwrap().to_owned();
+        let file = desk.send(&desk.get(&format!("/ui/do/license-text?name={id}")).await, &[]).await;
+        assert_eq!(file.text, desk.cluster.ask_as("admin", "GET", &format!("/api/v1/licenses/{id}/text"), "").await.1);
+        desk.act(&format!("{action}?name={id}"), &[("_confirmed", "Extra")]).await;
+        assert_eq!(desk.read("licenses?search=Extra").await["items"], json!([]));
+    }
+    let key = desk.read("keys").await["items"][0]["id"].as_str().unwrap().to_owned();
+    desk.act(&format!("distrust-key?name={key}"), &[("_confirmed", "issuer")]).await;
+    desk.get("/ui/licenses").await.is(200, "Its key is not trusted");
+    desk.get("/ui/do/finalize").await.is(200, "Type “test” to confirm");
+}
+
+#[tokio::test]
+async fn a_token_is_shown_once_and_can_be_revoked() {
+    let mut desk = Desk::new().await;
+    let made = desk.send(&desk.get("/ui/do/create-token").await, &[("label", "job"), ("ttl_ms", "1d")]).await;
+    let cookie = format!("__Host-qm={}", between(&made.text, "class=\"secret\">", "<").next().unwrap());
+    let id = desk.read("tokens?search=job").await["items"][0]["id"].to_string();
+    desk.cookie = cookie;
+    desk.send(&desk.get(&format!("/ui/do/revoke-token?name={id}")).await, &[("_confirmed", &id)]).await.is(303, "");
+    desk.get("/ui/").await.is(401, "Sign in");
+}
+
+#[tokio::test]
+async fn only_what_was_previewed_and_changed_is_saved() {
+    let desk = Desk::new().await;
+    let first = desk.send(&desk.get("/ui/do/edit-pool?name=web").await, &[("quota", "2GB")]).await;
+    let second = desk.send(&first, &[("quota", "5GB")]).await;
+    second.is(200, "5 GB");
+    let meanwhile = desk.api("PATCH", "pools/web", json!({"slaves": ["other"]})).await;
+    assert_eq!(meanwhile["quota_bytes"], 1 << 30);
+    desk.send(&second, &[]).await.is(303, "");
+    let pool = desk.read("pools/web").await;
+    assert_eq!((&pool["quota_bytes"], &pool["slaves"]), (&json!(5_u64 << 30), &json!(["other"])));
+}
+
+#[tokio::test]
+async fn a_refused_form_keeps_its_text_and_one_sent_twice_is_done_once() {
+    let desk = Desk::new().await;
+    let refused = desk.send(&desk.get("/ui/do/create-pool").await, &[("name", "big"), ("quota", "1TB")]).await;
+    refused.is(409, "Free: 99 GB.");
+    refused.is(409, "Why?");
+    for _ in 0..2 {
+        desk.send(&refused, &[("quota", "1GB")]).await.is(303, "");
+    }
+    assert_eq!(desk.read("journal?object=big&outcome=done").await["records"].as_array().unwrap().len(), 1);
+}
+
+#[tokio::test]
+async fn a_form_survives_its_session_without_its_password() {
+    let mut desk = Desk::new().await;
+    let form = desk.get("/ui/do/create-user").await;
+    desk.ask("POST", "/ui/sign-out", OURS, "").await.is(303, "");
+    let sign_in = desk.send(&form, &[&[("name", "u"), ("roles", "auditor\nviewer")], NEW_PASSWORD].concat()).await;
+    let wrong = desk.send(&sign_in, &[("_user", "admin"), ("_password", "another password")]).await;
+    wrong.is(401, "password is wrong");
+    let resumed = desk.sign_in_at(&wrong, "admin").await;
+    for page in [&sign_in, &wrong, &resumed] {
+        assert!(
+            ["another password", PASSWORD, "qm_"].iter().all(|secret| !page.text.contains(secret)),
+            "{}",
+            page.text
+        );
+    }
+    desk.send(&resumed, &NEW_PASSWORD[..1]).await.is(400, "the two differ");
+    desk.send(&resumed, NEW_PASSWORD).await.is(303, "");
+    desk.act("set-password?name=u", &[("password", PASSWORD), ("_repeated", PASSWORD)]).await;
+    desk.sign_in("u").await;
+    desk.get("/ui/user?name=u").await.is(200, "auditor, viewer");
+}
+
+#[tokio::test]
+async fn a_form_from_another_site_is_refused() {
+    let desk = Desk::new().await;
+    let (host, target) = (("host", "qm.example"), "/ui/do/delete-pool?name=web");
+    let forged: [Pairs; 6] = [
+        &[host],
+        &[host, ("sec-fetch-site", "cross-site"), ("origin", "https://qm.example")],
+        &[host, ("sec-fetch-site", "same-site")],
+        &[host, ("origin", "null")],
+        &[host, ("origin", "http://qm.example")],
+        &[host, ("origin", "https://qm.example.other.example")],
+    ];
+    for headers in forged {
+        for target in [target, "/ui/", "/ui/sign-out"] {
+            desk.ask("POST", target, headers, "_confirmed=web").await.is(403, "did not come from the console");
+        }
+    }
+    desk.get(&format!("{target}&_confirmed=web")).await.is(200, "cannot be undone");
+    desk.ask("POST", target, &[host, ("origin", "https://qm.example")], "_confirmed=web").await.is(303, "");
+    let cookie = super::head("GET", "/", &[("cookie", &desk.cookie)]).headers;
+    assert_eq!(desk.cluster.ask("GET", "/api/v1/pools", cookie, "").await.0.status, 401, "the API takes no cookie");
+}
+
+#[tokio::test]
+async fn plain_http_signs_in_on_loopback_only() {
+    let mut desk = Desk::new().await;
+    let body = format!("_user=admin&_password={PASSWORD}");
+    let (near, far) = (("host", "127.0.0.1:8089"), ("host", "qm.example"));
+    desk.ask("POST", "/ui/", &[OURS[0], far, ("origin", "http://qm.example")], &body).await.is(400, "https://");
+    let answer = desk.ask("POST", "/ui/", &[near, ("origin", "http://127.0.0.1:8089")], &body).await;
+    desk.cookie = format!("other=ü; {}", answer.headers["set-cookie"].to_str().unwrap());
+    desk.ask("GET", "/ui/", &[near], "").await.is(200, "Today");
+    desk.ask("GET", "/ui/", &[far], "").await.is(401, "Sign in");
+}
+
+#[tokio::test]
+async fn a_broken_form_is_refused() {
+    let desk = Desk::new().await;
+    let target = "/ui/do/create-pool";
+    let multipart = [OURS[0], ("content-type", "multipart/form-data; boundary=x")];
+    let part = "--x\r\nContent-Disposition: form-data; name=\"a\"\r\n\r\nb\r\n";
+    for body in ["", "--x", part, &(part.repeat(10_001) + "--x--\r\n")] {
+        desk.ask("POST", target, &multipart, body).await.is(400, "form");
+    }
+    let long = format!("stack=enterprise&quota=1&name={}", "n".repeat(4_000));
+    for body in ["", "name=%ff", "name=a&stack=enterprise&quota=1&_reason=%0d%0aa%0ab", &long, &"a&".repeat(10_001)] {
+        desk.ask("POST", target, OURS, body).await.is(400, "notice bad");
+    }
+    desk.ask("POST", target, OURS, &"a".repeat(2 << 20)).await.is(413, "larger");
+    desk.ask("PUT", target, OURS, "").await.is(405, "GET, HEAD, POST");
+}

@@ -1,0 +1,160 @@
+//! The console's pages and exports.
+
+use std::collections::BTreeMap;
+
+use quartermaster::console::Console;
+use serde_json::{Value, json};
+
+use super::{Answer, Desk, OURS, PASSWORD, between, encode, head, unescape};
+
+/// Every page that links lead to from this one, but for those of another moment.
+async fn crawl(desk: &Desk, first: &str) -> BTreeMap<String, Answer> {
+    let moment = |target: &str| between(target, "at=", "&").next().map(str::to_owned);
+    let (mut pages, mut open) = (BTreeMap::new(), vec![first.to_owned()]);
+    while let Some(target) = open.pop() {
+        if target.starts_with("/ui/") && moment(&target) == moment(first) && !pages.contains_key(&target) {
+            let page = desk.get(&target).await;
+            open.extend(between(&page.text, " href=\"", "\"").map(unescape));
+            pages.insert(target, page);
+        }
+    }
+    pages
+}
+
+#[test]
+fn only_browsers_are_led_from_the_root_to_the_console() {
+    let is_led = |method, accept| Console::owns(&head(method, "/", &[("accept", accept)]));
+    assert!(is_led("GET", "text/html") && is_led("GET", "text/html,application/xhtml+xml,*/*;q=0.8"));
+    let java = "text/html, image/gif, image/jpeg, *; q=.2, */*; q=.2";
+    for accept in ["*/*", "application/json", "application/json, text/html", "text/html;q=0", java] {
+        assert!(!is_led("GET", accept), "{accept}");
+    }
+    assert!(!is_led("HEAD", "text/html"));
+}
+
+#[tokio::test]
+async fn every_link_leads_to_a_page_on_which_odd_names_stay_text() {
+    let desk = Desk::new().await;
+    for name in ["\"'><script>", "=1+1", "\u{202e}שלום", "a&b=c?#%41+"] {
+        desk.install(json!({"label": name, "owner": name, "quota": 1})).await;
+        let pool = [
+            ("name", name),
+            ("quota", "1"),
+            ("slaves", name),
+            ("description", "</textarea><script>"),
+            ("_reason", name),
+        ];
+        desk.act("create-pool", &pool).await;
+        desk.api("POST", "usage", json!({"slave": name, "sequence": 1, "rows": [{"bytes": 5, "host": name}]})).await;
+        desk.act("create-role", &[("name", name)]).await;
+        desk.act("create-user", &[("name", name), ("password", PASSWORD), ("_repeated", PASSWORD)]).await;
+        desk.api("POST", "sessions", json!({"type": "review", "client": name, "queue": true})).await;
+        desk.api("POST", "sessions", json!({"type": name})).await;
+    }
+    let pages = crawl(&desk, "/ui/").await;
+    assert!(pages.len() > 150, "{}", pages.len());
+    for (target, page) in &pages {
+        page.is(200, "");
+        assert!(page.headers["content-security-policy"].to_str().unwrap().starts_with("default-src 'none'"));
+        if target.contains("/export/") {
+            assert!(page.headers["content-disposition"].to_str().unwrap().starts_with("attachment"));
+            assert!(
+                target.contains(".jsonl") || !(page.text.contains(",\"=") || page.text.contains("\n\"=")),
+                "{target}"
+            );
+        } else if !target.contains("/assets/") {
+            assert!(!page.text.contains("<script>") && !page.text.contains(" style="), "{target}");
+            assert!(target.contains("/do/") || !page.text.contains("<p class=\"notice bad"), "{target}\n{}", page.text);
+            assert!(
+                target.contains("/do/") || between(&page.text, ">", "<").all(|text| !text.contains('\u{202e}')),
+                "{target}"
+            );
+            assert_eq!(page.headers["cache-control"], "no-store");
+        }
+    }
+    pages["/ui/pools"].is(200, "&#34;&#39;&#62;&#60;script&#62;");
+    pages["/ui/export/slaves.csv"].is(200, "\"'=1+1\"");
+}
+
+#[tokio::test]
+async fn odd_parameters_break_no_page() {
+    let desk = Desk::new().await;
+    let places = "?at pool?name license?name record?name seat-type?name user?name pools?slaves.search pools?pools.after \
+                  usage?from usage?to usage?by journal?journal.from journal?journal.after journal?journal.kind ?done \
+                  do/set-policy?name do/revoke-token?name do/remove-node?name export/usage.csv?to export/journal.csv?from";
+    let long = "é".repeat(4_000);
+    for place in places.split(' ') {
+        for value in [
+            "",
+            "\"><script>",
+            "..",
+            "\r\n\0",
+            "0",
+            "digest",
+            "18446744073709551615",
+            "9999-12-31",
+            "1970-01-01",
+            &long,
+        ] {
+            let page = desk.get(&format!("/ui/{place}={}", encode(value))).await;
+            assert!(page.status < 500 && !page.text.contains("<script>"), "{place}={value}: {}", page.text);
+        }
+    }
+}
+
+#[tokio::test]
+async fn rights_are_those_of_the_api() {
+    let mut desk = Desk::new().await;
+    desk.api("POST", "users", json!({"name": "u", "password": PASSWORD, "roles": ["viewer"]})).await;
+    desk.sign_in("u").await;
+    for (target, page) in crawl(&desk, "/ui/").await {
+        if target.starts_with("/ui/journal") { page.is(403, "read_journal") } else { page.is(200, "") }
+    }
+    desk.ask("POST", "/ui/do/delete-pool?name=web", OURS, "_confirmed=web").await.is(403, "edit_pools");
+    desk.get("/ui/export/users.csv").await.is(403, "manage_users");
+    desk.cookie.clear();
+    desk.get("/ui/export/pools.csv").await.is(401, "Sign in");
+}
+
+#[tokio::test]
+async fn every_screen_shows_the_past_and_changes_nothing_there() {
+    let desk = Desk::new().await;
+    let then = desk.read("cluster").await["applied_seq"].clone();
+    desk.act("delete-pool?name=web", &[("_confirmed", "web")]).await;
+    let pages = crawl(&desk, &format!("/ui/?at={then}")).await;
+    for (target, page) in &pages {
+        page.is(200, if target.contains("/export/") { "" } else { "This is the past" });
+        assert!(!page.text.contains("/ui/do/") && !page.text.contains("Delete pool"), "{target}");
+    }
+    pages[&format!("/ui/pool?at={then}&name=web")].is(200, "3 GB of 1 GB · 300%");
+    desk.ask("POST", &format!("/ui/do/delete-pool?name=web&at={then}"), OURS, "_confirmed=web")
+        .await
+        .is(400, "The past");
+}
+
+#[tokio::test]
+async fn an_export_has_all_rows_and_all_columns() {
+    let desk = Desk::new().await;
+    for half in 0..2 {
+        let report = |nth| json!({"slave": format!("many-{half}-{nth}"), "sequence": 1, "rows": [{"bytes": 1}]});
+        desk.api("POST", "usage", json!({"reports": (0..600).map(report).collect::<Vec<_>>()})).await;
+    }
+    let page = desk.get("/ui/pools?slaves.search=MANY").await;
+    assert_eq!(page.text.matches("/ui/slave?").count(), 50);
+    page.is(200, "/ui/export/slaves.csv?search=MANY");
+    assert_eq!(desk.get("/ui/export/slaves.csv?search=MANY").await.text.lines().count(), 1 + 1_200);
+    assert_eq!(desk.get("/ui/export/usage.csv?by=slave").await.text.lines().count(), 1 + 1_201);
+    let records = desk.get("/ui/export/journal.jsonl").await.text.lines().count();
+    assert_eq!(desk.read("cluster").await["applied_seq"], records);
+    desk.act("create-user-group", &[("name", "g")]).await;
+    for list in
+        "licenses keys pools slaves messages seats sessions users user-groups roles tokens journal usage".split(' ')
+    {
+        let csv = desk.get(&format!("/ui/export/{list}.csv")).await.text;
+        let lines = desk.get(&format!("/ui/export/{list}.jsonl")).await.text;
+        let row: Value = serde_json::from_str(lines.lines().last().unwrap()).unwrap();
+        for name in row.as_object().unwrap().keys() {
+            assert!(csv.lines().next().unwrap().contains(&format!("\"{name}\"")), "{list} lacks {name}");
+        }
+    }
+}
