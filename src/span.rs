@@ -43,3 +43,23 @@ pub(crate) fn rough_span(seconds: u64) -> String {
         _ => format!("{}d", seconds / 86_400),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_span_has_a_number_and_a_unit() {
+        assert_eq!(duration("500ms"), Ok(Duration::from_millis(500)));
+        assert_eq!(duration("15"), Ok(Duration::from_secs(15)));
+        assert_eq!(duration("30d"), Ok(Duration::from_secs(30 * 86_400)));
+        assert_eq!(duration("2 Min"), Ok(Duration::from_secs(120)));
+        assert_eq!(duration("1 week"), duration("7 days"));
+        for (ms, text) in [(3_600_000, "1h"), (5_400_000, "90m"), (1_500, "1500ms"), (604_800_000, "7d")] {
+            assert_eq!((span(ms).as_str(), duration(text)), (text, Ok(Duration::from_millis(ms))));
+        }
+        for bad in ["", "s", "0s", "-1s", "1.5h", "1y", "99999999999999999999d", "18446744073709551615d"] {
+            assert!(duration(bad).is_err(), "{bad}");
+        }
+    }
+}

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::connect::duration;
 use super::{Context, Failure};
 use crate::bench::{self, Outcome, Plan, Work};
+use crate::span::duration;
 
 const EXAMPLES: &str = "\
 Examples:

@@ -10,6 +10,7 @@ use clap::Args;
 use super::{Failure, ask};
 use crate::agent::AgentSettings;
 use crate::client::{AsOf, Client, ClientConfig, Credential, Secret};
+use crate::span::duration;
 
 /// The default of `--addr`: a node on this machine.
 const DEFAULT_ADDR: &str = "https://127.0.0.1:8089";
@@ -175,56 +176,4 @@ impl ClientOptions {
 /// The token in a file. No token has blanks, so those around it are an editor's.
 fn read_token(path: &Path) -> Result<Secret, Failure> {
     Ok(Secret::new(ask::read_secret(path, "token")?.expose().trim()))
-}
-
-/// The units of a time span in milliseconds, and what people call them. The first name is written.
-const UNITS: [(u64, &[&str]); 6] = [
-    (604_800_000, &["w", "week", "weeks"]),
-    (86_400_000, &["d", "day", "days"]),
-    (3_600_000, &["h", "hr", "hour", "hours"]),
-    (60_000, &["m", "min", "mins", "minute", "minutes"]),
-    (1_000, &["s", "sec", "secs", "second", "seconds", ""]),
-    (1, &["ms", "millisecond", "milliseconds"]),
-];
-
-/// Parses a time span such as `15s`, `2 min` or `12 hours`.
-pub(super) fn duration(text: &str) -> Result<Duration, String> {
-    let bad = || format!("`{text}` is not a time span; write for example 500ms, 15s, 2m, 12h or 30d");
-    let lower = text.trim().to_lowercase();
-    let split = lower.find(|c: char| !c.is_ascii_digit()).unwrap_or(lower.len());
-    let (number, unit) = lower.split_at(split);
-    let number: u64 = number.parse().map_err(|_unspecified| bad())?;
-    let (ms, _) = UNITS.iter().find(|(_, names)| names.contains(&unit.trim())).ok_or_else(bad)?;
-    number.checked_mul(*ms).filter(|ms| *ms > 0).map(Duration::from_millis).ok_or_else(bad)
-}
-
-/// Formats milliseconds as a time span that [`duration`] reads back: in the largest unit that leaves no rest.
-pub(super) fn span(ms: u64) -> String {
-    let whole = UNITS.iter().skip(1).find(|(unit, _)| ms.is_multiple_of(*unit));
-    whole.map_or_else(|| format!("{ms}ms"), |(unit, names)| format!("{}{}", ms / unit, names[0]))
-}
-
-/// A time span in whole milliseconds, as the API takes it.
-pub(super) fn millis(span: Duration) -> u64 {
-    u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_time_span_has_a_number_and_a_unit() {
-        assert_eq!(duration("500ms"), Ok(Duration::from_millis(500)));
-        assert_eq!(duration("15"), Ok(Duration::from_secs(15)));
-        assert_eq!(duration("30d"), Ok(Duration::from_secs(30 * 86_400)));
-        assert_eq!(duration("2 Min"), Ok(Duration::from_secs(120)));
-        assert_eq!(duration("1 week"), duration("7 days"));
-        for (ms, text) in [(3_600_000, "1h"), (5_400_000, "90m"), (1_500, "1500ms"), (604_800_000, "7d")] {
-            assert_eq!((span(ms).as_str(), duration(text)), (text, Ok(Duration::from_millis(ms))));
-        }
-        for bad in ["", "s", "0s", "-1s", "1.5h", "1y", "99999999999999999999d", "18446744073709551615d"] {
-            assert!(duration(bad).is_err(), "{bad}");
-        }
-    }
 }

@@ -7,12 +7,13 @@ use comfy_table::{CellAlignment, ContentArrangement, Table, presets};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde_json::Value;
 
+use super::Failure;
 use super::csv::csv;
 use super::list::in_list;
-use super::{Failure, connect};
 use crate::domain::time::Moment;
 use crate::signing::native::rfc3339;
 use crate::signing::quantity;
+use crate::span;
 
 /// How data is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -166,7 +167,7 @@ pub(super) fn cell(value: Option<&Value>, kind: Kind) -> String {
         (Kind::Bytes | Kind::Quota, Value::Number(number)) => {
             number.as_u64().map_or_else(|| number.to_string(), quantity::human)
         }
-        (Kind::Span, Value::Number(number)) => number.as_u64().map_or_else(|| number.to_string(), connect::span),
+        (Kind::Span, Value::Number(number)) => number.as_u64().map_or_else(|| number.to_string(), span::span),
         (Kind::Short, Value::String(text)) => text.chars().take(HASH_DIGITS).collect(),
         (_, Value::Null) => "-".to_owned(),
         (_, Value::String(text)) if text.is_empty() => "-".to_owned(),
@@ -195,13 +196,7 @@ pub(super) fn moment(moment: Moment) -> String {
 
 /// Formats the time between two moments in whole seconds, minutes, hours or days.
 pub(super) fn duration_text(from: Moment, to: Moment) -> String {
-    let seconds = to.seconds().saturating_sub(from.seconds());
-    match seconds {
-        0..60 => format!("{seconds}s"),
-        60..3_600 => format!("{}m", seconds / 60),
-        3_600..172_800 => format!("{}h", seconds / 3_600),
-        _ => format!("{}d", seconds / 86_400),
-    }
+    span::rough_span(to.seconds().saturating_sub(from.seconds()))
 }
 
 /// A progress bar on standard error. Hidden when that is no terminal, and for fewer than two steps.

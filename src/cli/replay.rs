@@ -5,8 +5,9 @@ use serde_json::Value;
 
 use super::print::{self, Field, Kind};
 use super::report::PATIENCE;
-use super::{Context, Failure, connect};
+use super::{Context, Failure};
 use crate::client::{Client, Request};
+use crate::span;
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -89,7 +90,7 @@ fn show(context: &Context, replay: &Value) -> Result<(), Failure> {
 
 /// Whole days: `30d`, `4 weeks`, or a bare number.
 fn days(text: &str) -> Result<u64, String> {
-    let span = || connect::duration(text).ok().map(connect::millis).filter(|ms| ms.is_multiple_of(DAY_MS));
+    let span = || span::duration(text).ok().map(span::millis).filter(|ms| ms.is_multiple_of(DAY_MS));
     let days = text.trim().parse().ok().or_else(|| span().map(|ms| ms / DAY_MS));
     days.ok_or_else(|| "whole days are needed, such as 30d".to_owned())
 }

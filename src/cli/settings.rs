@@ -6,10 +6,11 @@ use clap::{Args, Subcommand};
 use serde_json::{Map, Value, json};
 
 use super::print::{Field, Kind};
-use super::{Context, Failure, connect};
+use super::{Context, Failure};
 use crate::client::Request;
 use crate::domain::cluster::policy::{Choice, Policy};
 use crate::signing::quantity;
+use crate::span;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum SettingsCommand {
@@ -31,10 +32,10 @@ pub(super) struct Set {
     #[arg(long, value_name = "BYTES", value_parser = quantity::bytes)]
     retention_bytes: Option<u64>,
     /// How often a slave should report
-    #[arg(long, value_name = "TIME", value_parser = connect::duration)]
+    #[arg(long, value_name = "TIME", value_parser = span::duration)]
     report_interval: Option<Duration>,
     /// How long after its last report a slave counts as silent
-    #[arg(long, value_name = "TIME", value_parser = connect::duration)]
+    #[arg(long, value_name = "TIME", value_parser = span::duration)]
     silent_after: Option<Duration>,
     /// Most different rows in a report; beyond that, host and source are dropped from its rows
     #[arg(long, value_name = "ROWS")]
@@ -43,10 +44,10 @@ pub(super) struct Set {
     #[arg(long, value_name = "N")]
     lockout_failures: Option<u32>,
     /// How long a lock-out lasts
-    #[arg(long, value_name = "TIME", value_parser = connect::duration)]
+    #[arg(long, value_name = "TIME", value_parser = span::duration)]
     lockout: Option<Duration>,
     /// How long a login's token is valid
-    #[arg(long, value_name = "TIME", value_parser = connect::duration)]
+    #[arg(long, value_name = "TIME", value_parser = span::duration)]
     session: Option<Duration>,
     /// Time between two backups, such as 6h, by nodes with a backup_folder; 0 ends them
     #[arg(long, value_name = "TIME", value_parser = interval)]
@@ -105,7 +106,7 @@ impl Set {
     }
 
     fn body(self) -> Map<String, Value> {
-        let ms = |span: Option<Duration>| span.map(|span| Value::from(connect::millis(span)));
+        let ms = |span: Option<Duration>| span.map(|span| Value::from(span::millis(span)));
         let given = [
             ("zone", self.zone.map(Value::from)),
             ("retention_days", self.retention_days.map(Value::from)),
@@ -125,7 +126,7 @@ impl Set {
 
 /// A duration, or 0.
 fn interval(text: &str) -> Result<Duration, String> {
-    if text.trim() == "0" { Ok(Duration::ZERO) } else { connect::duration(text) }
+    if text.trim() == "0" { Ok(Duration::ZERO) } else { span::duration(text) }
 }
 
 /// Parses `NAME=CHOICE`, with a known policy and one of its choices.

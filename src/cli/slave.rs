@@ -7,8 +7,9 @@ use serde_json::{Value, json};
 
 use super::print::{Field, Kind};
 use super::search::Search;
-use super::{Context, Exit, Failure, connect, now};
+use super::{Context, Exit, Failure, now};
 use crate::client::{Client, Request};
+use crate::span;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum SlaveCommand {
@@ -44,7 +45,7 @@ pub(super) enum SlaveCommand {
         #[arg(required_unless_present = "silent_for")]
         guid: Option<String>,
         /// All slaves that have not reported for this long, such as 7d
-        #[arg(long, value_name = "TIME", value_parser = connect::duration, conflicts_with = "guid")]
+        #[arg(long, value_name = "TIME", value_parser = span::duration, conflicts_with = "guid")]
         silent_for: Option<Duration>,
         /// Do not ask for confirmation
         #[arg(short, long, requires = "silent_for")]
@@ -113,13 +114,13 @@ async fn forget(context: &Context, client: &Client, guid: &str) -> Result<(), Fa
 /// Forgets all slaves that have not reported for `span`.
 async fn forget_silent(context: &Context, client: &Client, span: Duration, yes: bool) -> Result<(), Failure> {
     let slaves = client.send(Request::get(["slaves"]).query("all", true)).await?.json()?;
-    let silent = silent_for(&slaves, now().0.saturating_sub(connect::millis(span)));
+    let silent = silent_for(&slaves, now().0.saturating_sub(span::millis(span)));
     if silent.is_empty() {
         context.out.say("no slave has been silent for so long");
         return Ok(());
     }
     let question =
-        format!("forget {} slaves that have not reported for {}?", silent.len(), connect::span(connect::millis(span)));
+        format!("forget {} slaves that have not reported for {}?", silent.len(), span::span(span::millis(span)));
     context.client.confirm(&question, yes)?;
     let mut refused = None;
     for guid in silent {

@@ -4,18 +4,16 @@ use chrono::{DateTime, Utc};
 use clap::Args;
 use serde_json::{Value, json};
 
-use super::cluster::{time, upgrade};
+use super::cluster::time;
 use super::print::{Kind, cell};
 use super::{Context, Failure};
 use crate::client::{Client, ClientError, Request, host_of};
+use crate::health::{Voters, backup_error, next_upgrade_step, problems};
 use crate::signing::quantity;
 
 #[derive(Debug, Args)]
 pub(super) struct Status {}
 
-/// A member that is behind by more records than this is reported as a problem. Under load, some hundred records are
-/// always in flight.
-const MAX_LAG: u64 = 10_000;
 /// From how many days before their end certificates are shown.
 const CERTIFICATE_DAYS: i64 = 30;
 /// How many items of the forecast fit on the screen.
@@ -78,43 +76,10 @@ fn has_leader(cluster: &Value) -> bool {
     !cluster["leader"].is_null() && cluster["quorum_lost_ms"].is_null() && cluster["removed"] != true
 }
 
-/// The problems of a cluster, worst first.
-pub(super) fn problems(cluster: &Value) -> Vec<String> {
-    let mut problems = Vec::new();
-    let members = cluster["members"].as_array().map(Vec::as_slice).unwrap_or_default();
-    if cluster["removed"] == true {
-        let node = &cluster["node"];
-        problems.push(format!("node {node} was removed from the cluster: stop it, and ask another node"));
-    } else if let Some(ms) = cluster["quorum_lost_ms"].as_u64() {
-        problems.push(format!("no majority has confirmed a leader for {} s: the cluster takes no writes", ms / 1_000));
-    } else if cluster["leader"].is_null() {
-        problems.push("no leader is known: the cluster has no quorum, or an election is under way".to_owned());
-    }
-    problems.extend(time::problem(cluster));
-    let applied = members.iter().filter_map(|member| member["applied_seq"].as_u64()).max().unwrap_or_default();
-    for member in members {
-        let name = member["name"].as_str().unwrap_or("?");
-        if let Some(since) = member["down_since"].as_str() {
-            problems.push(format!("node {name} is down since {since}"));
-            continue;
-        }
-        match member["applied_seq"].as_u64() {
-            None => problems.push(format!("node {name} does not respond")),
-            Some(seq) if applied - seq > MAX_LAG => {
-                problems.push(format!("node {name} is behind by {} records", applied - seq));
-            }
-            Some(_) => {}
-        }
-    }
-    problems
-}
-
 fn status_text(status: &Value) -> String {
     let cluster = &status["cluster"];
     let members = cluster["members"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let voters = members.iter().filter(|member| member["role"] != "learner").count();
-    let is_up = |member: &&Value| !member["applied_seq"].is_null() && member["down_since"].is_null();
-    let up = members.iter().filter(|member| member["role"] != "learner").filter(is_up).count();
+    let voters = Voters::of(cluster);
     let text = |value: &Value| value.as_str().unwrap_or("-").to_owned();
     let leader = members.iter().find(|member| member["id"] == cluster["leader"]);
     let mut lines = vec![
@@ -128,7 +93,7 @@ fn status_text(status: &Value) -> String {
             ),
         ),
         ("Term", cluster["term"].to_string()),
-        ("Voters", format!("{up} of {voters} up, can lose {}", up.saturating_sub(voters / 2 + 1))),
+        ("Voters", format!("{} of {} up, can lose {}", voters.up, voters.all, voters.can_lose())),
         ("Applied", cluster["applied_seq"].to_string()),
         ("Digest", text(&cluster["digest"])),
         ("Time", format!("{}, {}", text(&cluster["time"]), time::difference(cluster))),
@@ -147,7 +112,7 @@ fn status_text(status: &Value) -> String {
     lines.extend(forecast.iter().take(FORECASTS).map(|item| ("Forecast", cell(item.get("text"), Kind::Plain))));
     lines.extend((forecast.len() > FORECASTS).then(|| ("Forecast", "-o json shows what runs out later".to_owned())));
     lines.extend(members.iter().filter_map(ending_certificates).map(|line| ("Certificates", line)));
-    if let Some(next) = upgrade::next_step(cluster) {
+    if let Some(next) = next_upgrade_step(cluster) {
         lines.push(("Upgrade", next));
     }
     for notice in status["notices"].as_array().map(Vec::as_slice).unwrap_or_default() {
@@ -165,8 +130,7 @@ fn backup(backups: &Value) -> String {
         (Some(seq), Some(ended)) => format!("up to record {seq}, of {ended}"),
         _ => "none".to_owned(),
     };
-    let failed = |which: &str| backups[which]["error"].as_str().map(str::to_owned);
-    match failed("last_scheduled").or_else(|| failed("last")) {
+    match backup_error(backups) {
         Some(error) => format!("{good}; the last one failed: {error}"),
         None => good,
     }

@@ -7,8 +7,9 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 
 use super::print::{Field, Kind};
-use super::{Context, Failure, connect, files};
+use super::{Context, Failure, files};
 use crate::client::Request;
+use crate::span;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -43,7 +44,7 @@ pub(super) struct Create {
     #[arg(long, default_value = "")]
     label: String,
     /// How long it is valid, such as 12h or 90d
-    #[arg(long, value_name = "TIME", value_parser = connect::duration)]
+    #[arg(long, value_name = "TIME", value_parser = span::duration)]
     ttl: Option<Duration>,
     /// Whose it is [default: yours]
     #[arg(long = "of", value_name = "NAME")]
@@ -83,7 +84,7 @@ impl TokenCommand {
 impl Create {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let Create { label, ttl, owner, out } = self;
-        let body = json!({ "label": label, "ttl_ms": ttl.map(connect::millis), "user": owner });
+        let body = json!({ "label": label, "ttl_ms": ttl.map(span::millis), "user": owner });
         let mut token_info = context.client.connect()?.send(Request::post(["tokens"]).json(&body)).await?.json()?;
         let token = token_info["token"].as_str().unwrap_or_default().to_owned();
         context.out.say(&format!("token {}; it is shown only once", token_info["id"]));

@@ -20,12 +20,14 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::print::{self, Field, Kind};
-use super::{Context, Failure, connect, status};
+use super::{Context, Failure, status};
 use crate::client::{Client, ClientError, Request, host_of};
 use crate::config::NodeFile;
 use crate::domain::name::check_new_name;
 use crate::domain::state::NEWEST_RULES;
+use crate::health;
 use crate::identity::{ClusterCa, NodeIdentity};
+use crate::span;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -65,7 +67,7 @@ pub(super) enum ClusterCommand {
         /// The node's id or name
         node: String,
         /// How long to wait until it has caught up
-        #[arg(long, value_name = "TIME", value_parser = connect::duration, default_value = "60s")]
+        #[arg(long, value_name = "TIME", value_parser = span::duration, default_value = "60s")]
         wait: Duration,
     },
     /// Remove a member for good; its id is never used again
@@ -181,7 +183,7 @@ async fn show(context: &Context) -> Result<(), Failure> {
             format!("{}\n{}", print::lines(&cluster, &HEAD), print::table(&members, &MEMBERS))
         }
     })?;
-    match status::problems(&cluster).first() {
+    match health::problems(&cluster).first() {
         None => Ok(()),
         Some(problem) => Err(Failure::unhealthy(problem.clone())),
     }

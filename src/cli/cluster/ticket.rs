@@ -12,13 +12,14 @@ use super::found::{certify, write_node};
 use super::next_step::NewNode;
 use super::{check_peer, host, with_loopback};
 use crate::cli::print::{self, Field, Kind};
-use crate::cli::{Context, Failure, connect, files};
+use crate::cli::{Context, Failure, files};
 use crate::client::{Client, Request};
 use crate::config::NodeFile;
 use crate::domain::cluster::node::NodeAddress;
 use crate::domain::name::{hex, is_name, sha256};
 use crate::identity::{ClusterCa, Secret, Ticket, TicketMember};
 use crate::node;
+use crate::span;
 
 /// Random bytes of a ticket's secret.
 const SECRET_BYTES: usize = 32;
@@ -33,7 +34,7 @@ pub(crate) struct TicketArgs {
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
     /// How long it is valid
-    #[arg(long, value_name = "TIME", value_parser = connect::duration, default_value = "24h")]
+    #[arg(long, value_name = "TIME", value_parser = span::duration, default_value = "24h")]
     ttl: Duration,
     /// A name or address in the API's certificate, besides loopback's; may be given several times
     #[arg(long = "host", value_name = "HOST", value_delimiter = ',')]
@@ -149,7 +150,7 @@ pub(super) async fn request(
     let secret = random_hex(SECRET_BYTES)?;
     let body = json!({
         "secret_hash": hex(&sha256(&[secret.as_bytes()])),
-        "ttl_ms": connect::millis(ttl),
+        "ttl_ms": span::millis(ttl),
     });
     let granted: TicketResponse = client.send(Request::post(["cluster", "tickets"]).json(&body)).await?.read()?;
     if !authority.is_of(granted.authority.as_deref().unwrap_or(&granted.cluster_id)) {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::cli::print::{self, Field, Kind};
 use crate::cli::{Context, Failure, status};
 use crate::client::Request;
-use crate::domain::time::Moment;
+use crate::health::{time_problem, to_cluster_time};
 
 /// Shows cluster time, or sets it.
 #[derive(Debug, Args)]
@@ -49,7 +49,7 @@ impl Time {
             if context.out.is_csv() {
                 return context.out.table(&nodes, &NODES);
             }
-            let next = problem(&cluster).map(|problem| format!("{problem}\n")).unwrap_or_default();
+            let next = time_problem(&cluster).map(|problem| format!("{problem}\n")).unwrap_or_default();
             let time = cluster["time"].as_str().unwrap_or("-");
             format!("{}cluster time is {time}; {}\n{next}", print::table(&nodes, &NODES), difference(&cluster))
         })
@@ -58,16 +58,6 @@ impl Time {
 
 /// A clock that is further from those of a majority is wrong, in milliseconds.
 const WRONG_MS: u64 = 60_000;
-
-/// How far a node's clock is from cluster time.
-fn to_cluster_time(ahead_ms: i64) -> String {
-    let far = print::duration_text(Moment(0), Moment(ahead_ms.unsigned_abs()));
-    match ahead_ms {
-        -999..=999 => "right".to_owned(),
-        1_000.. => format!("{far} ahead"),
-        _ => format!("{far} behind"),
-    }
-}
 
 /// How far cluster time is from the nodes' clocks.
 pub(in crate::cli) fn difference(cluster: &Value) -> String {
@@ -85,15 +75,6 @@ pub(in crate::cli) fn difference(cluster: &Value) -> String {
     all + &wrong.collect::<String>()
 }
 
-/// What is wrong with cluster time if an administrator has to set it.
-pub(in crate::cli) fn problem(cluster: &Value) -> Option<String> {
-    let ahead = cluster["clocks_ahead_ms"].as_i64().filter(|_| cluster["must_set_time"] == true)?;
-    let far = to_cluster_time(-ahead).replace("ahead", "ahead of");
-    Some(format!(
-        "cluster time is {far} the nodes' clocks: if these are right, run quartermaster cluster time --accept"
-    ))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -102,15 +83,17 @@ mod tests {
     fn a_wrong_cluster_time_names_the_command_that_helps() {
         let day = 86_400_000_i64;
         let behind = json!({"clocks_ahead_ms": 50 * day, "must_set_time": true});
-        assert!(problem(&behind).expect("a problem").starts_with("cluster time is 50d behind the nodes' clocks"));
+        assert!(time_problem(&behind).expect("a problem").starts_with("cluster time is 50d behind the nodes' clocks"));
         let ahead = json!({"clocks_ahead_ms": -1800 * day, "must_set_time": true});
-        assert!(problem(&ahead).expect("a problem").starts_with("cluster time is 1800d ahead of the nodes' clocks"));
+        assert!(
+            time_problem(&ahead).expect("a problem").starts_with("cluster time is 1800d ahead of the nodes' clocks")
+        );
         assert_eq!(difference(&ahead), "it is 1800d ahead of the nodes' clocks");
         let members = json!([{"name": "n1", "clock_ahead_ms": 3 * day}, {"name": "n2", "clock_ahead_ms": 5}]);
         let one = json!({"clocks_ahead_ms": 4, "members": members});
         assert_eq!(difference(&one), "the nodes' clocks agree with it, but n1 is 3d ahead");
         let well = json!({"clocks_ahead_ms": 3, "must_set_time": false});
-        assert_eq!((problem(&well), difference(&well).as_str()), (None, "the nodes' clocks agree with it"));
-        assert_eq!(problem(&json!({"clocks_ahead_ms": null})), None, "a node of the first release does not say");
+        assert_eq!((time_problem(&well), difference(&well).as_str()), (None, "the nodes' clocks agree with it"));
+        assert_eq!(time_problem(&json!({"clocks_ahead_ms": null})), None, "a node of the first release does not say");
     }
 }

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use crate::cli::print::{self, Field, Kind};
 use crate::cli::{Context, Failure, status};
 use crate::client::Request;
+use crate::health::next_upgrade_step;
 
 /// Shows the progress of an upgrade, or finalizes it.
 #[derive(Debug, Args)]
@@ -37,7 +38,7 @@ impl Upgrade {
             return context.out.either(&cluster, || format!("rules {} decide now\n", cluster["rules"]));
         }
         let cluster = status::cluster(&client).await?;
-        let next_step = next_step(&cluster);
+        let next_step = next_upgrade_step(&cluster);
         let output = json!({ "rules": cluster["rules"], "open": next_step, "members": cluster["members"] });
         let members = cluster["members"].as_array().cloned().unwrap_or_default();
         if context.out.is_csv() {
@@ -48,21 +49,6 @@ impl Upgrade {
             format!("{}rules {} decide; {next}\n", print::table(&members, &NODES), cluster["rules"])
         })
     }
-}
-
-/// The next step of an upgrade; `None` when there is none.
-pub(in crate::cli) fn next_step(cluster: &Value) -> Option<String> {
-    let rules = cluster["rules"].as_u64()?;
-    let members = cluster["members"].as_array()?;
-    let newest_rules = |member: &Value| member["newest_rules"].as_u64();
-    members.iter().filter_map(newest_rules).max().filter(|&newest| newest > rules)?;
-    let outdated = members.iter().filter(|member| newest_rules(member).is_none_or(|newest| newest <= rules));
-    let outdated: Vec<&str> = outdated.filter_map(|member| member["name"].as_str()).collect();
-    Some(if outdated.is_empty() {
-        "every node is upgraded: quartermaster cluster upgrade --finalize".to_owned()
-    } else {
-        format!("still to upgrade: {}", outdated.join(", "))
-    })
 }
 
 #[cfg(test)]
@@ -76,11 +62,15 @@ mod tests {
 
     #[test]
     fn an_upgrade_stands_open_until_the_newest_common_rules_decide() {
-        assert_eq!(next_step(&cluster([Some(5), Some(5)])), None);
-        assert_eq!(next_step(&cluster([Some(6), Some(5)])).as_deref(), Some("still to upgrade: n1"));
-        assert_eq!(next_step(&cluster([None, Some(6)])).as_deref(), Some("still to upgrade: n0"));
-        assert!(next_step(&cluster([Some(6), Some(6)])).is_some_and(|next| next.contains("--finalize")));
-        assert_eq!(next_step(&json!({"rules": 6, "members": [{"newest_rules": 6}]})), None);
-        assert_eq!(next_step(&json!({"rules": 5, "members": [{"id": 1, "name": "n1"}]})), None, "an older node");
+        assert_eq!(next_upgrade_step(&cluster([Some(5), Some(5)])), None);
+        assert_eq!(next_upgrade_step(&cluster([Some(6), Some(5)])).as_deref(), Some("still to upgrade: n1"));
+        assert_eq!(next_upgrade_step(&cluster([None, Some(6)])).as_deref(), Some("still to upgrade: n0"));
+        assert!(next_upgrade_step(&cluster([Some(6), Some(6)])).is_some_and(|next| next.contains("--finalize")));
+        assert_eq!(next_upgrade_step(&json!({"rules": 6, "members": [{"newest_rules": 6}]})), None);
+        assert_eq!(
+            next_upgrade_step(&json!({"rules": 5, "members": [{"id": 1, "name": "n1"}]})),
+            None,
+            "an older node"
+        );
     }
 }

@@ -6,10 +6,10 @@ use clap::Args;
 use serde_json::{Map, Value};
 
 use super::TYPE;
-use crate::cli::connect::{duration, millis};
 use crate::cli::list::{Names, all, names};
 use crate::cli::{Context, Failure};
 use crate::client::Request;
+use crate::span::{duration, millis};
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Rules {

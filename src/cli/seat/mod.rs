@@ -10,10 +10,10 @@ use std::time::Duration;
 use clap::Subcommand;
 use serde_json::{Value, json};
 
-use super::connect::{duration, millis};
 use super::print::{Field, Kind};
 use super::{Context, Failure};
 use crate::client::Request;
+use crate::span::{duration, millis};
 
 const EXAMPLES: &str = "\
 Examples:

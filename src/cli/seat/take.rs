@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::SESSION;
-use crate::cli::connect::{duration, millis};
 use crate::cli::{Context, Failure, files, print};
 use crate::client::{ClientError, Request};
+use crate::span::{duration, millis};
 
 /// How long one request waits for a seat. The queue entry is kept from one request to the next.
 const MAX_REQUEST_WAIT: Duration = Duration::from_secs(20);
