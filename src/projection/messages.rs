@@ -77,17 +77,18 @@ impl Category {
         }
     }
 
-    /// Its place when the worst come first: by severity, and within one, what affects most.
+    /// Its place when the worst come first: errors, then today's overuse, which is only INFO but can still be
+    /// mended, then warnings.
     const fn rank(self) -> usize {
         match self {
             Category::LicenseExpired => 0,
             Category::PoolViolatedSlaveCount => 1,
-            Category::LicenseExpiring => 2,
-            Category::PoolWarningCount => 3,
-            Category::OrphanSlave => 4,
-            Category::LicenseWindow => 5,
-            Category::StackOverQuota => 6,
-            Category::PoolOverQuota => 7,
+            Category::StackOverQuota => 2,
+            Category::PoolOverQuota => 3,
+            Category::LicenseExpiring => 4,
+            Category::PoolWarningCount => 5,
+            Category::OrphanSlave => 6,
+            Category::LicenseWindow => 7,
         }
     }
 }

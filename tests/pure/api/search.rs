@@ -64,7 +64,7 @@ async fn the_fullest_pools_and_the_worst_messages_come_first() {
     let worst = estate.get("messages?sort=severity&limit=3").await;
     assert_eq!(
         lines(&worst["items"], &["category"]),
-        ["pool_violated_slave_count", "pool_warning_count", "license_window"]
+        ["pool_violated_slave_count", "pool_over_quota", "pool_warning_count"]
     );
     assert_eq!(worst["total"], 8);
     assert_eq!(estate.get("messages?sort=severity&severity=INFO").await["total"], 1);
