@@ -214,7 +214,7 @@ impl Client {
             )));
         }
         let inner = Inner {
-            http: tls::http_client(config.ca_pem.as_deref())?,
+            http: tls::http_client(config.ca_pem.as_deref(), nodes.iter().any(|node| node.scheme() == "https"))?,
             has_own_ca: config.ca_pem.is_some(),
             nodes,
             preferred: AtomicUsize::new(0),

@@ -6,21 +6,26 @@ use super::{CONNECT_TIMEOUT, ClientError};
 use crate::text;
 
 /// A connection pool that trusts the system's CA certificates, or only those in `ca_pem`.
-pub(super) fn http_client(ca_pem: Option<&[u8]>) -> Result<reqwest::Client, ClientError> {
+pub(super) fn http_client(ca_pem: Option<&[u8]>, needs_tls: bool) -> Result<reqwest::Client, ClientError> {
     // the provider is global; if another thread has just installed it, the error does not matter
     if rustls::crypto::CryptoProvider::get_default().is_none() {
         drop(rustls::crypto::aws_lc_rs::default_provider().install_default());
     }
-    let mut builder = reqwest::Client::builder()
-        .connect_timeout(CONNECT_TIMEOUT)
-        .no_proxy()
-        .redirect(reqwest::redirect::Policy::none())
-        .tcp_nodelay(true)
-        .user_agent(concat!("quartermaster/", env!("CARGO_PKG_VERSION")));
-    if let Some(pem) = ca_pem {
-        builder = builder.tls_backend_preconfigured(only_from(pem)?);
-    }
-    builder.build().map_err(|error| ClientError::Config(format!("cannot create the TLS client: {error}")))
+    let builder = || {
+        reqwest::Client::builder()
+            .connect_timeout(CONNECT_TIMEOUT)
+            .no_proxy()
+            .redirect(reqwest::redirect::Policy::none())
+            .tcp_nodelay(true)
+            .user_agent(concat!("quartermaster/", env!("CARGO_PKG_VERSION")))
+    };
+    let built = match ca_pem {
+        Some(pem) => builder().tls_backend_preconfigured(only_from(pem)?).build(),
+        None if needs_tls => builder().build(),
+        // a machine without any CA certificates can still speak plain HTTP
+        None => builder().build().or_else(|_no_certificates| builder().tls_certs_only([]).build()),
+    };
+    built.map_err(|error| ClientError::Config(format!("cannot create the TLS client: {error}")))
 }
 
 /// A TLS configuration that trusts only the CA certificates in `pem`.

@@ -7,7 +7,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::{Value, json};
 
 use super::harness::Cluster;
-use super::node::{Node, signal, wait_for};
+use super::node::{Node, binary, signal, wait_for};
 use super::wire::exchange;
 
 /// More than the usual soft limit of open files.
@@ -201,4 +201,15 @@ fn each_version_of_http_gets_its_answer_and_plain_http_on_a_tls_port_a_hint() {
     assert!(plain.ends_with("\n400") && plain.contains("https"), "{plain}");
     let tunnel = exchange(cluster.nodes[0].metrics, "CONNECT", "example.test:443", "", b"").expect("an answer");
     assert!((400..500).contains(&tunnel.status), "{tunnel:?}");
+}
+
+#[test]
+fn plain_http_needs_no_ca_certificates() {
+    let cluster = Cluster::start(1);
+    let output = Command::new(binary())
+        .args(["health", "livez", "--addr", &format!("http://{}", cluster.nodes[0].metrics)])
+        .envs([("SSL_CERT_FILE", cluster.path("none.pem")), ("SSL_CERT_DIR", cluster.path("none"))])
+        .output()
+        .expect("it runs");
+    assert!(output.status.success(), "{output:?}");
 }
