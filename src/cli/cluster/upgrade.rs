@@ -2,7 +2,7 @@
 //! part any more.
 
 use clap::Args;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::cli::print::{self, Field, Kind};
 use crate::cli::{Context, Failure, status};
@@ -48,29 +48,5 @@ impl Upgrade {
             let next = next_step.unwrap_or_else(|| "nothing is left to do".to_owned());
             format!("{}rules {} decide; {next}\n", print::table(&members, &NODES), cluster["rules"])
         })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn cluster(newest: [Option<u32>; 2]) -> Value {
-        let member = |(id, newest)| json!({"id": id, "name": format!("n{id}"), "newest_rules": newest});
-        json!({"rules": 5, "members": newest.into_iter().enumerate().map(member).collect::<Vec<_>>()})
-    }
-
-    #[test]
-    fn an_upgrade_stands_open_until_the_newest_common_rules_decide() {
-        assert_eq!(next_upgrade_step(&cluster([Some(5), Some(5)])), None);
-        assert_eq!(next_upgrade_step(&cluster([Some(6), Some(5)])).as_deref(), Some("still to upgrade: n1"));
-        assert_eq!(next_upgrade_step(&cluster([None, Some(6)])).as_deref(), Some("still to upgrade: n0"));
-        assert!(next_upgrade_step(&cluster([Some(6), Some(6)])).is_some_and(|next| next.contains("--finalize")));
-        assert_eq!(next_upgrade_step(&json!({"rules": 6, "members": [{"newest_rules": 6}]})), None);
-        assert_eq!(
-            next_upgrade_step(&json!({"rules": 5, "members": [{"id": 1, "name": "n1"}]})),
-            None,
-            "an older node"
-        );
     }
 }

@@ -145,7 +145,8 @@ pub(super) async fn record(visit: &Visit) -> Result<Page> {
 
 fn explanation(visit: &Visit, why: &Value) -> Vec<Section> {
     let rule = Section::new("Why").half().block(Block::text(sentence(why.text("rule"))));
-    let mut sections = vec![rule.block(fields(visit, &why["numbers"]))];
+    let note = why["note"].as_str().map(|note| Block::text(sentence(note)));
+    let mut sections = vec![rule.block(fields(visit, &why["numbers"])).blocks(note)];
     for (title, name) in [("It would have passed if", "would_pass_if"), ("Since then", "since")] {
         let lines = why.list(name).iter().map(|line| Block::text(visit.clock.retell(&plain(line))));
         sections.extend((lines.len() > 0).then(|| Section::new(title).half().blocks(lines)));

@@ -115,11 +115,17 @@ async fn forecast(visit: &Visit) -> Result<Block> {
         return Ok(Block::Empty("There is no forecast while no reports come in."));
     }
     let forecast = visit.api.get(Url::api("forecast")).await?;
-    let rows =
-        forecast.list("items").iter().take(2 * FEW).map(|item| {
-            vec![visit.clock.end(item.text("runs_out_at")), Cell::text(visit.clock.retell(item.text("text")))]
-        });
-    Ok(Table::new(&["Runs out", "What"], rows).or("At the present pace, nothing runs out."))
+    let rows = forecast.list("items").iter().take(2 * FEW).map(|item| {
+        let name = item.text("name");
+        let about = match item.text("kind") {
+            "license" => licenses::link(visit, name, item.text("license")),
+            "seats" => visit.named("seat-type", name),
+            "stack" => Cell::text(name).link(visit.page("pools")),
+            _ => visit.named("pool", name),
+        };
+        vec![visit.clock.end(item.text("runs_out_at")), Cell::text(visit.clock.retell(item.text("text"))), about]
+    });
+    Ok(Table::new(&["Runs out", "What", "Look at"], rows).or("At the present pace, nothing runs out."))
 }
 
 pub(super) async fn messages(visit: &Visit) -> Result<Page> {

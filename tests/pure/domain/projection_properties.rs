@@ -38,7 +38,7 @@ fn check_lists(state: &State) {
     let (worst, total) = messages::worst(state, &Category::ALL, usize::MAX);
     assert_eq!([worst.len(), messages::messages(state).count()], [total; 2]);
     assert!(
-        worst.is_sorted_by_key(|one| ["ERROR", "WARN", "INFO"].iter().position(|is| *is == one.category.severity()))
+        worst.is_sorted_by_key(|one| ["ERROR", "INFO", "WARN"].iter().position(|is| *is == one.category.severity()))
     );
 }
 

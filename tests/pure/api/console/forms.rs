@@ -9,6 +9,7 @@ const NEW_PASSWORD: Pairs = &[("password", "another password"), ("_repeated", "a
 #[tokio::test]
 async fn each_action_does_what_it_says() {
     let desk = Desk::new().await;
+    desk.api("POST", "usage", json!({"slave": "idle", "sequence": 1, "rows": []})).await;
     let user = [&[("name", "u"), ("roles", "viewer\nr")], NEW_PASSWORD].concat();
     let gone = || json!("not_found");
     let steps: [(&str, Pairs, &str, _); 22] = [
@@ -17,7 +18,7 @@ async fn each_action_does_what_it_says() {
         ("move-slave?name=web-1", &[("name", "db")], "pools/web /slaves", json!(["web-2"])),
         ("move-slave?name=web-1", &[("name", "db")], "pools/db /slaves", json!(["web-1"])),
         ("label-slave?name=web-1", &[("label", "front")], "slaves/web-1 /label", json!("front")),
-        ("forget-slave?name=web-1", &[("_confirmed", "front")], "slaves/web-1 /error/code", gone()),
+        ("forget-slave?name=idle", &[("_confirmed", "idle")], "slaves/idle /error/code", gone()),
         ("delete-pool?name=db", &[("_confirmed", " db ")], "pools/db /error/code", gone()),
         (
             "reserve-seats?name=review",
