@@ -1,4 +1,4 @@
-"""scripts/campaign lists: how long pages of /api/v1 take on one node with many slaves, pools and days.
+"""scripts/campaign lists: how long pages of /api/v1 and of the console take on one node with many slaves, pools and days.
 
 Each slave is named by a pool. Every tenth pool is over its quota each day. One slave of each pool reports on the closed
 days, and all of them on the last. The node's clock is moved by libfaketime.
@@ -34,6 +34,9 @@ PAGES = [
     *("usage/hours", "stacks", "pools/pool-1", "forecast"),
     *(f"journal?limit=50&before={2**63}&audit=true&{query}" for query in (f"to={BEGIN:%Y-%m-%d}", "object=nothing")),
 ]
+SCREENS = f"""/ /messages /licenses /pools /pools?slaves.search=nobody&pools.search=nothing /pools?slaves.state=violating
+/pool?name={REST} /pool?name=pool-1 /usage /usage?by=slave /usage?by=host /seats /journal /journal?bulk=true
+/journal?journal.object=nothing /cluster /people /do/create-pool /do/delete-pool?name=pool-1""".split()
 
 
 def begin(by: Author) -> None:
@@ -44,7 +47,9 @@ def begin(by: Author) -> None:
     names = ["--name", "lists", "--zone", "UTC", "--host", "127.0.0.1"]
     by.offline(0, "cluster", "init", *places, *names, "--admin-password-file", by.password_file)
     node.start()
-    by.token("admin", by.do(201, "POST", "/api/v1/tokens", {"label": "lists"})["token"])
+    token = by.do(201, "POST", "/api/v1/tokens", {"label": "lists"})["token"]
+    by.token("admin", token)
+    by.who["browser"] = {"Cookie": f"qm={token}"}
     by.do(201, "POST", "/api/v1/keys", {"public_key": by.issuer("first"), "label": "first"})
     by.install(201, "large", {"label": "Large", "quota": "1TB"})
 
@@ -74,11 +79,11 @@ def fill(by: Author, slaves: int, pools: int, days: int) -> None:
             by.do(200, "POST", "/api/v1/usage", {"reports": reports[first : first + BATCH]})
 
 
-def measure(by: Author, method: str, path: str) -> None:
+def measure(by: Author, method: str, path: str, who: str = "admin") -> None:
     times = []
     for _ in range(ROUNDS):
         begun = time.perf_counter()
-        by.do(200, method, f"/api/v1/{path}")
+        by.do(200, method, path, who=who)
         times.append((time.perf_counter() - begun) * 1_000)
     print(f"{statistics.median(times):9.1f} {max(times):9.1f}  {method} {path}", flush=True)
 
@@ -99,8 +104,11 @@ def main() -> None:
             fill(by, options.slaves, options.pools, options.days)
             print("median ms    max ms  request")
             for path in PAGES:
-                measure(by, "GET", path)
-            measure(by, "DELETE", "dry-run/pools/pool-1?changes=true")
+                measure(by, "GET", f"/api/v1/{path}")
+            measure(by, "DELETE", "/api/v1/dry-run/pools/pool-1?changes=true")
+            measure(by, "DELETE", "/api/v1/dry-run/pools/pool-1?replay=30d")
+            for path in SCREENS:
+                measure(by, "GET", f"/ui{path}", "browser")
         finally:
             by.node.stop()
         if by.surprises:
