@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::domain::event::{DayTotals, DayUse};
 use crate::domain::name::Name;
-use crate::domain::pool::{self, Pool};
+use crate::domain::pool::{self, Pool, PoolUid};
 use crate::domain::state::State;
 use crate::domain::time::Day;
 use crate::domain::usage::placement::{pool_for_all, pool_of};
@@ -46,31 +46,33 @@ pub struct Replayed {
 #[must_use]
 pub fn replay(before: &State, after: &State, slaves: &SlaveDays, from: Day) -> Replayed {
     let (old_quotas, quotas) = (quotas_of(before), quotas_of(after));
-    let mut changed: BTreeSet<Meter> = differing(&old_quotas, &quotas).collect();
-    let (mut replayed, mut days) = (Replayed::default(), BTreeMap::<Meter, Vec<OverDay>>::new());
+    let meters: Vec<&Meter> = quotas.keys().collect();
+    let mut changed: BTreeSet<usize> =
+        (0..meters.len()).filter(|&index| old_quotas.get(meters[index]) != quotas.get(meters[index])).collect();
+    let mut counter = Counter { states: [before, after], meters: &meters, places: BTreeMap::new() };
+    let (mut replayed, mut days) = (Replayed::default(), Vec::new());
     for day in (from.0..=before.calendar.today.0).map(Day) {
         let Some(totals) = totals_on(before, day) else { continue };
         let slaves = by_slave(before, slaves, day);
         let is_whole = slaves.iter().map(|(_, bytes)| u128::from(*bytes)).sum::<u128>() == u128::from(totals.bytes);
         replayed.days_without_slaves += u32::from(!is_whole);
-        let [old, new] = [before, after].map(|state| Sums::of(state, &totals, is_whole.then_some(&slaves)));
-        changed.extend(differing(&old.bytes, &new.bytes));
+        let [old, new] = counter.sums(if is_whole { slaves } else { by_pool(&totals) });
+        changed.extend((0..meters.len()).filter(|&index| old.bytes[index] != new.bytes[index]));
         replayed.unpooled_bytes = replayed.unpooled_bytes.saturating_add(new.unpooled.saturating_sub(old.unpooled));
-        for (meter, quota_bytes) in &quotas {
+        days.push((day, totals, new.bytes));
+    }
+    for index in changed {
+        let meter = meters[index];
+        let over = days.iter().filter_map(|(day, totals, bytes)| {
             let really = match meter {
                 Meter::Stack(stack) => totals.stacks.get(stack),
                 Meter::Pool(pool) => after.pools.by_name.get(pool).and_then(|pool| totals.pools.get(&pool.uid)),
             };
-            let used = DayUse { used_bytes: new.bytes.get(meter).copied().unwrap_or(0), quota_bytes: *quota_bytes };
+            let used = DayUse { used_bytes: bytes[index], quota_bytes: quotas[meter] };
             let was_over = really.is_some_and(|used| used.is_over());
-            if was_over || used.is_over() {
-                days.entry(meter.clone()).or_default().push(OverDay { day, used, was_over });
-            }
-        }
-    }
-    for meter in changed.into_iter().filter(|meter| quotas.contains_key(meter)) {
-        let over = days.remove(&meter).unwrap_or_default();
-        replayed.meters.insert(meter, over);
+            (was_over || used.is_over()).then_some(OverDay { day: *day, used, was_over })
+        });
+        replayed.meters.insert(meter.clone(), over.collect());
     }
     replayed
 }
@@ -93,52 +95,80 @@ fn quotas_of(state: &State) -> BTreeMap<Meter, u64> {
     stacks.chain(state.pools.by_name.values().map(quota)).collect()
 }
 
-fn differing<'a>(one: &'a BTreeMap<Meter, u64>, other: &'a BTreeMap<Meter, u64>) -> impl Iterator<Item = Meter> {
-    one.keys().chain(other.keys()).filter(|meter| one.get(meter) != other.get(meter)).cloned()
+/// Where bytes came from, as far as that is still known.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Source<'a> {
+    Slave(&'a Name),
+    Pool(PoolUid),
+    Unpooled,
 }
 
-fn by_slave<'a>(state: &'a State, closed: &'a SlaveDays, day: Day) -> Vec<(&'a Name, u64)> {
+impl Source<'_> {
+    /// The pool of this state that would have counted them.
+    fn pool(self, state: &State) -> Option<&Pool> {
+        match self {
+            Source::Slave(id) => pool_of(state, id, state.slaves.get(id).map_or("", |slave| &slave.requested_pool)),
+            Source::Pool(uid) => {
+                let pool = state.pools.names.get(&uid).and_then(|name| state.pools.by_name.get(name));
+                pool.filter(|pool| state.licensing.active_stacks.contains(&pool.stack)).or_else(|| pool_for_all(state))
+            }
+            Source::Unpooled => pool_for_all(state),
+        }
+    }
+}
+
+fn by_slave<'a>(state: &'a State, closed: &'a SlaveDays, day: Day) -> Vec<(Source<'a>, u64)> {
     if day == state.calendar.today {
-        let all = state.slaves.values().map(|slave| (&slave.id, slave.used.on(day)));
+        let all = state.slaves.values().map(|slave| (Source::Slave(&slave.id), slave.used.on(day)));
         return all.filter(|(_, bytes)| *bytes > 0).collect();
     }
-    closed.on(day).into_iter().flatten().map(|(slave, bytes)| (slave, *bytes)).collect()
+    closed.on(day).into_iter().flatten().map(|(slave, bytes)| (Source::Slave(slave), *bytes)).collect()
+}
+
+fn by_pool(totals: &DayTotals) -> Vec<(Source<'static>, u64)> {
+    let pools = totals.pools.iter().map(|(uid, used)| (Source::Pool(*uid), used.used_bytes));
+    pools.chain([(Source::Unpooled, totals.unpooled_bytes)]).collect()
 }
 
 /// A day's bytes as the pools of some state would have counted them.
-#[derive(Default)]
 struct Sums {
-    bytes: BTreeMap<Meter, u64>,
+    /// In the order of [`Counter::meters`].
+    bytes: Vec<u64>,
     unpooled: u64,
 }
 
-impl Sums {
-    fn of(state: &State, totals: &DayTotals, slaves: Option<&[(&Name, u64)]>) -> Sums {
-        let mut sums = Sums::default();
-        if let Some(slaves) = slaves {
-            for (slave, bytes) in slaves {
-                let requested = state.slaves.get(slave).map_or("", |slave| &slave.requested_pool);
-                sums.add(pool_of(state, slave, requested), *bytes);
-            }
-            return sums;
-        }
-        sums.add(pool_for_all(state), totals.unpooled_bytes);
-        for (uid, used) in &totals.pools {
-            let pool = state.pools.names.get(uid).and_then(|name| state.pools.by_name.get(name));
-            let pool = pool.filter(|pool| state.licensing.active_stacks.contains(&pool.stack));
-            sums.add(pool.or_else(|| pool_for_all(state)), used.used_bytes);
-        }
-        sums
-    }
+/// The indexes of a pool and its stack among the meters; `None` for one that the change removes.
+type Place = [Option<usize>; 2];
 
-    fn add(&mut self, pool: Option<&Pool>, bytes: u64) {
-        let Some(pool) = pool.filter(|_| bytes > 0) else {
-            self.unpooled = self.unpooled.saturating_add(bytes);
-            return;
+/// Counts bytes before and after the change. It places each source once, not once a day.
+struct Counter<'a> {
+    states: [&'a State; 2],
+    /// Those after the change, sorted.
+    meters: &'a [&'a Meter],
+    /// In each state; `None`: in no pool.
+    places: BTreeMap<Source<'a>, [Option<Place>; 2]>,
+}
+
+impl<'a> Counter<'a> {
+    fn sums(&mut self, used: Vec<(Source<'a>, u64)>) -> [Sums; 2] {
+        let Counter { states, meters, places } = self;
+        let place = |pool: &Pool| {
+            [Meter::Pool(pool.name.clone()), Meter::Stack(pool.stack.clone())]
+                .map(|meter| meters.binary_search(&&meter).ok())
         };
-        for meter in [Meter::Pool(pool.name.clone()), Meter::Stack(pool.stack.clone())] {
-            let sum = self.bytes.entry(meter).or_default();
-            *sum = sum.saturating_add(bytes);
+        let mut both = states.map(|_| Sums { bytes: vec![0; meters.len()], unpooled: 0 });
+        for (source, bytes) in used {
+            let placed = places.entry(source).or_insert_with(|| states.map(|state| source.pool(state).map(place)));
+            for (sums, place) in both.iter_mut().zip(*placed) {
+                let Some(place) = place else {
+                    sums.unpooled = sums.unpooled.saturating_add(bytes);
+                    continue;
+                };
+                for index in place.into_iter().flatten() {
+                    sums.bytes[index] = sums.bytes[index].saturating_add(bytes);
+                }
+            }
         }
+        both
     }
 }
