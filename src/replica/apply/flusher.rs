@@ -28,6 +28,8 @@ const SMALL_BYTES: u64 = 32 << 20;
 const EXTRA_BYTES: u64 = 16 << 20;
 /// The log also grows by so many times the checkpoint's size before it, so that it costs next to nothing.
 const EXTRA_TIMES: u64 = 32;
+/// And so much time passes: each checkpoint syncs the disk, which the log needs under full load.
+const EXTRA_PAUSE: Duration = Duration::from_secs(20);
 
 /// How often data is written, flushed and checkpointed, and how much of the log is kept.
 #[derive(Debug, Clone, Copy)]
@@ -165,6 +167,8 @@ struct Worker {
 struct Extra {
     /// The applied log bytes at the last checkpoint of either kind.
     log_bytes: u64,
+    /// When that was.
+    at: Instant,
     /// Where the last day had been closed then.
     day_closed: Option<u64>,
     /// The size of that checkpoint, once it is known.
@@ -174,7 +178,7 @@ struct Extra {
 impl Extra {
     fn from_now(shared: &Shared) -> Extra {
         let day_closed = shared.journal.position().days.last().map(|(_, seq)| *seq);
-        Extra { log_bytes: shared.counters.log_bytes(), day_closed, bytes: None }
+        Extra { log_bytes: shared.counters.log_bytes(), at: Instant::now(), day_closed, bytes: None }
     }
 
     /// Whether the state is small, and a day has begun or the log has grown enough.
@@ -182,7 +186,8 @@ impl Extra {
         self.bytes = self.bytes.or_else(|| newest_bytes(shared).ok());
         let Some(bytes) = self.bytes.filter(|bytes| *bytes <= SMALL_BYTES) else { return false };
         let now = Extra::from_now(shared);
-        now.day_closed != self.day_closed || now.log_bytes - self.log_bytes >= EXTRA_BYTES.max(EXTRA_TIMES * bytes)
+        let has_grown = now.log_bytes - self.log_bytes >= EXTRA_BYTES.max(EXTRA_TIMES * bytes);
+        now.day_closed != self.day_closed || (has_grown && now.at - self.at >= EXTRA_PAUSE)
     }
 }
 
