@@ -136,7 +136,7 @@ impl<'a> Draft<'a> {
         match self.action.confirm {
             Confirm::Preview if self.values.get(PREVIEWED) != fingerprint(&call.body) => return Ok(None),
             Confirm::Name if !is_same_name(self.values.get(CONFIRMED), &self.current.label) => {
-                return Err(Problem::bad_input("the name that you typed is another one, so nothing was done"));
+                return Err(Problem::bad_input("the name does not match, so nothing was done"));
             }
             _ => {}
         }

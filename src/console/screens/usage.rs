@@ -54,7 +54,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let last = history.list("days").last().unwrap_or(&Value::Null);
     let largest = last.list("rows").iter().take(LARGEST);
     let largest = largest.map(|row| vec![name(visit, by, row), Cell::bytes(row.number("used_bytes"))]);
-    let mut largest = Section::new("Largest").half().block(Table::new(&["Name", "Used"], largest).or(NO_USAGE));
+    let mut largest = Section::new("Most used").half().block(Table::new(&["Name", "Used"], largest).or(NO_USAGE));
     last.text("day").clone_into(&mut largest.note);
     Ok(page
         .notice(visit.age.map(|_| open))

@@ -111,7 +111,7 @@ impl Page {
 
     /// Sets the line below the title.
     pub(crate) fn lead(self, lead: &str) -> Page {
-        Page { lead: readable(lead), ..self }
+        if lead == self.title { self } else { Page { lead: readable(lead), ..self } }
     }
 
     pub(crate) fn links(mut self, links: impl IntoIterator<Item = Link>) -> Page {
