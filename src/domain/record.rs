@@ -160,6 +160,26 @@ impl Record {
         let outcome = Outcome::Counted(CountedBatch::take(format, rest)?);
         Ok(Record { seq, at, actor, intent, key, kind, outcome, details: None })
     }
+
+    /// Reads all of a record but its events, which may be many. `None` unless it was done and nothing follows the
+    /// events, as with usage and the cluster's own records.
+    #[must_use]
+    pub fn decode_without_events(bytes: &[u8]) -> Option<Record> {
+        /// How [`Outcome::Done`] begins.
+        const DONE: u8 = 0;
+        let format = *bytes.first()?;
+        let ((seq, at, actor, intent, key, kind), rest) = codec::decode_front(format, bytes).ok()?;
+        matches!((format, rest), (BATCH_FORMAT | UNIFORM_FORMAT, _) | (RECORD_FORMAT, [DONE, ..])).then_some(Record {
+            seq,
+            at,
+            actor,
+            intent,
+            key,
+            kind,
+            outcome: Outcome::Done(Vec::new()),
+            details: None,
+        })
+    }
 }
 
 impl Heads {

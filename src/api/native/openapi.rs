@@ -127,6 +127,7 @@ fn of_route(route: &Route, name: &str) -> Option<(&'static str, Value)> {
         }
         ("listJournal", "to") => ("up to and including this date or time", text),
         ("listJournal", "object") => ("only records about the pool, license, slave, user or type with this name", text),
+        ("listJournal", "brief") => ("large records may come without their events", json!({"type": "boolean"})),
         ("listJournal", "audit") => ("leave out usage reports and other bulk records", json!({"type": "boolean"})),
         ("usageChanges", "day") => ("the license day; by default yesterday", kind("from")),
         _ => return None,

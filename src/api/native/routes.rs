@@ -356,7 +356,7 @@ pub static ROUTES: &[Route] = &[
         .gives(one::<schema::JournalPage>())
         .query(&[
             "after", "before", "limit", "kind", "actor", "outcome", "wait_ms", "cluster", "from", "to", "object",
-            "audit",
+            "audit", "brief",
         ])
         .long(),
     now("GET", "/api/v1/journal/checkpoint", VIEW, audit::checkpoint)

@@ -51,20 +51,18 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         .links([Link::new(toggle.0, visit.here().with("bulk", toggle.1))])
         .links(visit.actions(&["signed-position"], ""));
     let before = list.param(visit, "after").parse().unwrap_or(u64::MAX);
-    Ok(
-        match visit.api.get(list.filtered(visit, Url::api("journal")).with("before", before).with("limit", ROWS)).await
-        {
-            Ok(found) => {
-                let next = if found.number("previous") > 1 { plain(&found["previous"]) } else { String::new() };
-                page.section(list.with_rows(visit, rows(visit, &found), &next).links([list.export(
-                    visit,
-                    "JSON lines",
-                    "jsonl",
-                )]))
-            }
-            Err(problem) => page.problem(problem).section(Section::new("").blocks(list.form(visit))),
-        },
-    )
+    let url = Url::api("journal").with("brief", true).with("before", before).with("limit", ROWS);
+    Ok(match visit.api.get(list.filtered(visit, url)).await {
+        Ok(found) => {
+            let next = if found.number("previous") > 1 { plain(&found["previous"]) } else { String::new() };
+            page.section(list.with_rows(visit, rows(visit, &found), &next).links([list.export(
+                visit,
+                "JSON lines",
+                "jsonl",
+            )]))
+        }
+        Err(problem) => page.problem(problem).section(Section::new("").blocks(list.form(visit))),
+    })
 }
 
 /// The records of a page of the journal, newest first.
@@ -148,7 +146,8 @@ fn explanation(visit: &Visit, why: &Value) -> Vec<Section> {
     let note = why["note"].as_str().map(|note| Block::text(sentence(note)));
     let mut sections = vec![rule.block(fields(visit, &why["numbers"])).blocks(note)];
     for (title, name) in [("It would have passed if", "would_pass_if"), ("Since then", "since")] {
-        let lines = why.list(name).iter().map(|line| Block::text(visit.clock.retell(&plain(line))));
+        // each line continues the title, and may begin with a name
+        let lines = why.list(name).iter().map(|line| Block::text(visit.clock.retell(&format!("… {}", plain(line)))));
         sections.extend((lines.len() > 0).then(|| Section::new(title).half().blocks(lines)));
     }
     for name in why["then"].as_object().into_iter().flat_map(|tables| tables.keys()) {

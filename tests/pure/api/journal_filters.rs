@@ -112,3 +112,25 @@ async fn the_records_of_an_object_include_refusals() {
     let denial = &found(&estate, "kind=take_seat&outcome=refused").await[0];
     assert_eq!([&denial["actor"], &denial["origin"]["address"]], ["admin", "127.0.0.1"]);
 }
+
+#[tokio::test]
+async fn a_brief_page_lacks_only_the_events_of_large_records() {
+    let estate = Estate::new();
+    let slaves: Vec<String> = (0..400).map(|number| format!("slave-{number}")).collect();
+    for slave in &slaves {
+        estate.pool(slave, 1, slave).await;
+    }
+    let report = |slave| json!({"slave": slave, "sequence": 1, "rows": [{"bytes": 2}]});
+    estate.ask(200, "POST usage", json!({"reports": slaves.iter().map(report).collect::<Value>()})).await;
+    estate.at(DAY);
+    for (query, large) in [("outcome=done", 2), ("object=slave-7", 2), ("kind=close_day", 1), ("object=none", 0)] {
+        let mut expected = estate.get(&format!("journal?limit=0&{query}")).await;
+        let records = expected["records"].as_array_mut().expect("records").iter_mut();
+        let events: Vec<Value> = records
+            .filter(|record| matches!(record["command"].as_str(), Some("report_usage" | "close_day")))
+            .map(|record| std::mem::replace(&mut record["events"], json!([])))
+            .collect();
+        assert!(events.len() == large && !events.contains(&json!([])), "{query}");
+        assert_eq!(estate.get(&format!("journal?limit=0&{query}&brief=true")).await, expected, "{query}");
+    }
+}

@@ -24,6 +24,8 @@ const MOST: u64 = 10_000;
 const SCANNED: usize = 50_000;
 /// How many are read from the journal at once.
 const PIECE: usize = 1_000;
+/// The events of a larger record are decoded only if they are needed: the end of a day may name 10,000 pools.
+const LARGE_BYTES: usize = 1_024;
 /// Longest wait for the next record.
 const WAIT_MS: u64 = 30_000;
 
@@ -162,8 +164,15 @@ async fn fill(
 
 /// The record as the API shows it, if it fits.
 fn fitting(stored: &Stored, filter: &Filter, state: &State) -> Result<Option<schema::JournalRecord>> {
+    let show = |record: &Record| journal_view::record(stored, record, filter.then.as_deref().unwrap_or(state));
+    let brief = if stored.bytes.len() > LARGE_BYTES { Record::decode_without_events(&stored.bytes) } else { None };
+    match &brief {
+        Some(brief) if !filter.fits_but_for_object(brief) => return Ok(None),
+        Some(brief) if filter.is_brief && filter.fits(brief) => return Ok(Some(show(brief))),
+        Some(_) | None => {}
+    }
     let record = decode(stored)?;
-    Ok(filter.fits(&record).then(|| journal_view::record(stored, &record, filter.then.as_deref().unwrap_or(state))))
+    Ok(filter.fits(&record).then(|| show(&brief.filter(|_| filter.is_brief).unwrap_or(record))))
 }
 
 pub(super) fn decode(stored: &Stored) -> Result<Record> {

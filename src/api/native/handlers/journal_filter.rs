@@ -27,6 +27,8 @@ pub(super) struct Filter {
     times: RangeInclusive<Moment>,
     /// Whether only audit records can fit.
     pub(super) is_audit_only: bool,
+    /// Whether large records may come without their events.
+    pub(super) is_brief: bool,
     /// No record outside of these positions fits.
     pub(super) positions: Range<u64>,
     /// With `at`: the state of then. The journal ends there, and pools have their names from it.
@@ -41,6 +43,7 @@ impl Filter {
         let is_audit_kind =
             kind.as_deref().is_some_and(|kind| CommandKind::BULK.iter().all(|bulk| bulk.name() != kind));
         let is_audit_only = call.head.flag("audit")? || is_audit_kind;
+        let is_brief = call.head.flag("brief")?;
         let state = &call.view().state;
         let object = param("object").filter(|name| !name.trim().is_empty()).map(|name| Subject::new(state, &name));
         let (from, to) = (span(call, "from")?.map(|(first, _)| first), span(call, "to")?.map(|(_, last)| last));
@@ -58,16 +61,21 @@ impl Filter {
         if then.is_some() {
             positions.end = positions.end.min(end);
         }
-        Ok(Filter { kind, actor, outcome, object, times, is_audit_only, positions, then })
+        Ok(Filter { kind, actor, outcome, object, times, is_audit_only, is_brief, positions, then })
     }
 
     pub(super) fn fits(&self, record: &Record) -> bool {
+        self.fits_but_for_object(record)
+            && self.object.as_ref().is_none_or(|object| object.is_in(record) || is_in_refusal(object, record))
+    }
+
+    /// What can be told without the record's events.
+    pub(super) fn fits_but_for_object(&self, record: &Record) -> bool {
         let is = |expected: &Option<String>, found: &str| expected.as_deref().is_none_or(|expected| expected == found);
         is(&self.kind, record.kind.name())
             && is(&self.actor, &record.actor.user)
             && is(&self.outcome, journal_view::outcome(&record.outcome))
             && self.times.contains(&record.at)
-            && self.object.as_ref().is_none_or(|object| object.is_in(record) || is_in_refusal(object, record))
     }
 }
 
