@@ -1,5 +1,6 @@
 //! Decodes the persistent collections of records. Their own decoders reserve memory for whatever length the bytes claim,
-//! so a damaged or forged record would end the process that verifies it.
+//! so a damaged or forged record would end the process that verifies it. Log entries and checkpoints pass a
+//! checksum before they are decoded.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -94,9 +94,10 @@ fn of_volume(before: &View, after: &State, from: Day) -> Replay {
             Meter::Stack(name) => ("stack", name, None),
             Meter::Pool(name) => ("pool", name, volume::violation(after, name, over)),
         };
-        let would = in_words(over.iter().filter(|day| day.used.is_over()).count());
-        let was = in_words(over.iter().filter(|day| day.was_over).count());
-        notes.push(format!("The {kind} {name} would have been over on {would}; it was on {was}."));
+        let would = over.iter().filter(|day| day.used.is_over()).count();
+        let was = over.iter().filter(|day| day.was_over).count();
+        let before = if would == was { "as before".to_owned() } else { format!("instead of {was}") };
+        notes.push(format!("The {kind} {name} would have been over on {}, {before}.", in_words(would)));
         notes.extend(
             violation.map(|day| format!("The pool {name} would have been in violation from the end of {day}.")),
         );
@@ -172,7 +173,6 @@ fn not_replayed(before: &State, after: &State) -> Vec<String> {
 
 fn in_words(days: usize) -> String {
     match days {
-        0 => "no day".to_owned(),
         1 => "1 day".to_owned(),
         _ => format!("{days} days"),
     }
