@@ -1,7 +1,7 @@
 //! The web console under `/ui/`. It is a client of `/api/v1` inside the node, so it has the API's commands, rights and
 //! refusals, and nothing else.
 //!
-//! A request becomes a [`Visit`]. A screen or a form asks the API through it and returns a [`Page`], which the templates
+//! A request becomes a `Visit`. A screen or a form asks the API through it and returns a `Page`, which the templates
 //! in `templates/console` turn into HTML.
 
 mod api;
