@@ -265,7 +265,11 @@ fn every_certificate_is_also_valid_on_the_node_s_own_machine() {
 /// The commands in a page's code blocks, split into arguments. A comment, a pipe or a redirection ends a command.
 fn commands_of(page: &str) -> Vec<Vec<String>> {
     let joined = page.replace("\\\n", " ");
-    let lines = joined.lines().map(str::trim).filter_map(|line| line.strip_prefix("quartermaster "));
+    let lines = joined.split("```").flat_map(|block| {
+        // in a transcript, lines without a prompt are answers
+        let start = if block.starts_with("console") { "$ quartermaster " } else { "quartermaster " };
+        block.lines().filter_map(move |line| line.trim().strip_prefix(start))
+    });
     let words = |line: &str| {
         let (mut words, mut word, mut quote) = (Vec::new(), String::new(), None);
         for letter in line.chars().chain([' ']) {
