@@ -24,8 +24,10 @@ use super::usage::report_ids::ReportIds;
 
 /// The rules that every cluster begins with: those of the first release. A new cluster adopts the newest right after.
 pub const FIRST_RULES: u32 = 5;
+/// The rules that version 0.3 brought; docs/formats.md lists what they change.
+pub const RULES_7: u32 = 7;
 /// The newest rules that this build knows.
-pub const NEWEST_RULES: u32 = 6;
+pub const NEWEST_RULES: u32 = RULES_7;
 
 /// The heads of the two chains, and the position that they reach.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]

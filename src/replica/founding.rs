@@ -26,7 +26,6 @@ use crate::codec;
 use crate::domain::cluster::restore::RestoreCluster;
 use crate::domain::cluster::{self, InitCluster};
 use crate::domain::command::Command;
-use crate::domain::origin::ORIGINS;
 use crate::domain::record::Outcome;
 use crate::domain::state::{NEWEST_RULES, State};
 
@@ -111,7 +110,8 @@ pub(super) async fn begin(shared: &Arc<Shared>, raft: &Raft, first: FirstCommand
             shared.dirs.init()
         }
         FirstCommand::Restore(restore) => {
-            apply(shared, |state| state.rules >= ORIGINS, || Command::UpgradeRules { rules: NEWEST_RULES }).await?;
+            apply(shared, |state| state.rules >= NEWEST_RULES, || Command::UpgradeRules { rules: NEWEST_RULES })
+                .await?;
             let command =
                 || Command::RestoreCluster(Box::new(RestoreCluster { now: clock::wall(), ..restore.clone() }));
             apply(shared, |state| state.cluster_id == restore.cluster_id, command).await?;
