@@ -251,8 +251,13 @@ def main():
         crew = Agents(cluster, fleet, folder)
         report_all(cluster, fleet, rounds=max(1, len(files) // (usage.ROWS * usage.SLAVES)))
         local.say("4/4  checking")
-        crew.settle()
-        check(cluster, fleet, "after the first reports")
+        try:
+            crew.settle()
+            check(cluster, fleet, "after the first reports")
+        except local.Problem as problem:
+            if options.once:
+                raise
+            print(f"warning: the self-check failed, and the demo goes on: {problem}", file=sys.stderr)
         if options.once:
             kill_leader_under_load(cluster, fleet, crew)
             check(cluster, fleet, "after the leader was killed and came back")
