@@ -2,11 +2,12 @@
 
 import json
 import time
+from datetime import datetime
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
 
-from nodes import Answer, Clock, Node, Problem, ask, basic, run
+from nodes import Answer, Clock, Node, Problem, ask, basic, local, run
 
 PASSWORD = "correct horse 7 battery"
 
@@ -93,6 +94,16 @@ class Author:
     def token(self, name: str, text: str) -> None:
         """Lets somebody speak with a token from here on."""
         self.who[name] = {"Authorization": f"Bearer {text}"}
+
+    def wait_for_clock(self) -> None:
+        """Waits until cluster time has caught up with the clock."""
+
+        def follows() -> tuple[bool, str]:
+            cluster = self.ask("GET", "/api/v1/cluster").json()
+            told = cluster.get("time")
+            return bool(told) and (self.clock.now() - datetime.fromisoformat(told)).total_seconds() < 30, str(told)
+
+        local.wait_for("cluster time follows the clock", 60, follows)
 
     def wait(self, path: str, what: str, wanted: object, who: str = "admin", seconds: float = 20.0) -> None:
         """Waits until a field of an answer is as wanted."""

@@ -2,6 +2,7 @@
 
 import json
 import time
+import tomllib
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime, timedelta
 from itertools import islice
@@ -14,14 +15,15 @@ import surface
 from author import Author
 from compare import Difference, differences, lost_lines
 from nodes import Answer, Daemon, Problem, run
-from opened import Opened, opened
+from opened import Opened, opened, unpack
 from record import seen, shown
 
 SHOWN = 5
 """Most differences that are told of one thing."""
 SETTLE_SECONDS = 20
+FIRST = "f014c14"
 RECORDED = datetime(2026, 3, 31, 11, 1, 7, tzinfo=UTC)
-"""Cluster time in the recorded answers."""
+"""Cluster time in the first release's recorded answers."""
 LATE_SECONDS = 120
 """How much later it may be in a new answer: the node steps to its wall clock, which is a minute ahead."""
 
@@ -30,6 +32,7 @@ class Verdict:
     """Counts what holds, and keeps what does not."""
 
     def __init__(self) -> None:
+        self.subject = ""
         self.passed = 0
         self.failures: list[str] = []
 
@@ -37,7 +40,7 @@ class Verdict:
         """Nothing found is well."""
         told = list(islice(found, SHOWN))
         if told:
-            self.failures.append("\n".join([what, *(f"    {one}" for one in told)]))
+            self.failures.append("\n".join([self.subject + what, *(f"    {one}" for one in told)]))
         else:
             self.passed += 1
 
@@ -45,19 +48,27 @@ class Verdict:
         self.judge(what, [] if wanted == found else [f"{found!r}, not {wanted!r}"])
 
 
-def check(binary: Path, fixtures: Path) -> Verdict:
-    verdict = Verdict()
+def check(verdict: Verdict, binary: Path, fixtures: Path) -> None:
     asked = json.loads((fixtures / "answers.json").read_text(encoding="utf-8"))
     promised = json.loads((fixtures / "surface.json").read_text(encoding="utf-8"))
     with opened(binary, fixtures) as at:
-        for one, answer in zip(asked, at.answers(asked), strict=True):
+        if fixtures.name == FIRST:
+            answers = [as_recorded(answer) for answer in at.answers(asked)]
+        else:
+            Author(at.node, at.clock, at.home).wait_for_clock()
+            answers = at.answers(asked)
+        for one, answer in zip(asked, answers, strict=True):
             verdict.judge(f"{one['method']} {one['path']} as {one['as']}", changes(one, answer))
-        surfaces(verdict, promised, seen(at))
         endings(verdict, promised["exit_codes"], at)
+        surfaces(verdict, promised, seen(at))
         goes_on(verdict, at)
+        finalized(verdict, at)
+        if fixtures.name != FIRST:
+            restored(verdict, at)
     with opened(binary, fixtures, archives=("killed",)) as at:
         killed(verdict, at)
-    return verdict
+        unpack(fixtures / "node.tar.gz", at.home, "operator")
+        rescued(verdict, at)
 
 
 def as_recorded(answer: Answer) -> Answer:
@@ -74,7 +85,7 @@ def changes(one: questions.Question, answer: Answer) -> Iterator[Difference]:
     """How an answer differs from the recorded one."""
     yield from differences(one["status"], answer.status, "status")
     yield from differences(one["kind"], answer.kind, "content type")
-    old, new = one["answer"], shown(as_recorded(answer))
+    old, new = one["answer"], shown(answer)
     texts = "json" not in one["kind"] and isinstance(old, list) and isinstance(new, list)
     yield from lost_lines(old, new) if texts else differences(old, new)
 
@@ -117,9 +128,57 @@ def goes_on(verdict: Verdict, at: Opened) -> None:
     verdict.expect("an edited pool after a restart", "edited after the upgrade", edited)
     verdict.expect("a login after a restart", "bob", by.do(200, "GET", "/api/v1/whoami", who="bob").get("username"))
     verdict.expect("an agent's bytes after a restart", size, by.do(200, "GET", "/api/v1/slaves/AGENT-1").get("used_bytes"))
+
+
+def has_newest_rules(verdict: Verdict, when: str, by: Author) -> None:
+    """The newest rules are in force, the directory keeps older builds out, and what rules 6 brought works."""
+    cluster = by.do(200, "GET", "/api/v1/cluster")
+    newest = cluster["members"][0]["newest_rules"]
+    verdict.expect(f"rules {when}", newest, cluster["rules"])
+    noted = tomllib.loads((by.node.data / "node.toml").read_text(encoding="utf-8"))
+    verdict.expect(f"rules in node.toml {when}", newest, noted.get("needs_a_quartermaster_that_knows_rules"))
+    by.do(200, "PATCH", "/api/v1/pools/web", {"description": when}, quartermaster_reason=when)
+    records = by.do(200, "GET", f"/api/v1/journal?after={cluster['applied_seq']}&object=web")["records"]
+    verdict.expect(f"a reason {when}", [when], [record["origin"]["reason"] for record in records])
+    verdict.judge(f"requests and commands {when}", by.surprises)
+
+
+def finalized(verdict: Verdict, at: Opened) -> None:
+    """The cluster goes straight to the newest rules, and what it signed before still holds."""
+    by = Author(at.node, at.clock, at.home)
+    by.command(0, "cluster", "upgrade", "--finalize", "--yes")
+    at.node.kill()
+    at.node.start()
+    has_newest_rules(verdict, "after finalizing", by)
     at.node.stop()
-    done = run(at.binary, ["journal", "verify", "--data-dir", at.home / "node"], at.clock)
+    with open(at.node.data / "promise", "rb") as log:
+        verdict.judge("the write-ahead log", ["has no mark of its own"] if log.read(8) == b"qmprom01" else [])
+    position = at.home / "signed" / "position.txt"
+    signed = ["--ca", at.home / "operator" / "ca.pem", "--checkpoint", position] if position.exists() else []
+    done = run(at.binary, ["journal", "verify", "--data-dir", at.node.data, *signed], at.clock)
     verdict.judge("journal verify", [done.stderr] if done.returncode else [])
+
+
+def restored(verdict: Verdict, at: Opened) -> None:
+    """The released build's backup begins a cluster that has its records."""
+    by = Author(at.node, at.clock, at.home)
+    signed, operator = at.home / "signed", at.home / "operator"
+    at.node.data = at.home / "restored"
+    where = ["--data-dir", at.node.data, "--operator-dir", operator, "--peer", at.node.peer, "--api", at.node.api]
+    by.offline(0, "cluster", "restore", signed / "cluster.backup", "--node-name", "n1", *where)
+    at.node.start()
+    by.command(0, "journal", "verify", "--ca", operator / "ca.pem", "--checkpoint", signed / "position.txt")
+    has_newest_rules(verdict, "after a restore", by)
+
+
+def rescued(verdict: Verdict, at: Opened) -> None:
+    """So does the disk of a node whose upgrade was not finalized."""
+    by = Author(at.node, at.clock, at.home)
+    at.node.kill()
+    by.offline(0, "cluster", "rescue", "--data-dir", at.node.data, "--operator-dir", at.home / "operator", "--yes")
+    at.node.start()
+    verdict.expect("reports after a rescue", 20_100, by.do(200, "GET", "/api/v1/slaves/killed").get("used_bytes"))
+    has_newest_rules(verdict, "after a rescue", by)
 
 
 def killed(verdict: Verdict, at: Opened) -> None:
@@ -159,7 +218,11 @@ def tell(verdict: Verdict) -> None:
         raise SystemExit(1)
 
 
-def main(binary: Path, fixtures: Path) -> None:
-    if not (fixtures / "answers.json").is_file():
-        raise Problem(f"{fixtures} holds no fixture")
-    tell(check(binary, fixtures))
+def main(binary: Path, releases: list[Path]) -> None:
+    verdict = Verdict()
+    for fixtures in releases:
+        if not (fixtures / "answers.json").is_file():
+            raise Problem(f"{fixtures} holds no fixture")
+        verdict.subject = f"{fixtures.name}: "
+        check(verdict, binary, fixtures)
+    tell(verdict)

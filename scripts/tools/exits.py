@@ -33,6 +33,15 @@ CASES = [
     (130, "journal tail --follow {client}"),
 ]
 """Exit codes and the commands that end with them."""
+SIGNED = [
+    (0, "backup verify {home}/signed/cluster.backup --ca {ca}"),
+    (0, "report verify {home}/signed/report.tar --ca {ca} --checkpoint {home}/signed/position.txt"),
+    (0, "journal verify --ca {ca} --checkpoint {home}/signed/position.txt {client}"),
+    (0, "seat verify {home}/signed/borrow.proof --ca {ca}"),
+    (6, "report verify {home}/signed/cluster.backup --ca {ca}"),
+    (6, "backup verify {home}/signed/report.tar --ca {ca}"),
+]
+"""The same for the files that a cluster signed, since version 0.2."""
 
 
 class Ailing(BaseHTTPRequestHandler):
@@ -84,7 +93,7 @@ def interrupted(binary: Path, arguments: list[str], clock: Clock) -> int:
 def ended(binary: Path, api: str, home: Path, clock: Clock, commands: list[str]) -> list[int]:
     """The exit code of each of these commands."""
     [closed] = local.free_ports(1)
-    places = {"api": api, "home": str(home), "closed": f"http://127.0.0.1:{closed}"}
+    places = {"api": api, "home": str(home), "ca": f"{home}/operator/ca.pem", "closed": f"http://127.0.0.1:{closed}"}
     places["client"] = f"--addr {api} --user admin --password-file {home}/admin.password"
     codes = []
     with ailing() as address:

@@ -9,9 +9,10 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 import history
+import prelude
 import questions
 from author import PASSWORD, Author
-from nodes import CLOCK_FORMAT, Clock, Daemon, Node, Problem, moment, say
+from nodes import CLOCK_FORMAT, Clock, Daemon, Node, Problem, is_first_release, moment, say
 
 BEGIN = moment("2026-03-26 10:00:00")
 """With this the license days of Europe/Berlin hold the one that has 23 hours."""
@@ -37,6 +38,12 @@ drain_timeout_ms = 10000
 log = "info,openraft=error"
 log_format = "json"
 """
+SERVE_LATER = """\
+backup_folder = "{home}/backups"
+trusted_proxy = ["192.0.2.0/24"]
+peer_address = []
+"""
+"""The settings that version 0.2 added."""
 AGENT = """\
 # The agent runs in this file's directory, wherever that is: watched paths must be absolute.
 slave = "AGENT-1"
@@ -84,12 +91,15 @@ def make(binary: Path, out: Path) -> list[questions.Question]:
     out.mkdir(parents=True, exist_ok=True)
     with TemporaryDirectory(prefix="quartermaster-released-") as folder:
         home = Path(folder)
-        clock = Clock(home / "clock", BEGIN)
-        node = Node(binary, home / "node", home / "node.log", clock, ["--plain-peers"])
+        first = is_first_release(binary)
+        clock = Clock(home / "clock", BEGIN if first else prelude.BEGIN)
+        (home / "backups").mkdir()
+        flags = ["--plain-peers"] if first else ["--plain-peers", f"--backup-folder={home}/backups"]
+        node = Node(binary, home / "node", home / "node.log", clock, flags)
         by = Author(node, clock, home)
-        asked = live(by)
-        (out / "serve.toml").write_text(SERVE, encoding="utf-8")
-        pack(out / "node.tar.gz", home, NODE_FILES)
+        asked = live(by, first)
+        (out / "serve.toml").write_text(SERVE if first else SERVE + SERVE_LATER, encoding="utf-8")
+        pack(out / "node.tar.gz", home, NODE_FILES if first else (*NODE_FILES, "signed"))
         pack(out / "agent.tar.gz", home, ("agent",))
         kill(by)
         pack(out / "killed.tar.gz", home, ("node", "credentials.json", "killed.json"))
@@ -99,7 +109,7 @@ def make(binary: Path, out: Path) -> list[questions.Question]:
     return asked
 
 
-def live(by: Author) -> list[questions.Question]:
+def live(by: Author, first: bool) -> list[questions.Question]:
     """Lets a cluster live through its days and stops it; what can be asked about it."""
     node, home, clock = by.node, by.home, by.clock
     by.password_file.write_text(f"{PASSWORD}\n", encoding="utf-8")
@@ -109,6 +119,8 @@ def live(by: Author) -> list[questions.Question]:
     agent = None
     try:
         node.start()
+        if not first:
+            prelude.live(by)
         for number, day in enumerate(history.DAYS):
             say(f"license day {number + 1} of {len(history.DAYS)}")
             begun = BEGIN + timedelta(days=number)
@@ -120,7 +132,9 @@ def live(by: Author) -> list[questions.Question]:
         history.last_hour(by)
         agent = measure(node.binary, home / "agent", clock, node.api)
         by.wait("/api/v1/slaves/AGENT-1", "used_bytes", written(home / "agent"))
-        asked = questions.everything(by)
+        if not first:
+            prelude.sign(by)
+        asked = ([] if first else prelude.questions()) + questions.everything(by)
         (home / "credentials.json").write_text(json.dumps(by.who, indent=1) + "\n", encoding="utf-8")
         tell(by)
         node.stop()

@@ -118,6 +118,14 @@ def run(binary: Path, arguments: Iterable[object], clock: Clock | None = None, *
     return subprocess.run(command, env=environment(clock), capture_output=True, text=True, check=False, **settings)
 
 
+def version(binary: Path) -> str:
+    return run(binary, ["--version"]).stdout.split()[1]
+
+
+def is_first_release(binary: Path) -> bool:
+    return version(binary) == "0.1.0"
+
+
 class Daemon:
     """A process that runs until it is stopped; its words go to a file."""
 

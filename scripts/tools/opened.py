@@ -35,8 +35,8 @@ class Opened(NamedTuple):
         return dict(json.loads(run(self.binary, ["agent", "status", "--state-dir", state, "-o", "json"], self.clock).stdout))
 
 
-def unpack(archive: Path, folder: Path) -> None:
-    subprocess.run(["tar", "-xzf", str(archive), "-C", str(folder), "--no-same-owner"], check=True)
+def unpack(archive: Path, folder: Path, *names: str) -> None:
+    subprocess.run(["tar", "-xzf", str(archive), "-C", str(folder), "--no-same-owner", *names], check=True)
 
 
 @contextmanager
@@ -47,7 +47,8 @@ def opened(binary: Path, fixtures: Path, late: float = 0, archives: tuple[str, .
         home = Path(folder)
         for name in archives:
             unpack(fixtures / f"{name}.tar.gz", home)
-        (home / "licenses").mkdir(exist_ok=True)
+        for name in ("licenses", "backups"):
+            (home / name).mkdir(exist_ok=True)
         settings = (fixtures / "serve.toml").read_text(encoding="utf-8")
         (home / "serve.toml").write_text(settings.replace("{home}", folder), encoding="utf-8")
         clock = Clock(home / "clock", begin)

@@ -1,6 +1,7 @@
 """What a released build itself answers on its own fixture, and what programs see of it."""
 
 import json
+import re
 from pathlib import Path
 from typing import Any
 
@@ -8,12 +9,16 @@ import exits
 import history
 import questions
 import surface
+from author import Author
 from compare import VARIES, merged
-from nodes import Answer, run, say
+from nodes import Answer, is_first_release, say, version
 from opened import Opened, opened
 
 LATER = 45
 """Seconds after which everything is asked once more: what time alone changes is marked, too."""
+LOCAL = re.compile(r"disk_(free|total)_bytes|clocks?_ahead_ms|newest_rules")
+"""Fields that depend on the machine or the build."""
+REVISION = re.compile(r"[0-9a-f]{40}")
 
 
 def shown(answer: Answer) -> Any:
@@ -23,12 +28,14 @@ def shown(answer: Answer) -> Any:
 
 
 def without(value: Any, version: str) -> Any:
-    """Marks what a newer build says differently on purpose: its version, and lists of all that it knows."""
+    """Marks what a newer build says differently on purpose: its version and revision, and lists of all that it knows."""
     if isinstance(value, dict):
-        return {key: without(one, version) for key, one in value.items()}
+        return {key: VARIES if LOCAL.fullmatch(key) else without(one, version) for key, one in value.items()}
     if isinstance(value, list):
         return [without(one, version) for one in value]
-    told = isinstance(value, str) and (value == version or ", expected one of " in value or "this path knows" in value)
+    if not isinstance(value, str):
+        return value
+    told = value == version or REVISION.fullmatch(value) or ", expected one of " in value or "this path knows" in value
     return VARIES if told else value
 
 
@@ -55,28 +62,39 @@ def seen(at: Opened) -> dict[str, Any]:
 
 def record(binary: Path, out: Path, asked: list[questions.Question]) -> None:
     """Asks three times, at two moments: what differs is marked. Then notes the surface."""
-    version = run(binary, ["--version"]).stdout.split()[-1]
+    own, is_first = version(binary), is_first_release(binary)
+    cases = exits.CASES if is_first else exits.CASES + exits.SIGNED
     runs: list[list[Answer]] = []
     for late in (0, LATER, 0):
         say(f"asking {len(asked)} questions, {late} seconds after the fixture's clock")
         with opened(binary, out, late) as at:
+            if not is_first:
+                Author(at.node, at.clock, at.home).wait_for_clock()
             runs.append(at.answers(asked))
             if len(runs) == 3:
-                commands = [command for _, command in exits.CASES]
+                commands = [command for _, command in cases]
                 codes = exits.ended(binary, at.node.api, at.home, at.clock, commands)
                 found = {**seen(at), "exit_codes": dict(zip(commands, codes, strict=True))}
-    for (wanted, command), code in zip(exits.CASES, codes, strict=True):
+    for (wanted, command), code in zip(cases, codes, strict=True):
         if code != wanted:
             say(f"quartermaster {command}: ended with {code}, not {wanted}")
-    write(out / "surface.json", found)
+    (out / "surface.json").write_text(lines(found, 3) + "\n", encoding="utf-8")
     told = []
     for one, first, *others in zip(asked, *runs, strict=True):
         body = shown(first)
         for other in others:
             body = merged(body, shown(other))
-        told.append({**one, "status": first.status, "kind": first.kind, "answer": settled(one["path"], without(body, version))})
-    write(out / "answers.json", told)
+        body = without(body, own)
+        told.append(
+            {**one, "status": first.status, "kind": first.kind, "answer": settled(one["path"], body) if is_first else body}
+        )
+    (out / "answers.json").write_text(lines(told, 1) + "\n", encoding="utf-8")
 
 
-def write(path: Path, value: Any) -> None:
-    path.write_text(json.dumps(value, indent=1, ensure_ascii=False) + "\n", encoding="utf-8")
+def lines(value: Any, depth: int) -> str:
+    """Compact JSON, with a line for each value down to this depth."""
+    if depth and isinstance(value, dict):
+        return "{\n" + ",\n".join(f"{json.dumps(key)}:{lines(one, depth - 1)}" for key, one in value.items()) + "}"
+    if depth and isinstance(value, list):
+        return "[\n" + ",\n".join(lines(one, depth - 1) for one in value) + "]"
+    return json.dumps(value, ensure_ascii=False, separators=(",", ":"))

@@ -1,7 +1,7 @@
 """What a released build left and promised: made once by that build, checked against every later one.
 
 released.py make --binary OLD --out tests/released/REVISION
-released.py check --binary NEW [--fixtures tests/released/REVISION]
+released.py check --binary NEW [--fixtures tests/released/REVISION …]
 """
 
 import argparse
@@ -28,8 +28,8 @@ def arguments() -> argparse.Namespace:
     make.add_argument("--out", type=Path, required=True, help="where the fixture goes")
     check = commands.add_parser("check", help="open the fixture with another build and compare")
     check.add_argument("--binary", type=Path, required=True, help="the build to check")
-    fixtures = ROOT / "tests" / "released" / "f014c14"
-    check.add_argument("--fixtures", type=Path, default=fixtures, help="the fixture (default: %(default)s)")
+    fixtures = sorted((ROOT / "tests" / "released").iterdir())
+    check.add_argument("--fixtures", type=Path, nargs="+", default=fixtures, help="the fixtures (default: of every release)")
     return parser.parse_args()
 
 

@@ -1,14 +1,15 @@
-"""scripts/campaign upgrade: a cluster of the released build becomes one of this build, node by node, under load.
+"""scripts/campaign upgrade: a cluster of a released build becomes one of this build, node by node, under load.
 
 Three voters, and clients that report all the time through all of them and try again until each report is counted. After each
 step every node must have counted exactly what was acknowledged, and all must agree on the journal. Nodes go back to the released
 build while they can; then the upgrade is finalized while a node is killed, and the released build must refuse to start.
 
-The released build, beside this checkout:
+Each release is upgraded directly. Build them beside this checkout:
 
-    git worktree add ../released f014c14
-    (cd ../released && scripts/cargo build --release)
-    scripts/campaign upgrade --old ../released/target/release/quartermaster
+    git worktree add ../0.1 f014c14
+    git worktree add ../0.2 35f2d7e
+    for old in ../0.1 ../0.2; do (cd $old && scripts/cargo build --release); done
+    scripts/campaign upgrade --old ../0.[12]/target/release/quartermaster
 
 This build is QUARTERMASTER_BIN.
 """
@@ -23,14 +24,13 @@ import sys
 import tempfile
 import threading
 import time
-import tomllib
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 sys.dont_write_bytecode = True
 
-from nodes import ROOT, Problem, local, run, say, script  # noqa: E402
+from nodes import ROOT, Problem, local, run, say, script, version  # noqa: E402
 
 demo, usage = script("demo"), script("usage")
 
@@ -41,6 +41,8 @@ AIM_SECONDS = 1.0
 """What a client that tries again should wait at most."""
 FINALIZE_SECONDS = 90.0
 REFUSE_SECONDS = 30.0
+REFUSALS = ("needs_a_quartermaster_that_knows_rules", "install the newer build")
+"""What versions 0.1 and 0.2 say about a directory with newer rules."""
 VICTIMS = ("follower", "leader")
 
 Node = dict[str, Any]
@@ -171,7 +173,7 @@ class Upgrade:
             api.close()
         return found
 
-    def refuse(self, node: Node, keys: set[str]) -> None:
+    def refuse(self, node: Node) -> None:
         """The old build must not start on a node's directory any more, and must say why; then the new one serves again."""
         local.stop_all([node])
         told = Path(node["log_file"]).stat().st_size
@@ -182,9 +184,8 @@ class Upgrade:
         except subprocess.TimeoutExpired:
             raise Problem(f"the old build still runs on {node['name']}'s directory") from None
         words = Path(node["log_file"]).read_bytes()[told:].decode(errors="replace")
-        fresh = settings_of(node) - keys
-        if code == 0 or not any(key in words for key in fresh):
-            raise Problem(f"the old build ended with {code} and names none of {sorted(fresh)}: {words}")
+        if code == 0 or not any(refusal in words for refusal in REFUSALS):
+            raise Problem(f"the old build ended with {code} and does not say why: {words}")
         say(f"the old build refuses {node['name']}'s directory: {words.strip().splitlines()[-1]}")
         node["start"][0] = str(self.new)
         local.wait_ready(node, local.start(node))
@@ -199,21 +200,16 @@ class Upgrade:
             raise Problem(f"journal verify: {wrong}")
 
     def run(self, finalize: bool, victim: str) -> None:
-        keys = settings_of(self.nodes[0])
         self.roll(self.too_early if finalize else lambda: None)
         if finalize:
             before = self.rules()
             self.clients.during("finalized", lambda: self.finalize(victim))
-            after = self.rules()
-            if len(before) != 1 or len(after) != 1 or max(after) <= max(before):
+            after, newest = self.rules(), self.members()[0]["newest_rules"]
+            if len(before) != 1 or after != {newest} or newest <= max(before):
                 raise Problem(f"rules {before} decided before finalizing, {after} decide now")
-            self.clients.during("the old build was refused", lambda: self.refuse(self.nodes[1], keys))
+            say(f"rules {max(before)} became rules {newest}")
+            self.clients.during("the old build was refused", lambda: self.refuse(self.nodes[1]))
         self.verify()
-
-
-def settings_of(node: Node) -> set[str]:
-    """Keys of the file in which a node's directory says whose it is."""
-    return set(tomllib.loads((Path(node["data_dir"]) / "node.toml").read_text(encoding="utf-8")))
 
 
 def arguments() -> argparse.Namespace:
@@ -221,17 +217,17 @@ def arguments() -> argparse.Namespace:
         prog="scripts/campaign upgrade", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("upgrade", nargs="?", help=argparse.SUPPRESS)
-    parser.add_argument("--old", type=Path, required=True, help="the released build")
+    parser.add_argument("--old", type=Path, nargs="+", action="extend", required=True, help="the released builds")
     parser.add_argument("--no-finalize", action="store_true", help="only replace nodes: all of it can be taken back")
     return parser.parse_args()
 
 
-def campaign(options: argparse.Namespace, victim: str) -> None:
+def campaign(options: argparse.Namespace, old: Path, victim: str) -> None:
     """One cluster, from its beginning to its end."""
     folder = Path(tempfile.mkdtemp(prefix="quartermaster-upgrade-"))
     upgrade = None
     try:
-        upgrade = Upgrade(folder, options.old.resolve(), Path(os.environ["QUARTERMASTER_BIN"]).resolve())
+        upgrade = Upgrade(folder, old, Path(os.environ["QUARTERMASTER_BIN"]).resolve())
         upgrade.run(not options.no_finalize, victim)
         print(upgrade.clients.told())
         for wait, what in upgrade.clients.waits:
@@ -249,12 +245,14 @@ def campaign(options: argparse.Namespace, victim: str) -> None:
 def main() -> None:
     options = arguments()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    if not options.old.is_file() or "QUARTERMASTER_BIN" not in os.environ:
+    if not all(old.is_file() for old in options.old) or "QUARTERMASTER_BIN" not in os.environ:
         print("error: --old is no file, or QUARTERMASTER_BIN is not set: see --help", file=sys.stderr)
         raise SystemExit(2)
     try:
-        for victim in VICTIMS[:1] if options.no_finalize else VICTIMS:
-            campaign(options, victim)
+        for old in map(Path.resolve, options.old):
+            print(f"from version {version(old)}", flush=True)
+            for victim in VICTIMS[:1] if options.no_finalize else VICTIMS:
+                campaign(options, old, victim)
     except (Problem, local.Problem) as problem:
         print(f"error: {problem}", file=sys.stderr)
         raise SystemExit(1) from None

@@ -54,13 +54,14 @@ impl NodeFile {
         toml::from_str(&text).map_err(|error| ConfigError::File { path, why: error.to_string() })
     }
 
-    /// Records which rules version a build must know to start in this data directory.
+    /// Records which rules version a build must know to start in this data directory. It never goes down: after a crash
+    /// a node may load a state from before the upgrade.
     ///
     /// # Errors
     /// If the file cannot be read or written.
     pub fn need_rules(data_dir: &Path, rules: u32) -> Result<(), ConfigError> {
         let mut file = NodeFile::read(data_dir)?;
-        if file.needs_a_quartermaster_that_knows_rules == Some(rules) {
+        if file.needs_a_quartermaster_that_knows_rules >= Some(rules) {
             return Ok(());
         }
         file.needs_a_quartermaster_that_knows_rules = Some(rules);
@@ -111,8 +112,10 @@ mod tests {
         fs::write(dir.path().join(NodeFile::NAME), file.render().expect("text")).expect("written");
         assert_eq!(NodeFile::read(dir.path()), Ok(file.clone()));
         assert!(!file.render().expect("text").contains("rules"), "the first release reads it");
-        NodeFile::need_rules(dir.path(), 6).expect("noted");
-        let noted = NodeFile { needs_a_quartermaster_that_knows_rules: Some(6), ..file };
+        for rules in [6, 7, 6] {
+            NodeFile::need_rules(dir.path(), rules).expect("noted");
+        }
+        let noted = NodeFile { needs_a_quartermaster_that_knows_rules: Some(7), ..file };
         assert_eq!(NodeFile::read(dir.path()), Ok(noted));
     }
 }

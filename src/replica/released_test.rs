@@ -1,4 +1,4 @@
-//! Checks that this build decides the log of the first release exactly as that release did. A rule that changed for
+//! Checks that this build decides the log of each release exactly as that release did. A rule that changed for
 //! existing log entries would make the states of old and new nodes differ, so newer rules apply only from the entry on
 //! that adopts their number.
 
@@ -13,6 +13,8 @@ use super::apply::state::{self, AppliedState};
 use super::log::{LogOptions, LogStore};
 use super::shared::Dirs;
 use crate::domain::ledger::open_batch;
+use crate::domain::name::hex;
+use crate::domain::origin::ORIGINS;
 use crate::domain::record::Stored;
 use crate::domain::state::FIRST_RULES;
 use crate::store::StateDb;
@@ -22,7 +24,11 @@ const AT_A_TIME: u64 = 500;
 
 /// Unpacks the data directory of a stopped node of the first release.
 pub(super) fn released(to: &Path) -> Dirs {
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/f014c14/node.tar.gz");
+    unpack("f014c14", to)
+}
+
+fn unpack(release: &str, to: &Path) -> Dirs {
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/released/{release}/node.tar.gz"));
     let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(to).status().expect("tar runs");
     assert!(unpacked.success());
     Dirs { root: to.join("node") }
@@ -46,8 +52,18 @@ fn journal(db: &StateDb) -> (Vec<Stored>, AppliedState) {
 
 #[tokio::test]
 async fn the_first_releases_log_is_decided_again_record_by_record() {
+    decide_again("f014c14", FIRST_RULES, "c8a3a7bff12a597e812471ddc4a05421d26a7894c0c7c5ead597b985588e2f74").await;
+}
+
+#[tokio::test]
+async fn the_second_releases_log_is_decided_again_record_by_record() {
+    decide_again("35f2d7e", ORIGINS, "899b61884fa2ac330ccd226493a307a3f00d42ba73186885e7d3faebdd0d88d2").await;
+}
+
+/// `digest` is that of the state as version 0.2 encodes it: nodes compare theirs during an upgrade.
+async fn decide_again(release: &str, rules: u32, digest: &str) {
     let folder = tempfile::tempdir().expect("a folder");
-    let dirs = released(folder.path());
+    let dirs = unpack(release, folder.path());
     let mut log = LogStore::open(&dirs.log(), &dirs.wal(), LogOptions::default()).expect("its log opens");
     let db = StateDb::open(&dirs.state()).expect("its state opens");
     let (mut decided, mut again, mut next) = (AppliedState::default(), Vec::new(), 0);
@@ -71,7 +87,8 @@ async fn the_first_releases_log_is_decided_again_record_by_record() {
         assert_eq!(old, new, "record {} is decided differently", old.seq);
     }
     assert_eq!(written.len(), again.len());
-    assert_eq!(decided.ledger.state.rules, FIRST_RULES);
+    assert_eq!(decided.ledger.state.rules, rules);
+    assert_eq!(hex(&decided.ledger.state_digest()), digest);
     let (loaded, ..) = state::load(&db, |_, _| {}).expect("its checkpoint loads");
     assert_eq!(loaded.ledger.state.heads, decided.ledger.state.heads);
     assert_eq!(loaded.ledger.state_digest(), decided.ledger.state_digest(), "and it gives the same state");

@@ -10,7 +10,7 @@ use quartermaster::domain::cluster::time::SetTime;
 use quartermaster::domain::command::{Class, Command, Intent, IntentId};
 use quartermaster::domain::ledger::encode_batch;
 use quartermaster::domain::name::blake3;
-use quartermaster::domain::origin::{Details, Origin, RefusedRequest};
+use quartermaster::domain::origin::{Details, ORIGINS, Origin, RefusedRequest};
 use quartermaster::domain::pool::{CreatePool, Members, Quota};
 use quartermaster::domain::record::{Outcome, Record};
 use quartermaster::domain::refusal::Refusal;
@@ -43,9 +43,13 @@ fn requested(world: &mut World, command: Command) -> Record {
 }
 
 fn upgraded() -> World {
+    upgraded_to(NEWEST_RULES)
+}
+
+fn upgraded_to(rules: u32) -> World {
     let mut world = World::licensed(70);
     assert_eq!(world.ledger.state.rules, FIRST_RULES, "a cluster begins as the first release begins it");
-    let upgrade = world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
+    let upgrade = world.run(system(), Command::UpgradeRules { rules });
     assert!(matches!(upgrade, Outcome::Done(events) if events.len() == 1));
     world
 }
@@ -124,8 +128,8 @@ fn the_first_release_can_read_no_checkpoint_of_newer_rules() {
 }
 
 #[test]
-fn bytes_of_newer_rules_stay_readable_too() {
-    let mut world = upgraded();
+fn bytes_of_rules_6_stay_readable_too() {
+    let mut world = upgraded_to(ORIGINS);
     let record = requested(&mut world, too_large()).encode().to_vec();
     let intent = Intent { origin: Some(Box::new(origin())), ..world.intent(system(), None, too_large()) };
     let upgrade = codec::encode(1, &Command::UpgradeRules { rules: 6 });
@@ -135,7 +139,7 @@ fn bytes_of_newer_rules_stay_readable_too() {
     let change = Command::ChangeSchedule { settings: ChangeSettings::default(), schedule };
     let today = [
         ("Record", record),
-        ("Intent", intent.encode(NEWEST_RULES).to_vec()),
+        ("Intent", intent.encode(ORIGINS).to_vec()),
         ("UpgradeRules", upgrade),
         ("SetTime", set_time),
         ("Batch", encode_batch(&now, &[]).to_vec()),
@@ -147,7 +151,7 @@ fn bytes_of_newer_rules_stay_readable_too() {
     for (name, bytes) in golden_lines("rules-6", &today) {
         match name.as_str() {
             "Record" => assert_eq!(Record::decode(&bytes).expect("a record").encode(), bytes),
-            "Intent" => assert_eq!(Intent::decode(&bytes).expect("an intent").encode(NEWEST_RULES), bytes),
+            "Intent" => assert_eq!(Intent::decode(&bytes).expect("an intent").encode(ORIGINS), bytes),
             "ChangeSchedule" => assert_eq!(codec::decode::<Command>(1, &bytes).expect("a command"), change),
             "BeginBackup" | "EndBackup" => assert!(matches!(codec::decode(1, &bytes), Ok(Command::Backup(_)))),
             "RestoreCluster" => assert!(matches!(codec::decode(1, &bytes), Ok(Command::RestoreCluster(_)))),
