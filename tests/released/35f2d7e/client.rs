@@ -17,7 +17,7 @@ pub(crate) async fn run(nodes: Vec<String>, user: &str, password: &str) -> Resul
     client.send(Request::delete(["pools", "second"])).await?;
 
     let last = client.send(Request::get(["cluster"])).await?.json()?["applied_seq"].as_u64().expect("a number");
-    let Newest { records, searched_to } =
+    let Newest { records, searched_to, .. } =
         client.journal(0, 50).only("kind", Some("create_pool")).newest(last, 1).await?;
     assert_eq!(records[0]["origin"]["reason"], "order 4711");
     let created = records[0]["seq"].as_u64().expect("a number");
@@ -25,7 +25,7 @@ pub(crate) async fn run(nodes: Vec<String>, user: &str, password: &str) -> Resul
 
     let then: Client = client.clone().at(created);
     assert_eq!(then.send(Request::get(["pools", "second"])).await?.json()?["quota_bytes"], 5);
-    let AsOf { record, time } = then.answered_as_of().expect("a moment");
+    let AsOf { record, time, .. } = then.answered_as_of().expect("a moment");
     assert_eq!((record, Some(time.as_str())), (created, records[0]["time"].as_str()));
 
     let mut download: Download = client.download(Request::get(["backup"])).await?;
