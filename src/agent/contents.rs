@@ -4,20 +4,23 @@
 //! Content and place decide. A kilobyte that is the same identifies a log wherever the file lies. Less could be equal
 //! by coincidence, so it counts only for a file that is named after the other one.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
-use std::fs::File;
 use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
-use super::file::{FileId, Fingerprint, HEAD_BYTES, Mark, TAIL_BYTES, bytes_at, common_length, is_prefix, is_restored};
+use super::file::{
+    FileId, Fingerprint, HEAD_BYTES, Mark, Stamp, TAIL_BYTES, bytes_at, common_length, is_prefix, is_restored,
+};
 use super::holes::{self, data_bytes};
 use super::names::{is_rotated_name, original_names, rotated_log_path};
 use super::open_files::OpenFiles;
 use super::scan_result::ScanResult;
 use super::state::Tracked;
 use super::walk::FoundFile;
+use super::watched::File;
 
 /// Shortest content, in bytes, that is compared with that of other files.
 const LEAST: u64 = 32;
@@ -48,7 +51,8 @@ pub(super) enum Known {
     Later,
 }
 
-/// The counted contents, by beginning, place and name.
+/// The counted contents, by beginning, place and name. Each list begins with what has gone last, and ends with the newest
+/// files and the logs that are not rotated. What years of rotation have left lies between them.
 #[derive(Debug, Default)]
 pub(super) struct Contents {
     by_head: BTreeMap<Fingerprint, Vec<FileId>>,
@@ -61,9 +65,15 @@ impl Contents {
     /// All contents that are known so far in a scan.
     pub(super) fn new(scan: &ScanResult<'_>) -> Contents {
         let mut contents = Contents::default();
+        let mut known: Vec<_> = scan.files().collect();
+        known.sort_by_cached_key(|(_, tracked)| {
+            let is_live = tracked.gone_ms.is_none() && rotated_log_path(tracked.path()) == tracked.path();
+            (Reverse(tracked.gone_ms), is_live, tracked.mark.created_ns)
+        });
         // what was just remembered is what a log at the same place most likely goes on from
-        for id in scan.remembered.iter().chain(scan.state.files.keys()) {
-            scan.file(*id).into_iter().for_each(|tracked| contents.add(*id, tracked));
+        let remembered = scan.remembered.iter().filter_map(|id| Some((id, scan.file(*id)?)));
+        for (id, tracked) in remembered.chain(known) {
+            contents.add(*id, tracked);
         }
         contents
     }
@@ -88,8 +98,8 @@ impl Contents {
 
     /// Whether this file has content that was counted at the same path.
     pub(super) fn is_back(&self, scan: &ScanResult<'_>, open_files: &OpenFiles, found: &FoundFile) -> bool {
-        let named = self.by_place.get(&found.path).into_iter().flatten();
-        let mut here = named.filter_map(|id| scan.file(*id)).filter(|tracked| tracked.path() == found.path).peekable();
+        let named = likeliest(self.by_place.get(&found.path), CANDIDATES);
+        let mut here = named.filter_map(|id| scan.file(id)).filter(|tracked| tracked.path() == found.path).peekable();
         if here.peek().is_none() {
             return false;
         }
@@ -100,14 +110,30 @@ impl Contents {
     /// The files that may have the content of a file: those that begin with `head`, and those that it is named after.
     /// With a head, these matter only if they are too short to have one, or are in the same directory.
     fn candidates(&self, path: &Path, head: Option<Fingerprint>) -> BTreeSet<FileId> {
-        let alike = head.and_then(|head| self.by_head.get(&head)).into_iter().flatten();
         let names = original_names(name(path));
-        let here = names.iter().filter_map(|name| self.by_place.get(&path.with_file_name(OsStr::from_bytes(name))));
-        let named = |long| names.iter().filter_map(move |name| self.by_name.get(&(name.clone(), long))).flatten();
-        let long = named(true).take(if head.is_some() { 0 } else { ELSEWHERE });
-        let elsewhere = named(false).take(ELSEWHERE).chain(long);
-        alike.take(CANDIDATES).chain(here.flatten().take(CANDIDATES)).chain(elsewhere).copied().collect()
+        let mut found: BTreeSet<FileId> =
+            likeliest(head.and_then(|head| self.by_head.get(&head)), CANDIDATES).collect();
+        for name in names {
+            found.extend(likeliest(self.by_place.get(&path.with_file_name(OsStr::from_bytes(&name))), CANDIDATES));
+            if head.is_none() {
+                found.extend(likeliest(self.by_name.get(&(name.clone(), true)), ELSEWHERE));
+            }
+            found.extend(likeliest(self.by_name.get(&(name, false)), ELSEWHERE));
+        }
+        found
     }
+}
+
+/// At most `limit` files from both ends of one of the lists of [`Contents`].
+fn likeliest(list: Option<&Vec<FileId>>, limit: usize) -> impl Iterator<Item = FileId> {
+    let list = list.map_or(&[][..], Vec::as_slice);
+    let (first, rest) = list.split_at(list.len().min(limit / 2));
+    first.iter().chain(rest.iter().rev().take(limit / 2)).copied()
+}
+
+/// Whether log rotation gives this name to a copy of `log`.
+pub(super) fn is_rotated(path: &Path, log: &Path) -> bool {
+    is_rotated_name(name(path), name(log))
 }
 
 fn name(path: &Path) -> &[u8] {
@@ -213,11 +239,11 @@ impl<'a> Lookup<'a> {
     }
 
     fn compare_with_file(&self, id: FileId, original: &Tracked) -> io::Result<Known> {
-        let (size, known) = (self.mark.offset, &original.mark);
+        let known = &original.mark;
         let whole_head = known.head.length == HEAD_BYTES;
         if original.path() != original.origin() && self.found.path == original.origin() && !self.restored {
             // the log was renamed, and its program has begun a new one; but an editor writes the same content again
-            let rotated = is_rotated_name(name(original.path()), name(original.origin()));
+            let rotated = is_rotated(original.path(), original.origin());
             if rotated || !whole_head || !self.distinct {
                 return Ok(Known::Nothing);
             }
@@ -232,25 +258,34 @@ impl<'a> Lookup<'a> {
             return self.compare_with_content(id, original);
         };
         let Some(live) = live else { return self.unclear_if_alike(known) };
+        let shared = self.shared_with(id, known, &live, elsewhere)?;
         if !known.matches(&live)? {
             return self.unclear_if_alike(known);
         }
+        // what a copy has gained since it was scanned is for its own lookup to decide
+        let is_beyond = original.copy_of.is_some() && self.length(shared).min(self.mark.offset) > known.offset;
+        Ok(if is_beyond { Known::UpTo(known.offset, id) } else { shared })
+    }
+
+    /// What the file has in common with the file `live`, which is counted up to `known`.
+    fn shared_with(&self, id: FileId, known: &Mark, live: &File, elsewhere: bool) -> io::Result<Known> {
+        let size = self.mark.offset;
         // a copy that was made since the last scan holds at least what the original had then
         let earlier = self.scan.state.files.get(&id).map(|earlier| earlier.mark);
         let least = match earlier {
-            Some(earlier) if earlier.offset > 0 && earlier.matches(&live)? => earlier.offset.min(ALIKE),
+            Some(earlier) if earlier.offset > 0 && earlier.matches(live)? => earlier.offset.min(ALIKE),
             Some(_) | None => known.offset.min(HEAD_BYTES),
         };
-        if is_prefix(self.file, &live, size)? {
+        if is_prefix(self.file, live, size)? {
             let complete = size >= least || self.restored;
-            let related = complete || whole_head || !elsewhere;
+            let related = complete || known.head.length == HEAD_BYTES || !elsewhere;
             return Ok(if related { Known::CopyOf { original: id, complete } } else { Known::Nothing });
         }
         if known.is_prefix_of(self.file, size)? {
-            return Ok(Known::UpTo(common_length(self.file, &live, known.offset)?.max(known.offset), id));
+            return Ok(Known::UpTo(common_length(self.file, live, known.offset)?.max(known.offset), id));
         }
         // both went on after the copy was made, or they only begin alike
-        let same = common_length(self.file, &live, 0)?;
+        let same = common_length(self.file, live, 0)?;
         let long = same >= least && same >= HEAD_BYTES;
         let copied = long && (!self.hollow || data_bytes(self.file, 0, same)? >= HEAD_BYTES);
         Ok(if copied { Known::UpTo(same, id) } else { Known::Nothing })
@@ -258,7 +293,12 @@ impl<'a> Lookup<'a> {
 
     /// The original was truncated or moved since it was scanned.
     fn unclear_if_alike(&self, known: &Mark) -> io::Result<Known> {
-        Ok(if known.shares_head(self.file, self.mark.offset)? { Known::Unclear } else { Known::Nothing })
+        let size = self.mark.offset;
+        Ok(if size < known.head.length || known.shares_head(self.file, size)? {
+            Known::Unclear
+        } else {
+            Known::Nothing
+        })
     }
 
     /// Compares with content whose file is gone: only its fingerprints are left.
@@ -278,6 +318,9 @@ impl<'a> Lookup<'a> {
         if alike && !self.last {
             return Ok(Known::Later);
         }
+        if alike && size < known.offset && self.was_copied_before_last_count(id, original)? {
+            return Ok(Known::UpTo(size, id));
+        }
         let long_known = || Ok::<_, io::Error>(self.mark.long(self.file)?.is_some_and(|long| self.scan.knows(&long)));
         if alike && size < known.offset && self.compared == 0 && (self.restored || long_known()?) {
             if !self.settled && !self.restored {
@@ -296,6 +339,13 @@ impl<'a> Lookup<'a> {
         let same_end = known.tail.length == TAIL_BYTES && known.has_tail(self.file)?;
         let same = changed && (same_end || alike && size == known.offset);
         Ok(if same { Known::UpTo(known.offset, id) } else { Known::Nothing })
+    }
+
+    /// Whether rotation made this file before the log was counted last: the log went on between copying and truncation.
+    fn was_copied_before_last_count(&self, id: FileId, log: &Tracked) -> io::Result<bool> {
+        let Some(counted) = self.scan.truncated.get(&id) else { return Ok(false) };
+        let stamp = Stamp::from_metadata(&self.file.metadata()?);
+        Ok(is_rotated(&self.found.path, log.path()) && !stamp.is_written_after(counted))
     }
 
     /// Searches for the last counted bytes in a file that was edited or whose older lines were deleted.

@@ -4,16 +4,15 @@
 //! As long as a file only grows, little more than these bytes is read: how much is new follows from its size and its
 //! holes.
 
-use std::fs::{File, Metadata, OpenOptions};
+use std::fs::Metadata;
 use std::io;
-use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _};
-use std::path::Path;
+use std::os::unix::fs::MetadataExt as _;
 use std::time::UNIX_EPOCH;
 
-use rustix::fs::OFlags;
 use serde::{Deserialize, Serialize};
 
 use super::holes;
+use super::watched::File;
 use crate::codec::sha256::sha256;
 
 /// Length of the fingerprint of a file's beginning, in bytes: enough for a few log lines with timestamps.
@@ -56,6 +55,12 @@ impl FileId {
         FileId { device: NO_DEVICE, inode: u64::from_le_bytes(*hash.first_chunk().expect("a SHA-256 has 32 bytes")) }
     }
 
+    /// The id of a file that does not exist.
+    #[cfg(test)]
+    pub(super) const fn made_up(inode: u64) -> FileId {
+        FileId { device: 0, inode }
+    }
+
     /// Whether this stands for remembered content, not for a file.
     pub(super) const fn is_content(self) -> bool {
         self.device == NO_DEVICE
@@ -81,6 +86,10 @@ impl Stamp {
             modified: (about.mtime(), about.mtime_nsec()),
             changed: (about.ctime(), about.ctime_nsec()),
         }
+    }
+
+    pub(super) fn is_written_after(&self, other: &Stamp) -> bool {
+        self.modified > other.modified
     }
 }
 
@@ -111,11 +120,7 @@ impl Fingerprint {
 /// Reads `length` bytes at `from`; `None` if the file is shorter.
 pub(super) fn bytes_at(file: &File, from: u64, length: u64) -> io::Result<Option<Vec<u8>>> {
     let mut bytes = vec![0; usize::try_from(length).unwrap_or(usize::MAX)];
-    match file.read_exact_at(&mut bytes, from) {
-        Ok(()) => Ok(Some(bytes)),
-        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(None),
-        Err(error) => Err(error),
-    }
+    Ok((file.fill(&mut bytes, from)? == bytes.len()).then_some(bytes))
 }
 
 /// The offset up to which a file is counted, with the fingerprints that recognize the file later.
@@ -124,7 +129,7 @@ pub(super) struct Mark {
     /// All bytes before it are counted.
     pub(super) offset: u64,
     /// The file's creation time, in nanoseconds since 1970; 0 if the file system does not record it.
-    created_ns: u64,
+    pub(super) created_ns: u64,
     /// Fingerprint of the file's beginning.
     pub(super) head: Fingerprint,
     /// Fingerprint of the bytes before `offset`.
@@ -140,12 +145,6 @@ pub(super) enum Comparison {
     Rewritten(Mark),
     /// The file changed while it was read; the next scan compares it again.
     Unstable,
-}
-
-/// Opens a file for reading. Never blocks, even if the path has become a pipe or a device since it was found.
-pub(super) fn open(path: &Path) -> io::Result<File> {
-    let flags = OFlags::NONBLOCK | OFlags::NOCTTY;
-    OpenOptions::new().read(true).custom_flags(flags.bits().cast_signed()).open(path)
 }
 
 /// Compares a file with what is known about it.
@@ -168,7 +167,7 @@ fn compare_once(file: &File, before: Option<&Mark>) -> io::Result<Comparison> {
         Some(mark) => is_same_time(mark.created_ns, created_ns) && mark.is_prefix_of(file, first.len())?,
         None => true,
     };
-    let mut offset = file.metadata()?.len();
+    let mut offset = first.len();
     let mut length = offset.min(TAIL_BYTES);
     let Some(mut tail) = bytes_at(file, offset - length, length)? else { return Ok(Comparison::Unstable) };
     if holes::is_hole(&tail) {
@@ -178,13 +177,36 @@ fn compare_once(file: &File, before: Option<&Mark>) -> io::Result<Comparison> {
         let Some(bytes) = bytes_at(file, offset - length, length)? else { return Ok(Comparison::Unstable) };
         tail = bytes;
     }
-    let size = file.metadata()?.len();
-    if size < offset || size < first.len() || !head.is_at(file, 0)? {
+    if file.metadata()?.len() < first.len() || !head.is_at(file, 0)? {
         return Ok(Comparison::Unstable);
     }
     let head = if head.length > offset { Fingerprint::read(file, 0, offset)?.unwrap_or_default() } else { head };
     let mark = Mark { offset, created_ns, head, tail: Fingerprint::of(&tail) };
     Ok(if grown { Comparison::Grown(mark) } else { Comparison::Rewritten(mark) })
+}
+
+/// What a file has gained.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Growth {
+    pub(super) bytes: u64,
+    /// The mark of its beginning, if it has become long.
+    pub(super) long: Option<Mark>,
+    /// Its metadata while it had these bytes.
+    pub(super) stamp: Stamp,
+    /// Whether the file still had the content of both marks afterwards. If not, whatever was read from it since the
+    /// comparison may be of other content.
+    pub(super) is_stable: bool,
+}
+
+/// Measures the data from an offset up to `mark`, in a file that had the mark `before`. This must be the last read before
+/// the mark is stored.
+pub(super) fn growth(file: &File, before: &Mark, from: u64, mark: &Mark) -> io::Result<Growth> {
+    let bytes = holes::data_bytes(file, from, mark.offset)?;
+    let long = if before.is_long() && from == before.offset { None } else { mark.long(file)? };
+    let stamp = Stamp::from_metadata(&file.metadata()?);
+    let is_stable =
+        mark.is_prefix_of(file, stamp.size)? && (before.offset == 0 || before.is_prefix_of(file, stamp.size)?);
+    Ok(Growth { bytes, long, stamp, is_stable })
 }
 
 /// Whether two creation times may be those of one file. A file system that does not record them gives 0.
@@ -296,26 +318,14 @@ fn creation_time(about: &Metadata) -> u64 {
     since.map_or(0, |since| u64::try_from(since.as_nanos()).unwrap_or(u64::MAX))
 }
 
-/// Reads from `offset` until the buffer is full or the file ends, and returns how much was read.
-pub(super) fn fill(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-    let mut length = 0;
-    while length < buffer.len() {
-        match file.read_at(&mut buffer[length..], offset + length as u64) {
-            Ok(0) => break,
-            Ok(read) => length += read,
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(length)
-}
-
 #[cfg(test)]
 mod tests {
     use std::fs;
     use std::io::Write as _;
+    use std::os::unix::fs::FileExt as _;
 
     use super::*;
+    use crate::agent::watched::open;
 
     fn grown(seen: Comparison) -> Mark {
         if let Comparison::Grown(mark) = seen { mark } else { panic!("{seen:?}") }
@@ -325,7 +335,7 @@ mod tests {
     fn growth_is_told_from_a_new_beginning() {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("a");
-        let mut file = File::create(&path).expect("a file");
+        let mut file = fs::File::create(&path).expect("a file");
         let reader = open(&path).expect("readable");
         let empty = grown(compare(&reader, None).expect("read"));
         assert_eq!(empty.offset, 0);
@@ -387,7 +397,7 @@ mod tests {
         let write = |bytes: &[u8]| {
             let file = tempfile::tempfile().expect("a file");
             file.write_all_at(bytes, 0).expect("written");
-            file
+            File::from(file)
         };
         let whole = write(&one);
         for same in [0, 1, 1_023, 1_024, 1_025, 40_000, 79_999] {

@@ -4,14 +4,13 @@
 //! The file system says where data lies, in whole blocks. Within the first and the last block, and on file systems that
 //! do not know holes, a long run of NUL bytes beside the data is taken for the hole.
 
-use std::fs::File;
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
 
-use rustix::fs::{SeekFrom, seek};
+use rustix::fs::SeekFrom;
 use rustix::io::Errno;
 
-use super::file::fill;
+use super::watched::File;
 
 /// Shortest run of NUL bytes that is a hole; shorter ones occur in binary records.
 const LEAST: u64 = 32;
@@ -23,7 +22,7 @@ const SEARCHED: u64 = 256 << 20;
 /// on disk.
 const UNWRITTEN: u64 = 4 << 20;
 
-/// How many bytes between two offsets hold data.
+/// How many bytes between two offsets hold data. Too few if the file is truncated meanwhile: the caller checks that.
 pub(super) fn data_bytes(file: &File, from: u64, to: u64) -> io::Result<u64> {
     let (mut at, mut sum) = (from, 0);
     while at < to {
@@ -62,7 +61,7 @@ pub(super) fn is_hole(bytes: &[u8]) -> bool {
 
 /// The next range of data at or after `at`; an empty one at `to` if only a hole follows.
 fn next_data(file: &File, at: u64, to: u64) -> io::Result<(u64, u64)> {
-    let begin = match seek(file, SeekFrom::Data(at)) {
+    let begin = match file.seek(SeekFrom::Data(at)) {
         Ok(begin) => begin.min(to),
         Err(Errno::NXIO) => to,
         // the file system does not know holes
@@ -72,7 +71,7 @@ fn next_data(file: &File, at: u64, to: u64) -> io::Result<(u64, u64)> {
     if begin == to {
         return Ok((to, to));
     }
-    match seek(file, SeekFrom::Hole(begin)) {
+    match file.seek(SeekFrom::Hole(begin)) {
         Ok(end) => Ok((begin, end.clamp(begin + 1, to))),
         Err(Errno::NXIO | Errno::INVAL | Errno::OPNOTSUPP) => Ok((begin, to)),
         Err(error) => Err(error.into()),
@@ -131,7 +130,7 @@ const fn piece_length(searched: u64) -> u64 {
 /// The bytes between two offsets; fewer if the file was truncated meanwhile.
 fn read(file: &File, from: u64, to: u64) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; usize::try_from(to - from).unwrap_or(0)];
-    let filled = fill(file, &mut bytes, from)?;
+    let filled = file.fill(&mut bytes, from)?;
     bytes.truncate(filled);
     Ok(bytes)
 }
@@ -149,7 +148,7 @@ mod tests {
             file.write_all_at(text.as_bytes(), *at).expect("written");
         }
         file.set_len(size).expect("resized");
-        file
+        file.into()
     }
 
     #[test]
@@ -172,7 +171,7 @@ mod tests {
         let record = [&[7_u8, 0, 0, 0][..], &[0; 20], b"pts/0", &[0; 40]].concat();
         let file = tempfile::tempfile().expect("a file");
         file.write_all_at(&record.repeat(3), 0).expect("written");
-        let size = 3 * record.len() as u64;
+        let (file, size) = (File::from(file), 3 * record.len() as u64);
         assert_eq!(data_bytes(&file, 0, size).expect("read"), size);
         assert_eq!(data_bytes(&file, size / 3, size).expect("read"), 2 * size / 3);
     }
@@ -184,6 +183,6 @@ mod tests {
         // written NUL bytes look like a hole on such a file system
         file.write_all_at(&vec![0; 300_000], 0).expect("written");
         file.write_all_at(line.as_bytes(), 300_000).expect("written");
-        assert_eq!(data_bytes(&file, 0, 300_016).expect("read"), 16);
+        assert_eq!(data_bytes(&file.into(), 0, 300_016).expect("read"), 16);
     }
 }

@@ -3,24 +3,31 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
-use std::os::unix::fs::DirEntryExt as _;
+use std::os::unix::fs::{DirEntryExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
 use super::config::Watch;
-use super::file::{self, FileId};
+use super::file::{FileId, Stamp};
 use super::scan_result::ScanResult;
 use super::walk::FoundFile;
+use super::watched;
 
 /// Maximum number of subdirectories that are searched for a file that was moved or copied there.
 const SUBDIRECTORIES: usize = 1_000;
+/// How often in a scan a directory is read again because it has changed.
+const REREADS: usize = 32;
 
 /// Directories by path; each is a map from inode to name, and whether the name is a directory.
 #[derive(Default)]
-pub(super) struct Listings(BTreeMap<PathBuf, BTreeMap<u64, (OsString, bool)>>);
+pub(super) struct Listings {
+    directories: BTreeMap<PathBuf, BTreeMap<u64, (OsString, bool)>>,
+    /// How often one was read again.
+    reread: usize,
+}
 
 impl Listings {
-    /// The file's current path in the directory of `path`; with `deep`, also in the directories there.
-    pub(super) fn find(&mut self, path: &Path, id: FileId, deep: bool) -> Option<PathBuf> {
+    /// The file's current path and metadata in the directory of `path`; with `deep`, also in the directories there.
+    pub(super) fn find(&mut self, path: &Path, id: FileId, deep: bool) -> Option<(PathBuf, Stamp)> {
         let directory = path.parent()?;
         if let Some(found) = self.find_in(directory, id) {
             return Some(found);
@@ -29,15 +36,25 @@ impl Listings {
         below.iter().find_map(|directory| self.find_in(directory, id))
     }
 
-    fn find_in(&mut self, directory: &Path, id: FileId) -> Option<PathBuf> {
-        let path = directory.join(&self.read(directory).get(&id.inode())?.0);
-        let about = fs::symlink_metadata(&path).ok()?;
-        (about.is_file() && FileId::from_metadata(&about) == id).then_some(path)
+    fn find_in(&mut self, directory: &Path, id: FileId) -> Option<(PathBuf, Stamp)> {
+        loop {
+            let path = directory.join(&self.read(directory).get(&id.inode())?.0);
+            match watched::symlink_metadata(&path) {
+                Ok(about) if about.ino() == id.inode() => {
+                    let is_same = about.is_file() && FileId::from_metadata(&about) == id;
+                    return is_same.then(|| (path, Stamp::from_metadata(&about)));
+                }
+                // renamed since the directory was read
+                _ if self.reread < REREADS => self.directories.remove(directory),
+                _ => return None,
+            };
+            self.reread += 1;
+        }
     }
 
     fn read(&mut self, directory: &Path) -> &BTreeMap<u64, (OsString, bool)> {
-        self.0.entry(directory.to_owned()).or_insert_with(|| {
-            let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+        self.directories.entry(directory.to_owned()).or_insert_with(|| {
+            let entries = watched::read_dir(directory).into_iter().flatten().flatten();
             let is_directory = |entry: &fs::DirEntry| entry.file_type().is_ok_and(|kind| kind.is_dir());
             entries.map(|entry| (entry.ino(), (entry.file_name(), is_directory(&entry)))).collect()
         })
@@ -63,12 +80,12 @@ impl Listings {
         for directory in std::iter::once(directory.to_owned()).chain(self.directories(directory)) {
             for (name, is_directory) in self.read(&directory).values() {
                 let path = directory.join(name);
-                let Some(about) = fs::symlink_metadata(&path).ok().filter(fs::Metadata::is_file) else { continue };
+                let Some(about) = watched::symlink_metadata(&path).ok().filter(fs::Metadata::is_file) else { continue };
                 let found = FoundFile::new(path, &about, watch);
                 if *is_directory || scan.present.contains(&found.id) || found.stamp.size <= log.mark.offset {
                     continue;
                 }
-                let begins_with = file::open(&found.path).and_then(|file| log.mark.is_prefix_of(&file, about.len()));
+                let begins_with = watched::open(&found.path).and_then(|file| log.mark.is_prefix_of(&file, about.len()));
                 // what cannot be read is no copy that could count
                 if begins_with.unwrap_or(false) {
                     copies.push(found);

@@ -20,6 +20,8 @@ mod listings;
 mod login;
 mod meter;
 mod names;
+mod notices;
+mod observations;
 mod open_files;
 mod pattern;
 mod resending;
@@ -30,7 +32,10 @@ mod state;
 mod tailer;
 mod usage_log;
 mod walk;
+mod watched;
 
+#[cfg(test)]
+mod age_test;
 #[cfg(test)]
 mod crash_test;
 #[cfg(test)]
@@ -39,6 +44,8 @@ mod files_test;
 mod fixture_test;
 #[cfg(test)]
 mod people_test;
+#[cfg(test)]
+mod race_test;
 #[cfg(test)]
 mod restore_test;
 #[cfg(test)]

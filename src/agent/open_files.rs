@@ -1,13 +1,13 @@
 //! Keeps files open, so that bytes appended between the last scan and a file's deletion can still be measured.
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::io;
 use std::path::Path;
 
 use rustix::process::{Resource, getrlimit};
 
-use super::file::{FileId, open};
+use super::file::{FileId, Stamp};
+use super::watched::{File, open};
 
 /// Maximum number of files kept open: those that grew most recently. More are rarely written to at the same time.
 const MAX_OPEN: u64 = 512;
@@ -20,6 +20,8 @@ struct OpenFile {
     grew_ms: u64,
     /// When it was first seen to be deleted.
     deleted_ms: Option<u64>,
+    /// Its metadata when it was counted last.
+    counted: Option<Stamp>,
 }
 
 /// The files that are kept open.
@@ -45,7 +47,7 @@ impl OpenFiles {
     /// A reader of the file that was found at `path`; `None` if it is no longer there.
     pub(super) fn reader(&self, id: FileId, path: &Path) -> io::Result<Option<File>> {
         if let Some(file) = self.get(id) {
-            return file.try_clone().map(Some);
+            return Ok(Some(file.clone()));
         }
         let file = match open(path) {
             Ok(file) => file,
@@ -59,7 +61,8 @@ impl OpenFiles {
 
     /// Keeps a file open that has grown. Beyond the limit, closes the one that has not grown for longest.
     pub(super) fn keep(&mut self, id: FileId, file: File, now_ms: u64) {
-        self.files.insert(id, OpenFile { file, grew_ms: now_ms, deleted_ms: None });
+        let counted = self.counted(id);
+        self.files.insert(id, OpenFile { file, grew_ms: now_ms, deleted_ms: None, counted });
         if self.files.len() > self.limit
             && let Some(oldest) = self.files.iter().min_by_key(|(_, open)| open.grew_ms).map(|(id, _)| *id)
         {
@@ -74,6 +77,19 @@ impl OpenFiles {
             // the clock may have been set
             now_ms.abs_diff(open.grew_ms) >= quiet_ms && now_ms.abs_diff(deleted_ms) >= quiet_ms
         })
+    }
+
+    /// A file's metadata when it was counted last.
+    pub(super) fn counted(&self, id: FileId) -> Option<Stamp> {
+        self.files.get(&id)?.counted
+    }
+
+    pub(super) fn set_counted(&mut self, id: FileId, stamp: Stamp) {
+        self.files.entry(id).and_modify(|open| open.counted = Some(stamp));
+    }
+
+    pub(super) fn retain(&mut self, keep: impl Fn(FileId) -> bool) {
+        self.files.retain(|id, _| keep(*id));
     }
 
     pub(super) fn close(&mut self, id: FileId) {

@@ -3,13 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use super::file::{FileId, Mark};
+use super::file::{FileId, Mark, Stamp};
 use super::state::{AgentState, Label, Step, Tracked};
 use crate::client::Row;
 
 /// Maximum number of missing files that are remembered, so that they do not count again when a disk is mounted again or
 /// a backup is restored. The clock does not matter: it may be wrong after a boot.
-const GONE_KEPT: usize = 100_000;
+pub(super) const GONE_KEPT: usize = 100_000;
+/// How many of the newest contents stay in any case: their copies may not have been found yet.
+const CONTENTS_KEPT: usize = 20_000;
 
 /// A scan in progress.
 #[derive(Debug)]
@@ -23,6 +25,8 @@ pub(super) struct ScanResult<'a> {
     pub(super) weight: u64,
     /// What was remembered in this scan, by the id of its content.
     pub(super) remembered: Vec<FileId>,
+    /// Of those contents that were truncated: the metadata of their file when it was counted last.
+    pub(super) truncated: BTreeMap<FileId, Stamp>,
     /// Files that exist, under any name.
     pub(super) present: BTreeSet<FileId>,
 }
@@ -37,6 +41,7 @@ impl<'a> ScanResult<'a> {
             rows: BTreeMap::new(),
             weight: 0,
             remembered: Vec::new(),
+            truncated: BTreeMap::new(),
             present,
         }
     }
@@ -46,6 +51,12 @@ impl<'a> ScanResult<'a> {
             Some(changed) => changed.as_ref(),
             None => self.state.files.get(&id),
         }
+    }
+
+    /// All files and contents.
+    pub(super) fn files(&self) -> impl Iterator<Item = (&FileId, &Tracked)> {
+        let unchanged = self.state.files.iter().filter(|(id, _)| !self.changed.contains_key(*id));
+        unchanged.chain(self.changed.iter().filter_map(|(id, tracked)| Some((id, tracked.as_ref()?))))
     }
 
     pub(super) fn put(&mut self, id: FileId, tracked: Tracked) {
@@ -89,14 +100,18 @@ impl<'a> ScanResult<'a> {
     /// Forgets the missing files that are too many.
     pub(super) fn forget_oldest_missing(&mut self) {
         let gone = self.state.files.iter().filter(|(_, tracked)| tracked.gone_ms.is_some());
-        let mut gone: Vec<(u64, FileId)> = gone.filter_map(|(id, _)| Some((self.file(*id)?.gone_ms?, *id))).collect();
-        if gone.len() > GONE_KEPT {
-            // files that were deleted for certain precede those whose disk may be mounted again
-            gone.sort_unstable_by_key(|(since, id)| (!id.is_content(), *since));
-            gone.truncate(gone.len() - GONE_KEPT);
-            tracing::debug!(files = gone.len(), "forgets deleted files: if they are restored, they count again");
-            gone.into_iter().for_each(|(_, id)| self.forget(id));
+        if gone.clone().count() <= GONE_KEPT {
+            return;
         }
+        let gone = gone.filter_map(|(id, _)| Some((self.file(*id)?.gone_ms?, *id)));
+        let (mut contents, mut files): (Vec<(u64, FileId)>, Vec<_>) = gone.partition(|(_, id)| id.is_content());
+        let excess = (contents.len() + files.len()).saturating_sub(GONE_KEPT);
+        contents.sort_unstable();
+        files.sort_unstable();
+        // files that were deleted for certain precede those whose disk may be mounted again
+        contents.truncate(contents.len().saturating_sub(CONTENTS_KEPT));
+        tracing::debug!(files = excess, "forgets deleted files: if they are restored, they count again");
+        contents.into_iter().chain(files).take(excess).for_each(|(_, id)| self.forget(id));
     }
 
     pub(super) fn count(&mut self, label: Label, bytes: u64) {

@@ -225,7 +225,14 @@ impl Meter {
                 tracing::error!(sequence = report.sequence, bytes, reason, "never counted: written to {REFUSED}");
                 Ok(true)
             }
-            Ok(false) => Ok(false),
+            Ok(false) => {
+                tracing::error!(
+                    sequence = report.sequence,
+                    reason,
+                    "{REFUSED} is full: move it away; the report waits"
+                );
+                Ok(false)
+            }
             Err(error) => self.give_up_or_wait(&error).map(|()| false),
         }
     }

@@ -32,6 +32,8 @@ const FORMAT: u8 = 1;
 const NEWER_FORMAT: u8 = 2;
 /// The file is compacted when it is larger than twice the state plus this many bytes.
 const GROWTH: u64 = 1 << 20;
+/// It is not compacted while more than this waits for the cluster: that would be one frame, too large to be read.
+const FRAME_WEIGHT: u64 = codec::VALUE_BYTES as u64 / 2;
 
 /// How many tracked files one frame holds when the whole state is written.
 const FILES_PER_FRAME: usize = 10_000;
@@ -155,7 +157,7 @@ impl Spool {
 
     /// Rewrites the file when most of it is obsolete.
     fn compact(&mut self) -> io::Result<()> {
-        if self.end < self.base * 2 + GROWTH {
+        if self.end < self.base * 2 + GROWTH || self.state.pending_weight() > FRAME_WEIGHT {
             return Ok(());
         }
         let bytes = encode_state(&self.state);

@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use super::config::Watch;
 use super::file::{FileId, Stamp};
 use super::pattern::Part;
+use super::watched;
 
 /// Maximum number of files that one agent measures; each uses about half a kilobyte of memory.
 pub(super) const FILES: usize = 1_000_000;
@@ -101,7 +102,7 @@ impl Walk {
         if watch.excludes(path) {
             return;
         }
-        let about = fs::metadata(path);
+        let about = watched::metadata(path);
         self.exists |= about.is_ok();
         match about {
             Ok(about) if about.is_file() => self.add(path, &about),
@@ -109,7 +110,7 @@ impl Walk {
                 for (name, kind) in self.entries(path) {
                     let below = path.join(name);
                     // links to directories are not followed
-                    if kind.is_symlink() && below.is_dir() {
+                    if kind.is_symlink() && watched::metadata(&below).is_ok_and(|about| about.is_dir()) {
                         continue;
                     }
                     self.take(watch, &below, depth + 1);
@@ -135,7 +136,7 @@ impl Walk {
 
     /// The entries of a directory, sorted by name.
     fn entries(&mut self, path: &Path) -> Vec<(OsString, fs::FileType)> {
-        let read = fs::read_dir(path).and_then(|entries| {
+        let read = watched::read_dir(path).and_then(|entries| {
             entries.map(|entry| entry.and_then(|entry| Ok((entry.file_name(), entry.file_type()?)))).collect()
         });
         match read {

@@ -9,7 +9,6 @@ mod line;
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::fs::File;
 use std::io;
 use std::path::PathBuf;
 
@@ -17,11 +16,11 @@ use memchr::{memchr, memchr_iter, memrchr};
 use serde::Deserialize;
 
 use super::config::{Existing, Watch};
-use super::file::{self, fill};
 use super::meter::{REPORT_BYTES, REPORT_ROWS, SLOT_MS};
 use super::scan_result::weight;
 use super::state::{AgentState, Label, LogId, LogPosition, Step};
 use super::walk::{Walk, walk};
+use super::watched::{self, File};
 use crate::codec::sha256::sha256;
 use line::Line;
 
@@ -84,6 +83,11 @@ fn key(watch: &Watch) -> String {
     format!("license usage in {}", watch.name)
 }
 
+/// Whether this is a watch's first scan, and what its logs hold does not count.
+fn skips(state: &AgentState, watch: &Watch) -> bool {
+    (state.after_loss || watch.existing == Existing::Skip) && !state.scanned_watches.contains(&key(watch))
+}
+
 impl UsageLogs {
     pub(super) fn new(watches: Vec<Watch>) -> UsageLogs {
         UsageLogs { watches, problems: BTreeMap::new() }
@@ -101,23 +105,25 @@ impl UsageLogs {
         let (mut reading, mut present, mut more) = (Reading::default(), BTreeSet::new(), false);
         let mut positions: BTreeMap<LogId, u64> = BTreeMap::new();
         let (mut shorter, mut whole) = (BTreeMap::new(), BTreeSet::new());
-        for found in files {
-            let watch = &self.watches[found.watch];
-            let skips =
-                !state.scanned_watches.contains(&key(watch)) && (state.after_loss || watch.existing == Existing::Skip);
+        // rotation may move what is to be skipped to a name that the first walk did not see
+        let again = self.watches.iter().any(|watch| skips(state, watch)).then_some(&self.watches);
+        for found in files.into_iter().chain(again.into_iter().flat_map(|watches| walk(watches).files)) {
             let mut read = || -> io::Result<()> {
-                let file = file::open(&found.path)?;
+                let file = watched::open(&found.path)?;
                 let Some(log) = log_id(&file)? else { return Ok(()) };
                 present.insert(log);
                 let before = state.logs.get(&log).map(|position| position.offset);
                 let from = positions.get(&log).copied().or(before);
                 let to = match from {
-                    None if skips => {
+                    None if skips(state, &self.watches[found.watch]) => {
                         let end = end_of_lines(&file)?;
+                        if log_id(&file)? != Some(log) {
+                            return Ok(());
+                        }
                         tracing::warn!(path = %found.path.display(), bytes = end, "the log had content: it does not count");
                         end
                     }
-                    from => reading.read(&file, from.unwrap_or_default(), now_ms, budget)?,
+                    from => reading.read(&file, log, from.unwrap_or_default(), now_ms, budget)?,
                 };
                 if file.metadata()?.len() < to {
                     shorter.insert(log, found.path.clone());
@@ -177,14 +183,16 @@ impl Reading {
     }
 
     /// Reads whole lines, and returns where the last one ends.
-    fn read(&mut self, file: &File, start: u64, now_ms: u64, budget: u64) -> io::Result<u64> {
+    fn read(&mut self, file: &File, log: LogId, start: u64, now_ms: u64, budget: u64) -> io::Result<u64> {
         if file.metadata()?.len() <= start {
             return Ok(start);
         }
         let (mut buffer, mut from) = (vec![0; CHUNK_BYTES], start);
         while !self.is_full(budget) {
-            let length = match fill(file, &mut buffer, from) {
-                Ok(length) => length,
+            let length = match file.fill(&mut buffer, from).and_then(|length| Ok((length, log_id(file)?))) {
+                Ok((length, now)) if now == Some(log) => length,
+                // truncated meanwhile: these may be lines of the next log
+                Ok(_) => break,
                 // what was read before the error counts
                 Err(_) if from > start => break,
                 Err(error) => return Err(error),
@@ -281,7 +289,7 @@ impl Reading {
 /// What identifies the log: its first line. `None` if that is not complete yet.
 fn log_id(file: &File) -> io::Result<Option<LogId>> {
     let mut buffer = vec![0; 64 << 10];
-    let length = fill(file, &mut buffer, 0)?;
+    let length = file.fill(&mut buffer, 0)?;
     let Some(end) = memchr(b'\n', &buffer[..length]) else { return Ok(None) };
     Ok(sha256(&[&buffer[..end]]).first_chunk().copied())
 }
@@ -292,7 +300,7 @@ fn end_of_lines(file: &File) -> io::Result<u64> {
     let mut buffer = vec![0; CHUNK_BYTES];
     while end > 0 {
         let begin = end.saturating_sub(CHUNK_BYTES as u64);
-        let length = fill(file, &mut buffer, begin)?;
+        let length = file.fill(&mut buffer, begin)?;
         if let Some(last) = memrchr(b'\n', &buffer[..length]) {
             return Ok(begin + last as u64 + 1);
         }
