@@ -10,6 +10,7 @@ pub mod revocation;
 pub mod stack;
 pub mod state;
 pub mod term;
+pub mod validity;
 pub mod warning;
 
 use std::sync::Arc;
