@@ -49,7 +49,7 @@ impl Visit {
         let identity = api.get(Url::api("whoami")).await?;
         let view = replica.view(Consistency::Stale, deadline).await.map_err(|error| Problem::of(&api.head, error))?;
         let now = Timestamp::from_millisecond(view.state.now.0.cast_signed()).unwrap_or_default();
-        let clock = Clock { now, zone: zone_or_utc(&view.state.settings.zone) };
+        let clock = Clock { now, zone: zone_or_utc(&view.state.settings.zone), calendar: view.state.calendar };
         let cluster = view.state.cluster_name.to_string();
         Ok(Visit { identity, clock, age: (!is_fresh).then_some(view.age), record: None, cluster, api })
     }

@@ -22,7 +22,7 @@ use super::job::{self, Job};
 use super::ledger::known_rules;
 use super::license::stack;
 use super::license::warning;
-use super::license::{Format, LicenseId};
+use super::license::{Format, License, LicenseId};
 use super::name::{Hash, Map, Name, Set, SlaveId};
 use super::origin::ORIGINS;
 use super::pool::PoolUid;
@@ -35,6 +35,7 @@ use super::slave::Slave;
 use super::slave::table::Slaves;
 use super::state::State;
 use super::time::{Day, Moment};
+use super::usage::late::DayQuotas;
 use super::usage::report_ids::ReportIds;
 use crate::codec::sha256::Hasher;
 use crate::codec::{self, Malformed};
@@ -89,6 +90,12 @@ enum Chunk {
     /// Absent while there is neither a schedule nor a backup.
     Backups(Box<Backups>),
     Ancestors(Vec<Ancestor>),
+    /// Licenses that expired today and were removed.
+    RemovedToday(Vec<Arc<License>>),
+    /// The quotas of a day that takes late reports.
+    LateQuotas(Day, Arc<DayQuotas>),
+    /// When pools were deleted.
+    DeletedPools(Vec<(PoolUid, Day)>),
 }
 
 /// Seat data without the large collections.
@@ -170,9 +177,18 @@ pub fn encode_chunks(state: &State) -> impl Iterator<Item = Vec<u8>> + '_ {
     let chunks = frame.chain(slaves).chain(users).chain(ids).chain(tokens).chain(intents).chain(keys);
     let chunks = chunks.chain(seats).chain(groups).chain(members).chain(accounts).chain(job_state).chain(jobs);
     let chunks = chunks.chain(policies).chain(revoked).chain(series).chain(issues).chain(locks).chain(unlocked);
-    let chunks = chunks.chain(resets).chain(times_set).chain(backups).chain(ancestors).chain(end);
+    let chunks =
+        chunks.chain(resets).chain(times_set).chain(backups).chain(ancestors).chain(day_chunks(state)).chain(end);
     let format = if state.rules >= ORIGINS { UPGRADED_FORMAT } else { CHUNK_FORMAT };
     chunks.map(move |chunk| codec::encode(format, &chunk))
+}
+
+/// What days still need of licenses and pools that have changed. There is none of it before rules 7.
+fn day_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
+    let removed = chunked(state.licensing.removed_today.iter(), |part| Chunk::RemovedToday(part.cloned().collect()));
+    let quotas = state.usage.late_quotas.iter().map(|(day, quotas)| Chunk::LateQuotas(*day, Arc::clone(quotas)));
+    let deleted = chunked(state.pools.deleted_on.clone().into_iter(), |part| Chunk::DeletedPools(part.collect()));
+    removed.chain(quotas).chain(deleted)
 }
 
 /// Whether an encoded chunk holds slaves or the ids of their reports. Only its format and its variant are read.
@@ -295,6 +311,9 @@ fn load(state: &mut State, chunk: Chunk) {
         Chunk::TimesSet(times) => state.times_set = times,
         Chunk::Backups(backups) => state.backups = Arc::new(*backups),
         Chunk::Ancestors(ancestors) => Arc::make_mut(&mut state.ancestors).extend(ancestors),
+        Chunk::RemovedToday(licenses) => Arc::make_mut(&mut state.licensing.removed_today).extend(licenses),
+        Chunk::LateQuotas(day, quotas) => state.usage.late_quotas.extend([(day, quotas)]),
+        Chunk::DeletedPools(pools) => state.pools.deleted_on.extend(pools),
         Chunk::Revoked(revoked) => state.licensing.revoked.extend(revoked),
         Chunk::RevokedSeries(series) => state.licensing.revoked_series.extend(series),
         Chunk::Issues(issues) => {
@@ -370,7 +389,10 @@ fn load_seats(seats: &mut Seats, chunk: Chunk) {
         | Chunk::AdminResets(_)
         | Chunk::TimesSet(_)
         | Chunk::Backups(_)
-        | Chunk::Ancestors(_) => {}
+        | Chunk::Ancestors(_)
+        | Chunk::RemovedToday(_)
+        | Chunk::LateQuotas(..)
+        | Chunk::DeletedPools(_) => {}
     }
 }
 

@@ -236,7 +236,7 @@ pub enum CommandKind {
     RemoveNode,
     /// [`Command::Mark`]
     Mark,
-    /// A license began or ended.
+    /// A license expired; before rules 7, also that one started.
     ExpireLicense,
     /// [`SeatCommand::Checkout`]
     TakeSeat,
@@ -290,6 +290,8 @@ pub enum CommandKind {
     Backup,
     /// [`Command::RestoreCluster`]
     RestoreCluster,
+    /// A license started.
+    StartLicense,
 }
 
 /// Which of the two chains a record belongs to.
@@ -312,6 +314,7 @@ impl CommandKind {
         match self {
             CommandKind::PassTime | CommandKind::ReportUsage | CommandKind::Mark | CommandKind::KeepSeat => Class::Bulk,
             CommandKind::CloseDay
+            | CommandKind::StartLicense
             | CommandKind::ExpireLicense
             | CommandKind::InitCluster
             | CommandKind::ChangeSettings
@@ -403,6 +406,7 @@ impl CommandKind {
             CommandKind::JoinNode => "join_node",
             CommandKind::RemoveNode => "remove_node",
             CommandKind::Mark => "mark",
+            CommandKind::StartLicense => "start_license",
             CommandKind::ExpireLicense => "expire_license",
             CommandKind::TakeSeat => "take_seat",
             CommandKind::KeepSeat => "keep_seat",

@@ -7,7 +7,7 @@ use super::command::CommandKind;
 use super::event::Event;
 use super::job::JobEvent;
 use super::seat::event::SeatEvent;
-use super::state::State;
+use super::state::{RULES_7, State};
 use super::time::{Moment, NEVER, Stamp};
 use super::usage::day;
 use super::{job, license, seat};
@@ -43,7 +43,8 @@ pub(super) fn next(state: &State, stamp: &Stamp, budget: usize) -> Option<(Comma
     if budget >= LICENSE_COST
         && let Some(events) = license::due(state, licenses_to, stamp.at)
     {
-        return Some((CommandKind::ExpireLicense, events));
+        let starts = state.rules >= RULES_7 && matches!(events[..], [Event::LicenseStarted { .. }, ..]);
+        return Some((if starts { CommandKind::StartLicense } else { CommandKind::ExpireLicense }, events));
     }
     if day_has_ended {
         let mut events = vec![day::close(state, &stamp.calendar)];

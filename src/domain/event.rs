@@ -370,7 +370,7 @@ pub struct DayTotals {
 pub struct DayUse {
     /// Bytes used.
     pub used_bytes: u64,
-    /// Bytes allowed when the day ended.
+    /// The day's quota, in bytes.
     pub quota_bytes: u64,
 }
 

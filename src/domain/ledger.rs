@@ -15,7 +15,7 @@ use super::origin::Details;
 use super::record::{Decided, Outcome, Record, Stored};
 use super::refusal::Refusal;
 use super::slave::table::PREFETCHED;
-use super::state::{NEWEST_RULES, State};
+use super::state::{NEWEST_RULES, RULES_7, State};
 use super::time::{Moment, Stamp};
 use super::usage::report::CountedReport;
 use super::usage::{apply, batch};
@@ -65,13 +65,7 @@ impl Ledger {
         mut each: impl FnMut(&State, Applied, &[CountedReport<'_>]),
     ) {
         let mut stamp = self.valid_stamp(stamp);
-        let mut budget = deadline::PER_BATCH;
-        while let Some((kind, events)) = pass_time(&self.state, &stamp, budget) {
-            budget = budget.saturating_sub(deadline::cost(&events));
-            let record = self.system_record(stamp.at, kind, events);
-            let applied = self.commit(record, &[]);
-            each(&self.state, applied, &[]);
-        }
+        let budget = self.handle_deadlines(&stamp, deadline::PER_BATCH, |state, applied| each(state, applied, &[]));
         let (mut intents, mut chunk) = (intents.into_iter(), Vec::new());
         while take_chunk(&mut intents, &mut chunk) {
             self.state.slaves.prefetch(chunk.iter().filter_map(only_slave_of));
@@ -101,14 +95,36 @@ impl Ledger {
         }
     }
 
+    /// Handles all deadlines up to `stamp`, for a reader who asks about a moment without records, as in an outage. The
+    /// journal's position stays, and no seat is granted.
+    pub fn look_ahead(&mut self, stamp: &Stamp, each: impl FnMut(&State, Applied)) {
+        let heads = self.state.heads;
+        self.handle_deadlines(&self.valid_stamp(stamp), usize::MAX, each);
+        self.state.heads = heads;
+    }
+
+    /// Records the deadlines up to `stamp`. Returns what is left of the budget.
+    fn handle_deadlines(&mut self, stamp: &Stamp, mut budget: usize, mut each: impl FnMut(&State, Applied)) -> usize {
+        while let Some((kind, events)) = pass_time(&self.state, stamp, budget) {
+            budget = budget.saturating_sub(deadline::cost(&events));
+            let record = self.system_record(stamp.at, kind, events);
+            let applied = self.commit(record, &[]);
+            each(&self.state, applied);
+        }
+        budget
+    }
+
     /// The stamp as it counts: time never goes back by itself. A stamp that was made before an administrator set the
-    /// time would undo that, and is replaced.
+    /// time would undo that, and is replaced. A new time zone does not move the open day.
     fn valid_stamp(&self, stamp: &Stamp) -> Stamp {
         let State { now, calendar, times_set, .. } = self.state;
         if stamp.times_set < times_set {
             return Stamp { at: now, calendar, times_set };
         }
-        Stamp { at: stamp.at.max(now), ..*stamp }
+        let at = stamp.at.max(now);
+        let calendar =
+            if self.state.rules >= RULES_7 { calendar.continued(at, &stamp.calendar) } else { stamp.calendar };
+        Stamp { at, calendar, ..*stamp }
     }
 
     /// Applies a stored record again.

@@ -99,7 +99,7 @@ pub fn evolve(state: &mut State, event: &Event) {
             cluster::initialized(state, cluster_id, name, settings, calendar, *rules);
         }
         Event::SettingsChanged { settings } => state.settings = settings.clone(),
-        Event::RulesAdopted { rules } => state.rules = *rules,
+        Event::RulesAdopted { rules } => cluster::upgraded(state, *rules),
         Event::KeyTrusted { key } => license::issuer_key::trusted(state, key),
         Event::KeyDistrusted { key } => license::issuer_key::distrusted(state, key),
         Event::LicenseInstalled { license } => license::installed(state, license),
@@ -121,10 +121,7 @@ pub fn evolve(state: &mut State, event: &Event) {
         }
         Event::GapClosed { slave, epoch, range } => usage::apply::gap_closed(state, slave, epoch, *range),
         Event::EpochClosed { slave, epoch } => usage::apply::epoch_closed(state, slave, epoch),
-        Event::DayClosed(closed) => {
-            usage::day::closed(state, closed);
-            seat::day_closed(state, closed.calendar.today);
-        }
+        Event::DayClosed(closed) => day_closed(state, closed),
         Event::CalendarChanged { calendar } => state.calendar = *calendar,
         Event::SlaveEdited { slave, label } => slave::edited(state, slave, label),
         Event::SlaveForgotten { slave } => slave::forgotten(state, slave),
@@ -164,4 +161,10 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::ClusterRestored(restored) => cluster::restore::restored(state, restored),
     }
     license::warning::refresh_after(state, event);
+}
+
+fn day_closed(state: &mut State, closed: &event::DayClosed) {
+    seat::history::keep_counts(state);
+    usage::day::closed(state, closed);
+    seat::day_closed(state, closed.day);
 }

@@ -7,7 +7,7 @@ use super::license::stack::{DayCounter, POOLABLE_GROUP, group_of_stack};
 use super::name::{Map, Name, Set, SlaveId, check_name, check_new_name, check_text};
 use super::refusal::Refusal;
 use super::slave::spelling;
-use super::state::State;
+use super::state::{RULES_7, State};
 use super::time::{Day, Moment};
 
 /// A pool's number: never reused within a cluster, so that history survives a deleted name.
@@ -73,6 +73,9 @@ pub struct Pools {
     pub by_slave: Map<SlaveId, Set<Name>>,
     /// For each stack: its pool for all slaves.
     pub catch_all: Map<Name, Name>,
+    /// When pools were deleted, since rules 7. Their history stays for as long as a kept day may name them.
+    #[serde(skip)]
+    pub deleted_on: Map<PoolUid, Day>,
     /// Existing pools with enough warnings for a violation, and their stacks. Derived from pools, stacks and days.
     #[serde(skip)]
     pub violating: Map<PoolUid, Name>,
@@ -142,6 +145,16 @@ pub(super) struct NewPool<'a> {
 }
 
 impl Pool {
+    /// Its part of a stack with this quota. `MAX` is what the [sized pools](sized_sums) leave. No pool has more than
+    /// its stack.
+    #[must_use]
+    pub fn share_of(&self, stack_bytes: u64, sized: &Map<Name, u64>) -> u64 {
+        match self.quota {
+            Quota::Max => stack_bytes.saturating_sub(sized.get(&self.stack).copied().unwrap_or_default()),
+            Quota::Bytes(bytes) => bytes.min(stack_bytes),
+        }
+    }
+
     /// Whether nobody has edited it since it was created automatically: for all slaves, without a fixed size.
     pub(super) fn is_untouched(&self) -> bool {
         let automatic = *self.name == *format!("{AUTOMATIC_PREFIX}{}", self.stack);
@@ -312,15 +325,10 @@ pub fn sized_sums(state: &State) -> Map<Name, u64> {
     sums
 }
 
-/// What a pool may use today. `MAX` is what the sized pools leave. No pool has more than its stack, which has 0 when it
-/// is expired.
+/// What a pool may use today.
 #[must_use]
 pub fn effective_quota(state: &State, pool: &Pool, sized: &Map<Name, u64>) -> u64 {
-    let stack = state.licensing.stacks.get(&pool.stack).map_or(0, |stack| stack.quota_bytes);
-    match pool.quota {
-        Quota::Max => stack.saturating_sub(sized.get(&pool.stack).copied().unwrap_or_default()),
-        Quota::Bytes(bytes) => bytes.min(stack),
-    }
+    pool.share_of(state.licensing.stacks.get(&pool.stack).map_or(0, |stack| stack.quota_bytes), sized)
 }
 
 pub(super) fn created(state: &mut State, fresh: &NewPool<'_>) {
@@ -359,6 +367,9 @@ pub(super) fn deleted(state: &mut State, name: &Name) {
     let used_bytes = pool.used.on(state.calendar.today);
     if used_bytes > 0 {
         state.usage.today.pools.insert(pool.uid, DayUse { used_bytes, quota_bytes });
+    }
+    if state.rules >= RULES_7 {
+        state.pools.deleted_on.insert(pool.uid, state.calendar.today);
     }
     state.pools.names.remove(&pool.uid);
     state.pools.violating.remove(&pool.uid);

@@ -140,6 +140,27 @@ impl Calendar {
         self.today.back(LATE_DAYS as u32)
     }
 
+    /// The closed days that take late reports, each with its start and its end.
+    pub fn late_days(&self) -> impl Iterator<Item = (Day, Moment, Moment)> {
+        self.starts.windows(2).zip(1..).map(|(pair, back)| (self.today.back(back), pair[1], pair[0]))
+    }
+
+    /// The calendar at `at`, for which a leader computed `next`, perhaps in another time zone. Days that have begun
+    /// keep their start and their end, and the following day begins where the open one ends.
+    #[must_use]
+    pub fn continued(&self, at: Moment, next: &Calendar) -> Calendar {
+        if at < self.ends || next.today <= self.today {
+            return *self;
+        }
+        let passed = (next.today.0 - self.today.0) as usize;
+        let starts = std::array::from_fn(|back| match back.checked_sub(passed) {
+            Some(known) => self.starts[known],
+            None if back + 1 == passed => self.ends,
+            None => next.starts[back].max(self.ends),
+        });
+        Calendar { starts, ..*next }
+    }
+
     /// The day that holds `moment`: today or one of the last [`LATE_DAYS`]; `None` if older. A moment after
     /// `ends` (a slave's clock runs ahead) counts as today.
     #[must_use]

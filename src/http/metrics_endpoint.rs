@@ -35,7 +35,7 @@ const SERIES: usize = 1_000;
 const MESSAGES: usize = 10_000;
 
 /// Serves the metrics without checking credentials.
-pub(super) async fn serve(state: &ServerState, head: &Head) -> Reply {
+pub async fn serve(state: &ServerState, head: &Head) -> Reply {
     if head.method != Method::GET && head.method != Method::HEAD {
         let wrong = BadRequest::WrongMethod { allow: "GET, HEAD".to_owned() };
         return Language::Native.error(head, &ApiError::BadRequest(wrong));

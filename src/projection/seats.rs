@@ -1,12 +1,13 @@
 //! Seats: the types, who holds a seat, and who waits. All data of one response comes from one state.
 
+use crate::domain::license::entitlement::Entitlement;
 use crate::domain::name::Name;
 use crate::domain::seat::history::SeatDay;
 use crate::domain::seat::rules::Principal;
 use crate::domain::seat::state::{Reservation, Tally};
 use crate::domain::seat::types::SeatType;
 use crate::domain::seat::{QueueEntry, Session, queue};
-use crate::domain::state::State;
+use crate::domain::state::{RULES_7, State};
 use crate::domain::time::Day;
 
 /// A seat type and how much of it is in use.
@@ -90,9 +91,15 @@ pub fn reservations<'a>(state: &'a State, product: &Name) -> impl Iterator<Item 
     state.seats.reservations_of(product)
 }
 
-/// Statistics of a type for the days from `from` to `to`, oldest first. Days on which nothing happened are left out.
-pub fn days<'a>(state: &'a State, product: &Name, from: Day, to: Day) -> impl Iterator<Item = (Day, &'a SeatDay)> + 'a {
+/// Statistics of a type for the days from `from` to `to`, oldest first. Days without use are left out.
+pub fn days<'a>(state: &'a State, product: &Name, from: Day, to: Day) -> impl Iterator<Item = (Day, SeatDay)> + 'a {
     let seat_type = product.clone();
     let all = state.seats.days.range((from, Name::default())..).take_while(move |((day, _), _)| *day <= to);
-    all.filter(move |((_, name), _)| *name == seat_type).map(|((day, _), statistics)| (*day, statistics))
+    all.filter(move |((_, name), _)| *name == seat_type).map(move |((day, name), statistics)| {
+        let mut statistics = *statistics;
+        if *day == state.calendar.today && state.rules >= RULES_7 {
+            statistics.count = Entitlement::today(state).seats().remove(name).unwrap_or(0);
+        }
+        (*day, statistics)
+    })
 }

@@ -5,7 +5,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::domain::name::{Map, SlaveId};
 use crate::domain::slave::table::Slaves;
+use crate::domain::state::State;
 use crate::domain::time::Day;
+use crate::domain::usage::day::first_kept;
 
 /// Most slaves of which a closed day is kept: copying them takes a few milliseconds.
 pub const SLAVES_PER_DAY: usize = 10_000;
@@ -29,6 +31,18 @@ impl SlaveDays {
         }
     }
 
+    /// Keeps the same days as the state. Those without use that take late reports begin empty.
+    pub(super) fn keep_days_of(&mut self, state: &State) {
+        while let Some(day) = self.0.get_min().map(|(day, _)| *day).filter(|day| *day < first_kept(state)) {
+            self.0.remove(&day);
+        }
+        for (day, ..) in state.calendar.late_days() {
+            if state.usage.days.get(&day).is_none_or(|totals| totals.bytes == 0) {
+                self.0.entry(day).or_default();
+            }
+        }
+    }
+
     /// Forgets the days from here on, because some of their bytes got other dates.
     pub(super) fn forget_from(&mut self, day: Day) {
         while let Some(last) = self.0.get_max().map(|(last, _)| *last).filter(|last| *last >= day) {
@@ -38,9 +52,12 @@ impl SlaveDays {
 
     /// Adds a late report to its day.
     pub(super) fn add_late(&mut self, day: Day, slave: &str, bytes: u64) {
-        if let Some(slaves) = self.0.get_mut(&day) {
+        if let Some(slaves) = self.0.get_mut(&day).filter(|_| bytes > 0) {
             let sum = slaves.entry(slave.into()).or_default();
             *sum = sum.saturating_add(bytes);
+            if slaves.len() > SLAVES_PER_DAY {
+                self.0.remove(&day);
+            }
         }
     }
 

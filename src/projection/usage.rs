@@ -10,7 +10,7 @@ use crate::domain::event::{DayTotals, Event};
 use crate::domain::name::{Map, Name, text_hash};
 use crate::domain::record::{Outcome, Record};
 use crate::domain::slave::ReportStatus;
-use crate::domain::state::State;
+use crate::domain::state::{RULES_7, State};
 use crate::domain::time::{Day, WrongDays};
 use crate::domain::usage::report::{CodedText, CountedReport, RowRef};
 use crate::domain::usage::{self, day};
@@ -157,10 +157,13 @@ impl UsageHistory {
     /// Keeps what the state counts itself, if this record ends an hour or a day. `state` is the one after the record.
     pub fn read_counters(&mut self, record: &Record, state: &State) {
         self.hours.follow(record, state);
-        if let Outcome::Done(events) = &record.outcome
-            && let [Event::DayClosed(closed)] | [Event::DayClosed(closed), Event::DaySettled { .. }, ..] = &events[..]
-        {
-            self.slaves.close(closed.day, &state.slaves, self.retention_days as usize);
+        let Outcome::Done(events) = &record.outcome else { return };
+        if let [Event::DayClosed(closed)] | [Event::DayClosed(closed), Event::DaySettled { .. }, ..] = &events[..] {
+            let most = if state.rules >= RULES_7 { usize::MAX } else { self.retention_days as usize };
+            self.slaves.close(closed.day, &state.slaves, most);
+        }
+        if state.rules >= RULES_7 && matches!(events[..], [Event::DayClosed(_) | Event::RulesAdopted { .. }, ..]) {
+            self.slaves.keep_days_of(state);
         }
     }
 

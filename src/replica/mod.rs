@@ -37,6 +37,7 @@ mod released_test;
 
 pub use apply::flusher::Pace;
 pub use backup::BackupFiles;
+pub use cluster::calendar::next_calendar;
 pub use cluster::zone::{is_zone, zone_or_utc};
 pub use handle::Cluster;
 pub use phase::Phase;

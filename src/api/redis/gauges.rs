@@ -27,7 +27,7 @@ pub fn gauges(text: &mut Exposition, state: &State) {
     text.gauge(metrics::BDB_SHARDS_USED, used.map(|(kind, used)| (vec!["all", cluster, kind], value(used))));
     let days = license.map(|license| {
         let days = |from: u64, to: u64| value(to.saturating_sub(from) / DAY_MS);
-        let left = if license.expires >= state.now {
+        let left = if license.ends(state) >= state.now {
             days(state.now.0, license.expires.0)
         } else {
             -1.0 - days(license.expires.0, state.now.0)

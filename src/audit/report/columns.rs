@@ -28,8 +28,8 @@ const GRANTED: Column = ("granted", "Requests that got a seat at once.");
 const SERVED: Column = ("served", "Requests that waited in the queue and then got a seat. They are no denials.");
 const TRUE_DENIALS: Column = (
     "true_denials",
-    "Requests that were refused because no seat or too few workers were free or the licenses had ended, and those that \
-     left the queue without a seat. Each new attempt counts.",
+    "Requests that were refused because no seat or too few workers were free, the licenses had ended or allowed no \
+     more users at once, and those that left the queue without a seat. Each new attempt counts.",
 );
 const BY_RULE: Column = (
     "refused_by_rule",
@@ -46,8 +46,8 @@ pub(super) static STACKS: Layout = Layout {
         ("total_bytes", "The sum of the bytes used on all days."),
         ("peak_day", "The first day with the highest use."),
         ("peak_bytes", "Bytes used on that day."),
-        ("quota_bytes", "The quota at the end of that day."),
-        ("days_over", "Days on which more was used than the quota at their end, also if the warning was reset later."),
+        ("quota_bytes", "The quota of that day."),
+        ("days_over", "Days on which more was used than their quota, also if the warning was reset later."),
         ("over_bytes", "The sum of what these days used beyond their quota. Other days do not make up for it."),
     ],
 };
@@ -59,7 +59,7 @@ pub(super) static SEATS: Layout = Layout {
     columns: &[
         TYPE,
         ("peak_day", "The first day on which most seats were held."),
-        ("seats", "Seats that licenses granted at the end of that day."),
+        ("seats", "Seats that licenses granted for that day."),
         PEAK_HELD,
         PEAK_WORKERS,
         GRANTED,
@@ -83,6 +83,26 @@ pub(super) static LICENSES: Layout = Layout {
         ("from", "Since when it counted: installed, begun, and signed by a trusted key. In UTC."),
         ("until", "When it ceased to count, or else when it will expire. Empty: never."),
         ("ended", "Why it ceased to count. Empty if it still counted when the report was made."),
+        ("key", "The id of the issuer key that signed it. Empty for a built-in license."),
+    ],
+};
+
+pub(super) static CORRECTIONS: Layout = Layout {
+    file: "corrections.csv",
+    title: "Days recorded with a wrong quota",
+    printed: PRINTED,
+    columns: &[
+        DAY,
+        ("of", "The stack or seat type, or accounts. The pools of such a stack had their share of the wrong quota."),
+        ("unit", "What the numbers count."),
+        ("used", "Bytes used on the day, or most seats taken at one moment."),
+        (
+            "recorded",
+            "What the other tables show as allowed. Before rules 7, a license did not count for the day of its expiry, \
+             and a day that was closed or reported late got the quota of that later time.",
+        ),
+        ("licensed", "What the licenses allowed for the day."),
+        ("over", "What was used beyond that."),
     ],
 };
 
@@ -127,8 +147,8 @@ pub(super) static STACK_DAYS: Layout = Layout {
         USED,
         (
             "quota_bytes",
-            "Bytes that the stack's licenses allowed at the end of the day; if all its use was reported late, when the \
-             first report came.",
+            "Bytes that the stack's licenses allowed for the day: the largest sum that was valid at its end, or just \
+             before an expiry within it. corrections.csv lists exceptions.",
         ),
         OVER,
         STATUS,
@@ -144,7 +164,7 @@ pub(super) static POOL_DAYS: Layout = Layout {
         DAY,
         ("pool_number", "The pool's number, which no other pool ever gets. A pool that used nothing has no row."),
         USED,
-        ("quota_bytes", "The pool's share of its stack at the end of the day, or when it was deleted."),
+        ("quota_bytes", "The pool's share of its stack's quota, as of the end of the day or when it was deleted."),
         OVER,
         ("pool", "The pool's name. The operator makes pools: one can be over while its stack is not."),
         STACK,
@@ -158,7 +178,7 @@ pub(super) static SEAT_DAYS: Layout = Layout {
     columns: &[
         DAY,
         TYPE,
-        ("seats", "Seats that licenses granted at the end of the day."),
+        ("seats", "Seats that licenses granted for the day, by the same rule as a stack's quota."),
         PEAK_HELD,
         PEAK_WORKERS,
         GRANTED,
@@ -174,7 +194,7 @@ pub(super) static ACCOUNT_DAYS: Layout = Layout {
     printed: PRINTED,
     columns: &[
         DAY,
-        ("seats", "Accounts that licenses granted at the end of the day. A day without such a license has no row."),
+        ("seats", "Accounts that licenses granted for the day. A day without such a license has no row."),
         ("soft_seats", "Accounts that they tolerated beyond these."),
         (
             "peak_accounts",

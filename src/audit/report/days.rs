@@ -1,16 +1,19 @@
 //! The days of a report: volume, seats and accounts, collected from audit records.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use super::table::Table;
 use super::{Scope, columns};
 use crate::domain::account::license;
 use crate::domain::event::{DayTotals, DayUse, Event};
+use crate::domain::license::entitlement::Entitlement;
 use crate::domain::name::{Map, Name};
 use crate::domain::pool::PoolUid;
+use crate::domain::seat::event::{EndCause, SeatEvent};
 use crate::domain::seat::state::Tally;
-use crate::domain::state::State;
-use crate::domain::time::{Day, WrongDays};
+use crate::domain::state::{RULES_7, State};
+use crate::domain::time::{Day, Moment, WrongDays};
 use crate::domain::usage::day;
 
 /// Whether a day's volume can still change.
@@ -41,7 +44,7 @@ impl Status {
 /// The use of a seat type on a day, or on several.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct SeatUse {
-    seats: u64,
+    pub(super) seats: u64,
     pub(super) peak_held: u64,
     peak_workers: u64,
     granted: u64,
@@ -81,11 +84,21 @@ pub(super) struct DayFacts {
     /// The quotas of the active group's stacks, also of those that used nothing.
     quotas: BTreeMap<Name, u64>,
     pub(super) seats: BTreeMap<Name, SeatUse>,
-    account_seats: Option<license::Seats>,
-    peak_accounts: u64,
+    pub(super) account_seats: Option<license::Seats>,
+    pub(super) peak_accounts: u64,
 }
 
 impl DayFacts {
+    /// Replaces what licenses grant at the moment with what they granted for the day.
+    fn entitle(&mut self, licenses: &Entitlement<'_>) {
+        let quotas = licenses.quotas();
+        self.quotas.iter_mut().for_each(|(stack, quota)| *quota = quotas.get(stack).copied().unwrap_or(0));
+        for (product, count) in licenses.seats() {
+            self.seats.entry(product).or_default().seats = count;
+        }
+        self.account_seats = licenses.accounts();
+    }
+
     pub(super) fn stacks(&self) -> BTreeMap<&Name, DayUse> {
         let idle = self.quotas.iter().map(|(stack, quota)| (stack, DayUse { used_bytes: 0, quota_bytes: *quota }));
         let mut stacks: BTreeMap<&Name, DayUse> = idle.collect();
@@ -100,8 +113,12 @@ pub(super) struct Days {
     /// The days that the state has at the report's position, with all late reports so far.
     retained: Map<Day, DayTotals>,
     period: Period,
-    /// What was held when the open day began.
+    /// What was held when the open day began, if that was before rules 7. Since then the state counts it.
     carried: Map<Name, Tally>,
+    /// The last record that closed a day.
+    closed_by: u64,
+    /// When the cluster was restored, if that was since then.
+    restored_at: Moment,
     peak_accounts: u64,
 }
 
@@ -109,6 +126,8 @@ pub(super) struct Days {
 #[derive(Default)]
 pub(super) struct Period {
     pub(super) days: BTreeMap<Day, DayFacts>,
+    /// The days between a backup and its restore.
+    pub(super) lost: Vec<Range<Day>>,
     /// Name and stack of every pool that there ever was.
     pools: BTreeMap<PoolUid, [String; 2]>,
 }
@@ -125,7 +144,15 @@ pub(super) fn totals_in(event: &Event) -> Option<(Day, &DayTotals)> {
 impl Days {
     pub(super) fn new(from: Day, state: &State) -> Days {
         let retained = state.usage.days.update(state.calendar.today, day::totals(state));
-        Days { from, retained, period: Period::default(), carried: Map::new(), peak_accounts: 0 }
+        Days {
+            from,
+            retained,
+            period: Period::default(),
+            carried: Map::new(),
+            closed_by: 0,
+            restored_at: Moment(0),
+            peak_accounts: 0,
+        }
     }
 
     /// Takes an event, with the state before it.
@@ -137,16 +164,35 @@ impl Days {
             }
             Event::DayClosed(closed) => {
                 self.close(state, closed.totals.bytes);
+                self.closed_by = seq;
+                if std::mem::take(&mut self.restored_at) >= state.calendar.ends {
+                    self.period.lost.push(closed.day..closed.calendar.today);
+                }
                 if closed.day >= closed.calendar.oldest() {
                     status = Status::AsClosed;
                 }
+            }
+            Event::ClusterRestored(restored) => self.restored_at = restored.now,
+            Event::Seat(SeatEvent::Ended { ids, cause: EndCause::LeaseEndedEarlier }) => {
+                self.count_unserved(state, ids)
             }
             Event::TimeSet { wrong: Some(wrong), .. } => self.redate(*wrong),
             _other => {}
         }
         if let Some((day, totals)) = totals_in(event).filter(|(day, _)| *day >= self.from) {
             let facts = self.period.days.entry(day).or_default();
-            (facts.totals, facts.record, facts.status) = (totals.clone(), Some(seq), status);
+            // An upgrade settles days, too. Its record names a person, so a report cannot show it.
+            let record =
+                if seq == self.closed_by { Some(seq) } else { facts.record.filter(|_| facts.totals == *totals) };
+            (facts.totals, facts.record, facts.status) = (totals.clone(), record, status);
+        }
+    }
+
+    /// Counts clients whose place in the queue ended before the open day on the day that they waited, as the state does.
+    fn count_unserved(&mut self, state: &State, ids: &[u64]) {
+        let Some(facts) = self.period.days.values_mut().next_back() else { return };
+        for entry in ids.iter().filter_map(|id| state.seats.queue_entries.get(id)) {
+            facts.seats.entry(entry.product.clone()).or_default().true_denials += 1;
         }
     }
 
@@ -157,7 +203,8 @@ impl Days {
 
     fn close(&mut self, state: &State, bytes: u64) {
         let (today, seats) = (state.calendar.today, &state.seats);
-        let carried = std::mem::replace(&mut self.carried, seats.tallies.clone());
+        let held = if state.rules >= RULES_7 { Map::new() } else { seats.tallies.clone() };
+        let carried = std::mem::replace(&mut self.carried, held);
         let peak_accounts = std::mem::take(&mut self.peak_accounts);
         if today < self.from {
             return;
@@ -178,7 +225,7 @@ impl Days {
             (product.clone(), used)
         });
         let active = state.licensing.stacks.values().filter(|stack| stack.group == state.licensing.active_group);
-        let facts = DayFacts {
+        let mut facts = DayFacts {
             bytes_when_closed: bytes,
             quotas: active.map(|stack| (stack.id.clone(), stack.quota_bytes)).collect(),
             seats: used.collect(),
@@ -186,6 +233,9 @@ impl Days {
             peak_accounts,
             ..DayFacts::default()
         };
+        if state.rules >= RULES_7 {
+            facts.entitle(&Entitlement::today(state));
+        }
         self.period.days.insert(today, facts);
     }
 

@@ -9,7 +9,7 @@ use crate::domain::license::{License, LicenseId, Standing, Term};
 use crate::domain::name::hex;
 use crate::domain::record::Record;
 use crate::domain::state::State;
-use crate::domain::time::{Day, Moment};
+use crate::domain::time::{Calendar, Day, LATE_DAYS, Moment};
 
 /// A time in which a license counted.
 struct Span {
@@ -32,35 +32,56 @@ impl Licenses {
     pub(super) fn after(&mut self, state: &State, record: &Record) {
         for event in record.outcome.events().iter() {
             match event {
-                Event::LicenseInstalled { license } => self.update(state, license.id, |_| state.now),
-                Event::LicenseStarted { license } => self.update(state, *license, |license| license.starts),
+                Event::LicenseInstalled { license } => self.update(state, license.id, state.now),
+                // After an outage it may have expired already, which a later record says.
+                Event::LicenseStarted { license } => {
+                    let starts = state.licensing.licenses.get(license).map_or(state.now, |license| license.starts);
+                    self.update(state, *license, starts);
+                }
                 Event::LicenseRemoved { license } | Event::LicenseExpired { license } => {
-                    self.update(state, *license, |_| state.now);
+                    self.update(state, *license, state.now);
                 }
                 Event::KeyTrusted { .. } | Event::KeyDistrusted { .. } | Event::TimeSet { .. } => {
-                    state.licensing.licenses.keys().for_each(|id| self.update(state, *id, |_| state.now));
+                    if state.now < record.at {
+                        self.time_back(state);
+                    }
+                    state.licensing.licenses.keys().for_each(|id| self.update(state, *id, state.now));
                 }
                 _other => {}
             }
         }
     }
 
-    fn update(&mut self, state: &State, id: LicenseId, since: impl Fn(&License) -> Moment) {
-        let today = state.calendar.today;
+    /// Undoes what lies in the future after time was set back, so that no license is owned twice.
+    fn time_back(&mut self, state: &State) {
+        self.counting.retain(|_, span| span.from.1 <= state.now);
+        self.ended.retain(|span| span.from.1 <= state.now);
+        for span in self.ended.extract_if(.., |span| span.until.is_some_and(|(_, at, _)| at > state.now)) {
+            self.counting.insert(span.license.id, Span { until: None, ..span });
+        }
+        self.counting.keys().copied().collect::<Vec<_>>().into_iter().for_each(|id| self.update(state, id, state.now));
+    }
+
+    /// Begins or ends the time of a license, by its standing at a moment.
+    fn update(&mut self, state: &State, id: LicenseId, now: Moment) {
+        let mut day = day_of(&state.calendar, now);
         let installed = state.licensing.licenses.get(&id);
-        let (at, why) = match installed.map(|license| (license, license.standing(state, state.now))) {
+        let (at, why) = match installed.map(|license| (license, license.standing(state, now))) {
             Some((license, Standing::Valid)) => {
                 let license = License { text: "".into(), ..License::clone(license) };
-                self.counting.entry(id).or_insert(Span { from: (today, since(&license)), license, until: None });
+                self.counting.entry(id).or_insert(Span { from: (day, now), license, until: None });
                 return;
             }
-            Some((license, Standing::Expired)) => (license.expires, "expired"),
-            Some((_, Standing::Untrusted)) => (state.now, "key_distrusted"),
-            Some((_, Standing::NotYetValid)) => (state.now, "time_set"),
-            None if state.licensing.revoked.contains(&id) => (state.now, "revoked"),
-            None => (state.now, "removed"),
+            Some((license, Standing::Expired)) => {
+                day = day_of(&state.calendar, license.expires.minus_ms(1));
+                (license.expires, "expired")
+            }
+            Some((_, Standing::Untrusted)) => (now, "key_distrusted"),
+            Some((_, Standing::NotYetValid)) => (now, "time_set"),
+            None if state.licensing.revoked.contains(&id) => (now, "revoked"),
+            None => (now, "removed"),
         };
-        self.ended.extend(self.counting.remove(&id).map(|span| Span { until: Some((today, at, why)), ..span }));
+        self.ended.extend(self.counting.remove(&id).map(|span| Span { until: Some((day, at, why)), ..span }));
     }
 
     /// A row for each thing that a license granted at some time of the period.
@@ -75,15 +96,24 @@ impl Licenses {
                 granted.push(Default::default());
             }
             let names = [hex(&license.id), license.label.to_string(), license.owner.to_string()];
-            let times = [
+            let rest = [
                 from.1.to_string(),
                 until.map_or(license.expires, |(_, at, _)| at).unless_never().unwrap_or_default(),
                 until.map_or("", |(.., why)| why).to_owned(),
+                license.key.as_deref().unwrap_or_default().to_owned(),
             ];
-            table.extend(granted.into_iter().map(|grant| [names.clone(), grant, times.clone()].concat()));
+            table.extend(granted.into_iter().map(|grant| [&names[..], &grant, &rest].concat()));
         }
         table
     }
+}
+
+/// The day of a moment. Within a long outage, days are taken to have 24 hours.
+fn day_of(calendar: &Calendar, at: Moment) -> Day {
+    calendar.day_of(at).unwrap_or_else(|| {
+        let days = (calendar.starts[LATE_DAYS].0 - at.0).div_ceil(86_400_000);
+        calendar.oldest().back(u32::try_from(days).unwrap_or(u32::MAX))
+    })
 }
 
 /// What a term grants: of what, how much, in which unit.

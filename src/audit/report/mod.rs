@@ -3,6 +3,7 @@
 
 mod archive;
 mod columns;
+mod corrections;
 mod days;
 mod excerpt;
 mod licenses;
@@ -21,9 +22,10 @@ use crate::domain::event::Event;
 use crate::domain::name::Name;
 use crate::domain::record::{Outcome, Record, Stored};
 use crate::domain::refusal::Refusal;
-use crate::domain::state::State;
+use crate::domain::state::{RULES_7, State};
 use crate::domain::time::Day;
 use crate::projection::trail::Trail;
+use corrections::Corrections;
 use days::Days;
 use excerpt::Excerpt;
 use licenses::Licenses;
@@ -63,6 +65,7 @@ pub struct Report {
     trail: Trail,
     days: Days,
     licenses: Licenses,
+    corrections: Corrections,
     excerpt: Excerpt,
     refusals: Table,
     refused_by_code: BTreeMap<&'static str, u64>,
@@ -81,6 +84,7 @@ impl Report {
             chain: Chain::default(),
             trail: Trail::default(),
             licenses: Licenses::default(),
+            corrections: Corrections::default(),
             excerpt: Excerpt::default(),
             refusals: Table::new(&columns::REFUSALS),
             refused_by_code: BTreeMap::new(),
@@ -98,6 +102,7 @@ impl Report {
         let mut is_shown = false;
         self.trail.apply(&record, |state, event| {
             self.days.before(state, record.seq, event);
+            self.corrections.before(&self.scope, state, event);
             // Setting the time closes a day, too, but that record names a person.
             is_shown |= record.kind == CommandKind::CloseDay
                 && days::totals_in(event).is_some_and(|(day, _)| self.scope.has(day));
@@ -141,9 +146,12 @@ impl Report {
         let period = days.finish(&trail.state, &scope);
         let mut refused = Table::new(&columns::REFUSED);
         refused.extend(refused_by_code.iter().map(|(code, count)| vec![(*code).to_owned(), count.to_string()]));
+        let (corrections, corrected) = self.corrections.table(&period);
+        notes.extend(corrected);
         let tables = [
             summary::stacks(&period),
             summary::seats(&period),
+            corrections,
             licenses.table(&scope),
             refused,
             refusals,
@@ -199,7 +207,8 @@ fn remark(scope: &Scope, state: &State, seq: u64, event: &Event) -> Option<Strin
              days; quotas, licenses and refusals are as the wrong time had them."
         )),
         Event::SettingsChanged { settings } if settings.zone != state.settings.zone && calendar.today >= scope.from => {
-            Some(format!("Record {seq}: until {now}, days ended at midnight in {}.", state.settings.zone))
+            let until = if state.rules >= RULES_7 { calendar.ends } else { now };
+            Some(format!("Record {seq}: until {until}, days ended at midnight in {}.", state.settings.zone))
         }
         _other => None,
     }

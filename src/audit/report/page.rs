@@ -87,7 +87,7 @@ fn section(table: &Table) -> Section<'_> {
     let columns = table.layout.columns;
     let title = |name: &str| name.trim_end_matches("_bytes").replace('_', " ");
     let class = |nth: usize| match columns[nth].0 {
-        "label" | "owner" | "message" | "user" | "object" | "of" | "stack" | "type" => "words",
+        "label" | "owner" | "message" | "user" | "object" | "of" | "stack" | "type" | "key" => "words",
         "record" | "ended" | "until" => "",
         _ if table.printed.iter().all(|row| row[nth].bytes().all(|byte| byte.is_ascii_digit())) => "number",
         _ => "",
@@ -96,7 +96,9 @@ fn section(table: &Table) -> Section<'_> {
         (0..columns.len()).map(|nth| Cell { text: title(columns[nth].0), class: class(nth) }).collect();
     let cell = |row: &[String], nth: usize| {
         let (name, text) = (columns[nth].0, &row[nth]);
-        let is_bytes = name.ends_with("_bytes") || (name == "amount" && row[nth + 1].starts_with("bytes"));
+        let is_bytes = name.ends_with("_bytes")
+            || (name == "amount" && row[nth + 1].starts_with("bytes"))
+            || (matches!(name, "used" | "recorded" | "licensed" | "over") && row[2] == "bytes");
         let is_bad = matches!(name, "over_bytes" | "days_over" | "true_denials") && text != "0";
         let text = match (name, text.parse()) {
             (_, Ok(bytes)) if is_bytes => human(bytes),

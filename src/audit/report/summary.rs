@@ -70,9 +70,13 @@ pub(super) fn notes(period: &Period, scope: &Scope) -> Vec<String> {
     if let Some(day) = with(Status::AsClosed).next_back() {
         notes.push(format!("Days marked as_closed, the last on {day}, lack any reports that came after their end."));
     }
-    let missing = (scope.from.0..=scope.to.0).filter(|day| !period.days.contains_key(&Day(*day))).count();
-    if missing > 0 {
-        notes.push(format!("The cluster did not run on {missing} of these days. They have no rows."));
+    let missing = (scope.from.0..=scope.to.0).map(Day).filter(|day| !period.days.contains_key(day));
+    let (lost, down): (Vec<Day>, Vec<Day>) = missing.partition(|day| period.lost.iter().any(|days| days.contains(day)));
+    if !lost.is_empty() {
+        notes.push(format!("A restore lost whatever was used on {} of these days. They have no rows.", lost.len()));
+    }
+    if !down.is_empty() {
+        notes.push(format!("The cluster did not run on {} of these days. They have no rows.", down.len()));
     }
     let unpooled: u128 = period.days.values().map(|facts| u128::from(facts.totals.unpooled_bytes)).sum();
     if unpooled > 0 {

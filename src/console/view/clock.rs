@@ -5,6 +5,7 @@ use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan as _};
 
 use super::{Cell, sentence};
+use crate::domain::time::{Calendar, Moment};
 use crate::signing::quantity;
 use crate::span::rough_span;
 
@@ -12,6 +13,8 @@ pub(crate) struct Clock {
     /// The moment that the page shows.
     pub(crate) now: Timestamp,
     pub(crate) zone: TimeZone,
+    /// The latest license days. After a change of zone, they are not the local dates for a while.
+    pub(crate) calendar: Calendar,
 }
 
 impl Clock {
@@ -19,9 +22,11 @@ impl Clock {
         time.to_zoned_datetime(self.zone.clone()).strftime(format).to_string()
     }
 
-    /// The date so many days before the one that is shown.
+    /// The license day so many days before the one that is shown.
     pub(crate) fn days_ago(&self, days: u16) -> Date {
-        self.zone.to_datetime(self.now).date().saturating_sub(i32::from(days).days())
+        let day = self.calendar.day_of(Moment(self.now.as_millisecond().cast_unsigned()));
+        let date = day.and_then(|day| day.to_string().parse::<Date>().ok());
+        date.unwrap_or_else(|| self.zone.to_datetime(self.now).date()).saturating_sub(i32::from(days).days())
     }
 
     /// A time of the API with its date. Any other text stays as it is.

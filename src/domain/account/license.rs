@@ -10,6 +10,7 @@ use super::right;
 use super::user::{Right, User};
 use crate::domain::event::Event;
 use crate::domain::evolve;
+use crate::domain::license::validity::sum_now;
 use crate::domain::license::{License, LicenseId, Standing};
 use crate::domain::name::{Map, NAME_CHARS, Name, check_range, check_text};
 use crate::domain::refusal::Refusal;
@@ -144,11 +145,11 @@ pub fn seats(state: &State) -> Option<Seats> {
     if state.accounts.licenses.installed().is_empty() {
         return None;
     }
-    let valid = installed(state).filter(|(_, license, _)| license.standing(state, state.now) == Standing::Valid);
-    Some(valid.fold(Seats::default(), |sum, (_, _, grant)| Seats {
-        hard: sum.hard + grant.seats,
-        total: sum.total + grant.seats + grant.soft_seats,
-    }))
+    let valid = || installed(state).filter(|(_, license, _)| license.standing(state, state.now) == Standing::Valid);
+    Some(Seats {
+        hard: sum_now(state, valid().map(|(_, license, grant)| license.grant(grant.seats))),
+        total: sum_now(state, valid().map(|(_, license, grant)| license.grant(grant.seats + grant.soft_seats))),
+    })
 }
 
 /// Whether an account takes a seat: it is enabled, belongs to a person, and may not manage users or install licenses.

@@ -13,11 +13,13 @@ use super::account::check_password;
 use super::account::user::{Right, User};
 use super::command::Command;
 use super::event::Event;
-use super::license::BuiltinGrant;
+use super::license::{self, BuiltinGrant};
 use super::name::{Name, Set, check_name};
 use super::refusal::Refusal;
-use super::state::{FIRST_RULES, NEWEST_RULES, State};
+use super::seat::history;
+use super::state::{FIRST_RULES, NEWEST_RULES, RULES_7, State};
 use super::time::{Calendar, Stamp};
+use super::usage::day;
 use node::NodeAddress;
 use settings::Settings;
 
@@ -127,7 +129,27 @@ pub(super) fn initialized(
 /// Adopts newer rules. The answering node has checked that all members know them. Repeating the command changes
 /// nothing.
 pub(super) fn upgrade(state: &State, rules: u32) -> Vec<Event> {
-    if rules > state.rules { vec![Event::RulesAdopted { rules }] } else { vec![] }
+    if rules <= state.rules {
+        return vec![];
+    }
+    let mut events = vec![Event::RulesAdopted { rules }];
+    if brings_rules_7(state, rules) {
+        events.extend(day::settle_kept(state));
+    }
+    events
+}
+
+const fn brings_rules_7(state: &State, rules: u32) -> bool {
+    state.rules < RULES_7 && rules >= RULES_7
+}
+
+pub(super) fn upgraded(state: &mut State, rules: u32) {
+    let brings_rules_7 = brings_rules_7(state, rules);
+    state.rules = rules;
+    if brings_rules_7 {
+        license::cover_last_days(state);
+        history::carry_over(state);
+    }
 }
 
 /// Decides [`Command::AdoptRules`] as the first release does: only the rules that it already has are accepted.

@@ -15,9 +15,9 @@ use crate::domain::license::stack::DayCounter;
 use crate::domain::license::{self, Format, License};
 use crate::domain::name::{Map, check_range};
 use crate::domain::refusal::Refusal;
-use crate::domain::seat::{QueueEntry, Session};
+use crate::domain::seat::{QueueEntry, Session, history};
 use crate::domain::slave::REPORT_ID_MEMORY_MS;
-use crate::domain::state::State;
+use crate::domain::state::{RULES_7, State};
 use crate::domain::time::{Calendar, LATE_DAYS, Moment, NEVER, WrongDays};
 use crate::domain::usage::day;
 
@@ -81,6 +81,11 @@ pub(in crate::domain) fn was_set(state: &mut State, to: Moment, calendar: &Calen
     // An id is kept under a moment that is an hour ahead.
     state.report_ids.redate(to.plus_ms(REPORT_ID_MEMORY_MS), |at| at.minus_ms(back.ms));
     licenses_back(state, back);
+    if state.rules >= RULES_7 {
+        Arc::make_mut(&mut state.licensing.removed_today).retain(|license| license.expires <= to);
+        license::stack::refresh_quotas(state);
+        history::carry_over(state);
+    }
 }
 
 /// Puts the right date on days that were closed under a wrong one. Their warnings go: no license may have counted then.
@@ -217,13 +222,8 @@ fn licenses_back(state: &mut State, back: Back) {
             license.created = back.moment(license.created);
         }
         license.installed = back.moment(license.installed);
-        license.expired &= license.expires <= back.to;
-        if license.starts > back.to {
-            state.licensing.deadlines.insert((license.starts, license.id));
-        }
-        if license.expires != NEVER && !license.expired {
-            state.licensing.deadlines.insert((license.expires, license.id));
-        }
+        license.expired &= license.ends(state) <= back.to;
+        license::schedule(state, &license);
         state.licensing.licenses.insert(license.id, Arc::new(license));
     }
     licenses.iter().for_each(|license| license::refresh(state, license));

@@ -4,6 +4,7 @@
 //! plain value.
 
 pub(super) mod builtin;
+pub mod entitlement;
 pub mod in_force;
 pub mod issuer_key;
 pub mod revocation;
@@ -22,7 +23,7 @@ use super::event::Event;
 use super::job::limits::SeatLimits;
 use super::name::{Hash, NAME_CHARS, Name, Set, check_range, check_text, hex};
 use super::refusal::Refusal;
-use super::state::State;
+use super::state::{RULES_7, State};
 use super::time::{Moment, NEVER};
 use super::{job, pool, seat};
 use in_force::StartGrant;
@@ -89,7 +90,7 @@ pub struct License {
     pub created: Moment,
     /// When it starts to count.
     pub starts: Moment,
-    /// When it ends; [`super::time::NEVER`] for perpetual ones.
+    /// Its expiry as signed; [`super::time::NEVER`] for perpetual ones. It is valid until [`License::ends`].
     pub expires: Moment,
     /// What it entitles to.
     pub terms: Vec<Term>,
@@ -229,7 +230,7 @@ impl License {
             None => self.format == Format::Builtin,
             Some(key) => state.licensing.keys.get(key).is_some_and(|key| key.distrusted.is_none()),
         };
-        if self.expires <= at && self.expires != NEVER {
+        if self.ends(state) <= at && self.expires != NEVER {
             Standing::Expired
         } else if !trusted {
             Standing::Untrusted
@@ -350,15 +351,35 @@ pub(super) fn installed(state: &mut State, license: &License) {
             state.licensing.grants_used.insert(grant);
         }
     }
-    if license.starts > state.now {
-        state.licensing.deadlines.insert((license.starts, license.id));
-    }
-    if license.expires != NEVER {
-        state.licensing.deadlines.insert((license.expires, license.id));
-    }
+    schedule(state, license);
     state.licensing.licenses.insert(license.id, Arc::new(license.clone()));
     license::added(state, license);
     refresh(state, license);
+}
+
+/// Adds the deadlines that a license still has.
+pub(super) fn schedule(state: &mut State, license: &License) {
+    if license.starts > state.now {
+        state.licensing.deadlines.insert((license.starts, license.id));
+    }
+    if license.expires != NEVER && !license.expired {
+        state.licensing.deadlines.insert((license.ends(state), license.id));
+    }
+}
+
+/// Gives the installed licenses their bridged second and their last day, when rules 7 are adopted.
+pub(super) fn cover_last_days(state: &mut State) {
+    for (id, license) in state.licensing.licenses.clone() {
+        let ends = license.ends(state);
+        if state.licensing.deadlines.remove(&(license.expires, id)).is_some() {
+            state.licensing.deadlines.insert((ends, id));
+        } else if license.expired && ends > state.now {
+            state.licensing.deadlines.insert((ends, id));
+            state.licensing.licenses.insert(id, Arc::new(License { expired: false, ..License::clone(&license) }));
+            refresh(state, &license);
+        }
+    }
+    stack::refresh_quotas(state);
 }
 
 /// Recomputes the stacks and the seat types that a license adds to.
@@ -409,7 +430,12 @@ pub(super) fn removal(state: &State, license: &License) -> Vec<Event> {
 pub(super) fn removed(state: &mut State, id: &LicenseId) {
     let license = state.licensing.licenses.remove(id).expect("a removed license was installed before");
     state.licensing.deadlines.remove(&(license.starts, *id));
-    state.licensing.deadlines.remove(&(license.expires, *id));
+    state.licensing.deadlines.remove(&(license.ends(state), *id));
+    if state.rules >= RULES_7
+        && let Some(kept) = entitlement::kept_after_removal(state, &license, &state.licensing.removed_today)
+    {
+        Arc::make_mut(&mut state.licensing.removed_today).push(kept);
+    }
     license::removed(state, *id);
     refresh(state, &license);
 }
@@ -418,7 +444,7 @@ pub(super) fn removed(state: &mut State, id: &LicenseId) {
 pub(super) fn due(state: &State, to: Moment, now: Moment) -> Option<Vec<Event>> {
     let (moment, id) = *state.licensing.deadlines.get_min().filter(|due| due.0 <= to)?;
     let license = state.licensing.licenses.get(&id)?;
-    if moment == license.expires {
+    if moment == license.ends(state) {
         return Some(vec![Event::LicenseExpired { license: id }]);
     }
     let mut events = vec![Event::LicenseStarted { license: id }];
@@ -439,6 +465,6 @@ pub(super) fn expired(state: &mut State, id: &LicenseId) {
     Arc::make_mut(license).expired = true;
     let license = license.clone();
     state.licensing.deadlines.remove(&(license.starts, *id));
-    state.licensing.deadlines.remove(&(license.expires, *id));
+    state.licensing.deadlines.remove(&(license.ends(state), *id));
     refresh(state, &license);
 }

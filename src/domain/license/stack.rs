@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::entitlement::Entitlement;
 use super::{License, Meter, Standing};
 use crate::domain::event::Event;
 use crate::domain::name::{Name, Set};
 use crate::domain::refusal::Refusal;
-use crate::domain::state::State;
+use crate::domain::state::{RULES_7, State};
 use crate::domain::time::Day;
 
 /// The groups there are, as clients know them. Exactly one is active.
@@ -48,7 +49,7 @@ pub struct Stack {
     pub label: Name,
     /// The kind of its licenses.
     pub kind: Name,
-    /// Sum over the licenses that count, in bytes a day.
+    /// The open day's quota so far, in bytes. Since rules 7, a license that expired today still counts for it.
     pub quota_bytes: u64,
     /// The largest `max_violations` of the licenses that count.
     pub max_violations: u32,
@@ -135,9 +136,10 @@ pub(in crate::domain) fn warnings_reset(state: &mut State, stack: &Name, through
     }
 }
 
-/// Whether a license that adds to a stack of this group counts now.
+/// Whether a license that adds to a stack of this group counts now. One in its bridged second gives way to a renewal
+/// in another group.
 pub(in crate::domain) fn group_counts(state: &State, group: &str) -> bool {
-    state.licensing.licenses.values().any(|license| {
+    state.licensing.licenses.values().filter(|license| license.expires > state.now).any(|license| {
         license.meters().any(|meter| *meter.group == *group) && license.standing(state, state.now) == Standing::Valid
     })
 }
@@ -158,6 +160,16 @@ pub(in crate::domain) fn refresh(state: &mut State, id: &Name) {
     state.licensing.active_stacks = active(state);
 }
 
+/// Recomputes the open day's quota of all stacks, by rules 7.
+pub(in crate::domain) fn refresh_quotas(state: &mut State) {
+    let quotas = Entitlement::today(state).quotas();
+    for id in state.licensing.stacks.keys().cloned().collect::<Vec<_>>() {
+        if let Some(stack) = state.licensing.stacks.get_mut(&id) {
+            stack.quota_bytes = quotas.get(&id).copied().unwrap_or(0);
+        }
+    }
+}
+
 fn recompute(state: &mut State, id: &Name) {
     let mut installed: Vec<(&License, &Meter, bool)> = Vec::new();
     for license in state.licensing.licenses.values() {
@@ -167,15 +179,16 @@ fn recompute(state: &mut State, id: &Name) {
     }
     installed.sort_by_key(|(license, _, counts)| (!counts, license.installed, license.id));
     let before = state.licensing.stacks.get(id);
+    let quota_today = (state.rules >= RULES_7).then(|| Entitlement::today(state).quota(id));
     let Some((first, meter, _)) = installed.first() else {
-        return clear(state, id);
+        return clear(state, id, quota_today.unwrap_or(0));
     };
     let group = meter.group.clone();
     let counting: Vec<&Meter> = installed.iter().filter(|(_, _, counts)| *counts).map(|(_, meter, _)| *meter).collect();
     let terms: Vec<&Meter> =
         if counting.is_empty() { installed.iter().map(|(_, meter, _)| *meter).collect() } else { counting.clone() };
     let sizes = counting.iter().map(|meter| meter.quota_bytes);
-    let quota_bytes =
+    let quota_now =
         if *group == *POOLABLE_GROUP { sizes.fold(0, u64::saturating_add) } else { sizes.max().unwrap_or_default() };
     let open = counting.iter().any(|meter| meter.sourcetypes.is_empty()) || counting.is_empty();
     let stack = Stack {
@@ -183,7 +196,7 @@ fn recompute(state: &mut State, id: &Name) {
         group,
         label: first.label.clone(),
         kind: first.kind.clone(),
-        quota_bytes,
+        quota_bytes: quota_today.unwrap_or(quota_now),
         max_violations: terms.iter().map(|meter| meter.max_violations).max().unwrap_or_default(),
         window_days: terms.iter().map(|meter| meter.window_days).max().unwrap_or_default(),
         features: counting.iter().flat_map(|meter| meter.features.iter().cloned()).collect(),
@@ -195,19 +208,20 @@ fn recompute(state: &mut State, id: &Name) {
     state.licensing.stacks.insert(id.clone(), stack);
 }
 
-/// Removes a stack that has no licenses. If it still has pools, it stays, without quota and features.
-fn clear(state: &mut State, id: &Name) {
+/// Removes a stack that has no licenses. If it still has pools, it stays, without features. `quota_bytes` is what
+/// removed licenses still give today.
+fn clear(state: &mut State, id: &Name, quota_bytes: u64) {
     let today = state.calendar.today;
     if state.pools.by_name.values().any(|pool| pool.stack == *id) {
         if let Some(stack) = state.licensing.stacks.get_mut(id) {
-            stack.quota_bytes = 0;
+            stack.quota_bytes = quota_bytes;
             stack.features = Set::new();
             stack.sourcetypes = None;
         }
     } else if let Some(stack) = state.licensing.stacks.remove(id)
         && stack.used.on(today) > 0
     {
-        let used = crate::domain::event::DayUse { used_bytes: stack.used.on(today), quota_bytes: 0 };
+        let used = crate::domain::event::DayUse { used_bytes: stack.used.on(today), quota_bytes };
         state.usage.today.stacks.insert(id.clone(), used);
     }
 }

@@ -39,6 +39,9 @@ pub struct Licensing {
     /// The highest issue of each license whose issues are numbered. A lower issue cannot be installed.
     #[serde(skip)]
     pub issues: Map<(Format, Name), u64>,
+    /// Licenses that expired on the open day and were removed afterwards, without their text. They count for that day.
+    #[serde(skip)]
+    pub removed_today: Arc<Vec<Arc<License>>>,
     /// Features that a license has or that a violation switches off, in order, and whether the active group has them.
     /// Derived from stacks.
     #[serde(skip)]

@@ -68,3 +68,12 @@ pub fn day_sum(grants: &[Grant], first: Moment, last: Moment) -> u64 {
     moments.dedup();
     moments.into_iter().map(|at| sum_at(grants, at)).fold(sum_at(grants, last), u64::max)
 }
+
+/// What the grants of the valid licenses add up to now, by the rules in force.
+pub(in crate::domain) fn sum_now(state: &State, valid: impl Iterator<Item = Grant>) -> u64 {
+    if state.rules >= RULES_7 {
+        sum_at(&valid.collect::<Vec<_>>(), state.now)
+    } else {
+        valid.map(|grant| grant.amount).sum()
+    }
+}

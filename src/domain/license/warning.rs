@@ -11,9 +11,12 @@ use crate::domain::name::{Map, Name};
 use crate::domain::pool;
 use crate::domain::pool::PoolUid;
 use crate::domain::slave::{Placement, Slave};
-use crate::domain::state::State;
+use crate::domain::state::{RULES_7, State};
 use crate::domain::time::Day;
 use crate::domain::usage::placement;
+
+/// For how many days a warning counts after its stack is gone: the default of licenses.
+const WINDOW_WITHOUT_STACK: u32 = 30;
 
 /// Features that a violation switches off: everything that searches. Indexing continues.
 pub static SEARCH_FEATURES: LazyLock<[Name; 5]> =
@@ -42,9 +45,13 @@ pub fn counting_days<'a>(state: &State, past: &'a pool::PoolHistory) -> &'a [Day
     if past.over_days.is_empty() {
         return &[];
     }
-    let Some(stack) = state.licensing.stacks.get(&past.stack) else { return &past.over_days };
-    let first = state.calendar.today.back(stack.window_days);
-    &past.over_days[past.over_days.partition_point(|day| *day < first || Some(*day) <= stack.reset)..]
+    let (window_days, reset) = match state.licensing.stacks.get(&past.stack) {
+        Some(stack) => (stack.window_days, stack.reset),
+        None if state.rules >= RULES_7 => (WINDOW_WITHOUT_STACK, None),
+        None => return &past.over_days,
+    };
+    let first = state.calendar.today.back(window_days);
+    &past.over_days[past.over_days.partition_point(|day| *day < first || Some(*day) <= reset)..]
 }
 
 /// The warnings of each slave with this history: the day, and the pool that exceeded its quota.
@@ -117,6 +124,7 @@ pub(in crate::domain) fn refresh_after(state: &mut State, event: &Event) {
     let all = matches!(
         event,
         Event::ClusterInitialized { .. }
+            | Event::RulesAdopted { .. }
             | Event::KeyTrusted { .. }
             | Event::KeyDistrusted { .. }
             | Event::LicenseInstalled { .. }

@@ -8,7 +8,7 @@ use super::state::Seats;
 use super::{QueueEntry, Session, history, queue};
 use crate::domain::account::user::{Token, TokenKind};
 use crate::domain::name::{Hash, Map, Name};
-use crate::domain::state::State;
+use crate::domain::state::{RULES_7, State};
 use crate::domain::time::{Day, Moment};
 use crate::domain::{account, job};
 
@@ -43,7 +43,18 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &SeatEvent) {
         SeatEvent::Queued { .. } | SeatEvent::Reserved { .. } | SeatEvent::RulesSet { .. } => {}
     }
     let (now, today) = (state.now, state.calendar.today);
-    fold(Arc::make_mut(&mut state.seats), event, now, today);
+    let seats = Arc::make_mut(&mut state.seats);
+    if let SeatEvent::Ended { ids, cause: cause @ (EndCause::LeaseEnded | EndCause::LeaseEndedEarlier) } = event
+        && state.rules >= RULES_7
+    {
+        // After an outage, leases ended long before their record.
+        for id in ids {
+            let at = seats.sessions.get(id).map_or(now, |session| session.ends);
+            ended(seats, *id, *cause, at, today);
+        }
+    } else {
+        fold(seats, event, now, today);
+    }
 }
 
 fn put_token(state: &mut State, session: &Session, version: u32, hash: Option<Hash>) {
@@ -77,8 +88,13 @@ pub(in crate::domain) fn user_gone(state: &mut State, user: &Name) {
     }
 }
 
-/// Removes history that is too old, at the end of a day.
-pub(in crate::domain) fn day_closed(state: &mut State, today: Day) {
+/// Begins the history of the day that opened, and removes what is too old.
+pub(in crate::domain) fn day_closed(state: &mut State, closed: Day) {
+    let today = state.calendar.today;
+    // When time is set back, the days get their right dates first.
+    if state.rules >= RULES_7 && today > closed {
+        history::carry_over(state);
+    }
     if !state.seats.days.is_empty() {
         history::drop_old_days(Arc::make_mut(&mut state.seats), today);
     }
@@ -202,7 +218,7 @@ fn ended(seats: &mut Seats, id: u64, cause: EndCause, now: Moment, today: Day) {
     if let Some(entry) = seats.queue_entries.get(&id).cloned() {
         leave_queue(seats, &entry);
         count_out(seats, &entry.user, &entry.product, &entry.address, id);
-        history::day_entry(seats, today, &entry.product).unserved += 1;
+        history::day_of_end(seats, today, &entry.product, cause, None).unserved += 1;
         forget_unlicensed(seats, &entry.product);
         update_ready(seats, &entry.product);
         return;
@@ -214,7 +230,7 @@ fn ended(seats: &mut Seats, id: u64, cause: EndCause, now: Moment, today: Day) {
         seats.tokens.remove(&token);
     }
     count_out(seats, &session.user, product, &session.address, id);
-    let day = history::day_entry(seats, today, product);
+    let day = history::day_of_end(seats, today, product, cause, Some(session.workers));
     history::count_end(day, cause, now.0.saturating_sub(session.since.0));
     let tally = seats.tallies.entry(product.clone()).or_default();
     tally.held -= 1;

@@ -22,6 +22,8 @@ pub enum EndCause {
     HolderGone,
     /// The queue entry can never be served: the type now has fewer workers than it needs.
     Hopeless,
+    /// Its lease ended before the open day began, usually during an outage. Since rules 7.
+    LeaseEndedEarlier,
 }
 
 impl EndCause {
@@ -30,7 +32,7 @@ impl EndCause {
     pub const fn name(self) -> &'static str {
         match self {
             EndCause::Returned => "returned",
-            EndCause::LeaseEnded => "lease_ended",
+            EndCause::LeaseEnded | EndCause::LeaseEndedEarlier => "lease_ended",
             EndCause::Released => "released",
             EndCause::CredentialEnded => "credential_ended",
             EndCause::HolderGone => "holder_gone",

@@ -3,15 +3,18 @@
 //! A checkout that was later served from the queue is no denial: it counts as queued and served. The true denials are
 //! checkouts that were refused outright, and clients that left the queue unserved.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
 use super::event::EndCause;
 use super::state::Seats;
 use crate::domain::command::CommandKind;
+use crate::domain::license::entitlement::Entitlement;
 use crate::domain::name::Name;
 use crate::domain::record::{Outcome, Record};
 use crate::domain::refusal::Refusal;
-use crate::domain::state::State;
+use crate::domain::state::{RULES_7, State};
 use crate::domain::time::Day;
 
 /// How many days are kept: thirteen months, so that a month can be compared with the one a year before.
@@ -30,7 +33,7 @@ pub struct SeatDay {
     pub served: u64,
     /// Those that left the queue without a seat, or lost their queue entry.
     pub unserved: u64,
-    /// Refused: no seat was free.
+    /// Refused: no seat was free, or a license allowed no more users at once.
     pub no_seats: u64,
     /// Refused: too few workers were free.
     pub no_workers: u64,
@@ -52,7 +55,7 @@ pub struct SeatDay {
     pub peak_workers: u64,
     /// Most clients in the queue at a time.
     pub peak_waiting: u64,
-    /// Seats that licenses granted at the day's last change.
+    /// Seats that licenses granted for the day. On the open day, and before rules 7: at its last change.
     pub count: u64,
     /// How long the sessions that ended were held, together, in milliseconds.
     pub held_ms: u64,
@@ -71,12 +74,53 @@ pub(super) fn day_entry<'a>(seats: &'a mut Seats, today: Day, product: &Name) ->
     day
 }
 
+/// Counts what is held and who waits on the open day, so that it has its peaks even if nothing happens on it.
+pub(in crate::domain) fn carry_over(state: &mut State) {
+    for (product, tally) in state.seats.tallies.clone() {
+        if tally.held > 0 || tally.waiting > 0 {
+            day_entry(Arc::make_mut(&mut state.seats), state.calendar.today, &product);
+        }
+    }
+}
+
+/// Keeps how many seats licenses granted for the day that closes.
+pub(in crate::domain) fn keep_counts(state: &mut State) {
+    if state.rules < RULES_7 {
+        return;
+    }
+    let counts = Entitlement::today(state).seats();
+    for (key, day) in state.seats.days.clone().range((state.calendar.today, Name::default())..) {
+        let count = counts.get(&key.1).copied().unwrap_or(0);
+        Arc::make_mut(&mut state.seats).days.insert(key.clone(), SeatDay { count, ..*day });
+    }
+}
+
+/// The entry that counts the end of a session with these `workers`, or of a queue entry (`None`). What ended before
+/// today counts on the last day that had it. It was part of each of today's peaks so far, and is taken out of them.
+pub(super) fn day_of_end<'a>(
+    seats: &'a mut Seats,
+    today: Day,
+    product: &Name,
+    cause: EndCause,
+    workers: Option<u64>,
+) -> &'a mut SeatDay {
+    if cause != EndCause::LeaseEndedEarlier {
+        return day_entry(seats, today, product);
+    }
+    let open = day_entry(seats, today, product);
+    let peak = if workers.is_some() { &mut open.peak_held } else { &mut open.peak_waiting };
+    *peak = peak.saturating_sub(1);
+    open.peak_workers = open.peak_workers.saturating_sub(workers.unwrap_or(0));
+    let last = seats.days.get_prev(&(today, Name::default())).map_or(today, |((day, _), _)| *day);
+    seats.days.entry((last, product.clone())).or_default()
+}
+
 /// Counts the end of a session.
 pub(super) fn count_end(day: &mut SeatDay, cause: EndCause, held_ms: u64) {
     day.held_ms = day.held_ms.saturating_add(held_ms);
     match cause {
         EndCause::Returned => day.returned += 1,
-        EndCause::LeaseEnded => day.lease_ended += 1,
+        EndCause::LeaseEnded | EndCause::LeaseEndedEarlier => day.lease_ended += 1,
         EndCause::Released | EndCause::CredentialEnded | EndCause::HolderGone | EndCause::Hopeless => {
             day.taken_away += 1;
         }
@@ -90,6 +134,7 @@ pub fn count_refusal(state: &mut State, record: &Record) {
     let today = state.calendar.today;
     let count: (&Name, fn(&mut SeatDay)) = match refusal {
         Refusal::NoSeatLeft { product, .. } => (product, |day| day.no_seats += 1),
+        Refusal::ConcurrentUsers { product, .. } if state.rules >= RULES_7 => (product, |day| day.no_seats += 1),
         Refusal::NoWorkersLeft { product, .. } => (product, |day| day.no_workers += 1),
         Refusal::SeatTypeExpired { product, .. } => (product, |day| day.expired += 1),
         Refusal::SeatNotAllowed { product, .. }
@@ -97,7 +142,7 @@ pub fn count_refusal(state: &mut State, record: &Record) {
         | Refusal::SeatsPerAddress { product, .. } => (product, |day| day.by_rule += 1),
         _other => return,
     };
-    let seats = std::sync::Arc::make_mut(&mut state.seats);
+    let seats = Arc::make_mut(&mut state.seats);
     count.1(day_entry(seats, today, count.0));
 }
 

@@ -5,7 +5,7 @@ use super::{QueueEntry, Session};
 use crate::domain::account::user::Actor;
 use crate::domain::name::Hash;
 use crate::domain::refusal::Refusal;
-use crate::domain::state::State;
+use crate::domain::state::{RULES_7, State};
 use crate::domain::time::Stamp;
 
 /// The session or queue entry of an id. An overdue one counts as ended, even before its end is recorded.
@@ -121,7 +121,10 @@ pub(super) fn borrow(state: &State, stamp: &Stamp, actor: &Actor, id: u64, for_m
 
 /// Ends sessions and queue entries whose time has passed, at most `budget`.
 pub(in crate::domain) fn due(state: &State, at: crate::domain::time::Moment, budget: usize) -> Option<SeatEvent> {
-    let due = state.seats.deadlines.iter().take_while(|due| due.0 <= at).take(budget);
+    let (first, midnight) = (state.seats.deadlines.get_min()?.0, state.calendar.starts[0]);
+    let is_earlier = state.rules >= RULES_7 && (first..=at).contains(&midnight);
+    let (until, cause) = if is_earlier { (midnight, EndCause::LeaseEndedEarlier) } else { (at, EndCause::LeaseEnded) };
+    let due = state.seats.deadlines.iter().take_while(|due| due.0 <= until).take(budget);
     let ids: Vec<u64> = due.map(|due| due.1).collect();
-    (!ids.is_empty()).then_some(SeatEvent::Ended { ids, cause: EndCause::LeaseEnded })
+    (!ids.is_empty()).then_some(SeatEvent::Ended { ids, cause })
 }

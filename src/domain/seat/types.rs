@@ -5,6 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::{SEATS_PER_TERM, TYPES, apply};
+use crate::domain::license::validity::sum_now;
 use crate::domain::license::{License, SeatGrant, Standing};
 use crate::domain::name::{NAME_CHARS, Name, Set, check_name, check_range, check_text};
 use crate::domain::refusal::Refusal;
@@ -106,8 +107,8 @@ fn compute(state: &State, product: &Name) -> Option<SeatType> {
     Some(SeatType {
         name: product.clone(),
         description: first.description.clone(),
-        count: counting().map(|(_, _, grant)| grant.count).sum(),
-        workers: counting().map(|(_, _, grant)| grant.workers).sum(),
+        count: sum_now(state, counting().map(|(_, license, grant)| license.grant(grant.count))),
+        workers: sum_now(state, counting().map(|(_, license, grant)| license.grant(grant.workers))),
         can_choose_workers: named.iter().all(|(_, _, grant)| grant.can_choose_workers),
         audited: counting().any(|(_, _, grant)| grant.audited),
         audit_threshold_bytes: counting().map(|(_, _, grant)| grant.audit_threshold_bytes).max().unwrap_or(0),

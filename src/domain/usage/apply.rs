@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::day::PoolUsage;
 use super::id_hash;
 use super::report::{CodedText, CountedReport, ReportRef};
-use super::{day, sequence};
+use super::{late, sequence};
 use crate::domain::license::stack::DayCounter;
 use crate::domain::name::{Name, SlaveId};
 use crate::domain::pool::PoolUid;
@@ -66,11 +66,7 @@ fn apply_report<'a>(state: &mut State, counted: &'a CountedReport<'_>, usage: &m
         state.usage.slaves_with_gauges.insert(report.slave.into());
     }
     update_pool(state, report.slave, counted.pool, day, &change);
-    if open {
-        usage.add(state, counted)
-    } else {
-        day::count_late(state, day, counted.pool, &counted.stack, counted.bytes)
-    }
+    if open { usage.add(state, counted) } else { late::count(state, day, counted.pool, &counted.stack, counted.bytes) }
 }
 
 impl Slave {

@@ -2,16 +2,19 @@
 //!
 //! Closing is O(pools), however many slaves there are: each counter holds its day, and reads as 0 on any other.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
+use super::late::{self, DayQuotas};
 use super::report::CountedReport;
 use crate::domain::event::{DayClosed, DayTotals, DayUse, Event};
 use crate::domain::license::WINDOW_DAYS;
-use crate::domain::license::warning;
+use crate::domain::license::{stack, warning};
 use crate::domain::name::{Map, Name, Set, SlaveId};
 use crate::domain::origin::ORIGINS;
 use crate::domain::pool::{self, PoolUid};
-use crate::domain::state::State;
+use crate::domain::state::{RULES_7, State};
 use crate::domain::time::{Calendar, Day};
 
 /// Usage by day.
@@ -23,6 +26,16 @@ pub struct Usage {
     pub today: DayTotals,
     /// Closed days, as many as the settings retain.
     pub days: Map<Day, DayTotals>,
+    /// The quotas of the days that take late reports, if they were closed under rules 7 or later.
+    #[serde(skip)]
+    pub late_quotas: Map<Day, Arc<DayQuotas>>,
+}
+
+/// The first day that is kept, or that still takes late reports.
+#[must_use]
+pub fn first_kept(state: &State) -> Day {
+    let oldest = state.calendar.oldest();
+    state.usage.days.get_min().map_or(oldest, |(day, _)| oldest.min(*day))
 }
 
 /// The usage of the open day so far, including existing pools and stacks.
@@ -49,9 +62,15 @@ pub fn totals(state: &State) -> DayTotals {
 
 /// Closes the open day.
 pub(in crate::domain) fn close(state: &State, calendar: &Calendar) -> Event {
+    let mut at_end = state.clone();
+    if state.rules >= RULES_7 && calendar.today > state.calendar.today {
+        // More licenses may have started during an outage than one batch records.
+        at_end.now = state.calendar.ends;
+        stack::refresh_quotas(&mut at_end);
+    }
     Event::DayClosed(Box::new(DayClosed {
         day: state.calendar.today,
-        totals: totals(state),
+        totals: totals(&at_end),
         bulk_head: state.heads.bulk,
         calendar: *calendar,
     }))
@@ -63,7 +82,17 @@ pub(in crate::domain) fn settle(state: &State, next: &Calendar) -> Vec<Event> {
         return Vec::new();
     }
     let days = state.usage.days.range(state.calendar.oldest()..).take_while(|(day, _)| **day < next.oldest());
-    days.map(|(day, totals)| Event::DaySettled { day: *day, totals: Box::new(totals.clone()) }).collect()
+    days.map(settled).collect()
+}
+
+/// Settles all kept days that take no more late reports. The first rules settled none, so their late reports would be
+/// lost with the usage records.
+pub(in crate::domain) fn settle_kept(state: &State) -> impl Iterator<Item = Event> {
+    state.usage.days.range(..state.calendar.oldest()).map(settled)
+}
+
+fn settled((day, totals): (&Day, &DayTotals)) -> Event {
+    Event::DaySettled { day: *day, totals: Box::new(totals.clone()) }
 }
 
 pub(in crate::domain) fn closed(state: &mut State, closed: &DayClosed) {
@@ -89,26 +118,33 @@ pub(in crate::domain) fn closed(state: &mut State, closed: &DayClosed) {
         state.usage.days.remove(&day);
     }
     state.usage.today = DayTotals::default();
+    if state.rules < RULES_7 {
+        state.calendar = closed.calendar;
+        return;
+    }
+    late::keep_quotas(state, &closed.calendar);
     state.calendar = closed.calendar;
+    state.licensing.removed_today = Arc::default();
+    stack::refresh_quotas(state);
+    let first = first_kept(state);
+    state.pools.deleted_on = state.pools.deleted_on.clone().into_iter().filter(|(_, day)| *day >= first).collect();
 }
 
-/// Forgets warnings that no window reaches any more, and deleted pools that have none left.
+/// Forgets warnings that no window reaches any more, and deleted pools that have none left and no kept day.
 fn forget_before(state: &mut State, horizon: Day) {
     let stale = |over: &[Day]| over.first().is_some_and(|day| *day < horizon);
+    let is_needed = |uid: &PoolUid| state.pools.names.contains_key(uid) || state.pools.deleted_on.contains_key(uid);
     let pools: Vec<PoolUid> = state
         .pools
         .histories
         .iter()
-        .filter(|(uid, past)| {
-            stale(&past.over_days) || (past.over_days.is_empty() && !state.pools.names.contains_key(*uid))
-        })
+        .filter(|(uid, past)| stale(&past.over_days) || (past.over_days.is_empty() && !is_needed(uid)))
         .map(|(uid, _)| *uid)
         .collect();
     for uid in pools {
-        let existing = state.pools.names.contains_key(&uid);
         let Some(past) = state.pools.histories.get_mut(&uid) else { continue };
         past.over_days.retain(|day| *day >= horizon);
-        if past.over_days.is_empty() && !existing {
+        if past.over_days.is_empty() && !is_needed(&uid) {
             state.pools.histories.remove(&uid);
         }
     }
@@ -180,39 +216,4 @@ impl<'a> PoolUsage<'a> {
         let stack = state.licensing.stacks.get_mut(stack).expect("a pool of the active group has a stack");
         stack.used.add(today, bytes);
     }
-}
-
-/// Counts a late report on its closed day, which may cause a warning for that day.
-pub(in crate::domain) fn count_late(state: &mut State, day: Day, pool: Option<PoolUid>, stack: &str, bytes: u64) {
-    let existing = pool.and_then(|uid| state.pools.by_name.get(state.pools.names.get(&uid)?));
-    let pool_quota = existing.map_or(0, |existing| pool::effective_quota(state, existing, &sums_of(state, existing)));
-    let stack_quota = state.licensing.stacks.get(stack).map_or(0, |stack| stack.quota_bytes);
-    let totals = state.usage.days.entry(day).or_default();
-    totals.bytes += bytes;
-    totals.reports += 1;
-    let Some(uid) = pool else {
-        totals.unpooled_bytes += bytes;
-        return;
-    };
-    if bytes == 0 {
-        return;
-    }
-    let used = totals.pools.entry(uid).or_insert(DayUse { used_bytes: 0, quota_bytes: pool_quota });
-    used.used_bytes += bytes;
-    let pool_over = used.is_over();
-    let used = totals.stacks.entry(stack.into()).or_insert(DayUse { used_bytes: 0, quota_bytes: stack_quota });
-    used.used_bytes += bytes;
-    let stack_over = used.is_over();
-    if pool_over {
-        warn_pool(state, uid, day);
-    }
-    if stack_over {
-        warn_stack(state, stack, day);
-    }
-}
-
-/// The sums of the sized pools, which only a `MAX` pool needs. Empty for a sized pool, so that a late report stays
-/// cheap.
-fn sums_of(state: &State, pool: &pool::Pool) -> Map<Name, u64> {
-    if pool.quota == pool::Quota::Max { pool::sized_sums(state) } else { Map::new() }
 }

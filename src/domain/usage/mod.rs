@@ -12,6 +12,7 @@
 pub(super) mod apply;
 pub mod batch;
 pub mod day;
+pub mod late;
 pub mod placement;
 pub mod report;
 pub mod report_ids;
@@ -276,7 +277,7 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
             }
         }
         let past = (day != state.calendar.today).then(|| placement::pool_on(state, report.slave, day)).flatten();
-        match past.map(|uid| uid.map(|uid| (uid, state.pools.histories.get(&uid)))) {
+        match past.map(|uid| uid.map(|uid| (uid, late::pool_on(state, uid, day)))) {
             Some(None) => None,
             Some(Some((uid, Some(past)))) => Some(CountingPool::new(state, uid, &past.stack)),
             Some(Some((_, None))) | None if self.uses_default_pool(report) => self.default_pool,

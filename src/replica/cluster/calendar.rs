@@ -4,6 +4,8 @@ use jiff::civil::Date;
 use jiff::tz::{AmbiguousOffset, TimeZone};
 use jiff::{SignedDuration, Timestamp};
 
+use super::zone::zone_or_utc;
+use crate::domain::state::{RULES_7, State};
 use crate::domain::time::{Calendar, Day, LATE_DAYS, Moment};
 
 /// How far into a day its first moment is searched for when midnight does not exist: longer than any gap in a zone's
@@ -19,6 +21,15 @@ pub(in crate::replica) fn calendar(zone: &TimeZone, moment: Moment, open: Day) -
     let today = day_of(zone, moment);
     let ahead = open.0.saturating_sub(number(today));
     around(zone, later(today, if ahead <= MOST_AHEAD { ahead } else { 0 }))
+}
+
+/// The license days at `moment` once the state's open day has ended; `None` until then. Since rules 7 the next day
+/// follows even if a new zone further west still has the old date.
+#[must_use]
+pub fn next_calendar(state: &State, moment: Moment) -> Option<Calendar> {
+    let open = Day(state.calendar.today.0 + u32::from(state.rules >= RULES_7));
+    let has_ended = !state.cluster_id.is_empty() && moment >= state.calendar.ends;
+    has_ended.then(|| calendar(&zone_or_utc(&state.settings.zone), moment, open))
 }
 
 /// The license days after cluster time is set back to `moment`. A day that was closed early, when time

@@ -19,9 +19,10 @@ use tokio_util::sync::CancellationToken;
 pub(super) use archive::Archive;
 
 use super::apply::journal::Unreadable;
-use super::{Replica, Unavailable, View};
+use super::apply::state::AppliedState;
+use super::{Replica, Unavailable, View, next_calendar};
 use crate::domain::state::State;
-use crate::domain::time::Moment;
+use crate::domain::time::{Moment, Stamp};
 use rebuild::Rebuilt;
 use timeline::Timeline;
 
@@ -168,9 +169,18 @@ impl Cache {
     ) -> Result<View, NoPast> {
         let point = self.timeline.find(archive, question)?;
         let rebuilt = self.rebuilt.up_to(archive, point.seq, question.scope, abandoned)?;
-        let state = Arc::new(State { now: point.time, ..rebuilt.ledger.state.clone() });
+        let AppliedState { mut ledger, mut usage } = rebuilt.clone();
+        if let When::Time(at) = question.when {
+            // During an outage, days, licenses and leases ended without a record.
+            let calendar = next_calendar(&ledger.state, at).unwrap_or(ledger.state.calendar);
+            ledger.look_ahead(&Stamp { at, calendar, times_set: ledger.state.times_set }, |state, applied| {
+                usage.fold([&applied.record]);
+                usage.read_counters(&applied.record, state);
+            });
+        }
+        let state = Arc::new(State { now: point.time, ..ledger.state });
         self.lent.push((question.when, Arc::downgrade(&state)));
-        Ok(View { state, usage: Arc::new(rebuilt.usage.clone()), age: Duration::ZERO })
+        Ok(View { state, usage: Arc::new(usage), age: Duration::ZERO })
     }
 }
 

@@ -11,10 +11,11 @@ use tokio::time::{Instant, timeout};
 
 use super::gather::wait_to_fill;
 use crate::domain::ledger::encode_batch;
-use crate::replica::ignore;
+use crate::domain::time::Calendar;
 use crate::replica::peers::messages::{PeerCall, PeerReply};
 use crate::replica::shared::Shared;
 use crate::replica::types::Batch;
+use crate::replica::{ignore, next_calendar};
 
 /// The most intents in one log entry: enough that many share one sync of the disk, few enough that an apply takes well
 /// under 20 ms.
@@ -211,8 +212,11 @@ async fn propose(shared: &Shared, gathered: PendingBatch) {
 /// As the leader: stamps the batch and writes it as one log entry.
 async fn propose_as_leader(shared: &Shared, intents: &[Bytes]) -> Attempt {
     let (Some(raft), Some(zone)) = (shared.raft(), shared.zone()) else { return Attempt::NotProposed };
-    let open = shared.published.newest().state.calendar.today;
-    let stamp = shared.clock.stamp(&zone, open);
+    let Calendar { today: open, ends, .. } = shared.published.newest().state.calendar;
+    let mut stamp = shared.clock.stamp(&zone, open);
+    if stamp.at >= ends {
+        stamp.calendar = next_calendar(&shared.published.newest().state, stamp.at).unwrap_or(stamp.calendar);
+    }
     let batch = encode_batch(&stamp, intents);
     match timeout(ATTEMPT, raft.client_write(Batch(batch))).await {
         Ok(Ok(_)) => Attempt::Committed,

@@ -24,13 +24,13 @@ use tokio::time::Instant;
 /// The administrator's password.
 pub(super) const PASSWORD: &str = "correct horse battery staple";
 /// 2026-11-22T10:00:00Z.
-pub(super) const BEGIN: u64 = 1_795_341_600_000;
+pub(crate) const BEGIN: u64 = 1_795_341_600_000;
 const DAY_MS: u64 = 86_400_000;
 /// How long an answer may take on a busy machine; normally it takes far less.
 const PATIENCE: Duration = Duration::from_secs(300);
 
 /// That password's hash, with a salt that stays the same, so that the journal's digests do.
-pub(super) const HASH: &str =
+pub(crate) const HASH: &str =
     "$argon2id$v=19$m=19456,t=2,p=1$cXVhcnRlcm1hc3RlcnNhbHQ$aVKEqOgac8jtrtwv3EPl5S4kjRcKGLAEPPA8Mkggvjs";
 
 /// A moment and the UTC days around it.
@@ -42,13 +42,13 @@ pub(super) fn stamp(at: u64) -> Stamp {
 }
 
 /// A cluster of one node in memory.
-pub(super) struct Cluster {
-    pub(super) solo: Arc<InMemory>,
-    pub(super) context: Arc<Context>,
+pub(crate) struct Cluster {
+    pub(crate) solo: Arc<InMemory>,
+    pub(crate) context: Arc<Context>,
 }
 
 impl Cluster {
-    pub(super) fn new() -> Cluster {
+    pub(crate) fn new() -> Cluster {
         let solo = Arc::new(InMemory::new(stamp(BEGIN)));
         let init = InitCluster {
             cluster_id: "0b7c9a54-3f0e-4b6e-9a51-5a1f6f3c2d10".into(),
@@ -82,7 +82,7 @@ impl Cluster {
     }
 
     /// Adopts the newest rules.
-    pub(super) fn upgrade(&self) {
+    pub(crate) fn upgrade(&self) {
         let actor = Actor { user: "system".into(), credential: Credential::System };
         self.solo.submit(actor, None, Command::UpgradeRules { rules: NEWEST_RULES });
     }
@@ -123,7 +123,7 @@ impl Cluster {
     }
 
     /// Sends a request as this user.
-    pub(super) async fn ask_as(&self, user: &str, method: &str, target: &str, body: &str) -> (u16, String) {
+    pub(crate) async fn ask_as(&self, user: &str, method: &str, target: &str, body: &str) -> (u16, String) {
         let mut headers = HeaderMap::new();
         headers.insert("authorization", basic(user, PASSWORD).parse().expect("is a header"));
         let (reply, text) = self.ask(method, target, headers, body).await;

@@ -4,7 +4,7 @@
 mod changes;
 mod console;
 mod estate;
-mod fixture;
+pub(crate) mod fixture;
 mod journal;
 mod journal_filters;
 mod limits;

@@ -36,10 +36,14 @@ async fn hours_begin_with_the_upgrade_and_outlast_a_wrong_clock() {
 
 #[tokio::test]
 async fn an_hour_in_which_the_day_ends_has_the_bytes_of_both_days() {
-    let estate = Estate::new();
+    let estate = Estate::of_first_release();
+    let mut evening = stamp(BEGIN);
+    evening.calendar.ends = Moment(BEGIN + HOUR / 2);
+    estate.cluster.solo.set_time(evening);
+    estate.cluster.upgrade();
     estate.report("a", 1).await;
     let mut midnight = stamp(BEGIN + DAY);
-    midnight.at = Moment(BEGIN + HOUR / 2);
+    midnight.at = evening.calendar.ends;
     midnight.calendar.starts[0] = midnight.at;
     estate.cluster.solo.set_time(midnight);
     estate.report("a", 2).await;

@@ -4,9 +4,6 @@ mod numbers;
 mod signatures;
 mod what_if;
 
-use std::collections::BTreeMap;
-use std::io::Read as _;
-
 use quartermaster::api::refusal_messages;
 use quartermaster::audit::report::{Report, Scope};
 use quartermaster::audit::{Invalid, Sign};
@@ -23,16 +20,17 @@ use quartermaster::identity::{CertifiedKey, NodeIdentity, Secret, Signer};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, date_time_ymd};
 
 use crate::domain::world::{DAY_MS, START, World, report, seats, stamp, system};
+use crate::model::true_up::files;
 
 /// A CA, and a node of it.
-struct Keys {
-    ca: String,
-    sign: Box<Sign>,
+pub(crate) struct Keys {
+    pub ca: String,
+    pub sign: Box<Sign>,
 }
 
 impl Keys {
     /// The node's certificate is valid until this year begins, whatever the machine's clock says.
-    fn of(cluster: &str, until: i32) -> Keys {
+    pub(crate) fn of(cluster: &str, until: i32) -> Keys {
         let [ca_key, key] = [(); 2].map(|()| KeyPair::generate().expect("a key"));
         let mut authority = CertificateParams::default();
         authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -117,15 +115,4 @@ fn dispute(bytes: u64) -> World {
     world.uses("S1", bytes, 0);
     world.days_pass(4);
     world
-}
-
-/// The files of a report, by name.
-fn files(report: &[u8]) -> BTreeMap<String, String> {
-    let mut archive = tar::Archive::new(report);
-    let entries = archive.entries().expect("an archive").map(|entry| {
-        let (mut entry, mut text) = (entry.expect("an entry"), String::new());
-        entry.read_to_string(&mut text).expect("text");
-        (entry.path().expect("a name").display().to_string(), text)
-    });
-    entries.collect()
 }

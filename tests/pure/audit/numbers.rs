@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use quartermaster::audit::report::{Scope, verify};
+use quartermaster::domain::cluster::restore::RestoreCluster;
 use quartermaster::domain::cluster::time::SetTime;
 use quartermaster::domain::command::Command;
 use quartermaster::domain::ledger::Ledger;
@@ -16,7 +17,8 @@ use quartermaster::domain::usage::day;
 use super::{Keys, dispute, files};
 use crate::domain::properties::{Step, Who, run, step};
 use crate::domain::seat_properties::history;
-use crate::domain::world::{DAY_MS, START, World, license, stamp};
+use crate::domain::world::{DAY_MS, START, World, license, stamp, system};
+use crate::model::true_up::rows;
 
 /// The files of a report that verifies.
 fn verified(world: &World, scope: Scope) -> BTreeMap<String, String> {
@@ -24,15 +26,6 @@ fn verified(world: &World, scope: Scope) -> BTreeMap<String, String> {
     let report = world.true_up(scope, &keys).expect("a report");
     verify(&report, &keys.ca).expect("it verifies");
     files(&report)
-}
-
-/// Some columns of each row, with blanks between them.
-fn rows(csv: &str, columns: &str) -> Vec<String> {
-    let mut lines =
-        csv.lines().map(|line| line.split(',').map(|cell| cell.trim_matches(['"', '\'', '\u{feff}'])).collect());
-    let head: Vec<&str> = lines.next().expect("a head");
-    let at = |name| head.iter().position(|column| *column == name).expect("a column");
-    lines.map(|row| columns.split(' ').map(|name| row[at(name)]).collect::<Vec<_>>().join(" ")).collect()
 }
 
 #[test]
@@ -109,6 +102,75 @@ fn use_under_a_wrong_date_is_reported_on_the_right_one() {
 }
 
 #[test]
+fn after_time_was_set_back_no_license_is_owned_twice() {
+    let mut world = World::new();
+    world.upgrade();
+    let renewal = Moment(START + 18 * DAY_MS);
+    world.must(Command::InstallLicense(Box::new(License { expires: renewal, ..license("old", 100) })));
+    world.must(Command::InstallLicense(Box::new(License { starts: renewal, ..license("new", 100) })));
+    world.now += 31 * DAY_MS;
+    world.pass();
+    world.now = START + 1_000;
+    world.must(Command::SetTime(SetTime { to: Moment(world.now), calendar: stamp(world.now).calendar }));
+    let owned = |world: &World| rows(&verified(world, world.everything())["licenses.csv"], "label from until ended");
+    let old = "old 2026-11-22T12:00:00.000Z 2026-12-10T12:00:00.000Z ";
+    world.days_pass(7);
+    assert_eq!(owned(&world), [old]);
+    world.days_pass(20);
+    assert_eq!(owned(&world), [&format!("{old}expired"), "new 2026-12-10T12:00:00.000Z  "]);
+}
+
+#[test]
+fn a_license_within_an_outage_is_listed_for_its_own_days() {
+    let mut world = World::new();
+    let (starts, expires) = (Moment(START + DAY_MS), Moment(START + 5 * DAY_MS / 2));
+    world.must(Command::InstallLicense(Box::new(License { starts, expires, ..license("short", 5) })));
+    world.now += 9 * DAY_MS;
+    world.pass();
+    let listed = [0, 1, 2, 3].map(|nth| {
+        let day = Day(world.everything().from.0 + nth);
+        rows(&verified(&world, Scope { from: day, to: day, ..world.everything() })["licenses.csv"], "label").len()
+    });
+    assert_eq!(listed, [0, 1, 1, 0]);
+}
+
+#[test]
+fn an_upgrade_keeps_the_late_reports_of_the_first_rules_for_good() {
+    for between in [5, 6] {
+        let mut world = World::licensed(100);
+        let scope = world.everything();
+        world.uses("S1", 90, 0);
+        world.days_pass(1);
+        world.uses("S1", 30, 1);
+        world.days_pass(9);
+        world.run(system(), Command::UpgradeRules { rules: between });
+        world.days_pass(9);
+        world.upgrade();
+        world.days_pass(40);
+        assert_eq!(rows(&verified(&world, scope)["days.csv"], "used_bytes status"), ["120 final"]);
+        assert!(!verified(&world, world.everything())["days.csv"].contains("as_closed"));
+    }
+}
+
+#[test]
+fn days_that_a_restore_lost_are_no_outage() {
+    let mut world = dispute(10);
+    let (state, now) = (&world.ledger.state, Moment(world.now + 7 * DAY_MS));
+    let (from, seq, address) = (state.cluster_id.clone(), state.heads.seq, state.nodes.by_id[&1].address.clone());
+    let restore = RestoreCluster { from, seq, cluster_id: "new".into(), node: 2, address, end_tokens: false, now };
+    world.run(system(), Command::RestoreCluster(restore.into()));
+    world.now = now.0;
+    (0..4).for_each(|days_ago| world.uses("S1", 5, days_ago));
+    world.now += 2 * DAY_MS;
+    world.pass();
+    let notes = &verified(&world, world.everything())["signature.txt"];
+    assert!(
+        notes.contains("restore lost whatever was used on 3 of") && notes.contains("did not run on 1 of"),
+        "{notes}"
+    );
+}
+
+#[test]
 fn what_people_typed_stays_text() {
     let mut world = World::new();
     world.must(Command::InstallLicense(Box::new(license("=1+1<script>", 5))));
@@ -127,9 +189,10 @@ fn check(steps: Vec<Step>) {
         ledger.replay(stored.bytes.clone()).expect("a record");
         let (state, today) = (&ledger.state, ledger.state.calendar.today);
         volume.extend(state.usage.days.update(today, day::totals(state)));
-        for (product, tally) in state.seats.tallies.iter().filter(|(_, tally)| tally.held > 0) {
+        let held = || state.seats.sessions.values().filter(|session| session.ends > state.calendar.starts[0]);
+        for product in held().map(|session| &session.product) {
             let peak = peaks.entry((today, product.clone())).or_insert(0);
-            *peak = tally.held.max(*peak);
+            *peak = held().filter(|session| session.product == *product).count().max(*peak);
         }
     }
     let report = verified(&world, Scope { from: Day(20_700), ..world.everything() });

@@ -208,6 +208,7 @@ fn seat_events() -> Vec<Event> {
         EndCause::CredentialEnded,
         EndCause::HolderGone,
         EndCause::Hopeless,
+        EndCause::LeaseEndedEarlier,
     ];
     let ended = causes.map(|cause| SeatEvent::Ended { ids: vec![7, 300], cause });
     let principal = Principal::User("ann".into());

@@ -11,7 +11,7 @@ use quartermaster::domain::license::{Format, License, Standing, Term};
 use quartermaster::domain::name::Name;
 use quartermaster::domain::pool::Quota;
 use quartermaster::domain::slave::{EPOCHS, MISSING_RANGES};
-use quartermaster::domain::state::State;
+use quartermaster::domain::state::{RULES_7, State};
 use quartermaster::domain::usage::day;
 use quartermaster::projection;
 
@@ -125,7 +125,7 @@ fn stacks(state: &State) {
             license.key.as_ref().is_none_or(|key| state.licensing.keys[key].distrusted.is_none()),
             "its key is trusted"
         );
-        assert!(license.starts <= state.now && state.now < license.expires, "it has begun and not ended");
+        assert!(license.starts <= state.now && state.now < license.ends(state), "it has begun and not ended");
         for meter in license.meters() {
             sums.entry(&meter.stack).or_default().push(meter.quota_bytes);
         }
@@ -134,7 +134,11 @@ fn stacks(state: &State) {
         let sizes = sums.remove(&stack.id).unwrap_or_default();
         let adds = &*stack.group == "Enterprise";
         let quota = if adds { sizes.iter().sum() } else { sizes.iter().copied().max().unwrap_or(0) };
-        assert_eq!(stack.quota_bytes, quota, "{} is the sum of its licenses", stack.id);
+        // The model checks the days on which a license expires.
+        let mut all = state.licensing.licenses.values().chain(state.licensing.removed_today.iter());
+        let is_last_day = state.rules >= RULES_7
+            && all.any(|license| (state.calendar.starts[0]..=state.now).contains(&license.expires));
+        assert!(is_last_day || stack.quota_bytes == quota, "{stack:?} is the sum of its licenses, {quota}");
     }
     assert!(sums.is_empty(), "every license that counts has its stack");
 }

@@ -20,7 +20,7 @@ pub(super) const fn of_command(kind: Kind) -> &'static str {
         Kind::RemoveLicense => "A license that is removed stops counting at once.",
         Kind::RevokeLicense => "A revoked license stops counting, and can never be installed again.",
         Kind::GrantBuiltin | Kind::StartGrant => "A built-in license needs no issuer; a trial is granted once.",
-        Kind::ExpireLicense => "A license counts from its start to its end.",
+        Kind::StartLicense | Kind::ExpireLicense => "A license counts from its start to its end.",
         Kind::ActivateGroup => "One license group is active, and usage is counted in its pools.",
         Kind::CreatePool | Kind::EditPool => "A pool may have what the other pools leave of its stack's quota.",
         Kind::DeletePool => "A deleted pool's quota goes back to its stack; what it used stays counted.",

@@ -176,7 +176,7 @@ pub(in crate::api::native) fn days(call: &Call) -> Result {
     let to = date(call, "to")?.unwrap_or(today);
     let from = date(call, "from")?.unwrap_or_else(|| to.back(DAYS - 1)).max(today.back(history::DAYS));
     let items: Vec<schema::SeatDay> =
-        seats::days(state, &name.into(), from, to).map(|(day, stats)| seat_day(day, stats)).collect();
+        seats::days(state, &name.into(), from, to).map(|(day, stats)| seat_day(day, &stats)).collect();
     if items.is_empty() {
         known(state, name)?;
     }

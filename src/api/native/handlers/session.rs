@@ -367,7 +367,7 @@ fn count(head: &Head, product: &str, result: &'static str, reason: &'static str)
 /// Counts a failed checkout. Only types that exist have series of their own, because a client can send any text.
 fn count_denied(head: &Head, state: &State, product: Option<&Name>, error: &ApiError) {
     let (result, reason) = match error {
-        ApiError::Refused(Refusal::NoSeatLeft { .. }) => ("denied", "no_seats"),
+        ApiError::Refused(Refusal::NoSeatLeft { .. } | Refusal::ConcurrentUsers { .. }) => ("denied", "no_seats"),
         ApiError::Refused(Refusal::NoWorkersLeft { .. }) => ("denied", "no_workers"),
         ApiError::Refused(Refusal::SeatTypeExpired { .. }) => ("denied", "expired"),
         ApiError::Refused(Refusal::NoSuchSeatType { .. }) => ("denied", "unknown_product"),

@@ -14,7 +14,7 @@ use crate::domain::cluster::policy::{self, Choice, Policy};
 use crate::domain::cluster::settings::{ChangeSettings, Settings};
 use crate::domain::command::Command;
 use crate::domain::origin::ORIGINS;
-use crate::domain::state::State;
+use crate::domain::state::{RULES_7, State};
 use crate::replica::{Consistency, is_zone};
 
 /// How long the answer to a new time zone may wait for the new end of the open day.
@@ -41,7 +41,9 @@ pub(in crate::api::native) async fn change(call: &mut Call) -> Result {
         return Err(bad_body(format!("no such zone: {zone:?}; write an IANA zone such as Europe/Berlin")));
     }
     let before = call.view().state.calendar;
-    let moves = request.zone.as_ref().is_some_and(|zone| **zone != *call.view().state.settings.zone);
+    // Since rules 7, the open day keeps its end.
+    let moves = call.view().state.rules < RULES_7
+        && request.zone.as_ref().is_some_and(|zone| **zone != *call.view().state.settings.zone);
     let schedule = ChangeSchedule { every_ms: request.backup_every_ms, keep: request.backup_keep };
     let settings = ChangeSettings {
         zone: request.zone.map(Into::into),

@@ -1,0 +1,106 @@
+//! What licenses grant for one license day, since rules 7: the quotas of stacks, seats, and accounts.
+//!
+//! A license that is removed or distrusted before its expiry does not count for the open day. After its expiry,
+//! neither changes anything.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::stack::POOLABLE_GROUP;
+use super::validity::{Grant, day_sum, end_of};
+use super::{LICENSES, License, Meter};
+use crate::domain::account::license::{AccountGrant, Seats};
+use crate::domain::name::Name;
+use crate::domain::state::State;
+use crate::domain::time::Moment;
+
+/// The licenses that count for a day.
+pub struct Entitlement<'a> {
+    licenses: Vec<&'a License>,
+    first: Moment,
+    last: Moment,
+}
+
+impl<'a> Entitlement<'a> {
+    /// For the day from `starts` up to `ends`, or up to now if that is earlier. `removed` are the licenses that were
+    /// removed after their expiry.
+    #[must_use]
+    pub fn new(state: &'a State, removed: &'a [Arc<License>], starts: Moment, ends: Moment) -> Entitlement<'a> {
+        let was_trusted = |license: &&License| {
+            let key = license.key.as_ref().and_then(|key| state.licensing.keys.get(key));
+            key.and_then(|key| key.distrusted).is_none_or(|since| since >= license.expires)
+        };
+        let all = state.licensing.licenses.values().chain(removed).map(AsRef::as_ref);
+        Entitlement {
+            licenses: all.filter(was_trusted).collect(),
+            first: starts,
+            last: state.now.min(ends.minus_ms(1)),
+        }
+    }
+
+    /// For the open day so far.
+    #[must_use]
+    pub fn today(state: &'a State) -> Entitlement<'a> {
+        Entitlement::new(state, &state.licensing.removed_today, state.calendar.starts[0], state.calendar.ends)
+    }
+
+    /// The quota of one stack, in bytes.
+    #[must_use]
+    pub fn quota(&self, stack: &Name) -> u64 {
+        self.quotas_of(|meter| meter.stack == *stack).remove(stack).unwrap_or(0)
+    }
+
+    /// The quotas of all stacks, in bytes.
+    #[must_use]
+    pub fn quotas(&self) -> BTreeMap<Name, u64> {
+        self.quotas_of(|_| true)
+    }
+
+    fn quotas_of(&self, is_wanted: impl Fn(&Meter) -> bool) -> BTreeMap<Name, u64> {
+        let mut stacks: BTreeMap<(&Name, bool), Vec<Grant>> = BTreeMap::new();
+        for license in &self.licenses {
+            for meter in license.meters().filter(|meter| is_wanted(meter)) {
+                let adds_up = *meter.group == *POOLABLE_GROUP;
+                stacks.entry((&meter.stack, adds_up)).or_default().push(license.grant(meter.quota_bytes));
+            }
+        }
+        let largest = |grants: &[Grant]| grants.iter().map(|grant| self.sum(&[*grant])).fold(0, u64::max);
+        let quota = |adds_up, grants: &[Grant]| if adds_up { self.sum(grants) } else { largest(grants) };
+        stacks.into_iter().map(|((stack, adds_up), grants)| (stack.clone(), quota(adds_up, &grants))).collect()
+    }
+
+    /// The seats of all types.
+    #[must_use]
+    pub fn seats(&self) -> BTreeMap<Name, u64> {
+        let mut types: BTreeMap<&Name, Vec<Grant>> = BTreeMap::new();
+        for license in &self.licenses {
+            for seats in license.seat_grants() {
+                types.entry(&seats.product).or_default().push(license.grant(seats.count));
+            }
+        }
+        types.into_iter().map(|(product, grants)| (product.clone(), self.sum(&grants))).collect()
+    }
+
+    /// How many people may have an account; `None` without a license for accounts.
+    #[must_use]
+    pub fn accounts(&self) -> Option<Seats> {
+        let sum = |amount: fn(&AccountGrant) -> u64| {
+            let grants =
+                self.licenses.iter().filter_map(|license| Some(license.grant(amount(license.account_grant()?))));
+            let grants: Vec<Grant> = grants.collect();
+            (!grants.is_empty()).then(|| self.sum(&grants))
+        };
+        Some(Seats { hard: sum(|grant| grant.seats)?, total: sum(|grant| grant.seats + grant.soft_seats)? })
+    }
+
+    fn sum(&self, grants: &[Grant]) -> u64 {
+        day_sum(grants, self.first, self.last)
+    }
+}
+
+/// What the open day keeps of a license that is removed now, besides the `kept` ones: nothing, unless it expired today.
+#[must_use]
+pub fn kept_after_removal(state: &State, license: &License, kept: &[Arc<License>]) -> Option<Arc<License>> {
+    let expired_today = license.expires <= state.now && end_of(license.expires) > state.calendar.starts[0];
+    (expired_today && kept.len() < LICENSES).then(|| Arc::new(License { text: "".into(), ..license.clone() }))
+}

@@ -1,0 +1,92 @@
+//! Late reports: they count on their closed day, against the quotas that this day had.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::day::{warn_pool, warn_stack};
+use crate::domain::event::DayUse;
+use crate::domain::license::entitlement::Entitlement;
+use crate::domain::name::{Map, Name};
+use crate::domain::pool::{self, Pool, PoolHistory, PoolUid, Quota};
+use crate::domain::state::{RULES_7, State};
+use crate::domain::time::{Calendar, Day};
+
+/// The quotas of a closed day in bytes, also of the stacks and pools that used nothing.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DayQuotas {
+    stacks: BTreeMap<Name, u64>,
+    pools: BTreeMap<PoolUid, u64>,
+}
+
+/// Keeps the quotas of the days that take late reports under the next calendar. Those that an outage skipped had the
+/// licenses and pools of the open day.
+pub(super) fn keep_quotas(state: &mut State, next: &Calendar) {
+    let (sized, mut kept) = (pool::sized_sums(state), Map::new());
+    for (day, starts, ends) in next.late_days() {
+        if let Some(quotas) = state.usage.late_quotas.get(&day) {
+            kept.insert(day, Arc::clone(quotas));
+        } else if day >= state.calendar.today {
+            let stacks = Entitlement::new(state, &state.licensing.removed_today, starts, ends).quotas();
+            let share = |pool: &Pool| pool.share_of(stacks.get(&pool.stack).copied().unwrap_or(0), &sized);
+            let pools = state.pools.by_name.values().map(|pool| (pool.uid, share(pool))).collect();
+            kept.insert(day, Arc::new(DayQuotas { stacks, pools }));
+        }
+    }
+    state.usage.late_quotas = kept;
+}
+
+/// The pool with this number, if it takes late reports for a day. A deleted one does only if it had a quota then.
+pub(super) fn pool_on(state: &State, uid: PoolUid, day: Day) -> Option<&PoolHistory> {
+    let takes_reports = state.rules < RULES_7
+        || state.pools.names.contains_key(&uid)
+        || state.usage.late_quotas.get(&day).is_some_and(|quotas| quotas.pools.contains_key(&uid))
+        || state.usage.days.get(&day).is_some_and(|totals| totals.pools.contains_key(&uid));
+    state.pools.histories.get(&uid).filter(|_| takes_reports)
+}
+
+/// Counts a late report on its closed day, which may cause a warning for that day.
+pub(super) fn count(state: &mut State, day: Day, pool: Option<PoolUid>, stack: &str, bytes: u64) {
+    let totals = state.usage.days.entry(day).or_default();
+    totals.bytes += bytes;
+    totals.reports += 1;
+    let Some(uid) = pool else {
+        totals.unpooled_bytes += bytes;
+        return;
+    };
+    if bytes == 0 {
+        return;
+    }
+    let (pool_quota, stack_quota) = quotas(state, day, uid, stack);
+    let totals = state.usage.days.entry(day).or_default();
+    let used = totals.pools.entry(uid).or_insert(DayUse { used_bytes: 0, quota_bytes: pool_quota });
+    used.used_bytes += bytes;
+    let pool_over = used.is_over();
+    let used = totals.stacks.entry(stack.into()).or_insert(DayUse { used_bytes: 0, quota_bytes: stack_quota });
+    used.used_bytes += bytes;
+    let stack_over = used.is_over();
+    if pool_over {
+        warn_pool(state, uid, day);
+    }
+    if stack_over {
+        warn_stack(state, stack, day);
+    }
+}
+
+/// The quotas of a pool and its stack on a closed day. A pool that was created later has its share of that day's
+/// stack. A day from before the cluster, or before rules 7, has today's quotas.
+fn quotas(state: &State, day: Day, uid: PoolUid, stack: &str) -> (u64, u64) {
+    let kept = state.usage.late_quotas.get(&day);
+    let stack_quota = match kept {
+        Some(quotas) => quotas.stacks.get(stack).copied().unwrap_or(0),
+        None => state.licensing.stacks.get(stack).map_or(0, |stack| stack.quota_bytes),
+    };
+    let pool_quota = kept.and_then(|quotas| quotas.pools.get(&uid).copied()).or_else(|| {
+        let pool = state.pools.by_name.get(state.pools.names.get(&uid)?)?;
+        // Only a `MAX` pool needs the sums, which visit all pools.
+        let sized = if pool.quota == Quota::Max { pool::sized_sums(state) } else { Map::new() };
+        Some(pool.share_of(stack_quota, &sized))
+    });
+    (pool_quota.unwrap_or(0), stack_quota)
+}

@@ -1,0 +1,356 @@
+//! What the manual says about licenses, days, pools, reports and seats, as plainly as possible. It uses nothing of the
+//! product. Times are milliseconds since 1970, and there is one type of seat.
+
+use std::collections::BTreeMap;
+
+use jiff::civil::Date;
+use jiff::tz::TimeZone;
+use jiff::{SignedDuration, Timestamp};
+
+pub(crate) const HOUR: u64 = 3_600_000;
+pub(crate) const DAY: u64 = 24 * HOUR;
+
+pub(crate) fn timestamp(ms: u64) -> Timestamp {
+    Timestamp::from_millisecond(ms as i64).expect("a time")
+}
+
+/// A time as the product writes it.
+pub(crate) fn written(ms: u64) -> String {
+    format!("{:.3}", timestamp(ms))
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct License {
+    /// Empty for a license of seats.
+    pub stack: &'static str,
+    /// Bytes a day, or seats.
+    pub amount: u64,
+    /// Most users at once.
+    pub users: Option<u64>,
+    pub starts: u64,
+    pub expires: u64,
+    pub added: u64,
+    pub removed: Option<u64>,
+}
+
+/// In place of a stack: the seats.
+pub(crate) const SEATS: &str = "";
+
+impl License {
+    pub(crate) fn from(&self) -> u64 {
+        self.starts.max(self.added)
+    }
+
+    fn is_bridged(&self) -> bool {
+        matches!((self.expires / 60_000 % 60, self.expires / 1_000 % 60), (14 | 29 | 44 | 59, 59))
+    }
+
+    /// The first moment that it does not cover.
+    pub(crate) fn until(&self) -> u64 {
+        if self.is_bridged() { (self.expires / 1_000 + 1) * 1_000 } else { self.expires }
+    }
+
+    pub(crate) fn covers(&self, at: u64) -> bool {
+        (self.from()..self.until()).contains(&at)
+    }
+}
+
+/// Licenses add up, but a bridged second never adds to a license that starts in it.
+pub(crate) fn sum(licenses: &[&License], at: u64) -> u64 {
+    let (mut bridged, mut starting, mut others) = (0, 0, 0);
+    for license in licenses.iter().filter(|license| license.covers(at)) {
+        if license.is_bridged() && license.expires / 1_000 == at / 1_000 {
+            bridged += license.amount;
+        } else if license.from() / 1_000 == at / 1_000 {
+            starting += license.amount;
+        } else {
+            others += license.amount;
+        }
+    }
+    others + bridged.max(starting)
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Pool {
+    pub name: String,
+    pub stack: &'static str,
+    /// Its size and its slave; `None` for the automatic pool, which has the rest of both.
+    pub own: Option<(u64, &'static str)>,
+    pub deleted: bool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Day {
+    pub date: Date,
+    pub starts: u64,
+    pub ends: u64,
+    /// Whether the cluster ran at some time of it.
+    pub ran: bool,
+    /// Slave, pool and bytes of each report.
+    pub reports: Vec<(&'static str, Option<usize>, u64)>,
+    pub late_bytes: u64,
+    /// The quotas of pools that can no longer change.
+    shares: BTreeMap<usize, u64>,
+    /// The pool of each slave by its last report.
+    pub places: BTreeMap<&'static str, Option<usize>>,
+    pub peak: u64,
+    pub granted: u64,
+    pub served: u64,
+    pub denials: u64,
+}
+
+impl Day {
+    pub(crate) fn used(&self, fits: impl Fn(&'static str, Option<usize>) -> bool) -> u64 {
+        self.reports.iter().filter(|(slave, pool, _)| fits(slave, *pool)).map(|(.., bytes)| bytes).sum()
+    }
+}
+
+/// A seat, or a place in the queue.
+#[derive(Debug)]
+pub(crate) struct Session {
+    pub id: u64,
+    pub user: &'static str,
+    pub ends: u64,
+    pub waits: bool,
+    pub borrowed: bool,
+}
+
+/// Days, licenses and pools are known by their index.
+pub(crate) struct Model {
+    pub now: u64,
+    /// The zone of the days that have not begun.
+    pub zone: TimeZone,
+    /// How long a seat or a place in the queue lasts.
+    pub lease: u64,
+    pub days: Vec<Day>,
+    pub licenses: Vec<License>,
+    pub pools: Vec<Pool>,
+    pub sessions: Vec<Session>,
+    last_session: u64,
+}
+
+impl Model {
+    /// A new cluster in UTC.
+    pub(crate) fn new(now: u64) -> Model {
+        let (date, starts) = (TimeZone::UTC.to_datetime(timestamp(now)).date(), now - now % DAY);
+        let days = vec![Day { date, starts, ends: starts + DAY, ran: true, ..Day::default() }];
+        let (licenses, pools, sessions) = Default::default();
+        Model { now, zone: TimeZone::UTC, lease: HOUR / 4, days, licenses, pools, sessions, last_session: 0 }
+    }
+
+    pub(crate) fn today(&self) -> usize {
+        self.days.len() - 1
+    }
+
+    fn open(&mut self) -> &mut Day {
+        self.days.last_mut().expect("a day")
+    }
+
+    /// When the day so many days after the open one begins.
+    pub(crate) fn midnight(&self, days: u64) -> u64 {
+        let date = self.days[self.today()].date + SignedDuration::from_hours(24 * days as i64);
+        self.zone.to_timestamp(date.at(0, 0, 0, 0)).expect("a time").as_millisecond() as u64
+    }
+
+    pub(crate) fn installed(&self, stack: &str) -> Vec<&License> {
+        self.licenses.iter().filter(|license| license.stack == stack && license.removed.is_none()).collect()
+    }
+
+    /// A day's quota, or its seats: the largest sum at its last instant so far, or just before an expiry within it.
+    pub(crate) fn quota(&self, day: usize, stack: &str) -> u64 {
+        let Day { starts, ends, .. } = self.days[day];
+        let counts = |license: &&License| license.removed.is_none_or(|at| at >= license.expires || at >= ends);
+        let licenses: Vec<&License> = self.licenses.iter().filter(counts).filter(|it| it.stack == stack).collect();
+        let last = self.now.min(ends - 1);
+        let expiries = licenses.iter().map(|license| license.until() - 1).filter(|at| (starts..=last).contains(at));
+        expiries.chain([last]).map(|at| sum(&licenses, at)).max().unwrap_or(0)
+    }
+
+    pub(crate) fn existing(&self) -> impl Iterator<Item = (usize, &Pool)> {
+        self.pools.iter().enumerate().filter(|(_, pool)| !pool.deleted)
+    }
+
+    /// A pool's quota on a day.
+    pub(crate) fn share(&self, day: usize, pool: usize) -> u64 {
+        if let Some(share) = self.days[day].shares.get(&pool) {
+            return *share;
+        }
+        let Pool { stack, own, .. } = self.pools[pool];
+        let sizes = self.existing().filter(|(_, other)| other.stack == stack).filter_map(|(_, other)| other.own);
+        let quota = self.quota(day, stack);
+        own.map_or(quota.saturating_sub(sizes.map(|(size, _)| size).sum()), |(size, _)| size.min(quota))
+    }
+
+    fn fix_share(&mut self, day: usize, pool: usize) {
+        let share = self.share(day, pool);
+        self.days[day].shares.insert(pool, share);
+    }
+
+    pub(crate) fn pool_used(&self, day: usize, pool: usize) -> u64 {
+        self.days[day].used(|_, counted| counted == Some(pool))
+    }
+
+    pub(crate) fn stack_used(&self, day: usize, stack: &str) -> u64 {
+        self.days[day].used(|_, pool| pool.is_some_and(|pool| self.pools[pool].stack == stack))
+    }
+
+    pub(crate) fn is_over(&self, day: usize, pool: usize) -> bool {
+        let used = self.pool_used(day, pool);
+        used > 0 && used > self.share(day, pool)
+    }
+
+    /// Those of the last 30 closed days on which the pool of that day was over its quota.
+    pub(crate) fn warnings(&self, pool_on: impl Fn(&Day) -> Option<usize>) -> Vec<Date> {
+        let window = self.today().saturating_sub(30)..self.today();
+        let over = window.filter(|day| pool_on(&self.days[*day]).is_some_and(|pool| self.is_over(*day, pool)));
+        over.map(|day| self.days[day].date).collect()
+    }
+
+    /// The pool that names a slave, or else an automatic one; of several, that of the first stack.
+    pub(crate) fn pool_of(&self, slave: &str) -> Option<usize> {
+        let fitting = self.existing().filter(|(_, pool)| pool.own.is_none_or(|(_, named)| named == slave));
+        fitting.min_by_key(|(_, pool)| (pool.own.is_none(), pool.stack)).map(|(index, _)| index)
+    }
+
+    pub(crate) fn add(&mut self, license: License) {
+        let stack = license.stack;
+        if stack != SEATS && self.existing().all(|(_, pool)| pool.stack != stack) {
+            self.pools.push(Pool { name: format!("auto_generated_pool_{stack}"), stack, own: None, deleted: false });
+        }
+        self.licenses.push(License { added: self.now, ..license });
+        self.serve();
+    }
+
+    pub(crate) fn remove(&mut self, license: usize) {
+        self.licenses[license].removed = Some(self.now);
+        let stack = self.licenses[license].stack;
+        let automatic = self.existing().find(|(_, pool)| pool.stack == stack && pool.own.is_none());
+        if let Some((pool, _)) = automatic.filter(|_| self.installed(stack).is_empty()) {
+            self.delete(pool);
+        }
+    }
+
+    pub(crate) fn delete(&mut self, pool: usize) {
+        if self.pool_used(self.today(), pool) > 0 {
+            self.fix_share(self.today(), pool);
+        }
+        self.pools[pool].deleted = true;
+    }
+
+    /// Counts a report on the day of its time, unless that is more than three days back.
+    pub(crate) fn report(&mut self, slave: &'static str, time: u64, bytes: u64) {
+        let today = self.today();
+        let Some(day) = (today.saturating_sub(3)..=today).rfind(|day| self.days[*day].starts <= time) else { return };
+        let was_there = |pool: usize| !self.pools[pool].deleted || self.days[day].shares.contains_key(&pool);
+        let then = self.days[day].places.get(slave).filter(|pool| day < today && pool.is_none_or(was_there));
+        let pool = then.copied().unwrap_or_else(|| self.pool_of(slave));
+        if day == today || !self.days[today].places.contains_key(slave) {
+            self.days[day..].iter_mut().for_each(|day| day.places.extend([(slave, pool)]));
+        }
+        self.days[day].reports.push((slave, pool, bytes));
+        if day < today {
+            self.days[day].late_bytes += bytes;
+            pool.into_iter().for_each(|pool| self.fix_share(day, pool));
+        }
+    }
+
+    pub(crate) fn seats(&self) -> u64 {
+        sum(&self.installed(SEATS), self.now)
+    }
+
+    pub(crate) fn held(&self) -> u64 {
+        self.sessions.iter().filter(|session| !session.waits).count() as u64
+    }
+
+    pub(crate) fn take(&mut self, user: &'static str, may_wait: bool) {
+        let valid = self.installed(SEATS).into_iter().filter(|license| license.covers(self.now));
+        let users: BTreeMap<_, _> = self.sessions.iter().map(|session| (session.user, ())).collect();
+        let is_too_many =
+            !users.contains_key(user) && valid.filter_map(|it| it.users).any(|most| users.len() as u64 >= most);
+        let waits = self.held() >= self.seats();
+        if self.seats() == 0 || is_too_many || (waits && !may_wait) {
+            self.open().denials += 1;
+            return;
+        }
+        self.last_session += 1;
+        self.sessions.push(Session {
+            id: self.last_session,
+            user,
+            ends: self.now + self.lease,
+            waits,
+            borrowed: false,
+        });
+        self.open().granted += u64::from(!waits);
+        self.serve();
+    }
+
+    pub(crate) fn beat(&mut self, session: usize) {
+        if !self.sessions[session].borrowed {
+            self.sessions[session].ends = self.now + self.lease;
+        }
+    }
+
+    /// A borrow ends when no license covers it any more.
+    pub(crate) fn borrow(&mut self, session: usize, ms: u64) {
+        if self.sessions[session].waits || self.seats() == 0 {
+            return;
+        }
+        let licenses = self.installed(SEATS);
+        let gaps = licenses.iter().map(|it| it.until()).filter(|at| *at > self.now && sum(&licenses, *at) == 0);
+        self.sessions[session].ends = gaps.fold(self.now + ms, u64::min);
+        self.sessions[session].borrowed = true;
+    }
+
+    pub(crate) fn give_back(&mut self, session: usize) {
+        self.open().denials += u64::from(self.sessions.remove(session).waits);
+        self.serve();
+    }
+
+    /// Gives free seats to those who wait, in order.
+    fn serve(&mut self) {
+        while let Some(first) = self.sessions.iter().position(|it| it.waits).filter(|_| self.held() < self.seats()) {
+            (self.sessions[first].waits, self.sessions[first].ends) = (false, self.now + self.lease);
+            self.open().served += 1;
+        }
+        self.open().peak = self.held().max(self.open().peak);
+    }
+
+    /// Lets time pass while the cluster is down. Days and leases end all the same.
+    pub(crate) fn sleep_until(&mut self, to: u64) {
+        loop {
+            let now = to.min(self.open().ends);
+            self.now = now;
+            let ended = self.sessions.extract_if(.., |session| session.ends <= now);
+            self.open().denials += ended.filter(|session| session.waits).count() as u64;
+            if now < self.open().ends {
+                return;
+            }
+            for pool in self.existing().map(|(pool, _)| pool).collect::<Vec<_>>() {
+                self.fix_share(self.today(), pool);
+            }
+            let (date, places) = (self.open().date.tomorrow().expect("a date"), self.open().places.clone());
+            let ends = self.midnight(2).max(now);
+            self.days.push(Day { date, starts: now, ends, places, peak: self.held(), ..Day::default() });
+        }
+    }
+
+    /// The cluster runs again. Whoever gave up waiting on a day without it counts on its last day.
+    pub(crate) fn wake(&mut self) {
+        let (last, today) = (self.days.iter().rposition(|day| day.ran).unwrap_or(0), self.today());
+        for day in last + 1..today {
+            self.days[last].denials += std::mem::take(&mut self.days[day].denials);
+        }
+        self.open().ran = true;
+        self.serve();
+    }
+
+    /// Lets time pass while the cluster runs.
+    pub(crate) fn run_until(&mut self, to: u64) {
+        while self.now < to {
+            let starts = self.licenses.iter().map(|license| license.starts);
+            let ends = self.sessions.iter().map(|session| session.ends).chain([self.days[self.today()].ends]);
+            self.sleep_until(starts.chain(ends).filter(|at| *at > self.now).fold(to, u64::min));
+            self.wake();
+        }
+    }
+}
