@@ -211,6 +211,13 @@ groups:
         annotations:
           summary: The clocks of the nodes differ by {{ $value | humanizeDuration }}
           runbook_url: docs/monitoring.md#clockskew
+      - alert: ClocksDisagree
+        expr: max by (job, cluster) (quartermaster_clocks_agree and on (job, cluster, instance) quartermaster_raft_has_leader == 1) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The clocks of no majority of nodes agree, so cluster time may be wrong
+          runbook_url: docs/monitoring.md#clocksdisagree
       - alert: ClusterTimeWrong
         expr: quantile by (job, cluster) (0.5, abs(quartermaster_cluster_time_ahead_seconds)) > 3600
         for: 5m

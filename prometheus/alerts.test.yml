@@ -529,6 +529,21 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: bad }
             exp_annotations: { summary: The clocks of the nodes differ by 9s, runbook_url: docs/monitoring.md#clockskew }
+  - name: a cluster that serves although no majority of clocks agrees
+    interval: 1m
+    input_series:
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="bad",instance="n1"}', values: '1x9' }
+      - { series: 'quartermaster_clocks_agree{job="quartermaster",cluster="bad",instance="n1"}', values: '0x9' }
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="good",instance="n1"}', values: '1x9' }
+      - { series: 'quartermaster_clocks_agree{job="quartermaster",cluster="good",instance="n1"}', values: '1x9' }
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="alone",instance="n1"}', values: '0x9' }
+      - { series: 'quartermaster_clocks_agree{job="quartermaster",cluster="alone",instance="n1"}', values: '0x9' }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: ClocksDisagree
+        exp_alerts:
+          - exp_labels: { severity: critical, job: quartermaster, cluster: bad }
+            exp_annotations: { summary: "The clocks of no majority of nodes agree, so cluster time may be wrong", runbook_url: docs/monitoring.md#clocksdisagree }
   # One wrong clock of three is no matter for an administrator.
   - name: cluster time that is far from most clocks gives an alert
     interval: 1m

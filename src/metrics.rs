@@ -88,6 +88,7 @@ names! {
     APPLY_BATCH = "quartermaster_apply_batch_entries";
     STATE_DIFFERS = "quartermaster_state_differs";
     CLOCK_SKEW = "quartermaster_clock_skew_seconds";
+    CLOCKS_AGREE = "quartermaster_clocks_agree";
     CLUSTER_TIME_AHEAD = "quartermaster_cluster_time_ahead_seconds";
     LOG_FSYNC = "quartermaster_log_fsync_duration_seconds";
     LOG_APPEND_BYTES = "quartermaster_log_append_bytes_total";
@@ -254,6 +255,7 @@ pub const ALL: &[Metric] = &[
     recorded(STATE_DIFFERS, Gauge, "Whether this node's state differs from another node's at the same record."),
     recorded(CLUSTER_TIME_AHEAD, Gauge, "Cluster time minus this node's wall clock."),
     recorded(CLOCK_SKEW, Gauge, "The largest difference between another node's wall clock and this one's."),
+    scraped(CLOCKS_AGREE, "Whether the wall clocks of a majority of voters agree within a minute.", &[]),
     recorded(LOG_FSYNC, Histogram, "How long one sync of the log took."),
     recorded(LOG_APPEND_BYTES, Counter, "Bytes appended to the log."),
     recorded(DB_SIZE, Gauge, "Bytes of a database's live files.").labelled(&["db"], &[]),

@@ -194,7 +194,8 @@ async fn caller(
         Err(error) if reads => Err(error.into()),
         Err(error) => {
             let fresh = cx.replica.view(Consistency::Linearizable, head.deadline).await?;
-            if fresh.state.heads.seq == view.state.heads.seq {
+            // A token may have been judged by this node's clock alone; now the others were asked.
+            if fresh.state.heads.seq == view.state.heads.seq && !matches!(credentials, Credentials::Token(_)) {
                 return Err(error.into());
             }
             if let (AuthError::Wrong, Credentials::Password { user, .. }) = (error, credentials) {

@@ -194,7 +194,7 @@ impl Access {
         peer: IpAddr,
     ) -> Result<Caller, AuthError> {
         match credentials {
-            Credentials::Token(token) => by_token(token, state),
+            Credentials::Token(token) => by_token(token, state, &self.replica),
             Credentials::Verified(actor) => {
                 Some(with_password(state, &actor.user)?).filter(|caller| caller.actor == *actor).ok_or(AuthError::Wrong)
             }
@@ -320,9 +320,9 @@ fn with_password(state: &State, user: &str) -> Result<Caller, AuthError> {
     Ok(Caller { actor, rights: rights_of(state, user), slave: account.slave.clone(), closing: false })
 }
 
-fn by_token(token: &str, state: &State) -> Result<Caller, AuthError> {
-    let token = state.accounts.tokens.with_hash(&sha256(&[token.as_bytes()])).ok_or(AuthError::Wrong)?;
-    if token.expires <= state.now {
+fn by_token(text: &str, state: &State, replica: &Replica) -> Result<Caller, AuthError> {
+    let token = state.accounts.tokens.with_hash(&sha256(&[text.as_bytes()])).ok_or(AuthError::Wrong)?;
+    if token.expires <= state.now || replica.has_passed(token.expires.plus_ms(token::step_ms(text))) {
         return Err(AuthError::Wrong);
     }
     let account = live_user(state, &token.user)?;

@@ -8,17 +8,35 @@ use crate::domain::name::{Hash, sha256};
 
 /// What every token begins with, so that secret scanners recognize a leaked one.
 pub const PREFIX: &str = "qm_";
+/// The length of the random bits in base64.
+const RANDOM_CHARS: usize = 43;
 
 /// A fresh token and its hash.
 ///
 /// # Errors
 /// When the machine has no randomness.
 pub fn fresh() -> Result<(String, Hash), String> {
+    fresh_before_step(0)
+}
+
+/// The same while cluster time has yet to step forward by `step_ms`. The token's expiry is in cluster time, so by the
+/// clocks it would have expired already. It therefore ends with the step, where every node can read it; the hash covers
+/// that, too.
+///
+/// # Errors
+/// When the machine has no randomness.
+pub fn fresh_before_step(step_ms: u64) -> Result<(String, Hash), String> {
     let mut bits = [0_u8; 32];
     SystemRandom::new().fill(&mut bits).map_err(|_unspecified| "the machine gave no randomness".to_owned())?;
-    let token = format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(bits));
+    let step = if step_ms == 0 { String::new() } else { step_ms.to_string() };
+    let token = format!("{PREFIX}{}{step}", URL_SAFE_NO_PAD.encode(bits));
     let hash = sha256(&[token.as_bytes()]);
     Ok((token, hash))
+}
+
+/// The step that cluster time had yet to make when this token was created.
+pub(super) fn step_ms(token: &str) -> u64 {
+    token.get(PREFIX.len() + RANDOM_CHARS..).and_then(|step| step.parse().ok()).unwrap_or(0)
 }
 
 #[cfg(test)]

@@ -114,6 +114,7 @@ fn raft(text: &mut Exposition, status: &Status) {
     text.one(metrics::RAFT_IS_LEADER, yes(status.leader == Some(status.node)));
     let states = ["leader", "follower", "learner", "candidate", "shutdown"];
     text.gauge(metrics::RAFT_STATE, states.map(|state| (vec![state], yes(state == role))));
+    text.one(metrics::CLOCKS_AGREE, yes(status.clocks_ahead_ms.is_some()));
     text.one(metrics::RAFT_TERM, value(status.term));
     let learners = status.members.iter().filter(|member| member.role == "learner").count() as u64;
     text.one(metrics::RAFT_VOTERS, value(status.members.len() as u64 - learners));

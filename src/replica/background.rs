@@ -8,7 +8,6 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::SubmitWhen;
 use super::cluster::members::{is_live, system};
-use super::cluster::{clock, time};
 use super::ignore;
 use super::log::LogHandle;
 use super::peers::messages::{PeerCall, PeerReply};
@@ -35,8 +34,6 @@ const EFFECT_TIMEOUT: Duration = Duration::from_millis(200);
 const DIGEST_INTERVAL: Duration = Duration::from_secs(3_600);
 /// How long a stopping node waits for its last responses, and then for its successor.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
-/// How often the log repeats that cluster time stays wrong.
-const WARN_AGAIN: Duration = Duration::from_secs(3_600);
 /// How often expired bulk records are looked for.
 const SWEEP: Duration = Duration::from_secs(60);
 /// How long a snapshot may take before the purge that depends on it is postponed.
@@ -163,9 +160,9 @@ pub(super) async fn request_state_digests(shared: Arc<Shared>) {
     }
 }
 
-/// Polls every peer's status, compares state digests, and lets the clock step when a majority agrees on the time.
+/// Polls every peer's status, and compares state digests.
 pub(super) async fn poll_peers(shared: Arc<Shared>) {
-    let (mut led, mut warned) = (0, None);
+    let mut led = 0;
     loop {
         let members = Arc::clone(&shared.published.newest().membership);
         let nodes: Vec<u64> = members.nodes().map(|(&node, _)| node).filter(|&node| node != shared.node).collect();
@@ -185,13 +182,11 @@ pub(super) async fn poll_peers(shared: Arc<Shared>) {
             }
         });
         futures_util::future::join_all(requests).await;
-        agree_on_time(&shared, &mut warned);
         if shared.leads() {
             led += 1;
             if led > UNREACHED {
                 led = 0;
                 give_up_unreachable_leadership(&shared).await;
-                give_up_slow_clock(&shared).await;
             }
         } else {
             led = 0;
@@ -215,48 +210,6 @@ async fn give_up_unreachable_leadership(shared: &Shared) {
         let address = &shared.member.peer;
         tracing::warn!(%address, successor, "other nodes cannot connect to this peer address: another node takes over");
         ignore(raft.trigger().transfer_leader(successor).await);
-    }
-}
-
-/// Hands leadership over when this node's clock is behind those of a majority, which cluster time should follow.
-async fn give_up_slow_clock(shared: &Shared) {
-    let Some(raft) = shared.raft() else { return };
-    let voters: Vec<u64> = shared.published.newest().membership.voter_ids().collect();
-    if let Some(successor) = time::better_clock(shared, &voters).filter(|&node| is_live(shared, raft, node)) {
-        tracing::warn!(successor, "this node's clock is behind those of a majority: another node takes over");
-        ignore(raft.trigger().transfer_leader(successor).await);
-    }
-}
-
-/// Takes a large step of cluster time when the wall clocks of a majority of voters agree with it. The largest steps are
-/// an administrator's. `warned` is when the log last said that time stays wrong.
-fn agree_on_time(shared: &Shared, warned: &mut Option<Instant>) {
-    if !shared.leads() {
-        return;
-    }
-    let published = shared.published.newest();
-    let must_set = time::must_be_set(shared.clock.behind_ms(), published.state.rules);
-    let step = shared.clock.wants_step();
-    if !must_set && step.is_none() {
-        return;
-    }
-    let (cluster, clock) = (shared.clock.now(), clock::wall());
-    let voters: Vec<u64> = published.membership.voter_ids().collect();
-    let agrees = |node: u64, wall| node == shared.node || shared.peer_statuses.agrees(node, wall);
-    let agree = step.map_or(0, |wall| voters.iter().filter(|&&node| agrees(node, wall)).count());
-    if let (false, Some(wall), true) = (must_set, step, agree * 2 > voters.len()) {
-        tracing::warn!(%cluster, %clock, agree, of = voters.len(), "cluster time steps to the clocks of a majority");
-        shared.clock.agreed(wall);
-        shared.proposals.tick();
-    } else if warned.is_none_or(|at| at.elapsed() > WARN_AGAIN) {
-        *warned = Some(Instant::now());
-        let what = if must_set {
-            "cluster time is far from this node's clock: correct the clocks, or set it by `quartermaster cluster time \
-             --accept`"
-        } else {
-            "this node's clock is far ahead of cluster time, and no majority agrees with it: correct the wrong clocks"
-        };
-        tracing::warn!(%cluster, %clock, "{what}");
     }
 }
 

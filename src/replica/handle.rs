@@ -168,7 +168,7 @@ impl Cluster {
         self.log.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn shared(&self) -> Result<&Arc<Shared>, Unavailable> {
+    pub(super) fn shared(&self) -> Result<&Arc<Shared>, Unavailable> {
         self.shared.get().ok_or_else(|| Unavailable::NotServing(self.phase.borrow().to_string()))
     }
 

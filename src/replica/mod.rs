@@ -187,6 +187,9 @@ pub enum Unavailable {
     /// The node is starting, stopping, or has failed; nothing was proposed.
     #[error("this node does not serve: {0}")]
     NotServing(String),
+    /// A step of cluster time waits for an administrator; nothing was proposed.
+    #[error("cluster time is far behind the nodes' clocks, and waits for an administrator to set it")]
+    TimeNotSet,
     /// The requested change of the members is not possible.
     #[error("{0}")]
     Membership(String),

@@ -7,7 +7,7 @@ use openraft::base::BoxStream;
 
 use super::Unavailable;
 use super::cluster::clock;
-use super::cluster::members;
+use super::cluster::{members, settle};
 use super::log::LogHandle;
 use super::peers::messages::{
     AppendRequest, AppendResult, LeaderId, PeerCall, PeerReply, PeerStatus, Purpose, SnapshotMeta, SnapshotResponse,
@@ -54,6 +54,9 @@ impl PeerRequests {
     }
 
     async fn read_index(&self, from: u64, follows: LeaderId) -> PeerReply {
+        if !settle::allows_reads(&self.shared) {
+            return PeerReply::Busy;
+        }
         match leadership::read_index(&self.shared, Some((from, follows))).await {
             Some(log_index) => PeerReply::ReadIndex { log_index },
             None => self.not_leader(),

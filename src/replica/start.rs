@@ -317,6 +317,7 @@ fn run(
     tasks.spawn(batcher::run(Arc::clone(&shared), queue));
     tasks.spawn(linearizable::run(Arc::clone(&shared), log.clone(), readers));
     tasks.spawn(background::confirm_leader(Arc::clone(&shared)));
+    tasks.spawn(super::cluster::settle::run(Arc::clone(&shared)));
     tasks.spawn(background::advance_time(Arc::clone(&shared)));
     tasks.spawn(background::request_state_digests(Arc::clone(&shared)));
     tasks.spawn(background::poll_peers(Arc::clone(&shared)));
@@ -336,7 +337,7 @@ async fn become_ready(shared: Arc<Shared>, raft: Raft, first: Option<FirstComman
         shared.fail(&reason);
         return;
     }
-    // One read barrier covers everything that any node committed before this start.
+    // One read barrier covers everything that any node committed before this start, and waits until time is settled.
     while shared.reads.fresh(&shared, Instant::now() + ATTEMPT_TIMEOUT).await.is_err() {
         if !shared.phase.borrow().runs() {
             return;

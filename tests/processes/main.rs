@@ -19,6 +19,7 @@ mod locks;
 mod logins;
 mod membership;
 mod node;
+mod outages;
 mod overview;
 mod past;
 mod released;

@@ -83,6 +83,8 @@ pub(crate) struct Node {
     pub(crate) encrypted: bool,
     /// How far its clock is ahead.
     pub(crate) days_ahead: u32,
+    /// A file that says how far its clock is ahead, such as `+2d`. It may change while the node runs.
+    pub(crate) offset_file: Option<PathBuf>,
     /// Other addresses to try for its peers.
     pub(crate) peer_addresses: String,
     /// Where it saves scheduled backups.
@@ -105,6 +107,7 @@ impl Node {
             log: folder.join(format!("{name}.log")),
             encrypted: false,
             days_ahead: 0,
+            offset_file: None,
             peer_addresses: String::new(),
             backup_folder: None,
             arguments: Vec::new(),
@@ -125,6 +128,10 @@ impl Node {
         if self.days_ahead > 0 {
             let ahead = format!("+{}d", self.days_ahead);
             command.envs([("LD_PRELOAD", &*faketime()), ("FAKETIME", &ahead), ("FAKETIME_DONT_FAKE_MONOTONIC", "1")]);
+        }
+        if let Some(file) = &self.offset_file {
+            command.env("LD_PRELOAD", faketime()).env("FAKETIME_TIMESTAMP_FILE", file);
+            command.envs([("FAKETIME_NO_CACHE", "1"), ("FAKETIME_DONT_FAKE_MONOTONIC", "1")]);
         }
         if !self.peer_addresses.is_empty() {
             command.env("QUARTERMASTER_PEER_ADDRESS", &self.peer_addresses);

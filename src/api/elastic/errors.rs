@@ -278,7 +278,9 @@ fn unavailable(unavailable: &Unavailable) -> ErrorReply {
     let message = unavailable.to_string();
     match unavailable {
         Unavailable::NoLeader => error(busy, NO_MASTER, message).with(RETRY_AFTER, "1"),
-        Unavailable::NotServing(_) => error(busy, "cluster_block_exception", message).with(RETRY_AFTER, "1"),
+        Unavailable::NotServing(_) | Unavailable::TimeNotSet => {
+            error(busy, "cluster_block_exception", message).with(RETRY_AFTER, "1")
+        }
         Unavailable::Busy => error(busy, "es_rejected_execution_exception", message).with(RETRY_AFTER, "1"),
         Unavailable::Unknown => {
             error(busy, "process_cluster_event_timeout_exception", format!("{message}: read before you send it again"))

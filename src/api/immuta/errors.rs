@@ -127,7 +127,7 @@ fn license(problem: &LicenseProblem) -> Reply {
 fn unavailable(unavailable: &Unavailable) -> Reply {
     let busy = || boom(StatusCode::SERVICE_UNAVAILABLE, unavailable.to_string()).with("retry-after", "1");
     match unavailable {
-        Unavailable::NoLeader | Unavailable::Busy | Unavailable::NotServing(_) => busy(),
+        Unavailable::NoLeader | Unavailable::Busy | Unavailable::NotServing(_) | Unavailable::TimeNotSet => busy(),
         Unavailable::Unknown => boom(StatusCode::GATEWAY_TIMEOUT, unavailable.to_string()),
         Unavailable::TooLarge { most, .. } => {
             boom(StatusCode::PAYLOAD_TOO_LARGE, format!("Payload content length greater than maximum allowed: {most}"))

@@ -257,6 +257,10 @@ fn unavailable(unavailable: &Unavailable) -> ErrorMessage {
                 .numbers(json!({"bytes": bytes, "limit_bytes": most}))
         }
         Unavailable::NotServing(_) => retry(describe(busy, "not_serving", message, "ask another node")),
+        Unavailable::TimeNotSet => {
+            let hint = "check the clocks, then run `quartermaster cluster time --accept`";
+            retry(describe(busy, "not_serving", message, hint))
+        }
         Unavailable::Membership(_) => describe(
             StatusCode::CONFLICT,
             "membership",

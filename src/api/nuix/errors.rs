@@ -182,7 +182,7 @@ fn about_licenses(refusal: &Refusal) -> Option<Value> {
 fn unavailable(unavailable: &Unavailable) -> Reply {
     let busy = |status| error(status, "SERVICE_UNAVAILABLE", unavailable.to_string());
     match unavailable {
-        Unavailable::NoLeader | Unavailable::Busy | Unavailable::NotServing(_) => {
+        Unavailable::NoLeader | Unavailable::Busy | Unavailable::NotServing(_) | Unavailable::TimeNotSet => {
             busy(StatusCode::SERVICE_UNAVAILABLE).with("retry-after", "1")
         }
         Unavailable::Unknown => busy(StatusCode::GATEWAY_TIMEOUT),

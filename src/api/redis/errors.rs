@@ -154,7 +154,9 @@ fn unavailable(unavailable: &Unavailable) -> ErrorReply {
     let message = unavailable.to_string();
     match unavailable {
         Unavailable::NoLeader => error(busy, "no_leader", message).with(RETRY_AFTER, "1"),
-        Unavailable::NotServing(_) => error(busy, "not_serving", message).with(RETRY_AFTER, "1"),
+        Unavailable::NotServing(_) | Unavailable::TimeNotSet => {
+            error(busy, "not_serving", message).with(RETRY_AFTER, "1")
+        }
         Unavailable::Busy => error(busy, "busy", message).with(RETRY_AFTER, "1"),
         Unavailable::Unknown => error(busy, "unknown_outcome", format!("{message}: read it before you send it again")),
         Unavailable::TooLarge { .. } => error(StatusCode::PAYLOAD_TOO_LARGE, "too_large", message),

@@ -210,7 +210,9 @@ fn unavailable(unavailable: &Unavailable) -> ErrorReply {
     let message = unavailable.to_string();
     let busy = |message: String| error(StatusCode::SERVICE_UNAVAILABLE, message).with(RETRY_AFTER, "1");
     match unavailable {
-        Unavailable::NoLeader | Unavailable::Busy | Unavailable::NotServing(_) => busy(message),
+        Unavailable::NoLeader | Unavailable::Busy | Unavailable::NotServing(_) | Unavailable::TimeNotSet => {
+            busy(message)
+        }
         Unavailable::Unknown => ErrorReply { not_done: false, ..error(StatusCode::GATEWAY_TIMEOUT, message) },
         Unavailable::TooLarge { bytes: _, most: _ } => error(StatusCode::PAYLOAD_TOO_LARGE, message),
         Unavailable::Membership(_) => error(StatusCode::CONFLICT, message),

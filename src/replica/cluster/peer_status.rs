@@ -6,7 +6,6 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::clock;
-use crate::domain::time::Moment;
 use crate::replica::peers::messages::{Build, Disk, PeerStatus};
 
 /// A status that is older than this is ignored.
@@ -110,14 +109,6 @@ impl PeerStatuses {
     #[must_use]
     pub(in crate::replica) fn is_live(&self, node: u64) -> bool {
         self.lock().get(&node).is_some_and(|heard| heard.at.elapsed() < RECENT)
-    }
-
-    /// Whether a node's recently reported wall clock is at `wall` or later, give or take [`clock::FREE_STEP_MS`].
-    #[must_use]
-    pub(in crate::replica) fn agrees(&self, node: u64, wall: Moment) -> bool {
-        let least = i64::try_from(wall.minus_ms(clock::FREE_STEP_MS).0).unwrap_or(i64::MAX);
-        let heard = self.lock();
-        heard.get(&node).is_some_and(|heard| heard.at.elapsed() < RECENT && heard.status.wall_ms >= least)
     }
 
     /// A node's recently reported wall clock minus this node's, in milliseconds.

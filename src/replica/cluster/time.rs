@@ -1,13 +1,34 @@
 //! How far cluster time is from the nodes' wall clocks, and what an administrator would set it to.
 
 use super::calendar::calendar_back;
-use super::clock::{self, FREE_STEP_MS, LARGEST_STEP_MS, LARGEST_WAIT_MS};
+use super::clock::{self, Clock, FREE_STEP_MS, LARGEST_STEP_MS, LARGEST_WAIT_MS};
 use super::zone::zone_or_utc;
 use crate::domain::cluster::time::SetTime;
 use crate::domain::origin::ORIGINS;
 use crate::domain::time::Moment;
 use crate::replica::shared::Shared;
-use crate::replica::{MemberStatus, Unavailable};
+use crate::replica::{MemberStatus, Replica, Unavailable};
+
+impl Replica {
+    /// The step forward that cluster time still has to make, in milliseconds; mostly 0.
+    #[must_use]
+    pub fn pending_step_ms(&self) -> u64 {
+        self.clock().map_or(0, Clock::pending_step_ms)
+    }
+
+    /// Whether a moment has passed by the nodes' clocks, even if cluster time has not stepped there yet.
+    #[must_use]
+    pub fn has_passed(&self, moment: Moment) -> bool {
+        self.clock().is_some_and(|clock| clock.has_passed(moment))
+    }
+
+    fn clock(&self) -> Option<&Clock> {
+        match self {
+            Replica::InMemory(_) => None,
+            Replica::Cluster(cluster) => cluster.shared().ok().map(|shared| &shared.clock),
+        }
+    }
+}
 
 /// A node's wall clock minus cluster time, in milliseconds; `None` if it was not heard of lately.
 #[must_use]
@@ -24,32 +45,12 @@ pub(in crate::replica) fn clocks_ahead_ms(members: &[MemberStatus]) -> Option<i6
     majority(&voters.map(|member| member.clock_ahead_ms).collect::<Vec<_>>())
 }
 
-/// What a majority of clocks agrees on.
-fn majority(clocks: &[Option<i64>]) -> Option<i64> {
+/// What a majority of clocks agrees on: the latest time that all of them have reached.
+pub(super) fn majority(clocks: &[Option<i64>]) -> Option<i64> {
     let mut known: Vec<i64> = clocks.iter().copied().flatten().collect();
     known.sort_unstable();
-    let middle = *known.get(known.len() / 2)?;
-    let agree = known.iter().filter(|ahead| is_same(middle, **ahead)).count();
-    (agree * 2 > clocks.len()).then_some(middle)
-}
-
-fn is_same(one: i64, other: i64) -> bool {
-    one.abs_diff(other) <= FREE_STEP_MS
-}
-
-/// A voter that can lead the cluster's time to the clocks of a majority, when this node cannot because its own clock is
-/// behind them.
-#[must_use]
-pub(in crate::replica) fn better_clock(shared: &Shared, voters: &[u64]) -> Option<u64> {
-    let clocks: Vec<Option<i64>> = voters.iter().map(|node| clock_ahead_ms(shared, *node)).collect();
-    let right = majority(&clocks)?;
-    let is_step = u64::try_from(right).is_ok_and(|step| (FREE_STEP_MS..=LARGEST_STEP_MS).contains(&step));
-    if !is_step || shared.clock.behind_ms() > FREE_STEP_MS.cast_signed() {
-        return None;
-    }
-    let leads = |ahead: i64| is_same(right, ahead) && ahead > FREE_STEP_MS.cast_signed();
-    let better = voters.iter().zip(&clocks).find(|(node, clock)| **node != shared.node && clock.is_some_and(leads));
-    better.map(|(node, _)| *node)
+    let half = clocks.len() / 2;
+    known.windows(half + 1).rfind(|most| most[0].abs_diff(most[half]) <= FREE_STEP_MS).map(|most| most[0])
 }
 
 /// Whether cluster time does not get right by itself.
@@ -102,7 +103,7 @@ mod tests {
     #[test]
     fn the_clocks_of_a_majority_count() {
         assert_eq!(clocks_ahead_ms(&members(&[Some(5)])), Some(5));
-        assert_eq!(clocks_ahead_ms(&members(&[Some(-900_000_000), Some(-900_000_900), Some(70)])), Some(-900_000_000));
+        assert_eq!(clocks_ahead_ms(&members(&[Some(-900_000_000), Some(-900_000_900), Some(70)])), Some(-900_000_900));
         assert_eq!(clocks_ahead_ms(&members(&[Some(5), Some(900_000_000)])), None);
         assert_eq!(clocks_ahead_ms(&members(&[Some(5), None, None])), None);
     }

@@ -9,6 +9,7 @@ use tokio::time::{Duration, timeout, timeout_at};
 use super::leadership;
 use super::published_state::FrozenState;
 use crate::replica::Unavailable;
+use crate::replica::cluster::settle;
 use crate::replica::ignore;
 use crate::replica::log::LogHandle;
 use crate::replica::peers::messages::{PeerCall, PeerReply};
@@ -67,8 +68,12 @@ pub(in crate::replica) async fn run(shared: Arc<Shared>, log: LogHandle, Readers
             }
             let started = Instant::now();
             let leadership = *shared.leadership.borrow();
-            if timeout(shared.timing.barrier(), barrier(&shared, &log, leadership.leader)).await == Ok(true) {
+            let is_confirmed =
+                timeout(shared.timing.barrier(), barrier(&shared, &log, leadership.leader)).await == Ok(true);
+            if is_confirmed {
                 shared.published.mark_fresh(started);
+            }
+            if is_confirmed && settle::allows_reads(&shared) {
                 for ready in waiting.drain(..) {
                     // The reader may have been cancelled.
                     ignore(ready.send(()));

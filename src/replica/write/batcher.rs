@@ -12,10 +12,12 @@ use tokio::time::{Instant, timeout};
 use super::gather::wait_to_fill;
 use crate::domain::ledger::encode_batch;
 use crate::domain::time::Calendar;
+use crate::replica::cluster::clock::TimeStatus;
+use crate::replica::cluster::settle;
 use crate::replica::peers::messages::{PeerCall, PeerReply};
 use crate::replica::shared::Shared;
 use crate::replica::types::Batch;
-use crate::replica::{ignore, next_calendar};
+use crate::replica::{Unavailable, ignore, next_calendar};
 
 /// The most intents in one log entry: enough that many share one sync of the disk, few enough that an apply takes well
 /// under 20 ms.
@@ -112,23 +114,35 @@ struct PendingBatch {
 
 impl PendingBatch {
     /// Adds an item, or returns it when it does not fit.
-    fn take(&mut self, item: Item, shared: &Shared) -> Option<Item> {
+    fn take(&mut self, item: Item, shared: &Shared, time: TimeStatus) -> Option<Item> {
+        let is_refused = |intent: &Bytes| time == TimeStatus::MustBeSet && settle::needs_right_time(intent);
         match item {
             Item::Own(number) => {
                 let intent = shared.waiters.take(number)?;
+                if is_refused(&intent) {
+                    shared.waiters.refuse(number, Unavailable::TimeNotSet);
+                    return None;
+                }
                 self.bytes += intent.len();
                 self.numbers.push(number);
                 self.intents.push(intent);
             }
-            Item::Forwarded(intents, answer) => {
+            Item::Forwarded(mut intents, answer) => {
                 let bytes: usize = intents.iter().map(Bytes::len).sum();
                 let fits = self.bytes + bytes <= BATCH_BYTES && self.intents.len() + intents.len() <= BATCH_INTENTS;
                 if !fits && !self.intents.is_empty() {
                     return Some(Item::Forwarded(intents, answer));
                 }
+                // Earlier releases forward what they should refuse. That must not hold up a login in the same batch.
+                let count = intents.len();
+                intents.retain(|intent| !is_refused(intent));
+                match intents.len() {
+                    0 => ignore(answer.send(Attempt::NotProposed)),
+                    left if left < count => ignore(answer.send(Attempt::Unclear)),
+                    _all => self.forwarded.push(answer),
+                }
                 self.bytes += bytes;
                 self.intents.extend(intents);
-                self.forwarded.push(answer);
             }
             Item::Tick => self.tick = true,
         }
@@ -155,18 +169,18 @@ pub(in crate::replica) async fn run(shared: Arc<Shared>, Queue(mut queue): Queue
         };
         let Some(first) = first else { return };
         wait_to_fill(&queue).await;
-        let mut gathered = PendingBatch::default();
-        left_over = gathered.take(first, &shared);
+        let (mut gathered, time) = (PendingBatch::default(), settle::status(&shared));
+        left_over = gathered.take(first, &shared, time);
         while left_over.is_none()
             && !gathered.is_full()
             && let Ok(item) = queue.try_recv()
         {
-            left_over = gathered.take(item, &shared);
+            left_over = gathered.take(item, &shared, time);
         }
         if !gathered.is_empty() {
             let shared = Arc::clone(&shared);
             tokio::spawn(async move {
-                propose(&shared, gathered).await;
+                propose(&shared, gathered, time).await;
                 drop(permit);
             });
         }
@@ -174,13 +188,16 @@ pub(in crate::replica) async fn run(shared: Arc<Shared>, Queue(mut queue): Queue
 }
 
 /// Makes one attempt to propose a batch. If it is not known to be committed, its intents are queued again.
-async fn propose(shared: &Shared, gathered: PendingBatch) {
+async fn propose(shared: &Shared, gathered: PendingBatch, time: TimeStatus) {
     let PendingBatch { numbers, intents, forwarded, tick, .. } = gathered;
     let mut leadership = shared.leadership.subscribe();
     let leader = leadership.borrow_and_update().leader;
     let count = intents.len();
     let attempt = match leader {
+        Some(_) if time == TimeStatus::Unasked => Attempt::NotProposed,
+        // Its stamp makes a step that is due.
         Some(leader) if leader == shared.node => propose_as_leader(shared, &intents).await,
+        Some(_) if time == TimeStatus::Behind => Attempt::NotProposed,
         // Only the leader accepts other nodes' batches and advances time, so these are not forwarded.
         Some(leader) if forwarded.is_empty() && !numbers.is_empty() => {
             let sent = forward_to_leader(shared, leader, intents);
@@ -219,7 +236,10 @@ async fn propose_as_leader(shared: &Shared, intents: &[Bytes]) -> Attempt {
     }
     let batch = encode_batch(&stamp, intents);
     match timeout(ATTEMPT, raft.client_write(Batch(batch))).await {
-        Ok(Ok(_)) => Attempt::Committed,
+        Ok(Ok(_)) => {
+            shared.clock.stamp_applied();
+            Attempt::Committed
+        }
         Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => Attempt::NotProposed,
         Ok(Err(_)) | Err(_) => Attempt::Unclear,
     }

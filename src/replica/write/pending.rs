@@ -9,8 +9,8 @@ use tokio::sync::oneshot;
 
 use crate::domain::command::IntentId;
 use crate::domain::record::Record;
-use crate::replica::ignore;
 use crate::replica::read::published_state::FrozenState;
+use crate::replica::{Unavailable, ignore};
 
 /// How many requests may wait at a time. More are rejected at once, because the node cannot keep up.
 pub(in crate::replica) const MOST_WAITING: usize = 65_536;
@@ -45,7 +45,7 @@ struct Waiter {
     tried: bool,
     /// The number of attempts that may still put it into the log: those in progress, and those with an unknown outcome.
     open: u32,
-    answer: oneshot::Sender<ProposalResult>,
+    answer: oneshot::Sender<Result<ProposalResult, Unavailable>>,
 }
 
 /// The pending proposals by the number of their intents.
@@ -95,7 +95,11 @@ impl PendingProposals {
     }
 
     /// Adds an intent whose caller waits for its record; `None` when too many are waiting already.
-    pub(in crate::replica) fn wait(&self, id: IntentId, intent: Bytes) -> Option<oneshot::Receiver<ProposalResult>> {
+    pub(in crate::replica) fn wait(
+        &self,
+        id: IntentId,
+        intent: Bytes,
+    ) -> Option<oneshot::Receiver<Result<ProposalResult, Unavailable>>> {
         let (answer, answered) = oneshot::channel();
         let mut waiting = self.lock();
         if waiting.by_number.len() >= MOST_WAITING || waiting.bytes + intent.len() > MOST_WAITING_BYTES {
@@ -125,6 +129,13 @@ impl PendingProposals {
         }
     }
 
+    /// Ends the wait for an intent that was just taken, and is not proposed. An earlier attempt may still succeed.
+    pub(in crate::replica) fn refuse(&self, number: u64, why: Unavailable) {
+        if let Some(waiter) = self.lock().remove(number) {
+            ignore(waiter.answer.send(Err(if waiter.open > 1 { Unavailable::Unknown } else { why })));
+        }
+    }
+
     /// Removes an intent whose caller gives up, and returns how far it got. `None` if it is answered already.
     pub(in crate::replica) fn give_up(&self, number: u64) -> Option<ProposalProgress> {
         let waiter = self.lock().remove(number)?;
@@ -150,7 +161,7 @@ impl PendingProposals {
         for (waiter, record) in waiters.into_iter().zip(records) {
             let Some(Waiter { intent, answer, .. }) = waiter else { continue };
             // The caller may have been cancelled.
-            ignore(answer.send(ProposalResult { record, intent, published: Arc::clone(published) }));
+            ignore(answer.send(Ok(ProposalResult { record, intent, published: Arc::clone(published) })));
         }
     }
 
@@ -177,7 +188,7 @@ mod tests {
     use crate::domain::record::Outcome;
     use crate::domain::time::Moment;
 
-    fn waiting() -> (PendingProposals, IntentId, oneshot::Receiver<ProposalResult>) {
+    fn waiting() -> (PendingProposals, IntentId, oneshot::Receiver<Result<ProposalResult, Unavailable>>) {
         let waiters = PendingProposals::new(1, 7);
         let id = waiters.next_id();
         let answered = waiters.wait(id, Bytes::from_static(b"intent")).expect("there is room");
@@ -225,7 +236,7 @@ mod tests {
         };
         assert!(waiters.is_own(&record.intent));
         waiters.answer(vec![record.clone()], &Arc::default());
-        assert_eq!(answered.try_recv().expect("an answer").record, record);
+        assert_eq!(answered.try_recv().expect("an answer").expect("a record").record, record);
         assert_eq!(waiters.count(), 0);
     }
 }

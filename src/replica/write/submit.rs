@@ -39,7 +39,7 @@ impl Drop for Waiting<'_> {
 /// A proposed intent whose caller waits for its record.
 struct Proposed<'a> {
     waiting: Waiting<'a>,
-    answered: oneshot::Receiver<ProposalResult>,
+    answered: oneshot::Receiver<Result<ProposalResult, Unavailable>>,
     begun: Instant,
     /// The log bytes that this node had applied at that time.
     applied: u64,
@@ -117,7 +117,7 @@ impl Proposed<'_> {
         };
         drop(waiting);
         shared.counters.waited.record(begun.elapsed());
-        answer(shared, done)
+        answer(shared, done?)
     }
 }
 
