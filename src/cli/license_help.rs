@@ -14,7 +14,7 @@ Claims of the native format, in TOML or JSON:
   starts, expires the same; absent: from the issue date, without an end. Dates are whole days in UTC
   group, stack    \"Enterprise\" and \"enterprise\" when absent
   max_violations  5 when absent, within window_period days, 30 when absent
-  features        a list; absent: the usual Enterprise features
+  features        a list; absent: the usual Enterprise features, or none without a quota
   sourcetypes     a list; absent or empty: all
   [[seats]]       floating seats, a table for each type: type and count; workers (0 when absent), description,
                   can_choose_workers (true), audited (false), audit_threshold (bytes)

@@ -4,11 +4,13 @@
 use serde_json::{Map, Value};
 
 use super::{LicenseProblem, json, quantity};
-use crate::domain::name::{Name, Set, is_name};
+use crate::domain::name::{NAME_CHARS, Name, Set, is_name};
 use crate::domain::time::Moment;
 
 /// Most names in one list of a license (features, sourcetypes).
 pub const LIST_NAMES: usize = 1_000;
+/// Longest label, owner, feature or the like, in characters: as much as a cluster accepts.
+const LINE_CHARS: usize = 2 * NAME_CHARS;
 
 /// The start of a license that does not state one: the beginning of the current minute. A cluster whose clock is
 /// slightly behind the issuer's then accepts the license at once.
@@ -69,6 +71,8 @@ fn toml_to_json(value: toml::Value) -> Value {
     match value {
         toml::Value::String(text) => Value::String(text),
         toml::Value::Integer(number) => Value::from(number),
+        // JSON would make null of `inf` and `nan`, which means absent.
+        toml::Value::Float(number) if !number.is_finite() => Value::String(number.to_string()),
         toml::Value::Float(number) => Value::from(number),
         toml::Value::Boolean(yes) => Value::Bool(yes),
         toml::Value::Datetime(moment) => Value::String(moment.to_string()),
@@ -140,7 +144,15 @@ impl Fields {
         self.text(field)?.map(|text| name(field, text)).transpose()
     }
 
-    /// A list of names.
+    /// One line of text, such as a label. Unlike a name, it is never part of a path.
+    ///
+    /// # Errors
+    /// When it is blank, too long, or has control characters.
+    pub fn line(&mut self, field: &'static str) -> Result<Option<Name>, LicenseProblem> {
+        self.text(field)?.map(|text| line(field, text, LINE_CHARS)).transpose()
+    }
+
+    /// A list of features, sourcetypes or the like, each one line of text.
     ///
     /// # Errors
     /// When it is not a list, is too long, or has an invalid or duplicate name.
@@ -158,7 +170,7 @@ impl Fields {
             let Value::String(text) = item else {
                 return Err(bad(field, format!("a list of strings is needed, and it holds {}", kind(&item))));
             };
-            let name = name(field, text)?;
+            let name = line(field, text, LINE_CHARS)?;
             if names.insert(name.clone()).is_some() {
                 return Err(bad(field, format!("`{name}` occurs twice")));
             }
@@ -266,7 +278,7 @@ impl Fields {
                 self.map.insert(field.to_owned(), list);
                 self.known.pop();
                 let names = self.names(field)?.unwrap_or_default();
-                return Ok(names.into_iter().map(|name| (name, true)).collect());
+                return names.into_iter().map(|name| Ok((line(field, name.into(), NAME_CHARS)?, true))).collect();
             }
         };
         let on = |entry: &Value| match entry {
@@ -277,7 +289,7 @@ impl Fields {
         let mut switches = crate::domain::name::Map::new();
         for (text, entry) in entries {
             let on = on(&entry).ok_or_else(|| bad(field, format!("`{text}` is not {{\"enabled\": true}} or false")))?;
-            switches.insert(name(field, text)?, on);
+            switches.insert(line(field, text, NAME_CHARS)?, on);
         }
         Ok(switches)
     }
@@ -328,6 +340,13 @@ fn name(field: &str, text: String) -> Result<Name, LicenseProblem> {
         field,
         format!("`{}` is not a name: 1 to 100 characters, no `/` and no control characters", text.escape_debug()),
     ))
+}
+
+fn line(field: &str, text: String, most: usize) -> Result<Name, LicenseProblem> {
+    if text.trim().is_empty() || text.chars().count() > most || text.chars().any(char::is_control) {
+        return Err(bad(field, format!("a text of 1 to {most} characters without control characters is needed")));
+    }
+    Ok(text.into())
 }
 
 const fn kind(value: &Value) -> &'static str {

@@ -100,6 +100,23 @@ impl Spec {
         if let Some(field) = map.keys().find(|field| !CLAIMS.contains(&field.as_str())) {
             return Err(bad(field, format!("not known; this format has version, {}", CLAIMS.join(", "))));
         }
+        // The product ignores these in a document. An issuer must learn that they would not be signed.
+        for (field, value) in &map {
+            if value.is_array() || value.is_object() {
+                return Err(bad(field, format!("a single value is needed, and this is {}", kind(value))));
+            }
+        }
+        for date in ["issue_date", "start_date", "expiry_date"] {
+            let read = |field: &str| {
+                let alone = map.get(field).map(|value| (field.to_owned(), value.clone()));
+                Fields(alone.into_iter().collect()).date(date, date, date == "expiry_date")
+            };
+            if let Some(ms) = read(&format!("{date}_in_millis"))?
+                && read(date)?.is_some_and(|other| other != ms)
+            {
+                return Err(bad(date, format!("it differs from {date}_in_millis; give one of them")));
+            }
+        }
         map.entry("uid").or_insert_with(|| Value::String(uuid::Uuid::new_v4().to_string()));
         if !map.contains_key("issue_date") {
             map.entry("issue_date_in_millis").or_insert_with(|| Value::from(this_minute(now).0));

@@ -322,3 +322,48 @@ proptest! {
         }
     }
 }
+
+fn read_back(format: Format, claims: &str) -> License {
+    let key = key(Algorithm::Ed25519);
+    read_license(&signed(format, &key, claims).expect("good claims"), &trusted(&[&key])).expect("a license")
+}
+
+#[test]
+fn texts_may_have_a_slash() {
+    let volume = "quota = 1\nlabel = '100 GB/day'\ntype = 'a/b'\nfeatures = ['I/O']\nsourcetypes = ['text/csv']";
+    for format in [Format::Native, Format::Splunk] {
+        let license = read_back(format, volume);
+        let meter = license.meters().next().expect("a volume");
+        assert_eq!([&*license.label, &license.kind], ["100 GB/day", "a/b"]);
+        assert!(meter.features.contains("I/O") && meter.sourcetypes.contains("text/csv"));
+    }
+    let seats = "seats = [{type = 'a', count = 1, description = 'CAD/CAM'}]";
+    for (format, rest) in [(Format::Native, seats), (Format::Redis, "id = '2026/27'\nexpiration_date = 2030-01-01")] {
+        assert_eq!(read_back(format, &format!("owner = 'Example A/S'\n{rest}")).owner, "Example A/S");
+    }
+    let accounts = read_back(Format::Immuta, "seats = 1\nhandlers = {'DB2 z/OS' = true}");
+    assert!(accounts.account_grant().expect("accounts").handlers.contains_key("DB2 z/OS"));
+}
+
+#[test]
+fn a_claim_is_signed_or_refused_but_never_dropped() {
+    let seats = |claim: &str| format!("{claim}\nseats = [{{type = 'a', count = 1}}]");
+    assert!(read_back(Format::Native, &seats("features = ['solver']")).features().eq(["solver"]));
+    assert_eq!(read_back(Format::Splunk, "quota = 1\nexpiration_time = 2208988800").expires, Moment(2_208_988_800_000));
+    let elastic = |claim: &str| ELASTIC.replacen('{', &format!("{{{claim},"), 1);
+    let (ed25519, rsa) = (key(Algorithm::Ed25519), key(Algorithm::Rsa2048));
+    for (format, claims, refused) in [
+        (Format::Native, seats("group = 'Free'"), "group"),
+        (Format::Native, seats("stack = 'lab'"), "stack"),
+        (Format::Native, seats("max_violations = 3"), "max_violations"),
+        (Format::Native, seats("window_period = 3"), "window_period"),
+        (Format::Native, seats("sourcetypes = ['a']"), "sourcetypes"),
+        (Format::Native, seats("quota = inf"), "quota"),
+        (Format::Elastic, elastic(r#""start_date":["2027-01-01"]"#), "start_date"),
+        (Format::Elastic, elastic(r#""expiry_date_in_millis":1900000000000"#), "expiry_date"),
+    ] {
+        let problem = signed(format, if format == Format::Elastic { &rsa } else { &ed25519 }, &claims).unwrap_err();
+        assert!(problem.to_string().starts_with(&format!("claim {refused}:")), "{problem}");
+    }
+    assert!(signed(Format::Elastic, &rsa, &elastic(r#""issue_date":"2026-01-01""#)).is_ok(), "both say the same");
+}

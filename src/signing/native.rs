@@ -44,12 +44,15 @@ pub(super) const MAX_VIOLATIONS: u32 = 1_000;
 /// Largest `window_period`, in days: the journal's day totals are kept this long.
 const MAX_WINDOW_DAYS: u32 = 366;
 
-/// Most seat types in one license. Together with the volume they are all terms of a license.
+/// Most seat types in one license. With its volume or its features they are all terms of a license.
 const MAX_SEAT_TYPES: usize = 15;
 /// Most seats, and most workers, of one type in one license.
 const MAX_SEATS: u32 = 1_000_000_000;
 
-/// The features of a license that lists none, as in Splunk Enterprise.
+/// Claims that describe a volume, and mean nothing without `quota`.
+const VOLUME_CLAIMS: [&str; 5] = ["group", "stack", "max_violations", "window_period", "sourcetypes"];
+
+/// The features of a volume license that lists none, as in Splunk Enterprise.
 pub(super) const FEATURES: [&str; 15] = [
     "Alerting",
     "AllowDuplicateKeys",
@@ -128,6 +131,7 @@ impl Envelope {
             Ok(_) => return Err(unreadable("the payload is JSON, but not an object")),
             Err(error) => return Err(unreadable(format!("the payload is not the JSON of a license: {error}"))),
         };
+        let features = claims.has_own_features().then(|| Term::Features(claims.features.clone()));
         let meter = claims.quota_bytes.map(|quota_bytes| {
             Term::Meter(Meter {
                 group: claims.group,
@@ -151,7 +155,7 @@ impl Envelope {
             created: claims.issued,
             starts: claims.starts,
             expires: claims.expires,
-            terms: meter.into_iter().chain(claims.seats.into_iter().map(Term::Seats)).collect(),
+            terms: meter.into_iter().chain(claims.seats.into_iter().map(Term::Seats)).chain(features).collect(),
             installed: Moment(0),
             expired: false,
         })
@@ -181,7 +185,11 @@ pub(super) fn sign(key: &SigningKey, file: ClaimsFile, now: Moment) -> Result<St
     let ClaimsFile(mut map) = file;
     map.entry("id").or_insert_with(|| Value::String(uuid::Uuid::new_v4().to_string()));
     map.entry("issued").or_insert_with(|| Value::String(rfc3339(now)));
+    let unused = VOLUME_CLAIMS.into_iter().find(|claim| map.contains_key(*claim) && !map.contains_key("quota"));
     let payload = Claims::parse(map)?.payload();
+    if let Some(claim) = unused {
+        return Err(bad(claim, "it has no effect without `quota`: add a quota, or leave it out").into());
+    }
     let id = key.public()?.id();
     let signature = STANDARD.encode(key.sign(payload.as_bytes())?);
     Ok(document(&id, &signature, &pem::wrap(payload.as_bytes())))
@@ -216,9 +224,9 @@ impl Claims {
             Ok(uuid) => uuid.to_string().into(),
             Err(_) => return Err(bad("id", format!("`{}` is not a UUID", id.escape_debug()))),
         };
-        let label = fields.name("label")?;
-        let owner = fields.name("owner")?;
-        let kind = match (fields.name("kind")?, fields.name("type")?) {
+        let label = fields.line("label")?;
+        let owner = fields.line("owner")?;
+        let kind = match (fields.line("kind")?, fields.line("type")?) {
             (Some(_), Some(_)) => return Err(bad("type", "the same as kind; give one of them")),
             (kind, other) => kind.or(other),
         };
@@ -258,11 +266,18 @@ impl Claims {
             quota_bytes,
             max_violations,
             window_days,
-            features: features.unwrap_or_else(|| FEATURES.iter().map(|feature| Name::from(*feature)).collect()),
+            features: features
+                .or_else(|| quota_bytes.map(|_| FEATURES.into_iter().map(Name::from).collect()))
+                .unwrap_or_default(),
             sourcetypes,
             seats,
             id,
         })
+    }
+
+    /// Whether it has features that belong to no stack.
+    fn has_own_features(&self) -> bool {
+        self.quota_bytes.is_none() && !self.features.is_empty()
     }
 
     /// The bytes that are signed.
@@ -284,6 +299,9 @@ impl Claims {
             payload["features"] = Value::from(names(&self.features));
             payload["sourcetypes"] = Value::from(names(&self.sourcetypes));
         }
+        if self.has_own_features() {
+            payload["features"] = Value::from(names(&self.features));
+        }
         if !self.seats.is_empty() {
             payload["seats"] = self.seats.iter().map(seat_claims).collect();
         }
@@ -301,7 +319,7 @@ impl Claims {
 fn seat_grant(map: Map<String, Value>) -> Result<SeatGrant, LicenseProblem> {
     let mut fields = Fields::new(map);
     let product = fields.name("type")?.ok_or_else(|| missing("seats.type"))?;
-    let description = fields.name("description")?.unwrap_or_else(|| product.clone());
+    let description = fields.line("description")?.unwrap_or_else(|| product.clone());
     let count = fields.number("count", MAX_SEATS)?.filter(|count| *count > 0);
     let count = u64::from(count.ok_or_else(|| bad("seats.count", "how many seats, at least 1"))?);
     let workers = u64::from(fields.number("workers", MAX_SEATS)?.unwrap_or(0));

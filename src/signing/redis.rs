@@ -161,8 +161,8 @@ impl Claims {
     fn parse(map: Map<String, Value>) -> Result<Claims, LicenseProblem> {
         let mut fields = Fields::new(map);
         let claims = Claims {
-            id: fields.name("id")?.ok_or_else(|| missing("id"))?,
-            owner: fields.name("owner")?,
+            id: fields.line("id")?.ok_or_else(|| missing("id"))?,
+            owner: fields.line("owner")?,
             cluster: fields.name("cluster_name")?,
             shards: fields.number("shards_limit", u32::MAX)?,
             ram_shards: fields.number("ram_shards_limit", u32::MAX)?,

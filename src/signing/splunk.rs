@@ -215,21 +215,21 @@ struct Claims {
 impl Claims {
     fn parse(map: Map<String, Value>) -> Result<Claims, LicenseProblem> {
         let mut fields = Fields::new(map);
-        let kind = fields.name("type")?.unwrap_or_else(|| "enterprise".into());
+        let kind = fields.line("type")?.unwrap_or_else(|| "enterprise".into());
         let group = fields.name("group_id")?;
         let stack = fields.name("stack_id")?;
         let quota_bytes = fields.bytes("quota")?.ok_or_else(|| missing("quota"))?;
         let max_violations = fields.number("max_violations", MAX_VIOLATIONS)?.unwrap_or(5);
         let window_days = fields.number("window_period", WINDOW_DAYS)?.unwrap_or(30);
         let created = fields.seconds("creation_time", Bound::First)?.ok_or_else(|| missing("creation_time"))?;
-        let label = fields.name("label")?;
+        let label = fields.line("label")?;
         let expires = fields.seconds("expiration_time", Bound::Last)?.unwrap_or(NEVER);
         let features = fields.names("features")?;
         let sourcetypes = fields.names("sourcetypes")?.unwrap_or_default();
-        let guid = fields.name("guid")?.ok_or_else(|| missing("guid"))?;
+        let guid = fields.line("guid")?.ok_or_else(|| missing("guid"))?;
         fields.finish()?;
 
-        let expires = if expires.seconds() >= PERPETUAL { NEVER } else { expires };
+        let expires = if expires.seconds() == PERPETUAL { NEVER } else { expires };
         if quota_bytes > MAX_QUOTA_BYTES {
             return Err(bad("quota", format!("{quota_bytes} bytes a day, at most {MAX_QUOTA_BYTES}")));
         }
