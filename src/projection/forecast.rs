@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use super::hours::{HOUR_MS, Hours};
 use super::select::smallest;
+use super::usage::UsageHistory;
 use crate::domain::license::stack::Stack;
 use crate::domain::license::{LicenseId, Standing, warning};
 use crate::domain::name::Name;
@@ -90,15 +91,23 @@ fn scaled(value: u64, by: u64, per: u64) -> Option<u64> {
     (u128::from(value) * u128::from(by)).checked_div(per.into())?.try_into().ok()
 }
 
+/// Bytes an hour. Less than an hour counts as one: a single report is no pace.
+fn pace(bytes: u64, since: Moment, state: &State) -> u64 {
+    scaled(bytes, HOUR_MS, state.now.0.saturating_sub(since.0).max(HOUR_MS)).unwrap_or_default()
+}
+
 /// What runs out, the soonest first.
 #[must_use]
-pub fn forecast<'a>(state: &'a State, hours: &Hours) -> Vec<Item<'a>> {
-    let stacks = stack_quotas(state, hours);
+pub fn forecast<'a>(state: &'a State, usage: &UsageHistory) -> Vec<Item<'a>> {
+    let stacks = stack_quotas(state, &usage.hours);
     let sized = pool::sized_sums(state);
     let pools = state.pools.by_name.values().filter_map(|pool| {
         let (stack, whole) = stacks.get(&pool.stack)?;
         let used_bytes = pool.used.on(state.calendar.today);
-        let bytes_per_hour = scaled(whole.bytes_per_hour, used_bytes, whole.used_bytes).unwrap_or_default();
+        let bytes_per_hour = match usage.pool_hours.recent(pool, state) {
+            Some((bytes, since)) => pace(bytes, since, state),
+            None => scaled(whole.bytes_per_hour, used_bytes, whole.used_bytes).unwrap_or_default(),
+        };
         let quota_bytes = pool::effective_quota(state, pool, &sized);
         Some((pool, *stack, Quota { quota_bytes, used_bytes, bytes_per_hour }))
     });
@@ -121,18 +130,16 @@ pub fn forecast<'a>(state: &'a State, hours: &Hours) -> Vec<Item<'a>> {
     items
 }
 
-/// The active stacks with their pace in this hour and the one before, or today's where hours are not counted. Less than
-/// an hour counts as one: a single report is no pace.
+/// The active stacks with their pace in this hour and the one before, or today's where hours are not counted.
 fn stack_quotas<'a>(state: &'a State, hours: &Hours) -> BTreeMap<&'a Name, (&'a Stack, Quota)> {
     let recent = hours.last(2, state);
     let since = recent.first().map(|(start, _)| *start).max(hours.since()).unwrap_or(state.calendar.starts[0]);
-    let span_ms = state.now.0.saturating_sub(since.0).max(HOUR_MS);
     let active = state.licensing.active_stacks.iter().filter_map(|id| state.licensing.stacks.get(id));
     let quotas = active.map(|stack| {
         let used_bytes = stack.used.on(state.calendar.today);
         let lately = recent.iter().map(|(_, volume)| volume.stacks.get(&stack.id).copied().unwrap_or_default());
         let lately = lately.reduce(u64::saturating_add).unwrap_or(used_bytes);
-        let bytes_per_hour = scaled(lately, HOUR_MS, span_ms).unwrap_or_default();
+        let bytes_per_hour = pace(lately, since, state);
         (&stack.id, (stack, Quota { quota_bytes: stack.quota_bytes, used_bytes, bytes_per_hour }))
     });
     quotas.collect()

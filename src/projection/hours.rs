@@ -84,7 +84,7 @@ struct Counted {
     hours: Map<Moment, Volume>,
 }
 
-const fn start_of_hour(at: Moment) -> Moment {
+pub(super) const fn start_of_hour(at: Moment) -> Moment {
     Moment(at.0 - at.0 % HOUR_MS)
 }
 
@@ -135,7 +135,7 @@ impl Hours {
 }
 
 /// The totals of the day that a record closes.
-fn closed_day(record: &Record) -> Option<&DayTotals> {
+pub(super) fn closed_day(record: &Record) -> Option<&DayTotals> {
     let Outcome::Done(events) = &record.outcome else { return None };
     events.iter().find_map(|event| if let Event::DayClosed(closed) = event { Some(&closed.totals) } else { None })
 }

@@ -7,6 +7,7 @@ pub mod forecast;
 pub mod groups;
 pub mod hours;
 pub mod messages;
+pub mod pool_hours;
 pub mod pools;
 pub mod seats;
 pub mod select;

@@ -4,6 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::hours::Hours;
+use super::pool_hours::PoolHours;
 use super::slave_usage::SlaveDays;
 use crate::domain::cluster::settings::Settings;
 use crate::domain::event::{DayTotals, Event};
@@ -79,6 +80,8 @@ pub struct UsageHistory {
     pub slaves: SlaveDays,
     /// Bytes of the last hours, in chunks of their own, too.
     pub hours: Hours,
+    /// The same by pool.
+    pub pool_hours: PoolHours,
 }
 
 /// A history as stored in checkpoints: the open day is stored like all others.
@@ -103,7 +106,7 @@ impl From<Written> for UsageHistory {
     fn from(written: Written) -> UsageHistory {
         let Written { today, retention_days, mut days } = written;
         let open = Dimension::ALL.map(|dimension| days.remove(&(today, dimension)).unwrap_or_default());
-        UsageHistory { today, retention_days, days, open, slaves: SlaveDays::default(), hours: Hours::default() }
+        UsageHistory { today, retention_days, days, open, ..UsageHistory::default() }
     }
 }
 
@@ -157,6 +160,7 @@ impl UsageHistory {
     /// Keeps what the state counts itself, if this record ends an hour or a day. `state` is the one after the record.
     pub fn read_counters(&mut self, record: &Record, state: &State) {
         self.hours.follow(record, state);
+        self.pool_hours.follow(record, state);
         let Outcome::Done(events) = &record.outcome else { return };
         if let [Event::DayClosed(closed)] | [Event::DayClosed(closed), Event::DaySettled { .. }, ..] = &events[..] {
             let most = if state.rules >= RULES_7 { usize::MAX } else { self.retention_days as usize };

@@ -25,6 +25,8 @@ const USAGE: u8 = 1;
 const SLAVES: u8 = 2;
 /// The tag of the projection's chunks with usage by hour, which is counted since [`ORIGINS`] only.
 const HOURS: u8 = 3;
+/// The tag of the projection's chunks with recent usage by pool, which is counted since rules 7 only.
+const POOL_HOURS: u8 = 4;
 /// The format of the projection in a checkpoint.
 const USAGE_FORMAT: u8 = 1;
 /// The size of the projection's chunks in bytes.
@@ -136,6 +138,10 @@ pub(in crate::replica) fn chunks<E>(
         let hours = codec::encode(USAGE_FORMAT, &frozen.usage.hours);
         hours.chunks(CHUNK_BYTES).try_for_each(|chunk| tagged(HOURS, chunk))?;
     }
+    if frozen.usage.pool_hours.is_counted() {
+        let hours = codec::encode(USAGE_FORMAT, &frozen.usage.pool_hours);
+        hours.chunks(CHUNK_BYTES).try_for_each(|chunk| tagged(POOL_HOURS, chunk))?;
+    }
     if frozen.state.rules < ORIGINS || frozen.usage.slaves.is_empty() {
         return Ok(());
     }
@@ -157,6 +163,7 @@ pub(in crate::replica) fn from_chunks(
     let damaged = |what: &str| Unloadable::Damaged(format!("the checkpoint at record {seq} {what}"));
     let broken = |error: codec::Malformed| damaged(&format!("does not decode: {error}"));
     let (mut state, mut usage, mut slaves, mut hours) = (Loader::default(), Vec::new(), Vec::new(), Vec::new());
+    let mut pool_hours = Vec::new();
     for chunk in chunks {
         let chunk = chunk?;
         match chunk.split_first() {
@@ -165,6 +172,7 @@ pub(in crate::replica) fn from_chunks(
             Some((&USAGE, chunk)) => usage.extend_from_slice(chunk),
             Some((&SLAVES, chunk)) => slaves.extend_from_slice(chunk),
             Some((&HOURS, chunk)) => hours.extend_from_slice(chunk),
+            Some((&POOL_HOURS, chunk)) => pool_hours.extend_from_slice(chunk),
             Some(_) | None => return Err(damaged("has a chunk of an unknown kind")),
         }
     }
@@ -178,6 +186,9 @@ pub(in crate::replica) fn from_chunks(
     let mut usage: UsageHistory = codec::decode(USAGE_FORMAT, &usage).map_err(broken)?;
     if !hours.is_empty() {
         usage.hours = codec::decode(USAGE_FORMAT, &hours).map_err(broken)?;
+    }
+    if !pool_hours.is_empty() {
+        usage.pool_hours = codec::decode(USAGE_FORMAT, &pool_hours).map_err(broken)?;
     }
     if !slaves.is_empty() {
         usage.slaves = codec::decode(USAGE_FORMAT, &slaves).map_err(broken)?;

@@ -125,6 +125,29 @@ async fn quotas_run_out_at_the_pace_of_the_last_hours() {
 }
 
 #[tokio::test]
+async fn each_pool_has_its_own_pace() {
+    let estate = Estate::new();
+    estate.install(license("more", 9_000));
+    estate.pool("night", 1_000, "a").await;
+    estate.pool("shop", 30, "b").await;
+    estate.report("a", 950).await;
+    for (hour, bytes) in [(3, 6), (4, 12), (5, 6)] {
+        estate.at(hour * HOUR);
+        estate.report("b", bytes).await;
+    }
+    estate.cluster.solo.checkpoint();
+    estate.at(5 * HOUR + HOUR / 2);
+    assert_eq!(forecast(&estate).await, ["pool shop 2026-11-22T16:00:00.000Z"], "18 in 90 minutes, and 6 are left");
+    let then = estate.get("forecast").await;
+
+    estate.at(13 * HOUR);
+    estate.report("a", 50).await;
+    estate.at(14 * HOUR);
+    assert_eq!(forecast(&estate).await, ["pool night 2026-11-23T20:00:00.000Z"], "the pace outlasts midnight");
+    assert_eq!(estate.get("forecast?at=2026-11-22T15:30").await, then, "and a checkpoint");
+}
+
+#[tokio::test]
 async fn a_violation_comes_when_it_was_forecast() {
     for weekdays in [&[0][..], &[5], &[1, 2], &[0, 3, 5, 6], &[2, 3, 4, 5, 6]] {
         let estate = Estate::new();

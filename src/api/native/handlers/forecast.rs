@@ -9,8 +9,8 @@ use crate::projection::forecast::{Basis, Item, Quota, forecast};
 use crate::signing::quantity::human;
 
 pub(in crate::api::native) fn get(call: &Call) -> Result {
-    let (state, hours) = (&call.view().state, &call.view().usage.hours);
-    let items = forecast(state, hours).into_iter().map(|found| item(found, state.now)).collect();
+    let (state, usage) = (&call.view().state, &call.view().usage);
+    let items = forecast(state, usage).into_iter().map(|found| item(found, state.now)).collect();
     Ok(Reply::ok(&schema::Forecast { day_ends_at: state.calendar.ends.to_string(), items }))
 }
 
