@@ -16,8 +16,9 @@ groups:
         expr: max by (job, cluster, product) (quartermaster_seats_in_use and on (job, cluster, instance) quartermaster:nodes:current) / (max by (job, cluster, product) (quartermaster_seats_limit and on (job, cluster, instance) quartermaster:nodes:current) > 0)
       - record: quartermaster:shards_in_use:ratio
         expr: max by (job, cluster, shard_type) (bdb_shards_used and on (job, cluster, instance) quartermaster:nodes:current) / (max by (job, cluster, shard_type) (license_shards_limit and on (job, cluster, instance) quartermaster:nodes:current) > 0)
+      # Without licenses that a renewal covers.
       - record: quartermaster:license_time_left:seconds
-        expr: min by (job, cluster, license, stack) (quartermaster_license_expiry_timestamp_seconds and on (job, cluster, instance) quartermaster:nodes:current) - time()
+        expr: min by (job, cluster, license, stack) (quartermaster_license_expiry_timestamp_seconds and on (job, cluster, instance) quartermaster:nodes:current) - time() unless on (job, cluster, license) (quartermaster_license_covered == 1 and on (job, cluster, instance) quartermaster:nodes:current)
       - record: quartermaster:http_errors:ratio5m
         expr: sum by (job, cluster, dialect) (rate(quartermaster_http_requests_total{code=~"5.."}[5m])) / (sum by (job, cluster, dialect) (rate(quartermaster_http_requests_total[5m])) > 0)
 
@@ -29,7 +30,10 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: License {{ $labels.license }} ends in {{ $value | humanizeDuration }}
-          description: Install a renewal before then. An expired license takes its quota and seats out of stack {{ $labels.stack }}.
+          description: &losses >-
+            {{ range printf "max by (kind, name) (quartermaster_license_loss{cluster=%q,license=%q})" $labels.cluster $labels.license | query | sortByLabel "name" | sortByLabel "kind" -}}
+            {{ .Labels.kind }} {{ .Labels.name }}: {{ if eq .Labels.kind "quota_bytes" }}{{ humanize1024 .Value }}B{{ else }}{{ .Value }}{{ end }} less.
+            {{ end }}Install a renewal that covers it.
           runbook_url: docs/monitoring.md#licenseexpiressoon
       - alert: LicenseExpiresVerySoon
         expr: quartermaster:license_time_left:seconds < 7 * 86400 and quartermaster:license_time_left:seconds > 0
@@ -37,6 +41,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: License {{ $labels.license }} ends in {{ $value | humanizeDuration }}
+          description: *losses
           runbook_url: docs/monitoring.md#licenseexpiresverysoon
       - alert: LicenseExpired
         expr: quartermaster:license_time_left:seconds <= 0
@@ -44,7 +49,15 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: License {{ $labels.license }} has expired
+          description: *losses
           runbook_url: docs/monitoring.md#licenseexpired
+      - alert: LimitExceeded
+        expr: max by (job, cluster, kind, name) (quartermaster_limit_excess and on (job, cluster, instance) quartermaster:nodes:current) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.kind }} {{ $labels.name }}: {{ $value | humanize }} more in use than licenses allow"
+          runbook_url: docs/monitoring.md#limitexceeded
       - alert: StackNearQuota
         expr: quartermaster:stack_used:ratio > 0.9 and quartermaster:stack_used:ratio <= 1
         for: 5m

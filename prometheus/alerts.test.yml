@@ -17,6 +17,9 @@ tests:
       - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n2"}', values: '1x150' }
       - { series: 'quartermaster_license_expiry_timestamp_seconds{job="quartermaster",cluster="c1",instance="n1",license="lic-a",stack="enterprise"}', values: '2595600x150' }
       - { series: 'quartermaster_license_expiry_timestamp_seconds{job="quartermaster",cluster="c1",instance="n2",license="lic-a",stack="enterprise"}', values: '2595600x150' }
+      - { series: 'quartermaster_license_covered{job="quartermaster",cluster="c1",instance="n1",license="lic-a"}', values: '0x150' }
+      - { series: 'quartermaster_license_loss{job="quartermaster",cluster="c1",instance="n1",license="lic-a",kind="quota_bytes",name="enterprise"}', values: '96636764160x150' }
+      - { series: 'quartermaster_license_loss{job="quartermaster",cluster="c1",instance="n1",license="lic-a",kind="seats",name="review"}', values: '2x150' }
     alert_rule_test:
       - { eval_time: 100m, alertname: LicenseExpiresSoon }
       - eval_time: 125m
@@ -25,7 +28,7 @@ tests:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, license: lic-a, stack: enterprise }
             exp_annotations:
               summary: License lic-a ends in 29d 22h 55m 0s
-              description: Install a renewal before then. An expired license takes its quota and seats out of stack enterprise.
+              description: "quota_bytes enterprise: 90GiB less. seats review: 2 less. Install a renewal that covers it."
               runbook_url: docs/monitoring.md#licenseexpiressoon
       - { eval_time: 125m, alertname: LicenseExpiresVerySoon }
   - name: expiry ladder, the last hour
@@ -33,6 +36,8 @@ tests:
     input_series:
       - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n1"}', values: '1x90' }
       - { series: 'quartermaster_license_expiry_timestamp_seconds{job="quartermaster",cluster="c1",instance="n1",license="lic-a",stack="enterprise"}', values: '3600x90' }
+      - { series: 'quartermaster_license_expiry_timestamp_seconds{job="quartermaster",cluster="c1",instance="n1",license="renewed",stack="enterprise"}', values: '3600x90' }
+      - { series: 'quartermaster_license_covered{job="quartermaster",cluster="c1",instance="n1",license="renewed"}', values: '1x90' }
     alert_rule_test:
       - { eval_time: 30m, alertname: LicenseExpiresSoon }
       - { eval_time: 30m, alertname: LicenseExpired }
@@ -40,13 +45,25 @@ tests:
         alertname: LicenseExpiresVerySoon
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, license: lic-a, stack: enterprise }
-            exp_annotations: { summary: License lic-a ends in 30m 0s, runbook_url: docs/monitoring.md#licenseexpiresverysoon }
+            exp_annotations: { summary: License lic-a ends in 30m 0s, description: Install a renewal that covers it., runbook_url: docs/monitoring.md#licenseexpiresverysoon }
       - { eval_time: 70m, alertname: LicenseExpiresVerySoon }
       - eval_time: 70m
         alertname: LicenseExpired
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, license: lic-a, stack: enterprise }
-            exp_annotations: { summary: License lic-a has expired, runbook_url: docs/monitoring.md#licenseexpired }
+            exp_annotations: { summary: License lic-a has expired, description: Install a renewal that covers it., runbook_url: docs/monitoring.md#licenseexpired }
+  - name: more shards than licensed
+    interval: 1m
+    input_series:
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n1"}', values: '1x20' }
+      - { series: 'quartermaster_limit_excess{job="quartermaster",cluster="c1",instance="n1",kind="level",name="shards"}', values: '6x9 stale' }
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: LimitExceeded
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, kind: level, name: shards }
+            exp_annotations: { summary: "level shards: 6 more in use than licenses allow", runbook_url: docs/monitoring.md#limitexceeded }
+      - { eval_time: 12m, alertname: LimitExceeded }
   - name: three nodes export the same state and give one alert, not three
     interval: 1m
     input_series:

@@ -114,6 +114,9 @@ names! {
     LICENSE_INFO = "quartermaster_license_info";
     LICENSE_EXPIRY = "quartermaster_license_expiry_timestamp_seconds";
     LICENSE_START = "quartermaster_license_start_timestamp_seconds";
+    LICENSE_COVERED = "quartermaster_license_covered";
+    LICENSE_LOSS = "quartermaster_license_loss";
+    LIMIT_EXCESS = "quartermaster_limit_excess";
     LICENSES = "quartermaster_licenses";
     STACK_QUOTA = "quartermaster_stack_quota_bytes";
     STACK_USED = "quartermaster_stack_used_bytes";
@@ -178,6 +181,9 @@ pub const ALL: &[Metric] = &[
     scraped(LICENSE_INFO, "An installed license; always 1.", &["license", "dialect", "stack", "type", "owner"]),
     scraped(LICENSE_EXPIRY, "When a license ends; absent for perpetual ones.", &["license", "stack"]),
     scraped(LICENSE_START, "When a license begins to count.", &["license", "stack"]),
+    scraped(LICENSE_COVERED, "Whether nothing drops when a license ends.", &["license"]),
+    scraped(LICENSE_LOSS, "By how much something drops when a license ends.", &["license", "kind", "name"]),
+    scraped(LIMIT_EXCESS, "How much more is in use than licenses allow; absent within the limit.", &["kind", "name"]),
     scraped(LICENSES, "Installed licenses by where they came from and whether they count.", &["dialect", "state"]),
     recorded(LICENSE_INSTALLS, Counter, "Licenses that were sent to this node, by what became of them.").labelled(
         &["dialect", "result"],

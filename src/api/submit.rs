@@ -8,10 +8,12 @@ use super::{Call, Context};
 use crate::auth::Credentials;
 use crate::domain::account::user::Actor;
 use crate::domain::command::{Command, IdempotencyKey};
+use crate::domain::license::outlook;
 use crate::domain::name::{NAME_CHARS, sha256};
 use crate::domain::origin::{ORIGINS, Origin, REASON_CHARS, client_address};
 use crate::domain::record::Outcome;
 use crate::domain::refusal::Refusal;
+use crate::domain::time::Moment;
 use crate::replica::{Answer, Consistency, Unavailable, View};
 
 /// Longest `Idempotency-Key`.
@@ -153,13 +155,16 @@ pub struct Preview {
     pub before: View,
     /// The state as it would be.
     pub after: View,
+    /// The start of the license that the command is about, if that is still to come.
+    pub starts: Option<Moment>,
 }
 
 /// The outcome that a command would have now, and the state after it. Nothing is proposed.
 async fn preview(cx: &Context, head: &Head, actor: &Actor, command: Command) -> Result<Answer, ApiError> {
     let before = cx.replica.view(Consistency::Linearizable, head.deadline).await?;
     let answer = check_outcome(before.preview(actor, command))?;
-    head.preview.get_or_init(|| Box::new(Preview { before, after: answer.view.clone() }));
+    let starts = outlook::later_start(&before.state, &answer.view.state);
+    head.preview.get_or_init(|| Box::new(Preview { before, after: answer.view.clone(), starts }));
     Ok(answer)
 }
 

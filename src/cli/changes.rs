@@ -35,6 +35,10 @@ fn row(change: &Value) -> Vec<String> {
         _ if before.is_array() || after.is_array() => [only_in(before, after), only_in(after, before)],
         _ => [before, after].map(|value| cell(Some(value), unit)),
     };
+    let after = match change["from"].as_str() {
+        Some(from) => format!("{after} from {}", plain(from)),
+        None => after,
+    };
     vec![kind, name, field, before, after]
 }
 

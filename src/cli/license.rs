@@ -6,6 +6,7 @@ use clap::{Subcommand, ValueEnum};
 use serde_json::{Value, json};
 
 use super::license_help::{ADD_EXAMPLES, REVOKE_EXAMPLES, SIGN_EXAMPLES};
+use super::license_summary::{say_other_terms, summary};
 use super::print::{self, Field, Kind};
 use super::replay::Replay;
 use super::{Context, Exit, Failure, files, key, now};
@@ -16,7 +17,7 @@ use crate::domain::name::{Map, Name, Set, hex};
 use crate::domain::time::{Moment, NEVER};
 use crate::signing::claims::ClaimsFile;
 use crate::signing::keys::{KEY_BYTES, SigningKey};
-use crate::signing::{self, DOCUMENT_BYTES, FORMATS, Signature, Verdict, quantity};
+use crate::signing::{self, DOCUMENT_BYTES, FORMATS, Signature, Verdict};
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(super) enum KeyKind {
@@ -181,7 +182,8 @@ impl LicenseCommand {
             LicenseCommand::Show { id } => {
                 let client = context.client.connect()?;
                 let id = full_id(&client, id).await?;
-                context.out.one(&client.send(Request::get(["licenses".to_owned(), id])).await?.json()?, &FIELDS)
+                let license = client.send(Request::get(["licenses".to_owned(), id])).await?.json()?;
+                context.out.one(&license, &FIELDS).map(|()| say_other_terms(&license))
             }
             LicenseCommand::Remove { id, replay } => {
                 let client = context.client.connect()?;
@@ -260,6 +262,7 @@ fn inspect(context: &Context, file: PathBuf, key_files: Vec<PathBuf>) -> Result<
     fields.extend(FIELDS.iter().filter(|(head, ..)| !matches!(*head, "Key" | "Format")));
     fields.push(("Verdict", "/verdict", Kind::Plain));
     context.out.one(&output, &fields)?;
+    say_other_terms(&output);
     match verdict.signature {
         Signature::Valid { .. } | Signature::NotChecked if verdict.license.is_ok() => Ok(()),
         _ => Err(Failure::refused("this license would not be accepted")),
@@ -408,15 +411,6 @@ async fn try_out(
         request = request.query("instead_of", full_id(&client, id).await?);
     }
     replay.send(context, client, request, |_| Ok(())).await
-}
-
-/// A short description of what a license grants.
-fn summary(license: &Value) -> String {
-    let cell = |path: &str| print::cell(license.pointer(path), Kind::Plain);
-    match license.pointer("/terms/0/quota_bytes").and_then(Value::as_u64) {
-        Some(quota) => format!("{} a day to stack {}", quantity::human(quota), cell("/terms/0/stack")),
-        None => format!("a license of format {}, type {}", cell("/format"), cell("/kind")),
-    }
 }
 
 async fn add_one(client: &Client, file: &std::path::Path, dry_run: bool) -> Result<Value, Failure> {

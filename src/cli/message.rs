@@ -1,8 +1,9 @@
 //! `message`: lists the cluster's current warnings.
 
 use clap::Subcommand;
+use serde_json::Value;
 
-use super::print::{Field, Kind};
+use super::print::{Field, Kind, cell};
 use super::{Context, Failure};
 use crate::client::Request;
 
@@ -36,5 +37,15 @@ impl MessageCommand {
         let request =
             Request::get(["messages"]).query("all", true).maybe("severity", severity).maybe("category", category);
         context.out.list(&context.client.connect()?.send(request).await?.json()?, &COLUMNS)
+    }
+}
+
+/// A message that stands alone. Some are worded for a table in which their pool or stack has a column.
+pub(super) fn line(message: &Value) -> String {
+    let field = |name: &str| cell(message.get(name), Kind::Plain);
+    let text = field("text");
+    match text.strip_prefix("This ").and_then(|rest| rest.split_once(' ')) {
+        Some((kind, rest)) => format!("{kind} {} {rest}", field(kind)),
+        None => text,
     }
 }

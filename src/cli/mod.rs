@@ -18,6 +18,7 @@ mod journal;
 mod key;
 mod license;
 mod license_help;
+mod license_summary;
 mod list;
 mod man;
 mod message;

@@ -18,6 +18,8 @@ pub(super) struct Status {}
 const CERTIFICATE_DAYS: i64 = 30;
 /// How many items of the forecast fit on the screen.
 const FORECASTS: usize = 8;
+/// How many of the worst messages are shown.
+const MESSAGES: usize = 5;
 
 impl Status {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
@@ -25,6 +27,8 @@ impl Status {
         let cluster = cluster(&client).await?;
         let stacks = part(&client, Request::get(["stacks"]).query("all", true), "items").await?;
         let notices = part(&client, Request::get(["whoami"]), "notices").await?;
+        let worst = Request::get(["messages"]).query("sort", "severity").query("limit", MESSAGES + 1);
+        let messages = part(&client, worst, "items").await?;
         // without a leader no report arrives, which says nothing of the pace
         let forecast =
             if has_leader(&cluster) { part(&client, Request::get(["forecast"]), "items").await? } else { Value::Null };
@@ -32,7 +36,7 @@ impl Status {
         let healthy = problems.is_empty();
         let status = json!({
             "healthy": healthy, "troubles": problems, "cluster": cluster, "stacks": stacks, "notices": notices,
-            "forecast": forecast,
+            "forecast": forecast, "messages": messages,
         });
         context.out.either(&status, || status_text(&status))?;
         match problems.first() {
@@ -108,6 +112,9 @@ fn status_text(status: &Value) -> String {
         let line = format!("{} of {} today ({percent} %)", quantity::human(used), quantity::human(quota));
         lines.push(("Stack", format!("{}: {line}", text(&stack["id"]))));
     }
+    let messages = status["messages"].as_array().map(Vec::as_slice).unwrap_or_default();
+    lines.extend(messages.iter().take(MESSAGES).map(|message| ("Message", super::message::line(message))));
+    lines.extend((messages.len() > MESSAGES).then(|| ("Message", "quartermaster message list shows all".to_owned())));
     let forecast = status["forecast"].as_array().map(Vec::as_slice).unwrap_or_default();
     lines.extend(forecast.iter().take(FORECASTS).map(|item| ("Forecast", cell(item.get("text"), Kind::Plain))));
     lines.extend((forecast.len() > FORECASTS).then(|| ("Forecast", "-o json shows what runs out later".to_owned())));

@@ -20,6 +20,8 @@ use crate::domain::name::hex;
 use crate::domain::state::State;
 use crate::domain::time::NEVER;
 use crate::metrics::{self, Exposition, value};
+use crate::projection::excess::exceeded;
+use crate::projection::expiry::Coverage;
 use crate::projection::messages::{self, Category};
 use crate::projection::pools::{self, PoolView};
 use crate::projection::seats::{self, TypeView};
@@ -75,6 +77,7 @@ async fn render(state: &ServerState, head: &Head) -> Result<String, ApiError> {
         let state = std::sync::Arc::clone(&view.state);
         let walked = tokio::task::spawn_blocking(move || {
             licenses(&mut text, &state);
+            shortfalls(&mut text, &state);
             volumes(&mut text, &state);
             backups(&mut text, &state);
             crate::api::gauges(&mut text, &state);
@@ -167,6 +170,24 @@ fn licenses(text: &mut Exposition, state: &State) {
         metrics::LICENSES,
         counts.into_iter().map(|((dialect, word), count)| (vec![dialect, word], value(count))),
     );
+}
+
+/// What drops when licenses end, and which limits are exceeded.
+fn shortfalls(text: &mut Exposition, state: &State) {
+    let (coverage, mut covered, mut lost) = (Coverage::new(state), Vec::new(), Vec::new());
+    for license in state.licensing.licenses.values().filter(|license| license.expires != NEVER) {
+        let (id, losses) = (hex(&license.id[..6]), coverage.losses(license));
+        for loss in &losses {
+            let [kind, name] = loss.of.labels().map(str::to_owned);
+            let amount = if loss.before == u64::MAX { f64::INFINITY } else { value(loss.before - loss.after) };
+            lost.push((vec![id.clone(), kind, name], amount));
+        }
+        covered.push((vec![id], yes(losses.is_empty())));
+    }
+    text.gauge(metrics::LICENSE_COVERED, covered);
+    text.gauge(metrics::LICENSE_LOSS, lost);
+    let over = exceeded(state).take(SERIES).map(|over| (over.of.labels().to_vec(), value(over.used - over.limit)));
+    text.gauge(metrics::LIMIT_EXCESS, over);
 }
 
 fn backups(text: &mut Exposition, state: &State) {

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use super::expiry::Coverage;
 use super::hours::{HOUR_MS, Hours};
 use super::select::smallest;
 use super::usage::UsageHistory;
@@ -11,7 +12,7 @@ use crate::domain::license::{LicenseId, Standing, warning};
 use crate::domain::name::Name;
 use crate::domain::pool::{self, Pool};
 use crate::domain::state::State;
-use crate::domain::time::{Day, Moment, NEVER};
+use crate::domain::time::{Day, Moment};
 
 /// Most items of one kind, so that thousands of pools do not hide a license.
 pub const PER_KIND: usize = 20;
@@ -63,7 +64,7 @@ pub enum Basis<'a> {
         /// The same in the seven days before those.
         peak_before: u64,
     },
-    /// A license ends.
+    /// A license ends, and something drops.
     License(&'a LicenseId),
 }
 
@@ -193,7 +194,9 @@ fn seats(state: &State) -> impl Iterator<Item = Item<'_>> {
 }
 
 fn licenses(state: &State) -> impl Iterator<Item = Item<'_>> {
-    let ending = state.licensing.licenses.values().filter(|license| license.expires != NEVER);
-    let valid = ending.filter(|license| license.standing(state, state.now) == Standing::Valid);
-    valid.map(|license| Item { at: license.expires, name: &license.label, basis: Basis::License(&license.id) })
+    let coverage = Coverage::new(state);
+    let coming =
+        state.licensing.licenses.values().filter(|license| license.standing(state, state.now) != Standing::Expired);
+    let ending = coming.filter(move |license| !coverage.losses(license).is_empty());
+    ending.map(|license| Item { at: license.expires, name: &license.label, basis: Basis::License(&license.id) })
 }

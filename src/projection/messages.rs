@@ -1,5 +1,9 @@
 //! Messages for operators. They are computed from the state, with ids that are equal on all nodes.
 
+use std::cell::LazyCell;
+
+use super::excess::{Excess, exceeded};
+use super::expiry::{Coverage, Loss};
 use super::slave_search;
 use crate::domain::license::stack::Stack;
 use crate::domain::license::{License, LicenseId, warning};
@@ -15,7 +19,7 @@ pub const EXPIRY_DAYS: u64 = 30;
 /// A day in milliseconds.
 const DAY_MS: u64 = 24 * 3_600_000;
 
-/// What a message is about: the six categories that clients know, and two of our own for licenses that end.
+/// What a message is about: the six categories that clients know, and three of our own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Category {
     /// A warning for a day that was closed.
@@ -30,15 +34,17 @@ pub enum Category {
     PoolWarningCount,
     /// A pool has slaves in violation.
     PoolViolatedSlaveCount,
-    /// A license ends soon.
+    /// A license ends soon, and something drops then.
     LicenseExpiring,
-    /// A license has ended, and is still installed.
+    /// A license has ended, is still installed, and no other makes up for it.
     LicenseExpired,
+    /// More is in use than licenses allow.
+    LimitExceeded,
 }
 
 impl Category {
     /// All categories.
-    pub const ALL: [Category; 8] = [
+    pub const ALL: [Category; 9] = [
         Category::LicenseWindow,
         Category::PoolOverQuota,
         Category::StackOverQuota,
@@ -47,6 +53,7 @@ impl Category {
         Category::PoolViolatedSlaveCount,
         Category::LicenseExpiring,
         Category::LicenseExpired,
+        Category::LimitExceeded,
     ];
 
     /// Its name in responses.
@@ -61,6 +68,7 @@ impl Category {
             Category::PoolViolatedSlaveCount => "pool_violated_slave_count",
             Category::LicenseExpiring => "license_expiring",
             Category::LicenseExpired => "license_expired",
+            Category::LimitExceeded => "limit_exceeded",
         }
     }
 
@@ -72,6 +80,7 @@ impl Category {
             Category::LicenseWindow
             | Category::OrphanSlave
             | Category::PoolWarningCount
+            | Category::LimitExceeded
             | Category::LicenseExpiring => "WARN",
             Category::PoolViolatedSlaveCount | Category::LicenseExpired => "ERROR",
         }
@@ -85,10 +94,11 @@ impl Category {
             Category::PoolViolatedSlaveCount => 1,
             Category::StackOverQuota => 2,
             Category::PoolOverQuota => 3,
-            Category::LicenseExpiring => 4,
-            Category::PoolWarningCount => 5,
-            Category::OrphanSlave => 6,
-            Category::LicenseWindow => 7,
+            Category::LimitExceeded => 4,
+            Category::LicenseExpiring => 5,
+            Category::PoolWarningCount => 6,
+            Category::OrphanSlave => 7,
+            Category::LicenseWindow => 8,
         }
     }
 }
@@ -114,7 +124,7 @@ pub struct MessageView {
     pub license: Option<LicenseId>,
 }
 
-/// All messages: pools, then stacks, then licenses, then orphans.
+/// All messages: pools, then stacks, then licenses, then limits, then orphans.
 pub fn messages(state: &State) -> impl Iterator<Item = MessageView> + '_ {
     messages_after(state, &Category::ALL, None)
 }
@@ -153,15 +163,15 @@ pub fn message(state: &State, id: &str) -> Option<MessageView> {
 }
 
 /// Why there is a message. There may be hundreds of thousands, so ids and texts are made only when they are needed.
-#[derive(Clone, Copy)]
 enum Cause<'a> {
     Warned(&'a PoolHistory, Day),
     PoolOver { pool: &'a Pool, quota: u64 },
     Warnings { pool: &'a Pool, most: usize },
     Violating { pool: &'a Pool, slaves: u64 },
     StackOver(&'a Stack),
-    Expiring(&'a License),
-    Expired(&'a License),
+    Expiring(&'a License, Vec<Loss<'a>>),
+    Expired(&'a License, Vec<Loss<'a>>),
+    Exceeded(Excess<'a>),
     Orphan(&'a SlaveId),
 }
 
@@ -170,50 +180,55 @@ fn causes<'a>(state: &'a State, categories: &'a [Category]) -> impl Iterator<Ite
     let orphans = categories.contains(&Category::OrphanSlave).then(|| orphans(state));
     let others = std::iter::once(state).flat_map(|state| open_day(state).chain(ending_licenses(state)));
     let others = others.filter(|cause| categories.contains(&cause.category()));
-    closed.into_iter().flatten().chain(others).chain(orphans.into_iter().flatten())
+    let limits = categories.contains(&Category::LimitExceeded).then_some(state).into_iter().flat_map(exceeded);
+    closed.into_iter().flatten().chain(others).chain(limits.map(Cause::Exceeded)).chain(orphans.into_iter().flatten())
 }
 
 impl<'a> Cause<'a> {
-    const fn category(self) -> Category {
+    const fn category(&self) -> Category {
         match self {
             Cause::Warned(..) => Category::LicenseWindow,
             Cause::PoolOver { .. } => Category::PoolOverQuota,
             Cause::Warnings { .. } => Category::PoolWarningCount,
             Cause::Violating { .. } => Category::PoolViolatedSlaveCount,
             Cause::StackOver(_) => Category::StackOverQuota,
-            Cause::Expiring(_) => Category::LicenseExpiring,
-            Cause::Expired(_) => Category::LicenseExpired,
+            Cause::Expiring(..) => Category::LicenseExpiring,
+            Cause::Expired(..) => Category::LicenseExpired,
+            Cause::Exceeded(_) => Category::LimitExceeded,
             Cause::Orphan(_) => Category::OrphanSlave,
         }
     }
 
     /// Its pool, slave and stack; empty where it has none.
-    fn names(self) -> [&'a str; 3] {
-        match self {
+    fn names(&self) -> [&'a str; 3] {
+        match *self {
             Cause::Warned(past, _) => [&past.name, "", &past.stack],
             Cause::PoolOver { pool, .. } | Cause::Warnings { pool, .. } | Cause::Violating { pool, .. } => {
                 [&pool.name, "", &pool.stack]
             }
             Cause::StackOver(stack) => ["", "", &stack.id],
-            Cause::Expiring(license) | Cause::Expired(license) => {
+            Cause::Expiring(license, _) | Cause::Expired(license, _) => {
                 ["", "", license.meters().next().map_or("", |meter| &meter.stack)]
             }
+            Cause::Exceeded(_) => [""; 3],
             Cause::Orphan(slave) => ["", slave, ""],
         }
     }
 
-    const fn license(self) -> Option<LicenseId> {
-        if let Cause::Expiring(license) | Cause::Expired(license) = self { Some(license.id) } else { None }
+    const fn license(&self) -> Option<LicenseId> {
+        if let Cause::Expiring(license, _) | Cause::Expired(license, _) = self { Some(license.id) } else { None }
     }
 
     /// Its id. That of a license's message is derived from the license's id, the only property that is always unique.
-    fn id(self, state: &State) -> [u8; 16] {
+    fn id(&self, state: &State) -> [u8; 16] {
         let category = self.category().name().as_bytes();
         let hash = if let Some(license) = self.license() {
             sha256(&[category, &license])
+        } else if let Cause::Exceeded(excess) = self {
+            sha256(&[category, excess.of.labels().join(" ").as_bytes()])
         } else {
             let day = match self {
-                Cause::Warned(_, day) => day,
+                Cause::Warned(_, day) => *day,
                 Cause::Orphan(_) => Day(0),
                 _of_today => state.calendar.today,
             };
@@ -226,7 +241,11 @@ impl<'a> Cause<'a> {
 
     fn view(self, state: &State) -> MessageView {
         let start = state.calendar.starts[0];
-        let named = |license: &License| format!("license {} ({})", license.label, hex(&license.id[..4]));
+        let ending = |license: &License, losses: &[Loss<'_>], is_past| {
+            let losses: Vec<String> = losses.iter().map(|loss| loss.text(is_past)).collect();
+            let (id, ends) = (hex(&license.id[..4]), if is_past { "ended" } else { "ends" });
+            format!("license {} ({id}) {ends} at {}: {}", license.label, license.expires, losses.join("; "))
+        };
         let (created, description) = match self {
             Cause::Warned(past, day) => (
                 end_of(state, day),
@@ -240,14 +259,13 @@ impl<'a> Cause<'a> {
             Cause::StackOver(stack) => {
                 (start, format!("This stack has exceeded its quota of {} bytes", stack.quota_bytes))
             }
-            Cause::Expiring(license) => (
-                ends_soon(license).max(license.installed),
-                format!("{} ends at {}: install a renewal before then", named(license), license.expires),
-            ),
-            Cause::Expired(license) => (
-                license.expires,
-                format!("{} ended at {}: what it gave counts no more", named(license), license.expires),
-            ),
+            Cause::Expiring(license, ref losses) => {
+                (ends_soon(license).max(license.installed), ending(license, losses, false))
+            }
+            Cause::Expired(license, ref losses) => (license.expires, ending(license, losses, true)),
+            Cause::Exceeded(Excess { of, used, limit }) => {
+                (start, format!("{of}: {} in use, but licenses allow {}", of.amount(used), of.amount(limit)))
+            }
             Cause::Orphan(id) => {
                 let (since, label) =
                     state.slaves.get(id).map_or((start, id), |slave| (slave.first_report, &slave.label));
@@ -297,11 +315,16 @@ const fn ends_soon(license: &License) -> Moment {
     license.expires.minus_ms(EXPIRY_DAYS * DAY_MS)
 }
 
-/// Licenses of all products that have ended or are about to.
+/// Licenses of all products that have ended or are about to, unless others take their place.
 fn ending_licenses(state: &State) -> impl Iterator<Item = Cause<'_>> {
     let all = state.licensing.licenses.values();
     let ending = all.filter(|license| license.expires != NEVER && ends_soon(license) <= state.now);
-    ending.map(|license| if license.expires <= state.now { Cause::Expired(license) } else { Cause::Expiring(license) })
+    let coverage = LazyCell::new(|| Coverage::new(state));
+    ending.filter_map(move |license| {
+        let cause = if license.ends(state) <= state.now { Cause::Expired } else { Cause::Expiring };
+        let losses = coverage.losses(license);
+        (!losses.is_empty()).then(|| cause(license, losses))
+    })
 }
 
 /// Slaves that were in no pool when they last reported, and still are in none.

@@ -1,8 +1,11 @@
 //! Read-only views: pure functions over one frozen state. Nothing is decided here, and nothing is stored except the
 //! usage history, which is built from records.
 
+pub mod allowance;
 pub mod breakdown;
 pub mod changes;
+pub mod excess;
+pub mod expiry;
 pub mod forecast;
 pub mod groups;
 pub mod hours;

@@ -321,5 +321,5 @@ pub fn totals_on(state: &State, date: Day) -> Option<DayTotals> {
 /// The gauges of all slaves that are not silent, summed by name.
 #[must_use]
 pub fn levels(state: &State) -> Vec<(Name, u64)> {
-    usage::levels(state).into_iter().collect()
+    usage::levels(state).into_iter().map(|(name, value)| (name.into(), value)).collect()
 }

@@ -202,3 +202,28 @@ fn redis_licenses_are_the_same_on_every_node() {
         assert!(metrics.contains(line), "{line} is not in {metrics}");
     }
 }
+
+#[test]
+fn status_and_metrics_say_what_drops_and_what_is_exceeded() {
+    let cluster = Cluster::start(1);
+    for claims in [
+        json!({"quota": 100, "expires": "2090-12-31"}),
+        json!({"quota": 100, "starts": "2091-01-01", "expires": "2091-12-31"}),
+        json!({"quota": 10, "starts": "2092-01-01"}),
+    ] {
+        cluster.install(&cluster.signed(&claims));
+    }
+    cluster.cli(&["license", "grant", "elastic_basic"]);
+    cluster.write("POST", "/api/v1/usage", &json!({"slave": "s", "sequence": 1, "levels": {"nodes": 1_006}}));
+    let status = String::from_utf8(cluster.cli(&["status"]).stdout).expect("text");
+    assert!(status.contains("nodes: 1006 in use, but licenses allow 1000"), "{status}");
+    let metrics = String::from_utf8(cluster.ask(0, "GET", "/metrics", b"").expect("metrics").body).expect("text");
+    for (name, end) in [
+        ("quartermaster_license_covered", "} 0"),
+        ("quartermaster_license_covered", "} 1"),
+        ("quartermaster_license_loss", r#"kind="quota_bytes",name="enterprise"} 90"#),
+        ("quartermaster_limit_excess", r#"{kind="level",name="nodes"} 6"#),
+    ] {
+        assert_eq!(metrics.lines().filter(|line| line.starts_with(name) && line.ends_with(end)).count(), 1, "{name}");
+    }
+}

@@ -20,8 +20,8 @@ use crate::domain::refusal::Refusal;
 use crate::domain::slave::Level;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
+use crate::domain::usage;
 use crate::metrics;
-use crate::projection::usage;
 use crate::replica::{Unavailable, View};
 use crate::signing::{LicenseProblem, json};
 
@@ -55,15 +55,13 @@ pub(super) struct InUse {
 }
 
 impl InUse {
-    /// Adds up the reports of slaves that are not silent. If none reports `shards`, it is the sum of RAM and flash
-    /// shards.
+    /// Adds up the reports of slaves that are not silent.
     pub(super) fn from_state(state: &State) -> InUse {
         let levels = usage::levels(state);
-        let used = levels.iter().filter(|(name, value)| *value > 0 && in_force::feature_of(name).is_some());
-        let features = used.map(|(name, value)| Level { name: name.clone(), value: *value }).collect();
-        let level = |name: &str| levels.iter().find(|(level, _)| **level == *name).map(|(_, value)| *value);
-        let (ram, flash) = (level("ram_shards").unwrap_or(0), level("flash_shards").unwrap_or(0));
-        InUse { all: level("shards").unwrap_or(ram.saturating_add(flash)), ram, flash, features }
+        let used = levels.iter().filter(|(name, value)| **value > 0 && in_force::feature_of(name).is_some());
+        let features = used.map(|(name, value)| Level { name: (*name).into(), value: *value }).collect();
+        let [ram, flash] = ["ram_shards", "flash_shards"].map(|name| levels.get(name).copied().unwrap_or(0));
+        InUse { all: usage::shards(&levels), ram, flash, features }
     }
 
     /// What the rules check before they accept a license: the shards, and the first feature in use that the license

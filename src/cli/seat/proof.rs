@@ -88,5 +88,8 @@ pub(super) fn save(context: &Context, mut response: Value, file: Option<&Path>) 
             members.remove("proof");
         }
     }
+    if response["shortened"] == true {
+        context.out.say("warning: the seat ends sooner than you asked for, because no license covers it after that");
+    }
     context.out.one(&response, &SESSION)
 }

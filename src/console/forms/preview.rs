@@ -26,7 +26,13 @@ fn changes(visit: &Visit, answer: &Value) -> Section {
     let rows = answer.list("changes").iter().map(|change| {
         let value = |when| Cell::field(&visit.clock, change.text("field"), &change[when]);
         let what = Cell::text(change.text("name")).note(words(change.text("kind")));
-        vec![what, Cell::text(words(change.text("field"))), value("before"), value("after")]
+        let from = change["from"].as_str().map(|from| visit.clock.retell(&format!("from {from}")));
+        vec![
+            what,
+            Cell::text(words(change.text("field"))).note(from.unwrap_or_default()),
+            value("before"),
+            value("after"),
+        ]
     });
     let more = answer.number("more_changes");
     Section::new("What changes")

@@ -105,7 +105,7 @@ fn name(license: &Value) -> &str {
 fn state(license: &Value) -> Cell {
     let (tone, why) = match license.text("state") {
         "valid" => (Tone::Good, ""),
-        "expired" => (Tone::Bad, "Install a renewal"),
+        "expired" => (Tone::Bad, "It no longer counts"),
         "untrusted" => (Tone::Bad, "Its key is not trusted"),
         "not_yet_valid" => (Tone::Info, "It counts from its start"),
         _ => (Tone::Warning, ""),

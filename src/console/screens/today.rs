@@ -97,6 +97,7 @@ fn message_row(visit: &Visit, message: &Value) -> Vec<Cell> {
     let about = match ["license", "slave", "pool"].into_iter().find(|kind| message[kind].is_string()) {
         Some("license") => licenses::link(visit, "License", message.text("license")),
         Some(kind) => visit.named(kind, message.text(kind)),
+        None if message["stack"].is_null() => Cell::text("Licenses").link(visit.page("licenses")),
         None => Cell::text(message.text("stack")).link(visit.page("pools")),
     };
     // some messages are worded for a vendor's page, on which they stand beside their pool or stack

@@ -7,6 +7,7 @@ pub(super) mod builtin;
 pub mod entitlement;
 pub mod in_force;
 pub mod issuer_key;
+pub mod outlook;
 pub mod revocation;
 pub mod stack;
 pub mod state;
@@ -223,16 +224,21 @@ impl License {
         lists.flatten()
     }
 
+    /// Whether its key is trusted, or it needs none.
+    #[must_use]
+    pub fn is_trusted(&self, state: &State) -> bool {
+        match &self.key {
+            None => self.format == Format::Builtin,
+            Some(key) => state.licensing.keys.get(key).is_some_and(|key| key.distrusted.is_none()),
+        }
+    }
+
     /// Whether it counts at this moment.
     #[must_use]
     pub fn standing(&self, state: &State, at: Moment) -> Standing {
-        let trusted = match &self.key {
-            None => self.format == Format::Builtin,
-            Some(key) => state.licensing.keys.get(key).is_some_and(|key| key.distrusted.is_none()),
-        };
         if self.ends(state) <= at && self.expires != NEVER {
             Standing::Expired
-        } else if !trusted {
+        } else if !self.is_trusted(state) {
             Standing::Untrusted
         } else if self.starts > at {
             Standing::NotYetValid

@@ -1,12 +1,15 @@
 //! What happens to a seat after its checkout: heartbeats, claims, borrows, returns and releases.
 
+use std::collections::BTreeSet;
+
 use super::event::{EndCause, SeatEvent};
 use super::{QueueEntry, Session};
 use crate::domain::account::user::Actor;
+use crate::domain::license::validity::{Grant, end_of, sum_at};
 use crate::domain::name::Hash;
 use crate::domain::refusal::Refusal;
 use crate::domain::state::{RULES_7, State};
-use crate::domain::time::Stamp;
+use crate::domain::time::{Moment, Stamp};
 
 /// The session or queue entry of an id. An overdue one counts as ended, even before its end is recorded.
 enum Held<'a> {
@@ -63,7 +66,7 @@ pub(super) fn repeat_checkout(state: &State, actor: &Actor, id: u64, hash: Optio
     }
 }
 
-fn lease_end(state: &State, session: &Session) -> crate::domain::time::Moment {
+fn lease_end(state: &State, session: &Session) -> Moment {
     state.now.plus_ms(state.seats.rules_of(&session.product).lease_ms)
 }
 
@@ -101,7 +104,7 @@ pub(super) fn release(state: &State, id: u64, even_borrowed: bool) -> Result<Sea
 }
 
 /// Borrows a seat: it stays taken until a fixed end, however long its client is away, but not beyond the end of its
-/// licenses.
+/// licenses and their renewals.
 pub(super) fn borrow(state: &State, stamp: &Stamp, actor: &Actor, id: u64, for_ms: u64) -> Result<SeatEvent, Refusal> {
     let Held::Session(session) = find_own(state, actor, id)? else { return Err(Refusal::SeatNotGranted { id }) };
     let product = &session.product;
@@ -116,7 +119,32 @@ pub(super) fn borrow(state: &State, stamp: &Stamp, actor: &Actor, id: u64, for_m
         let expired = state.seats.types.get(product).map_or(stamp.at, |kind| kind.expires);
         return Err(Refusal::SeatTypeExpired { product: product.clone(), expired });
     };
-    Ok(SeatEvent::Borrowed { id, until: stamp.at.plus_ms(for_ms).min(kind.expires) })
+    let wanted = stamp.at.plus_ms(for_ms);
+    let licensed =
+        if state.rules >= RULES_7 { renewed_until(state, session, end_of(kind.expires), wanted) } else { kind.expires };
+    Ok(SeatEvent::Borrowed { id, until: wanted.min(licensed) })
+}
+
+/// For how long after `ends`, up to `wanted`, renewals have a seat for this session besides those that others borrowed.
+fn renewed_until(state: &State, session: &Session, ends: Moment, wanted: Moment) -> Moment {
+    if wanted <= ends {
+        return wanted;
+    }
+    let mut grants: Vec<Grant> = Vec::new();
+    for license in state.licensing.licenses.values().filter(|license| license.is_trusted(state)) {
+        let of_type = license.seat_grants().filter(|seats| seats.product == session.product);
+        grants.extend(of_type.map(|seats| license.grant(seats.count)));
+    }
+    let is_rival = |other: &Session| other.borrowed && other.product == session.product && other.id != session.id;
+    let has_seat = |at: Moment| {
+        let later =
+            state.seats.deadlines.range((at.plus_ms(1), 0)..).filter_map(|(_, id)| state.seats.sessions.get(id));
+        let seats = sum_at(&grants, at);
+        seats > state.seats.tally(&session.product).borrowed
+            || seats > later.filter(|other| is_rival(other)).count() as u64
+    };
+    let expiries: BTreeSet<Moment> = grants.iter().map(|grant| end_of(grant.expires)).collect();
+    expiries.range(ends..wanted).copied().find(|at| !has_seat(*at)).unwrap_or(wanted)
 }
 
 /// Ends sessions and queue entries whose time has passed, at most `budget`.

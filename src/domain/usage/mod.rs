@@ -363,15 +363,23 @@ pub(super) fn id_hash(slave: &str, id: &str) -> u64 {
 
 /// The gauges of slaves that are not silent, summed by name.
 #[must_use]
-pub fn levels(state: &State) -> BTreeMap<Name, u64> {
+pub fn levels(state: &State) -> BTreeMap<&str, u64> {
     let mut sums = BTreeMap::new();
     for slave in live(state, &state.usage.slaves_with_gauges) {
         for level in &slave.levels {
-            let sum: &mut u64 = sums.entry(level.name.clone()).or_default();
+            let sum: &mut u64 = sums.entry(level.name.as_str()).or_default();
             *sum = sum.saturating_add(level.value);
         }
     }
     sums
+}
+
+/// All shards among these [`levels`]. If no slave reports `shards`, it is the sum of RAM and flash shards.
+#[must_use]
+pub fn shards(levels: &BTreeMap<&str, u64>) -> u64 {
+    let level = |name| levels.get(name).copied();
+    level("shards")
+        .unwrap_or_else(|| level("ram_shards").unwrap_or(0).saturating_add(level("flash_shards").unwrap_or(0)))
 }
 
 fn live<'a>(state: &'a State, slaves: &'a Set<SlaveId>) -> impl Iterator<Item = &'a Arc<Slave>> {

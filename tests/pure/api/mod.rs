@@ -15,6 +15,7 @@ mod openapi;
 mod pages;
 mod past;
 mod proposals;
+mod renewals;
 mod replay;
 mod resent;
 mod routes;

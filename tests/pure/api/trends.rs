@@ -101,7 +101,7 @@ async fn a_name_that_was_summed_up_with_the_rest_did_not_grow_from_nothing() {
 #[tokio::test]
 async fn quotas_run_out_at_the_pace_of_the_last_hours() {
     let estate = Estate::new();
-    estate.install(License { expires: Moment(BEGIN + 40 * DAY), ..license("extra", 0) });
+    estate.install(License { expires: Moment(BEGIN + 40 * DAY), ..seats("extra", "review", 1, 0) });
     estate.pool("web", 150, "a").await;
     estate.report("a", 100).await;
     estate.report("b", 20).await;

@@ -12,7 +12,9 @@ use crate::api::native::schema;
 use crate::api::reply::{Content, Reply};
 use crate::api::submit::Preview;
 use crate::domain::account::user::Right;
+use crate::domain::license::outlook;
 use crate::domain::name::hex;
+use crate::domain::time::Moment;
 use crate::projection::changes::{self, Change};
 
 /// Most changes in one answer.
@@ -54,12 +56,17 @@ fn with_fields(reply: Reply, added: Value) -> Reply {
 
 /// What a write would change. One that submits no command, such as a new leader, changes none of these things.
 fn differences(preview: Option<&Preview>) -> schema::DryRunChanges {
-    let mut all = preview.into_iter().flat_map(|preview| changes::between(&preview.before.state, &preview.after.state));
-    let changes = all.by_ref().take(CHANGES).map(change).collect();
+    let Some(Preview { before, after, starts }) = preview else {
+        return schema::DryRunChanges { changes: Vec::new(), more_changes: 0 };
+    };
+    let then = starts.map(|starts| outlook::as_of(&after.state, starts));
+    let later = then.iter().flat_map(|then| changes::between(&after.state, then)).map(|found| (found, *starts));
+    let mut all = changes::between(&before.state, &after.state).map(|found| (found, None)).chain(later);
+    let changes = all.by_ref().take(CHANGES).map(|(found, from)| change(found, from)).collect();
     schema::DryRunChanges { changes, more_changes: all.count() }
 }
 
-fn change(Change { kind, name, license, field, before, after }: Change<'_>) -> schema::Change {
+fn change(Change { kind, name, license, field, before, after }: Change<'_>, from: Option<Moment>) -> schema::Change {
     let [before, after] = [before, after].map(|value| match value {
         None => Value::Null,
         Some(changes::Value::Number(number)) => number.into(),
@@ -67,5 +74,6 @@ fn change(Change { kind, name, license, field, before, after }: Change<'_>) -> s
         Some(changes::Value::Standing(found)) => standing(found).into(),
         Some(changes::Value::Members(slaves)) => members(slaves).into(),
     });
-    schema::Change { kind, name: name.to_owned(), license: license.map(|id| hex(id)), field, before, after }
+    let from = from.map(|from| from.to_string());
+    schema::Change { kind, name: name.to_owned(), license: license.map(|id| hex(id)), field, before, after, from }
 }

@@ -1,7 +1,5 @@
 //! Issuer keys, licenses, groups, stacks.
 
-use std::sync::Arc;
-
 use hyper::StatusCode;
 
 use super::account::list_after;
@@ -11,6 +9,7 @@ use crate::api::error::ApiError;
 use crate::api::native::journal_view::{algorithm, name_list};
 use crate::api::native::schema;
 use crate::api::reply::Reply;
+use crate::api::submit::Preview;
 use crate::domain::command::Command;
 use crate::domain::license::issuer_key::TrustedKey;
 use crate::domain::license::stack::Stack;
@@ -213,10 +212,14 @@ pub(in crate::api::native) async fn install(call: &mut Call) -> Result {
     let text = &text::decode(&body).map_err(|error| bad_body(format!("a license is text, and this is {error}")))?;
     if call.head.dry_run {
         let found = call.read_license(text).await?;
-        let state = Arc::clone(&call.view().state);
         return match call.submit(Command::InstallLicense(Box::new(found.clone())), b"").await {
             Ok(_) | Err(ApiError::Refused(Refusal::LicenseExists { .. })) => {
-                Ok(Reply::ok(&license(&found, &state, false)))
+                let view = call.view();
+                let starts = Some(found.starts).filter(|starts| *starts > view.state.now);
+                call.head
+                    .preview
+                    .get_or_init(|| Box::new(Preview { before: view.clone(), after: view.clone(), starts }));
+                Ok(Reply::ok(&license(&found, &view.state, false)))
             }
             Err(error) => Err(error),
         };

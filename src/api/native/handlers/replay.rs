@@ -12,6 +12,7 @@ use crate::domain::account::user::Right;
 use crate::domain::cluster::settings::RETENTION_DAYS;
 use crate::domain::event::{DayUse, Event};
 use crate::domain::evolve;
+use crate::domain::license::outlook;
 use crate::domain::name::from_hex;
 use crate::domain::record::{Record, Stored};
 use crate::domain::state::State;
@@ -50,9 +51,8 @@ pub(super) fn days(call: &Call) -> Result<Option<u32>> {
 
 /// Replays so many days under the change that the request's handler has previewed.
 pub(super) async fn answer(call: &Call, days: u32) -> Result<Replay> {
-    // A license that is installed already passes its dry run, and changes nothing.
-    let unchanged = || Preview { before: call.view().clone(), after: call.view().clone() };
-    let Preview { before, after: View { state: mut after, .. } } =
+    let unchanged = || Preview { before: call.view().clone(), after: call.view().clone(), starts: None };
+    let Preview { before, after: View { state: mut after, .. }, starts } =
         call.head.preview.get().map_or_else(unchanged, |preview| Preview::clone(preview));
     if let Some(id) = call.head.param(INSTEAD_OF) {
         let license = from_hex(id).filter(|id| before.state.licensing.licenses.contains_key(id));
@@ -62,14 +62,18 @@ pub(super) async fn answer(call: &Call, days: u32) -> Result<Replay> {
         }
     }
     let (from, last) = (before.state.calendar.today.back(days), before.state.heads.seq);
-    let seats = Box::new(SeatReplay::new(&before.state, &after, from));
+    // A license that is replaced must not count for the rest of its last day either.
+    let as_of = starts.or(call.head.param(INSTEAD_OF).map(|_| after.now));
     let _turn = call.cx.audit_turn.lock().await;
     let work = tokio::task::spawn_blocking(move || {
+        if let Some(at) = as_of {
+            after = Arc::new(outlook::as_of(&after, at));
+        }
         let mut replay = of_volume(&before, &after, from);
         replay.notes.extend(not_replayed(&before.state, &after));
-        replay
+        (replay, Box::new(SeatReplay::new(&before.state, &after, from)))
     });
-    let mut replay = work.await.map_err(|error| Unavailable::NotServing(error.to_string()))?;
+    let (mut replay, seats) = work.await.map_err(|error| Unavailable::NotServing(error.to_string()))?;
     if !seats.types.is_empty() {
         let add = |seats: &mut Box<SeatReplay>, stored: &Stored| {
             Record::decode(&stored.bytes).map(|record| seats.add(&record))
@@ -81,6 +85,9 @@ pub(super) async fn answer(call: &Call, days: u32) -> Result<Replay> {
         replay
             .notes
             .push("The change makes no difference to today's quotas and seats, or to where bytes count.".to_owned());
+    }
+    if let Some(starts) = starts {
+        replay.notes.insert(0, format!("Replayed with the licenses that would be valid from {starts}."));
     }
     Ok(replay)
 }
@@ -163,10 +170,6 @@ fn not_replayed(before: &State, after: &State) -> Vec<String> {
         let limit = license::seats(after).map_or("any number".to_owned(), |seats| seats.total.to_string());
         let taken = after.accounts.seats_taken;
         notes.push(format!("Accounts are not replayed. Licenses would allow {limit}, and there are {taken} now."));
-    }
-    let added = after.licensing.licenses.values().filter(|new| !before.licensing.licenses.contains_key(&new.id));
-    for later in added.filter(|new| new.starts > after.now) {
-        notes.push(format!("The new license counts only from {}, and so not in this replay.", later.starts));
     }
     notes
 }

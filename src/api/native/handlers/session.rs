@@ -338,7 +338,8 @@ pub(in crate::api::native) async fn borrow(call: &mut Call) -> Result {
     let session = state.seats.sessions.get(&id).ok_or(ApiError::Refused(Refusal::SeatEnded { id }))?;
     let prove = || borrow_proof::prove(&call.cx, state, session).map_err(Unavailable::NotServing);
     let proof = if call.head.dry_run { None } else { prove()? };
-    Ok(Reply::ok(&schema::BorrowAnswer { seat: one(state, id)?, proof: proof.map(proof_schema) }))
+    let shortened = session.ends < answer.at.plus_ms(request.for_ms);
+    Ok(Reply::ok(&schema::BorrowAnswer { seat: one(state, id)?, proof: proof.map(proof_schema), shortened }))
 }
 
 fn proof_schema(proof: borrow_proof::Proof) -> schema::BorrowProof {

@@ -29,6 +29,9 @@ pub struct Change {
     pub before: Value,
     /// Its value after the write; null if the object would be gone.
     pub after: Value,
+    /// The start of a license that is not valid yet: `after` is the value from then on. Absent if it changes at once.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub from: Option<String>,
 }
 
 /// What runs out, if things go on as they have.

@@ -231,6 +231,8 @@ pub struct BorrowAnswer {
     pub seat: Seat,
     /// A signed document that can be checked without the cluster; null when the answering node has no certificate.
     pub proof: Option<BorrowProof>,
+    /// Whether it ends sooner than was asked for, because licenses do.
+    pub shortened: bool,
 }
 
 /// A signed document: `quartermaster seat verify` checks it with nothing but the cluster's CA certificate.

@@ -251,7 +251,7 @@ fn may_see(caller: &Caller, user: &Name) -> bool {
 
 /// Whether a message is about no license, or about one that `licenser/licenses` lists.
 fn is_metered(message: &MessageView) -> bool {
-    message.license.is_none() || !message.stack.is_empty()
+    !message.stack.is_empty() || !message.slave.is_empty()
 }
 
 fn fields(args: &[Arg]) -> Fields {

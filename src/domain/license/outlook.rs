@@ -1,0 +1,29 @@
+//! Licenses as they will be later, for previews.
+
+use super::validity::end_of;
+use super::{due, stack};
+use crate::domain::evolve;
+use crate::domain::state::State;
+use crate::domain::time::{Moment, NEVER};
+
+/// The latest start that is still to come among the licenses that a change adds or removes.
+#[must_use]
+pub fn later_start(before: &State, after: &State) -> Option<Moment> {
+    let (old, new) = (&before.licensing.licenses, &after.licensing.licenses);
+    let changed = old.iter().chain(new).filter(|(id, _)| old.contains_key(*id) != new.contains_key(*id));
+    changed.map(|(_, license)| license.starts).max().filter(|starts| *starts > after.now)
+}
+
+/// Today's use, pools and sessions under the licenses that are valid from a moment on.
+#[must_use]
+pub fn as_of(state: &State, at: Moment) -> State {
+    // Neither a bridged second nor the rest of the day may keep what has expired by then.
+    let at = end_of(at);
+    let mut then = State { now: at, ..state.clone() };
+    (then.calendar.starts[0], then.calendar.ends) = (at, NEVER);
+    while let Some(events) = due(&then, at, at) {
+        events.iter().for_each(|event| evolve(&mut then, event));
+    }
+    state.licensing.stacks.keys().for_each(|id| stack::refresh(&mut then, id));
+    then
+}

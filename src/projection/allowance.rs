@@ -1,0 +1,75 @@
+//! The things that licenses allow, as messages and metrics name them.
+
+use std::fmt;
+
+/// Something that licenses allow an amount of.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Allowance<'a> {
+    /// Bytes a day in a stack.
+    Quota(&'a str),
+    /// Seats of a type.
+    Seats(&'a str),
+    /// Workers of a seat type.
+    Workers(&'a str),
+    /// Concurrent users of a seat type.
+    Users(&'a str),
+    /// Legal holds of a seat type.
+    Holds(&'a str),
+    /// Bytes that audited jobs of a seat type read in a day.
+    Audited(&'a str),
+    /// Accounts, without soft seats.
+    Accounts,
+    /// A level that slaves report, such as `shards`.
+    Level(&'a str),
+    /// A feature.
+    Feature(&'a str),
+    /// Bytes a day of sourcetypes that no license of their stack lists.
+    OtherSourcetypes,
+}
+
+impl<'a> Allowance<'a> {
+    /// Its kind and its name, which may be empty.
+    #[must_use]
+    pub const fn labels(self) -> [&'a str; 2] {
+        match self {
+            Allowance::Quota(stack) => ["quota_bytes", stack],
+            Allowance::Seats(product) => ["seats", product],
+            Allowance::Workers(product) => ["workers", product],
+            Allowance::Users(product) => ["users", product],
+            Allowance::Holds(product) => ["legal_holds", product],
+            Allowance::Audited(product) => ["audited_bytes", product],
+            Allowance::Accounts => ["accounts", ""],
+            Allowance::Level(level) => ["level", level],
+            Allowance::Feature(feature) => ["feature", feature],
+            Allowance::OtherSourcetypes => ["disallowed_bytes", ""],
+        }
+    }
+
+    /// An amount of it in words. Volumes are exact, so that two that differ never look alike.
+    pub(super) fn amount(self, amount: u64) -> String {
+        if !matches!(self, Allowance::Quota(_) | Allowance::Audited(_) | Allowance::OtherSourcetypes) {
+            return if amount == u64::MAX { "unlimited".to_owned() } else { amount.to_string() };
+        }
+        let mut units = [(40, "TB"), (30, "GB"), (20, "MB")].into_iter();
+        let (bits, unit) =
+            units.find(|(bits, _)| amount > 0 && amount.trailing_zeros() >= *bits).unwrap_or((0, "bytes"));
+        format!("{} {unit}", amount >> bits)
+    }
+}
+
+impl fmt::Display for Allowance<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Allowance::Quota(stack) => write!(f, "the quota of stack {stack}"),
+            Allowance::Seats(product) => write!(f, "seats of {product}"),
+            Allowance::Workers(product) => write!(f, "workers of {product}"),
+            Allowance::Users(product) => write!(f, "concurrent users of {product}"),
+            Allowance::Holds(product) => write!(f, "legal holds of {product}"),
+            Allowance::Audited(product) => write!(f, "today's audited data of {product}"),
+            Allowance::Accounts => f.write_str("accounts"),
+            Allowance::Level(level) => f.write_str(level),
+            Allowance::Feature(feature) => write!(f, "feature {feature}"),
+            Allowance::OtherSourcetypes => f.write_str("today's volume of sourcetypes that are not licensed"),
+        }
+    }
+}

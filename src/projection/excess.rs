@@ -1,0 +1,86 @@
+//! Where more is in use than licenses allow, apart from the daily quota. Levels are only reported, and whoever has a
+//! seat or an account keeps it when licenses shrink, so no rule prevents this.
+
+use std::collections::BTreeSet;
+
+use super::allowance::Allowance;
+use crate::domain::account::license as accounts;
+use crate::domain::job::limits::audited;
+use crate::domain::license::in_force::feature_of;
+use crate::domain::license::{License, Standing, Term};
+use crate::domain::state::State;
+use crate::domain::usage::{self, shards};
+
+/// Most features that are listed, because slaves choose their names.
+const FEATURES: usize = 100;
+
+/// A limit that is exceeded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Excess<'a> {
+    /// Of what.
+    pub of: Allowance<'a>,
+    /// How much is in use.
+    pub used: u64,
+    /// How much licenses allow.
+    pub limit: u64,
+}
+
+fn excess(of: Allowance<'_>, used: u64, limit: Option<u64>) -> Option<Excess<'_>> {
+    limit.filter(|limit| used > *limit).map(|limit| Excess { of, used, limit })
+}
+
+/// All limits that are exceeded. Visits slaves only if a license limits their levels or sourcetypes.
+pub fn exceeded(state: &State) -> impl Iterator<Item = Excess<'_>> {
+    let accounts =
+        excess(Allowance::Accounts, state.accounts.seats_taken, accounts::seats(state).map(|seats| seats.hard));
+    of_levels(state).into_iter().chain(of_seats(state)).chain(accounts).chain(of_sourcetypes(state))
+}
+
+fn of_levels(state: &State) -> Vec<Excess<'_>> {
+    let all = state.licensing.licenses.values().map(AsRef::as_ref);
+    let valid: Vec<&License> =
+        all.filter(|license: &&License| license.standing(state, state.now) == Standing::Valid).collect();
+    let terms = || valid.iter().flat_map(|license| &license.terms);
+    let lists_features = terms().any(|term| matches!(term, Term::Features(_)));
+    if !lists_features && !terms().any(|term| matches!(term, Term::Level(_))) {
+        return Vec::new();
+    }
+    let used = usage::levels(state);
+    let levels = valid.iter().flat_map(|license| license.levels()).filter_map(|term| {
+        let used = if term.level == "shards" { shards(&used) } else { *used.get(&*term.level)? };
+        excess(Allowance::Level(&term.level), used, term.limit)
+    });
+    let of_stacks = valid.iter().flat_map(|license| license.meters()).flat_map(|meter| &meter.features);
+    let licensed: BTreeSet<_> =
+        valid.iter().flat_map(|license| license.features()).chain(of_stacks).map(|name| name.as_str()).collect();
+    let features = used.iter().filter_map(|(level, used)| {
+        let feature = feature_of(level).filter(|feature| lists_features && !licensed.contains(feature))?;
+        excess(Allowance::Feature(feature), *used, Some(0))
+    });
+    levels.chain(features.take(FEATURES)).collect()
+}
+
+fn of_seats(state: &State) -> impl Iterator<Item = Excess<'_>> {
+    let types = state.seats.types.iter().flat_map(|(name, kind)| {
+        let (tally, limits) = (state.seats.tally(name), state.jobs.limits.get(name));
+        let [users, holds] =
+            [&state.seats.user_counts, &state.jobs.holds].map(|counts| counts.get(name).copied().unwrap_or(0));
+        let threshold = Some(kind.audit_threshold_bytes).filter(|bytes| kind.audited && *bytes > 0);
+        [
+            excess(Allowance::Seats(name), tally.held, Some(kind.count)),
+            // A fixed share is at least one worker, even if there are fewer workers than seats.
+            excess(Allowance::Workers(name), tally.workers, Some(kind.workers).filter(|_| kind.can_choose_workers)),
+            excess(Allowance::Users(name), users, limits.and_then(|limits| limits.users)),
+            excess(Allowance::Holds(name), holds, limits.and_then(|limits| limits.holds)),
+            excess(Allowance::Audited(name), audited(state, name), threshold),
+        ]
+    });
+    types.flatten()
+}
+
+fn of_sourcetypes(state: &State) -> Option<Excess<'_>> {
+    let today = state.calendar.today;
+    state.licensing.stacks.values().find(|stack| stack.sourcetypes.is_some() && stack.used.on(today) > 0)?;
+    let bytes = state.slaves.values().map(|slave| slave.disallowed.on(today)).fold(0, u64::saturating_add);
+    excess(Allowance::OtherSourcetypes, bytes, Some(0))
+}

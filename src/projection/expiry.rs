@@ -1,0 +1,118 @@
+//! What really drops when a license expires, given all others that are installed.
+
+use std::collections::BTreeMap;
+
+use super::allowance::Allowance;
+use crate::domain::license::stack::POOLABLE_GROUP;
+use crate::domain::license::validity::{Grant, end_of, sum_at};
+use crate::domain::license::{License, RESET_FEATURE, Term};
+use crate::domain::state::State;
+use crate::domain::time::{Moment, NEVER};
+
+/// Most features that are named of one license.
+const FEATURES: usize = 5;
+
+/// Something that there is less of after an expiry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Loss<'a> {
+    /// Of what.
+    pub of: Allowance<'a>,
+    /// What all licenses gave just before.
+    pub before: u64,
+    /// What they give afterwards.
+    pub after: u64,
+}
+
+impl Loss<'_> {
+    /// In words.
+    pub(super) fn text(self, is_past: bool) -> String {
+        let verb = match (self.of, is_past) {
+            (Allowance::Feature(_), _) => return format!("{} {}", self.of, if is_past { "ended" } else { "ends" }),
+            (_, true) => "dropped",
+            (Allowance::Quota(_), false) => "drops",
+            (_, false) => "drop",
+        };
+        format!("{} {verb} from {} to {}", self.of, self.of.amount(self.before), self.of.amount(self.after))
+    }
+}
+
+/// What the installed licenses grant over time.
+pub struct Coverage<'a> {
+    state: &'a State,
+    grants: BTreeMap<Allowance<'a>, Vec<Grant>>,
+}
+
+impl<'a> Coverage<'a> {
+    /// Visits all licenses.
+    #[must_use]
+    pub fn new(state: &'a State) -> Coverage<'a> {
+        let mut grants: BTreeMap<_, Vec<Grant>> = BTreeMap::new();
+        for license in state.licensing.licenses.values() {
+            for (of, amount) in granted(state, license) {
+                grants.entry(of).or_default().push(license.grant(amount));
+            }
+        }
+        Coverage { state, grants }
+    }
+
+    /// What drops when a license expires. After its expiry: what dropped, and has not been made up for since.
+    #[must_use]
+    pub fn losses(&self, license: &'a License) -> Vec<Loss<'a>> {
+        if license.expires == NEVER {
+            return Vec::new();
+        }
+        let ends = end_of(license.expires);
+        let losses = granted(self.state, license).into_keys().filter_map(|of| {
+            let [before, after, now] = [ends.minus_ms(1), ends, ends.max(self.state.now)].map(|at| self.at(of, at));
+            (after.max(now) < before).then_some(Loss { of, before, after })
+        });
+        let (features, mut losses): (Vec<_>, Vec<_>) =
+            losses.partition(|loss| matches!(loss.of, Allowance::Feature(_)));
+        // The features of a stack that has nothing left go without saying.
+        if !losses.iter().any(|loss| matches!(loss.of, Allowance::Quota(_)) && loss.after == 0) {
+            losses.extend(features.into_iter().take(FEATURES));
+        }
+        losses
+    }
+
+    fn at(&self, of: Allowance<'a>, at: Moment) -> u64 {
+        let grants = self.grants.get(&of).map_or(&[][..], Vec::as_slice);
+        let mut each = grants.iter().map(|grant| sum_at(&[*grant], at));
+        match of {
+            Allowance::Feature(_) => each.any(|amount| amount > 0).into(),
+            Allowance::Quota(_) if self.state.licensing.active_group != POOLABLE_GROUP => each.max().unwrap_or(0),
+            _adds_up => sum_at(grants, at),
+        }
+    }
+}
+
+/// What a license gives while it is valid: nothing if its key is distrusted, and no volume outside the active group.
+fn granted<'a>(state: &State, license: &'a License) -> BTreeMap<Allowance<'a>, u64> {
+    let mut all = BTreeMap::new();
+    let mut add = |of, amount: u64| {
+        if amount > 0 && of != Allowance::Feature(RESET_FEATURE) {
+            all.entry(of).and_modify(|sum: &mut u64| *sum = sum.saturating_add(amount)).or_insert(amount);
+        }
+    };
+    for term in license.terms.iter().filter(|_| license.is_trusted(state)) {
+        match term {
+            Term::Meter(meter) if meter.group == state.licensing.active_group => {
+                add(Allowance::Quota(&meter.stack), meter.quota_bytes);
+                meter.features.iter().for_each(|name| add(Allowance::Feature(name), 1));
+            }
+            Term::Seats(seats) => {
+                add(Allowance::Seats(&seats.product), seats.count);
+                add(Allowance::Workers(&seats.product), seats.workers);
+            }
+            Term::Accounts(accounts) => {
+                add(Allowance::Accounts, accounts.seats);
+                let switches = accounts.features.iter().chain(&accounts.handlers);
+                switches.for_each(|(name, on)| add(Allowance::Feature(name), (*on).into()));
+            }
+            Term::Level(level) => add(Allowance::Level(&level.level), level.limit.unwrap_or(u64::MAX)),
+            Term::Features(features) => features.iter().for_each(|name| add(Allowance::Feature(name), 1)),
+            Term::Meter(_) | Term::SeatLimits(_) | Term::Cluster(_) | Term::Issue(_) => {}
+        }
+    }
+    all
+}
