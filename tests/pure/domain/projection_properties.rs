@@ -69,7 +69,7 @@ fn check(steps: &[Step]) {
         for (start, volume) in history.hours.last(HOURS, state) {
             assert_eq!(volume, sums.get(&(start.0 / HOUR_MS)).cloned().unwrap_or_default(), "{start}");
         }
-        assert!(forecast::forecast(state, &history.hours).is_sorted_by_key(|item| item.at));
+        assert!(forecast::forecast(state, &history).is_sorted_by_key(|item| item.at));
         check_lists(state);
     }
     assert!(history.hours.since().is_some());
