@@ -101,7 +101,7 @@ struct ClockState {
     rules: u32,
     /// What the clocks said last, and when they were asked.
     asked: Option<(Clocks, Reading)>,
-    /// The time of a step that this node has stamped, until it is applied.
+    /// The time of a step that has begun, until a batch with that time is applied.
     stepping: Option<Moment>,
     zone: Option<(String, TimeZone)>,
     calendar: Calendar,
@@ -137,6 +137,10 @@ impl Clock {
         let was_set = state.times_set > inner.times_set;
         inner.rules = state.rules;
         inner.stepping.take_if(|to| was_set || *to <= state.now.plus_ms(FREE_STEP_MS));
+        if was_set && state.now >= state.calendar.ends {
+            // Only the next batch closes the day.
+            inner.stepping = Some(state.now);
+        }
         if state.now > inner.last || was_set {
             inner.last = state.now;
             inner.times_set = state.times_set;
@@ -144,9 +148,17 @@ impl Clock {
         }
     }
 
-    /// Notes that the batch with this node's last stamp is applied. It need not have made a record.
-    pub(in crate::replica) fn stamp_applied(&self) {
-        self.lock().stepping = None;
+    /// Notes that the batch with this stamp is applied. It need not have made a record.
+    pub(in crate::replica) fn stamp_applied(&self, stamp: &Stamp) {
+        self.lock().stepping.take_if(|to| *to <= stamp.at);
+    }
+
+    /// Goes back to the last record if a step is unfinished: another node leads now, and may not make it.
+    pub(super) fn abandon_step(&self, state: &State) {
+        let mut inner = self.lock();
+        if inner.stepping.take().is_some() {
+            (inner.last, inner.read) = (state.now, Instant::now());
+        }
     }
 
     /// Notes that this node begins to lead: its first stamp may step to its wall clock by at most [`FREE_STEP_MS`].

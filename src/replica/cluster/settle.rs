@@ -96,7 +96,8 @@ pub(in crate::replica) async fn run(shared: Arc<Shared>) {
         match (shared.clock.status(shared.leads()), leader) {
             (TimeStatus::Behind, Some(leader)) if leader == shared.node => shared.proposals.tick(),
             (TimeStatus::Behind, Some(leader)) if is_due(&mut stamped, INTERVAL) => {
-                ask_for_stamp(&shared, leader).await
+                shared.clock.abandon_step(&shared.published.newest().state);
+                ask_for_stamp(&shared, leader).await;
             }
             _ => {}
         }

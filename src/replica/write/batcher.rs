@@ -237,7 +237,7 @@ async fn propose_as_leader(shared: &Shared, intents: &[Bytes]) -> Attempt {
     let batch = encode_batch(&stamp, intents);
     match timeout(ATTEMPT, raft.client_write(Batch(batch))).await {
         Ok(Ok(_)) => {
-            shared.clock.stamp_applied();
+            shared.clock.stamp_applied(&stamp);
             Attempt::Committed
         }
         Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => Attempt::NotProposed,
