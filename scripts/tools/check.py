@@ -14,6 +14,7 @@ import questions
 import surface
 from author import Author
 from compare import Difference, differences, lost_lines
+from corrections import corrected
 from nodes import Answer, Daemon, Problem, run
 from opened import Opened, opened, unpack
 from record import seen, shown
@@ -58,7 +59,7 @@ def check(verdict: Verdict, binary: Path, fixtures: Path) -> None:
             Author(at.node, at.clock, at.home).wait_for_clock()
             answers = at.answers(asked)
         for one, answer in zip(asked, answers, strict=True):
-            verdict.judge(f"{one['method']} {one['path']} as {one['as']}", changes(one, answer))
+            verdict.judge(f"{one['method']} {one['path']} as {one['as']}", changes(corrected(one), answer))
         endings(verdict, promised["exit_codes"], at)
         surfaces(verdict, promised, seen(at))
         goes_on(verdict, at)
