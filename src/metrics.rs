@@ -213,8 +213,7 @@ pub const ALL: &[Metric] = &[
     scraped(SLAVES, "Slaves by state; one may be in several.", &["state"]),
     recorded(USAGE_REPORTS, Counter, "Usage reports that this node answered, by what became of them.")
         .labelled(&["result"], &[&["accepted"], &["duplicate"], &["late"], &["refused"]]),
-    recorded(USAGE_BYTES, Counter, "Bytes counted in reports that this node answered.")
-        .labelled(&["stack", "pool"], &[]),
+    Metric { kind: Counter, ..scraped(USAGE_BYTES, "Bytes in reports that this node answered.", &["stack", "pool"]) },
     scraped(SEATS_LIMIT, "Seats that licenses give.", &["product"]),
     scraped(SEATS_IN_USE, "Seats held.", &["product"]),
     scraped(SEATS_KEPT, "Free seats that are kept for somebody.", &["product"]),

@@ -5,15 +5,16 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 
 use super::Context;
+use crate::audit::Sign;
 use crate::domain::seat::Session;
 use crate::domain::state::State;
 
 /// The name of the proof format.
 pub const FORMAT: &str = "quartermaster-borrow-1";
 
-/// Signs bytes with this node's own key: returns the signature and the certificate of the key as PEM, or the reason why
-/// it failed.
-pub type Prover = dyn Fn(&[u8]) -> Result<(Vec<u8>, String), String> + Send + Sync;
+/// Gives this node's own key for statements of a time, in seconds since 1970. It refuses if the key's certificate is not
+/// valid then, because they would never verify.
+pub type Prover = dyn Fn(u64) -> Result<Box<Sign>, String> + Send + Sync;
 
 /// The statement of a proof. The signature covers its JSON, with the fields in this order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,6 +66,6 @@ pub fn prove(cx: &Context, state: &State, session: &Session) -> Result<Option<Pr
         until_ms: session.ends.0,
     };
     let payload = serde_json::to_vec(&borrowed).map_err(|error| error.to_string())?;
-    let (signature, certificate) = prover(&payload)?;
+    let (signature, certificate) = prover(state.now.seconds())?(&payload)?;
     Ok(Some(Proof { payload: STANDARD.encode(payload), signature: STANDARD.encode(signature), certificate }))
 }

@@ -1,14 +1,15 @@
 //! Metrics of handled requests. Looking up a series by its labels costs more than counting, so each series is looked up
 //! once and cached.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{PoisonError, RwLock};
 use std::time::Duration;
 
 use ::metrics::{Counter, Histogram, counter, histogram};
 
-use crate::domain::pool::PoolUid;
+use crate::domain::pool::{PoolUid, Pools};
 use crate::metrics;
 
 /// The labels of a handled request. There are as many kinds as routes, methods and status codes.
@@ -24,12 +25,13 @@ pub struct Kind {
     pub code: u16,
 }
 
-/// The series that were used before. There are never more of them than in the metrics registry.
+/// The series that were used before.
 #[derive(Default)]
 pub struct RequestMetrics {
     requests: SeriesCache<Kind, (Counter, Histogram)>,
     reports: SeriesCache<&'static str, Counter>,
-    bytes: SeriesCache<Option<PoolUid>, Counter>,
+    /// With the names of stack and pool. Not in the registry, which would keep the series of deleted pools.
+    bytes: SeriesCache<Option<PoolUid>, ((String, String), AtomicU64)>,
 }
 
 struct SeriesCache<K, V>(RwLock<HashMap<K, V>>);
@@ -78,10 +80,40 @@ impl RequestMetrics {
 
     /// Counts bytes in a pool, or in none. `names` returns the names of stack and pool, which never change for a pool.
     pub fn record_bytes(&self, pool: Option<PoolUid>, bytes: u64, names: impl FnOnce() -> (String, String)) {
-        let make = || {
-            let (stack, pool) = names();
-            counter!(metrics::USAGE_BYTES, "stack" => stack, "pool" => pool)
-        };
-        self.bytes.with(pool, make, |counter| counter.increment(bytes));
+        self.bytes.with(
+            pool,
+            || (names(), AtomicU64::new(0)),
+            |(_, sum)| {
+                sum.fetch_add(bytes, Ordering::Relaxed);
+            },
+        );
+    }
+
+    /// The counted bytes by stack and pool. Forgets the pools that were deleted.
+    pub fn bytes_by_pool(&self, pools: &Pools) -> BTreeMap<Vec<String>, f64> {
+        let exists = |uid| uid >= pools.next || pools.names.contains_key(&uid);
+        self.bytes.0.write().unwrap_or_else(PoisonError::into_inner).retain(|pool, _| pool.is_none_or(exists));
+        let mut sums = BTreeMap::new();
+        for ((stack, pool), sum) in self.bytes.0.read().unwrap_or_else(PoisonError::into_inner).values() {
+            *sums.entry(vec![stack.clone(), pool.clone()]).or_default() += metrics::value(sum.load(Ordering::Relaxed));
+        }
+        sums
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_series_of_a_pool_ends_with_it() {
+        let metrics = RequestMetrics::default();
+        for (uid, name) in [(None, ""), (Some(1), "deleted"), (Some(2), "kept"), (Some(2), "kept"), (Some(3), "new")] {
+            metrics.record_bytes(uid, 5, || (String::new(), name.to_owned()));
+        }
+        let mut pools = Pools { next: 3, ..Pools::default() };
+        pools.names.insert(2, "kept".into());
+        let series = metrics.bytes_by_pool(&pools).into_iter().map(|(labels, bytes)| format!("{} {bytes}", labels[1]));
+        assert_eq!(series.collect::<Vec<_>>(), [" 5", "kept 10", "new 5"]);
     }
 }

@@ -12,7 +12,10 @@
 mod read;
 mod write;
 
+use std::io;
+
 use serde::{Deserialize, Serialize};
+use tar::{EntryType, Header};
 
 use crate::domain::name::{Hash, hex};
 use crate::domain::state::State;
@@ -116,12 +119,27 @@ impl Counts {
     }
 }
 
-/// An entry of the archive, as `files.json` lists it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Listed {
-    name: String,
-    bytes: u64,
-    sha256: String,
+/// The bytes that are signed: [`PURPOSE`] and `files.json`. A reader makes them again from the entries that it finds, so the
+/// list needs no limit, and its layout must stay as it is.
+struct Listing(Vec<u8>);
+
+impl Listing {
+    fn new() -> Listing {
+        Listing([PURPOSE, b"["].concat())
+    }
+
+    fn add(&mut self, name: &str, bytes: u64, sha256: &Hash) {
+        let (name, sha256) = (serde_json::Value::from(name), hex(sha256));
+        let entry =
+            format!("\n  {{\n    \"name\": {name},\n    \"bytes\": {bytes},\n    \"sha256\": \"{sha256}\"\n  }},");
+        self.0.extend_from_slice(entry.as_bytes());
+    }
+
+    fn finish(mut self) -> Vec<u8> {
+        self.0.pop_if(|last| *last == b',');
+        self.0.extend_from_slice(b"\n]\n");
+        self.0
+    }
 }
 
 /// The node's signature of `files.json`.
@@ -133,8 +151,20 @@ struct Signature {
     certificate: String,
 }
 
-fn signed_bytes(files: &[u8]) -> Vec<u8> {
-    [PURPOSE, files].concat()
+fn pretty(value: &impl Serialize) -> io::Result<Vec<u8>> {
+    Ok((serde_json::to_string_pretty(value)? + "\n").into_bytes())
+}
+
+fn header(name: &str, bytes: u64, made: u64) -> io::Result<Header> {
+    let mut header = Header::new_gnu();
+    header.set_entry_type(EntryType::Regular);
+    // only the owner may read what is unpacked from it
+    header.set_mode(0o600);
+    header.set_mtime(made);
+    header.set_size(bytes);
+    header.set_path(name)?;
+    header.set_cksum();
+    Ok(header)
 }
 
 #[cfg(test)]

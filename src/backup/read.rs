@@ -1,36 +1,52 @@
 //! Reads a backup: checks each file and the signature, and loads the state on trial.
 
 use std::fs::{self, OpenOptions};
-use std::io::{self, Read, Write};
+use std::io::{self, ErrorKind, Read, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::de::DeserializeOwned;
-use tar::{Archive, EntryType};
 
-use super::{FILES, FORMAT, HEAD, Head, Listed, SIGNATURE, STATE, Signature, signed_bytes};
-use crate::codec::sha256::Hasher;
+use super::{FILES, FORMAT, HEAD, Head, Listing, PURPOSE, SIGNATURE, STATE, Signature, header, pretty};
+use crate::codec::archive::Reader;
+use crate::codec::sha256::{Hash, Hashing, sha256};
 use crate::domain::name::hex;
 use crate::domain::state::State;
-use crate::identity::{PeerName, verify_statement};
+use crate::identity::{PeerName, check_dates, verify_signature, verify_statement};
 use crate::replica::offline;
 
 /// How many bytes are read at a time.
 const PIECE_BYTES: usize = 256 << 10;
-/// The largest list of files: that of 100,000 files.
-const LIST_BYTES: u64 = 16 << 20;
+/// The largest head, and the largest signature with its certificate. Each has about a kilobyte.
+const TEXT_BYTES: u64 = 1 << 20;
 
-/// Why a file is no good backup.
+/// Why a file was not found to be a good backup.
 #[derive(Debug, thiserror::Error)]
 pub enum Invalid {
-    /// It cannot be read, or not be unpacked.
+    /// It cannot be read.
     #[error("{0}")]
-    Io(#[from] io::Error),
+    Read(io::Error),
+    /// What is in it cannot be written. That says nothing about the backup.
+    #[error("{0}")]
+    Write(io::Error),
     /// It is none, or it was changed.
     #[error("{0}")]
     Changed(String),
+    /// It is whole, but of another CA.
+    #[error("no node of this CA signed it: {0}")]
+    OtherAuthority(String),
+}
+
+impl From<io::Error> for Invalid {
+    fn from(error: io::Error) -> Invalid {
+        match error.kind() {
+            ErrorKind::UnexpectedEof => changed("it is cut off"),
+            ErrorKind::InvalidData => changed("it is damaged"),
+            _other => Invalid::Read(error),
+        }
+    }
 }
 
 fn changed(why: impl std::fmt::Display) -> Invalid {
@@ -44,6 +60,8 @@ pub struct Contents {
     pub head: Head,
     /// The node that signed it; `None` if there was no CA to check that with.
     pub signer: Option<PeerName>,
+    /// Whether the bytes around its files are unchanged, too. If not, it can still be restored.
+    pub is_exact: bool,
 }
 
 /// What a backup is of, by its beginning alone.
@@ -51,18 +69,25 @@ pub struct Contents {
 /// # Errors
 /// When it is no backup.
 pub fn head(file: impl Read) -> Result<Head, Invalid> {
-    let mut archive = Archive::new(file);
-    let none = || changed("this is no backup");
-    let first = archive.entries().map_err(|_error| none())?.next().ok_or_else(none)?;
-    let mut first = first.map_err(|_error| none())?;
-    if first.path_bytes() != HEAD.as_bytes() {
-        return Err(none());
-    }
-    parse_head(&text(&mut first)?)
+    read_head(&mut Reader::new(file)).map(|(head, _)| head)
+}
+
+/// Reads the first entry, and begins the list of files with it.
+fn read_head(archive: &mut Reader<impl Read>) -> Result<(Head, Listing), Invalid> {
+    let entry = match archive.entry().map_err(Invalid::from) {
+        Ok(entry) if entry.name == HEAD => entry,
+        Err(error @ Invalid::Read(_)) => return Err(error),
+        Ok(_) | Err(_) => return Err(changed("this is no backup; if it is compressed, decompress it first")),
+    };
+    let (text, mut listing) = (archive.whole(TEXT_BYTES)?, Listing::new());
+    let head = parse_head(&text)?;
+    archive.compare(&entry, header(HEAD, entry.bytes, head.made));
+    listing.add(HEAD, entry.bytes, &sha256(&[&text]));
+    Ok((head, listing))
 }
 
 /// Unpacks the database into the new directory `to`, and checks every byte. With `authority`, the certificates of the
-/// cluster's CA as PEM, it checks the signature, too. `seen` is called with the bytes of the database that were read, and
+/// cluster's CA as PEM, it checks who signed it, too. `seen` is called with the bytes of the database that were read, and
 /// with all.
 ///
 /// # Errors
@@ -73,50 +98,40 @@ pub fn unpack(
     authority: Option<&str>,
     mut seen: impl FnMut(u64, u64),
 ) -> Result<Contents, Invalid> {
-    fs::DirBuilder::new().mode(0o700).create(to)?;
-    let mut archive = Archive::new(file);
-    let (mut found, mut head, mut files, mut signer): (Vec<Listed>, Option<Head>, _, _) = (vec![], None, None, None);
-    let (mut done, mut complete) = (0, false);
-    for entry in archive.entries()? {
-        let mut entry = entry.map_err(|error| changed(format!("it is damaged or cut off: {error}")))?;
-        let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
-        if complete || entry.header().entry_type() != EntryType::Regular {
-            return Err(changed(format!("it has something that does not belong there: {name}")));
+    fs::DirBuilder::new().mode(0o700).create(to).map_err(Invalid::Write)?;
+    let mut archive = Reader::new(file);
+    let (head, mut listing) = read_head(&mut archive)?;
+    let next = |archive: &mut Reader<_>| {
+        archive.entry().inspect(|entry| archive.compare(entry, header(&entry.name, entry.bytes, head.made)))
+    };
+    let foreign = |name: &str| changed(format!("it has something that does not belong there: {name:?}"));
+    let (mut piece, mut done) = (vec![0; PIECE_BYTES], 0);
+    let mut entry = next(&mut archive)?;
+    while entry.name != FILES {
+        let path = to.join(database_file(&entry.name).ok_or_else(|| foreign(&entry.name))?);
+        if entry.bytes > head.bytes - done {
+            return Err(changed("its files are larger than it says"));
         }
-        match (name.as_str(), &head, &files) {
-            (HEAD, None, None) => {
-                let bytes = text(&mut entry)?;
-                found.push(listed(&name, &bytes));
-                head = Some(parse_head(&bytes)?);
-            }
-            (FILES, Some(_), None) => {
-                let bytes = text(&mut entry)?;
-                if json::<Vec<Listed>>(&bytes)? != found {
-                    return Err(changed("a file in it was changed"));
-                }
-                files = Some(bytes);
-            }
-            (SIGNATURE, Some(head), Some(files)) => {
-                let signature: Signature = json(&text(&mut entry)?)?;
-                signer = authority.map(|authority| verify(authority, &signature, files, head.made)).transpose()?;
-                complete = true;
-            }
-            (_, Some(head), None) if is_database_file(&name) => {
-                let path = to.join(&name[STATE.len()..]);
-                let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
-                found.push(copy(&name, &mut entry, file, |bytes| {
-                    done += bytes;
-                    seen(done, head.bytes);
-                })?);
-            }
-            _ => return Err(changed(format!("it has something that does not belong there: {name}"))),
-        }
+        let hash = copy(&mut archive, &path, &mut piece, |bytes| {
+            done += bytes;
+            seen(done, head.bytes);
+        })?;
+        listing.add(&entry.name, entry.bytes, &hash);
+        entry = next(&mut archive)?;
     }
-    match head {
-        Some(head) if complete => Ok(Contents { head, signer }),
-        Some(_) => Err(changed("it is cut off")),
-        None => Err(changed("this is no backup")),
+    let signed = listing.finish();
+    let files = &signed[PURPOSE.len()..];
+    if entry.bytes != files.len() as u64 || Hashing::new(&mut archive).finish()? != sha256(&[files]) {
+        return Err(changed("a file in it was changed"));
     }
+    let entry = next(&mut archive)?;
+    if entry.name != SIGNATURE {
+        return Err(foreign(&entry.name));
+    }
+    let text = archive.whole(TEXT_BYTES)?;
+    let signature: Signature = json(&text)?;
+    let signer = verify(authority, &signature, &signed, head.made)?;
+    Ok(Contents { head, signer, is_exact: archive.finish()? && text == pretty(&signature)? })
 }
 
 /// Loads the unpacked database on trial, as a node does, and recomputes the journal's chains. `seen` is called with the
@@ -149,41 +164,28 @@ fn json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Invalid> {
     serde_json::from_slice(bytes).map_err(|error| changed(format!("this is no backup, or it is damaged: {error}")))
 }
 
-fn text(entry: &mut impl Read) -> Result<Vec<u8>, Invalid> {
-    let mut bytes = Vec::new();
-    entry.take(LIST_BYTES + 1).read_to_end(&mut bytes).map_err(|error| changed(format!("it is cut off: {error}")))?;
-    if bytes.len() as u64 > LIST_BYTES { Err(changed("one of its lists is too long")) } else { Ok(bytes) }
+/// The file of the database that an entry is, if its name leads nowhere else.
+fn database_file(name: &str) -> Option<&str> {
+    name.strip_prefix(STATE).filter(|file| !matches!(*file, "" | "." | "..") && !file.contains('/'))
 }
 
-fn listed(name: &str, bytes: &[u8]) -> Listed {
-    let mut hasher = Hasher::default();
-    hasher.update(bytes);
-    Listed { name: name.to_owned(), bytes: bytes.len() as u64, sha256: hex(&hasher.finish()) }
-}
-
-/// Whether an entry is a file of the database, with a name that leads nowhere else.
-fn is_database_file(name: &str) -> bool {
-    let file = name.strip_prefix(STATE);
-    file.is_some_and(|file| !matches!(file, "" | "." | "..") && !file.contains(['/', '\0']))
-}
-
-fn copy(name: &str, from: &mut impl Read, mut to: impl Write, mut seen: impl FnMut(u64)) -> Result<Listed, Invalid> {
-    let (mut piece, mut hasher, mut bytes) = (vec![0; PIECE_BYTES], Hasher::default(), 0);
-    loop {
-        let count = from.read(&mut piece).map_err(|error| changed(format!("it is cut off: {error}")))?;
-        if count == 0 {
-            to.flush()?;
-            return Ok(Listed { name: name.to_owned(), bytes, sha256: hex(&hasher.finish()) });
-        }
-        hasher.update(&piece[..count]);
-        to.write_all(&piece[..count])?;
-        bytes += count as u64;
+fn copy(from: impl Read, to: &Path, piece: &mut [u8], mut seen: impl FnMut(u64)) -> Result<Hash, Invalid> {
+    let mut to = match OpenOptions::new().write(true).create_new(true).mode(0o600).open(to) {
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => return Err(changed("it has a file twice")),
+        file => file.map_err(Invalid::Write)?,
+    };
+    let mut from = Hashing::new(from);
+    while let count @ 1.. = from.read(piece)? {
+        to.write_all(&piece[..count]).map_err(Invalid::Write)?;
         seen(count as u64);
     }
+    Ok(from.finish()?)
 }
 
-fn verify(authority: &str, signature: &Signature, files: &[u8], made: u64) -> Result<PeerName, Invalid> {
-    let bytes = STANDARD.decode(&signature.signature).map_err(|error| changed(format!("its signature: {error}")))?;
-    verify_statement(authority, &signature.certificate, &signed_bytes(files), &bytes, made)
-        .map_err(|error| changed(format!("no node of this CA signed it: {error}")))
+fn verify(authority: Option<&str>, by: &Signature, signed: &[u8], made: u64) -> Result<Option<PeerName>, Invalid> {
+    let bytes = STANDARD.decode(&by.signature).map_err(|error| changed(format!("its signature: {error}")))?;
+    verify_signature(&by.certificate, signed, &bytes).map_err(|error| changed(format!("it was changed: {error}")))?;
+    check_dates(&by.certificate, made).map_err(|why| changed(format!("its signature is not valid: {why}")))?;
+    let signer = authority.map(|authority| verify_statement(authority, &by.certificate, signed, &bytes, made));
+    signer.transpose().map_err(|error| Invalid::OtherAuthority(error.to_string()))
 }

@@ -1,6 +1,7 @@
 //! Backups that are whole, changed, cut off, or none at all.
 
 use std::fs;
+use std::io::Read as _;
 use std::path::Path;
 
 use super::*;
@@ -56,32 +57,74 @@ fn a_backup_is_read_back_byte_for_byte_and_names_its_signer() {
 fn a_changed_byte_or_a_missing_end_is_found_wherever_it_is() {
     let (dir, ca) = (tempfile::tempdir().expect("a directory"), ClusterCa::create(CLUSTER).expect("a CA"));
     let file = backup(dir.path(), &ca);
-    let whole = {
-        let to = dir.path().join("whole");
-        unpack(&*file, &to, Some(ca.certificate()), |_, _| {}).expect("good");
-        to
+    let is_exact = |bytes: &[u8]| {
+        let to = dir.path().join("to");
+        let read = unpack(bytes, &to, Some(ca.certificate()), |_, _| {});
+        fs::remove_dir_all(&to).expect("removed");
+        read.ok().map(|contents| contents.is_exact)
     };
-    let is_same = |to: &Path| {
-        fs::read_dir(&whole).expect("there").all(|entry| {
-            let name = entry.expect("a file").file_name();
-            fs::read(whole.join(&name)).ok() == fs::read(to.join(&name)).ok()
-        })
-    };
-    // each byte, except that a change of padding and of what tar ignores may leave the content as it is
-    for at in (0..file.len()).step_by(7) {
+    assert_eq!(is_exact(&file), Some(true));
+    // the last digit of the certificate's base64 has bits that mean nothing
+    for at in (0..file.len()).step_by(7).filter(|at| file.get(at + 1) != Some(&b'=')) {
         let mut changed = file.clone();
         changed[at] ^= 1;
-        let to = dir.path().join("changed");
-        let read = unpack(&*changed, &to, Some(ca.certificate()), |_, _| {});
-        assert!(read.is_err() || is_same(&to), "byte {at}");
-        fs::remove_dir_all(&to).expect("removed");
+        assert_ne!(is_exact(&changed), Some(true), "byte {at}");
     }
-    let end = file.len() - 1_024; // two empty blocks end an archive
-    for cut in (0..end).step_by(97) {
-        let to = dir.path().join("cut");
-        assert!(unpack(&file[..cut], &to, None, |_, _| {}).is_err(), "cut at {cut}");
-        fs::remove_dir_all(&to).expect("removed");
+    for cut in (0..file.len()).step_by(97) {
+        assert_ne!(is_exact(&file[..cut]), Some(true), "cut at {cut}");
     }
+    assert_eq!(is_exact(&file[..file.len() - 1_024]), Some(false), "its files are whole");
+    assert_eq!(is_exact(&file.repeat(2)), Some(false));
+}
+
+#[test]
+fn an_oversized_entry_is_refused_before_it_is_read() {
+    let (dir, ca) = (tempfile::tempdir().expect("a directory"), ClusterCa::create(CLUSTER).expect("a CA"));
+    let file = backup(dir.path(), &ca);
+    for (nth, (before, name, kind, why)) in [
+        (0, "././@LongLink", EntryType::GNULongName, "no backup"),
+        (0, HEAD, EntryType::Regular, "damaged"),
+        (1_024, "pax", EntryType::XHeader, "damaged"),
+        (1_024, "state/1.sst", EntryType::Regular, "larger than it says"),
+        (1_024, FILES, EntryType::Regular, "was changed"),
+        (1_024, "\x1b[2J", EntryType::Regular, "\\u{1b}[2J"),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let (mut header, mut content) = (header(name, 3 << 30, 0).expect("a header"), &b"unread"[..]);
+        header.set_entry_type(kind);
+        header.set_cksum();
+        let source = file[..before].chain(&header.as_bytes()[..]).chain(&mut content);
+        let error = unpack(source, &dir.path().join(nth.to_string()), None, |_, _| {}).expect_err(name).to_string();
+        assert!(error.contains(why) && content == b"unread", "{name:?}: {error}");
+    }
+}
+
+#[test]
+fn the_list_of_files_may_have_any_length() {
+    let (dir, ca) = (tempfile::tempdir().expect("a directory"), ClusterCa::create(CLUSTER).expect("a CA"));
+    let (from, to, mut file) = (dir.path().join("from"), dir.path().join("to"), Vec::new());
+    fs::create_dir(&from).expect("made");
+    // JSON takes six bytes for each of these characters, so fewer files make a long list
+    for number in 0..27_000 {
+        fs::write(from.join(format!("{}{number}", "\x01".repeat(88))), "").expect("written");
+    }
+    write(&head(), &from, &*signer(&ca), &mut file).expect("written");
+    let mut archive = tar::Archive::new(&*file);
+    let list = archive.entries().expect("an archive").flatten().find(|entry| entry.path_bytes() == FILES.as_bytes());
+    assert!(list.expect("a list").size() > 16 << 20);
+    assert!(unpack(&*file, &to, Some(ca.certificate()), |_, _| {}).expect("good").is_exact);
+    assert_eq!(fs::read_dir(to).expect("there").count(), 27_000);
+}
+
+#[test]
+fn a_backup_that_an_expired_certificate_signed_is_not_called_good() {
+    let (dir, ca) = (tempfile::tempdir().expect("a directory"), ClusterCa::create(CLUSTER).expect("a CA"));
+    let (late, mut file) = (Head { made: head().made + 900 * 86_400, ..head() }, Vec::new());
+    write(&late, dir.path(), &*signer(&ca), &mut file).expect("written");
+    let error = unpack(&*file, &dir.path().join("to"), None, |_, _| {}).expect_err("it cannot be restored");
+    assert!(error.to_string().contains("certificate expired on"), "{error}");
 }
 
 #[test]

@@ -1,16 +1,18 @@
 //! `backup`: saves everything that the cluster holds in one file, and checks such files.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{BufReader, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::fs;
+use std::io::{self, BufReader};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
+use super::download::Part;
 use super::print::{self, Field, Kind};
+use super::report::PATIENCE;
 use super::{Context, Failure, blocking, files};
-use crate::backup::{self, Head};
+use crate::backup::{self, Contents, Head, Invalid};
 use crate::client::Request;
 use crate::domain::state::State;
 
@@ -66,13 +68,13 @@ impl BackupCommand {
         match self {
             BackupCommand::Save(save) => save.run(context).await,
             BackupCommand::Inspect { file } => {
-                let head = backup::head(BufReader::new(open(&file)?)).map_err(|error| invalid(&file, error))?;
+                let head = backup::head(BufReader::new(files::open(&file)?)).map_err(|error| invalid(&file, error))?;
                 context.out.one(&shown(&head), &HEAD)
             }
             BackupCommand::Verify { file } => {
                 let authority = context.client.ca_text()?;
                 let is_signed = authority.is_some();
-                let head = verify(&file, authority).await?;
+                let head = verify(&file, &file, authority).await?;
                 context.out.one(&shown(&head), &HEAD)?;
                 context.out.say(if is_signed {
                     "the backup is whole, loads, and was signed by a node of this CA"
@@ -88,30 +90,13 @@ impl BackupCommand {
 impl Save {
     async fn run(self, context: &Context) -> Result<(), Failure> {
         let file = &self.file;
-        if file.exists() {
-            return Err(Failure::usage(format!("{} is there already", file.display())).hint("name a new file"));
-        }
+        let mut part = Part::create(file, 0o600)?;
         let (client, authority) = (context.client.connect()?, context.client.ca_text()?);
-        let part = with_suffix(file, ".part");
         let request = Request::get(["backup"]).maybe("consistency", self.stale.then_some("stale"));
-        let mut download = client.download(request).await?;
-        let bar = print::bar(download.number("quartermaster-backup-bytes").unwrap_or(u64::MAX), "saving");
-        let failed = |error: std::io::Error| Failure::usage(format!("cannot write {}: {error}", part.display()));
-        if part.exists() {
-            fs::remove_file(&part).map_err(failed)?;
-        }
-        let mut to = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&part).map_err(failed)?;
-        let mut bytes = 0;
-        while let Some(piece) = download.next().await? {
-            to.write_all(&piece).map_err(failed)?;
-            bytes += piece.len() as u64;
-            bar.set_position(bytes);
-        }
-        bar.finish_and_clear();
-        to.sync_all().map_err(failed)?;
-        let head = verify(&part, authority).await?;
-        fs::rename(&part, file).map_err(failed)?;
-        files::sync_dir(parent(file))?;
+        let download = client.download(request.waiting(PATIENCE)).await?;
+        let bytes = part.fill(download.number("quartermaster-backup-bytes"), download).await?;
+        let head = verify(&part.path, file, authority).await?;
+        part.keep()?;
         let note = json!({ "node": head.node, "began": head.time, "seq": head.seq, "bytes": bytes });
         match client.send(Request::post(["backup"]).json(&note)).await {
             Ok(_) => {}
@@ -131,84 +116,91 @@ fn shown(head: &Head) -> Value {
     shown
 }
 
-pub(super) fn open(file: &Path) -> Result<File, Failure> {
-    File::open(file).map_err(|error| Failure::usage(format!("cannot read {}: {error}", file.display())))
-}
+/// What is said of a backup that differs only in bytes that a restore does not need.
+pub(super) const NOT_EXACT: &str = "the archive around its files was changed; they are whole, so it can be restored";
 
-pub(super) fn invalid(file: &Path, error: impl std::fmt::Display) -> Failure {
-    Failure::refused(format!("{}: {error}", file.display()))
-}
-
-fn parent(file: &Path) -> &Path {
-    file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
-}
-
-fn with_suffix(file: &Path, suffix: &str) -> PathBuf {
-    let mut name = file.as_os_str().to_owned();
-    name.push(suffix);
-    name.into()
+pub(super) fn invalid(file: &Path, error: Invalid) -> Failure {
+    let (file, why) = (file.display(), print::plain(&error.to_string()));
+    match error {
+        Invalid::Write(_) => Failure::usage(format!("{file} cannot be unpacked: {why}")),
+        Invalid::Read(_) | Invalid::Changed(_) => Failure::refused(format!("{file}: {why}")),
+        Invalid::OtherAuthority(_) => Failure::refused(format!("{file}: {why}")).hint(
+            "--ca must have the CA that the cluster had when it made the backup: after a new CA, that is ca.pem of the \
+             old operator directory; behind a proxy, append the cluster's ca.pem to the proxy's",
+        ),
+    }
 }
 
 /// A directory for the time of a check. What a killed check left is removed by the next one of the same file.
-struct WorkDir(PathBuf);
+struct WorkDir {
+    path: PathBuf,
+    /// Keeps other checks out.
+    _lock: fs::File,
+}
 
 impl WorkDir {
-    /// Next to the file, where it is most likely to fit, or in the directory for temporary files.
-    fn for_file(file: &Path) -> Result<WorkDir, Failure> {
-        let name = format!(".{}.check", file.file_name().unwrap_or_default().to_string_lossy());
-        let make = |dir: &Path| {
-            let dir = dir.join(&name);
-            if dir.exists() {
-                fs::remove_dir_all(&dir)?;
-            }
-            fs::DirBuilder::new().mode(0o700).create(&dir).map(|()| WorkDir(dir))
-        };
-        make(parent(file)).or_else(|_read_only| make(&std::env::temp_dir())).map_err(|error| {
-            Failure::usage(format!("{} cannot be unpacked: {error}", file.display()))
-                .hint("set TMPDIR to a directory with room that you may write to")
-        })
+    fn create(within: &Path, file: &Path) -> io::Result<WorkDir> {
+        let path = within.join(format!(".{}.check", file.file_name().unwrap_or_default().to_string_lossy()));
+        if path.is_dir() {
+            files::lock(fs::File::open(&path)?).and_then(|_locked| fs::remove_dir_all(&path))?;
+        }
+        fs::DirBuilder::new().mode(0o700).create(&path)?;
+        Ok(WorkDir { _lock: files::lock(fs::File::open(&path)?)?, path })
     }
 }
 
 impl Drop for WorkDir {
     fn drop(&mut self) {
-        if let Err(error) = fs::remove_dir_all(&self.0) {
-            print::say(&format!("cannot remove {}: {error}", self.0.display()));
+        if let Err(error) = fs::remove_dir_all(&self.path) {
+            print::say(&format!("cannot remove {}: {error}", self.path.display()));
         }
     }
 }
 
-/// Checks a backup: unpacks it, and loads it on trial.
-async fn verify(file: &Path, authority: Option<String>) -> Result<Head, Failure> {
-    let file = file.to_owned();
+/// Checks a backup that the user knows as `name`. It is unpacked next to the file, where it is most likely to fit, or else in
+/// the directory for temporary files, and loaded on trial.
+async fn verify(file: &Path, name: &Path, authority: Option<String>) -> Result<Head, Failure> {
+    let (file, name) = (file.to_owned(), name.to_owned());
     blocking(move || {
-        let work = WorkDir::for_file(&file)?;
-        let dir = work.0.join("state");
-        let contents = unpack(&file, &dir, authority.as_deref())?;
-        load(&file, &dir, &contents.head)?;
-        Ok(contents.head)
+        let check = |within: &Path, opened| {
+            let work = WorkDir::create(within, &file).map_err(Invalid::Write)?;
+            let dir = work.path.join("state");
+            let contents = unpack(opened, &dir, authority.as_deref())?;
+            load(&dir, &contents.head)?;
+            if contents.is_exact { Ok(contents.head) } else { Err(Invalid::Changed(NOT_EXACT.to_owned())) }
+        };
+        let checked = match check(files::parent(&file), files::open(&file)?) {
+            Err(Invalid::Write(_)) => check(&std::env::temp_dir(), files::open(&file)?),
+            checked => checked,
+        };
+        checked.map_err(|error| match error {
+            Invalid::Write(_) => {
+                invalid(&name, error).hint("set TMPDIR to a directory with room that you may write to")
+            }
+            error => invalid(&name, error),
+        })
     })
     .await
 }
 
 /// Loads an unpacked backup on trial, with a progress bar.
-pub(super) fn load(file: &Path, dir: &Path, head: &Head) -> Result<State, Failure> {
+pub(super) fn load(dir: &Path, head: &Head) -> Result<State, Invalid> {
     let bar = print::bar(u64::MAX, "loading it on trial");
     let loaded = backup::check(dir, head, |done, all| {
         bar.set_length(all);
         bar.set_position(done);
     });
     bar.finish_and_clear();
-    loaded.map_err(|error| invalid(file, error))
+    loaded
 }
 
 /// Unpacks a backup with a progress bar.
-pub(super) fn unpack(file: &Path, to: &Path, authority: Option<&str>) -> Result<backup::Contents, Failure> {
+pub(super) fn unpack(file: fs::File, to: &Path, authority: Option<&str>) -> Result<Contents, Invalid> {
     let bar = print::bar(u64::MAX, "reading it back");
-    let contents = backup::unpack(BufReader::new(open(file)?), to, authority, |done, all| {
+    let contents = backup::unpack(BufReader::new(file), to, authority, |done, all| {
         bar.set_length(all);
         bar.set_position(done);
     });
     bar.finish_and_clear();
-    contents.map_err(|error| invalid(file, error))
+    contents
 }

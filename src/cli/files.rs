@@ -1,7 +1,7 @@
 //! Reads and writes the files of commands: with a size limit, and private when they hold a secret.
 
 use std::borrow::Cow;
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{Read as _, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, lchown};
 use std::path::Path;
@@ -11,6 +11,28 @@ use crate::text;
 
 /// Largest file that a command reads, in bytes, unless the command sets a lower limit.
 pub(super) const FILE_BYTES: usize = 64 << 20;
+
+/// What a fresh file system has in it. It belongs to root, and is left alone.
+pub(super) const LOST_AND_FOUND: &str = "lost+found";
+
+/// Opens a file to read it.
+pub(super) fn open(path: &Path) -> Result<File, Failure> {
+    let file = if path.is_dir() { Err(std::io::ErrorKind::IsADirectory.into()) } else { File::open(path) };
+    file.map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))
+}
+
+/// Locks a file or directory until it is closed. On a file system without locks, it goes without.
+pub(super) fn lock(file: File) -> std::io::Result<File> {
+    match file.try_lock() {
+        Err(TryLockError::WouldBlock) => Err(std::io::Error::other("another command is working on it")),
+        Ok(()) | Err(TryLockError::Error(_)) => Ok(file),
+    }
+}
+
+/// The directory that a file is in.
+pub(super) fn parent(file: &Path) -> &Path {
+    file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
 
 /// The bytes of a file, `-` for standard input.
 pub(super) fn read(path: &Path, max_bytes: usize) -> Result<Vec<u8>, Failure> {
@@ -61,7 +83,10 @@ pub(super) fn write(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
 pub(super) fn make_empty_dir(path: &Path) -> Result<(), Failure> {
     let failed = |error: std::io::Error| Failure::usage(format!("cannot make {}: {error}", path.display()));
     DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(failed)?;
-    match fs::read_dir(path).map_err(failed)?.next() {
+    match fs::read_dir(path)
+        .map_err(failed)?
+        .find(|entry| !entry.as_ref().is_ok_and(|entry| entry.file_name() == LOST_AND_FOUND))
+    {
         None => Ok(()),
         Some(_) => Err(Failure::usage(format!("{} is not empty", path.display())).hint("name a new directory")),
     }
@@ -78,6 +103,9 @@ pub(super) fn sync_dir(path: &Path) -> Result<(), Failure> {
 /// the service's user has to.
 pub(super) fn give_to_owner_of(data_dir: &Path, path: &Path) -> Result<(), Failure> {
     fn give(path: &Path, owner: (u32, u32)) -> std::io::Result<()> {
+        if path.ends_with(LOST_AND_FOUND) {
+            return Ok(());
+        }
         let about = fs::symlink_metadata(path)?;
         if (about.uid(), about.gid()) != owner {
             lchown(path, Some(owner.0), Some(owner.1))?;

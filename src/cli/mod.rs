@@ -9,6 +9,7 @@ mod changes;
 mod cluster;
 mod connect;
 mod csv;
+mod download;
 mod exit;
 mod explain;
 mod files;

@@ -1,19 +1,24 @@
 //! `report`: true-up reports, made by the cluster and verified without it.
 
+use std::fs::{self, File};
+use std::io::{self, Read as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use serde_json::{Value, json};
+use serde_json::json;
 
+use super::download::Part;
 use super::position::{self, refused};
 use super::print::{self, Field, Kind};
-use super::{Context, Failure, files};
+use super::{Context, Failure, blocking, files};
 use crate::audit::report::{self, Verified};
 use crate::client::Request;
-use crate::domain::name::{hex, sha256};
+use crate::codec::sha256::Hashing;
+use crate::domain::name::hex;
 
-/// How long a node may take to read all audit records.
+/// How long a node may take to read all audit records, or to prepare a backup.
 pub(super) const PATIENCE: Duration = Duration::from_secs(600);
 
 const EXAMPLES: &str = "\
@@ -55,6 +60,9 @@ pub(super) struct Make {
     /// Count refusals, and name nobody
     #[arg(long, conflicts_with = "person")]
     anonymous: bool,
+    /// End the excerpt of the journal when the last day is final: smaller, but later positions cannot be checked
+    #[arg(long)]
+    short_excerpt: bool,
 }
 
 const SAVED: [Field; 3] =
@@ -80,30 +88,35 @@ impl ReportCommand {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         match self {
             ReportCommand::Make(make) => make.run(context).await,
-            ReportCommand::Verify { file, checkpoint } => verify(context, &file, &checkpoint),
+            ReportCommand::Verify { file, checkpoint } => verify(context, &file, &checkpoint).await,
         }
     }
 }
 
 impl Make {
     async fn run(self, context: &Context) -> Result<(), Failure> {
-        let Make { from, to, out, person, anonymous } = self;
-        if out.exists() {
-            return Err(Failure::usage(format!("{} exists", out.display())).hint("name a new file"));
-        }
+        let Make { from, to, out, person, anonymous, short_excerpt } = self;
+        let mut part = Part::create(&out, 0o644)?;
         let request = Request::get(["reports", "true-up"]).maybe("from", from).maybe("to", to);
         let request = person.iter().fold(request, |request, person| request.query("person", person));
         let request = request.query("anonymous", anonymous).accept("application/x-tar").waiting(PATIENCE);
+        let request = request.query("short_excerpt", short_excerpt);
         let client = context.client.connect()?;
         let spinner = print::spinner("reading the journal");
-        let reply = client.send(request).await;
+        let download = client.download(request).await;
         spinner.finish_and_clear();
-        let bytes = reply?.body;
-        files::write_new(&out, &bytes, false)?;
-        let file = out.display().to_string();
-        context.out.one(&json!({"file": file, "bytes": bytes.len(), "sha256": hex(&sha256(&[&bytes]))}), &SAVED)?;
+        let download = download?;
+        let bytes = part.fill(download.number("content-length"), download).await?;
+        part.keep()?;
+        let (saved, authority) = (files::open(&out)?, context.client.ca_text()?);
+        let (hash, verified) = blocking(move || {
+            let hash = Hashing::new(&saved).finish().map_err(|error| Failure::failed(error.to_string()))?;
+            Ok((hash, authority.map(|authority| report::verify_stream(saved, &authority, &[]))))
+        })
+        .await?;
+        context.out.one(&json!({"file": out.display().to_string(), "bytes": bytes, "sha256": hex(&hash)}), &SAVED)?;
         // Clients may reach the nodes with another CA than the one that signs.
-        match context.client.ca_text()?.map(|authority| report::verify(&bytes, &authority)) {
+        match verified {
             Some(Ok(verified)) => say_notes(context, &verified),
             Some(Err(why)) => context.out.say(&format!("warning: it does not verify with this --ca: {why}")),
             None => context.out.say("check it with: quartermaster report verify FILE --ca ca.pem"),
@@ -112,19 +125,43 @@ impl Make {
     }
 }
 
-fn verify(context: &Context, file: &Path, checkpoints: &[PathBuf]) -> Result<(), Failure> {
+/// Opens a report, `-` for standard input. One that comes through a pipe is copied to a temporary file: it is read twice.
+fn open(path: &Path) -> Result<File, Failure> {
+    let mut pipe: Box<dyn io::Read> = match path {
+        path if path == Path::new("-") => Box::new(io::stdin()),
+        path if path.is_file() => return files::open(path),
+        path => Box::new(files::open(path)?),
+    };
+    let temporary = std::env::temp_dir().join(format!("quartermaster-{}", uuid::Uuid::new_v4()));
+    let mut copy = || -> io::Result<File> {
+        let mut file = File::options().read(true).write(true).create_new(true).mode(0o600).open(&temporary)?;
+        fs::remove_file(&temporary)?;
+        let mut start = Vec::new();
+        (&mut pipe).take(report::SIGNED.len() as u64).read_to_end(&mut start)?;
+        if start == report::SIGNED.as_bytes() {
+            io::copy(&mut start.chain(&mut pipe), &mut file)?;
+        }
+        Ok(file)
+    };
+    copy().map_err(|error| {
+        Failure::usage(format!("cannot copy the report to {}: {error}", temporary.display()))
+            .hint("name a file, or set TMPDIR to a directory with room")
+    })
+}
+
+async fn verify(context: &Context, file: &Path, checkpoints: &[PathBuf]) -> Result<(), Failure> {
     let authority = context.client.authority()?;
-    let bytes = files::read(file, report::BYTES)?;
-    let verified = report::verify(&bytes, &authority).map_err(|why| refused(file, why))?;
-    let mut positions: Vec<Value> = Vec::new();
-    for file in checkpoints {
-        let position = position::read(file, &authority)?;
-        verified.compare(&position).map_err(|why| refused(file, why))?;
-        positions.push(position.seq.into());
+    let positions = checkpoints.iter().map(|file| position::read(file, &authority)).collect::<Result<Vec<_>, _>>()?;
+    let (file, asked) = (file.to_owned(), positions.clone());
+    let work = move || report::verify_stream(open(&file)?, &authority, &asked).map_err(|why| refused(&file, why));
+    let verified = blocking(work).await?;
+    for (file, position) in checkpoints.iter().zip(&positions) {
+        verified.compare(position).map_err(|why| refused(file, why))?;
     }
+    let positions: Vec<u64> = positions.iter().map(|position| position.seq).collect();
     let at = &verified.position;
     let output = json!({
-        "verdict": "good", "sha256": hex(&sha256(&[&bytes])), "cluster_id": at.cluster, "from": verified.from,
+        "verdict": "good", "sha256": hex(&verified.sha256), "cluster_id": at.cluster, "from": verified.from,
         "to": verified.to, "time": at.time.to_string(), "seq": at.seq, "digest": hex(&at.digest), "node": verified.node,
         "records_shown": verified.records_shown, "records_left_out": verified.records_left_out,
         "rows_proved": verified.rows_proved, "rows_signed": verified.rows_signed, "positions": positions,

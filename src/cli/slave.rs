@@ -11,6 +11,9 @@ use super::{Context, Exit, Failure, now};
 use crate::client::{Client, Request};
 use crate::span;
 
+/// How many slaves are read at a time: the list of all may be too large for one response.
+const PAGE: usize = 1_000;
+
 #[derive(Debug, Subcommand)]
 pub(super) enum SlaveCommand {
     /// List slaves
@@ -113,8 +116,15 @@ async fn forget(context: &Context, client: &Client, guid: &str) -> Result<(), Fa
 
 /// Forgets all slaves that have not reported for `span`.
 async fn forget_silent(context: &Context, client: &Client, span: Duration, yes: bool) -> Result<(), Failure> {
-    let slaves = client.send(Request::get(["slaves"]).query("all", true)).await?.json()?;
-    let silent = silent_for(&slaves, now().0.saturating_sub(span::millis(span)));
+    let since_ms = now().0.saturating_sub(span::millis(span));
+    let (mut silent, mut after) = (Vec::new(), None);
+    loop {
+        let page: Value =
+            client.send(Request::get(["slaves"]).query("limit", PAGE).maybe("after", after)).await?.json()?;
+        silent.extend(silent_for(&page, since_ms).into_iter().map(str::to_owned));
+        let Some(next) = page["next"].as_str() else { break };
+        after = Some(next.to_owned());
+    }
     if silent.is_empty() {
         context.out.say("no slave has been silent for so long");
         return Ok(());
@@ -123,7 +133,7 @@ async fn forget_silent(context: &Context, client: &Client, span: Duration, yes: 
         format!("forget {} slaves that have not reported for {}?", silent.len(), span::span(span::millis(span)));
     context.client.confirm(&question, yes)?;
     let mut refused = None;
-    for guid in silent {
+    for guid in &silent {
         match forget(context, client, guid).await {
             // it reported today, so that it stays; the others may still go
             Err(failure) if matches!(failure.exit, Exit::Refused | Exit::NotFound) => refused = Some(failure),

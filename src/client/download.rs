@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use serde::Deserialize;
 use tokio::time::timeout;
 
 use super::error::cause;
-use super::{ApiError, Attempt, Client, ClientError, Request, display_url};
+use super::{Client, ClientError, Request};
 
 /// How long a node may take until the next piece arrives: it may have to read a slow disk.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -51,32 +50,10 @@ impl Client {
     ///
     /// # Errors
     /// See [`ClientError`].
-    pub async fn download(&self, request: Request) -> Result<Download, ClientError> {
-        #[derive(Deserialize)]
-        struct Shape {
-            error: ApiError,
-        }
-        let (request, mut tried) = (self.dated(request)?, Vec::new());
-        for index in self.node_order() {
-            let (url, node) = (request.url_on(&self.inner.nodes[index])?, display_url(&self.inner.nodes[index]));
-            let sent = self.inner.http.get(url).headers(self.headers(&request)).send();
-            let why = match timeout(PIECE_TIMEOUT, sent).await {
-                Ok(Ok(response)) if !self.is_of_asked_moment(&request, &response) => super::past::OUTDATED.to_owned(),
-                Ok(Ok(response)) if response.status().is_success() => return Ok(Download { response, node }),
-                Ok(Ok(response)) => {
-                    let status = response.status().as_u16();
-                    let error = response.json::<Shape>().await.map(|shape| shape.error).unwrap_or_default();
-                    if !matches!(status, 502..=504) {
-                        let error = Box::new(error);
-                        return Err(ClientError::Refused { node, status, error, retry_after: None });
-                    }
-                    error.message
-                }
-                Ok(Err(error)) => cause(&error),
-                Err(_) => "no answer in time".to_owned(),
-            };
-            tried.push(Attempt { node, why });
-        }
-        Err(ClientError::NotServed { tried, retry_after: None })
+    pub async fn download(&self, mut request: Request) -> Result<Download, ClientError> {
+        (request.is_download, request.long_poll) = (true, request.long_poll.max(PIECE_TIMEOUT));
+        let delivered = self.deliver(request).await?;
+        let response = *delivered.unread.expect("the body of a download is not read");
+        Ok(Download { response, node: delivered.reply.node })
     }
 }

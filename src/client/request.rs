@@ -22,6 +22,8 @@ pub struct Request {
     pub(super) key: Option<String>,
     pub(super) accept: Option<&'static str>,
     pub(super) long_poll: Duration,
+    /// Whether the caller reads a successful response piece by piece.
+    pub(super) is_download: bool,
     /// Whether the response should name the cluster and its members.
     pub(super) asks_for_nodes: bool,
     /// Nodes of these clusters are passed over.
@@ -40,6 +42,7 @@ impl Request {
             key: None,
             accept: None,
             long_poll: Duration::ZERO,
+            is_download: false,
             asks_for_nodes: false,
             left: None,
         }

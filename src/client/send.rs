@@ -40,6 +40,8 @@ enum AttemptResult {
 /// A reply, and how it came about.
 pub(super) struct Delivered {
     pub(super) reply: Reply,
+    /// Of a download: the response, whose body is not read yet.
+    pub(super) unread: Option<Box<reqwest::Response>>,
     /// Whether an earlier attempt than the one that was answered may have applied the write.
     pub(super) repeated: bool,
     /// The URLs of the cluster's members, if they were asked for and the node knows how to name them.
@@ -81,6 +83,8 @@ impl Client {
         }
         let begin = Instant::now();
         let deadline = begin + self.inner.timeout + request.long_poll;
+        // A node may need long to prepare a download, but one that refuses is not asked again for so long.
+        let last_round = if request.is_download { begin + self.inner.timeout } else { deadline };
         let mut tries = Tries { last: Vec::new(), connected: false, maybe_done: false, retry_after: None };
         let mut pause = PAUSE_FIRST;
         loop {
@@ -104,7 +108,7 @@ impl Client {
                 return Err(tries.give_up(&request));
             }
             let wait = jittered(pause).max(tries.retry_after.unwrap_or_default());
-            if Instant::now() + wait + TRY_LEAST >= deadline {
+            if Instant::now() + wait + TRY_LEAST >= last_round {
                 return Err(tries.give_up(&request));
             }
             sleep(wait).await;
@@ -144,6 +148,10 @@ impl Client {
         if !self.is_of_asked_moment(request, &response) {
             return AttemptResult::Outdated;
         }
+        if request.is_download && response.status().is_success() {
+            let (reply, unread) = (Reply { node: name, status, body: Bytes::new() }, Some(Box::new(response)));
+            return AttemptResult::Settled(Ok(Delivered { reply, unread, repeated: false, nodes, cluster }));
+        }
         let unsure = response.headers().get("quartermaster-write").is_some_and(|write| write == "unknown");
         let body = match timeout_at(attempt, collect(response)).await {
             Ok(Ok(Some(body))) => body,
@@ -156,7 +164,7 @@ impl Client {
         };
         if (200..300).contains(&status) {
             let reply = Reply { node: name, status, body };
-            return AttemptResult::Settled(Ok(Delivered { reply, repeated: false, nodes, cluster }));
+            return AttemptResult::Settled(Ok(Delivered { reply, unread: None, repeated: false, nodes, cluster }));
         }
         interpret_error(name, status, retry_after, unsure, &body)
     }

@@ -141,7 +141,7 @@ impl Client {
         request = request.waiting(time_for(bytes));
         request.asks_for_nodes = true;
         request.left = Some(Arc::clone(left));
-        let Delivered { reply, repeated, nodes, cluster } = self.deliver(request).await?;
+        let Delivered { reply, repeated, nodes, cluster, .. } = self.deliver(request).await?;
         Ok(Delivery { response: read(&reply, reports)?, repeated, nodes, cluster })
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! Every stored or sent value starts with a format number; decoding is bounded and takes the whole input.
 
+pub(crate) mod archive;
 pub mod blake3;
 pub(crate) mod collections;
 pub mod dictionary;

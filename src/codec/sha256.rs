@@ -1,5 +1,7 @@
 //! SHA-256, with code optimized for each kind of processor.
 
+use std::io::{self, Read};
+
 use aws_lc_rs::digest::{Context, Digest, SHA256, digest};
 
 /// A hash of 32 bytes.
@@ -39,6 +41,32 @@ impl Hasher {
     #[must_use]
     pub fn finish(self) -> Hash {
         hash(&self.0.finish())
+    }
+}
+
+/// Computes the SHA-256 of what is read through it.
+pub(crate) struct Hashing<R> {
+    inner: R,
+    hasher: Hasher,
+}
+
+impl<R: Read> Hashing<R> {
+    pub(crate) fn new(inner: R) -> Hashing<R> {
+        Hashing { inner, hasher: Hasher::default() }
+    }
+
+    /// Reads the rest, and returns the hash of all.
+    pub(crate) fn finish(mut self) -> io::Result<Hash> {
+        io::copy(&mut self, &mut io::sink())?;
+        Ok(self.hasher.finish())
+    }
+}
+
+impl<R: Read> Read for Hashing<R> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        let count = self.inner.read(into)?;
+        self.hasher.update(&into[..count]);
+        Ok(count)
     }
 }
 

@@ -292,6 +292,8 @@ pub enum CommandKind {
     RestoreCluster,
     /// A license started.
     StartLicense,
+    /// [`NodeCommand::Update`]
+    UpdateNode,
 }
 
 /// Which of the two chains a record belongs to.
@@ -343,6 +345,7 @@ impl CommandKind {
             | CommandKind::RevokeTicket
             | CommandKind::JoinNode
             | CommandKind::RemoveNode
+            | CommandKind::UpdateNode
             | CommandKind::TakeSeat
             | CommandKind::ClaimSeat
             | CommandKind::ReturnSeat
@@ -405,6 +408,7 @@ impl CommandKind {
             CommandKind::RevokeTicket => "revoke_ticket",
             CommandKind::JoinNode => "join_node",
             CommandKind::RemoveNode => "remove_node",
+            CommandKind::UpdateNode => "update_node",
             CommandKind::Mark => "mark",
             CommandKind::StartLicense => "start_license",
             CommandKind::ExpireLicense => "expire_license",
@@ -463,6 +467,7 @@ impl Command {
             Command::Ticket(TicketCommand::Revoke { .. }) => CommandKind::RevokeTicket,
             Command::Node(NodeCommand::Join(_)) => CommandKind::JoinNode,
             Command::Node(NodeCommand::Remove { .. }) => CommandKind::RemoveNode,
+            Command::Node(NodeCommand::Update { .. }) => CommandKind::UpdateNode,
             Command::Mark => CommandKind::Mark,
             Command::Seat(command) => command.kind(),
             Command::Job(command) => command.kind(),

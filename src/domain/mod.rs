@@ -75,6 +75,7 @@ pub fn decide<'a>(state: &State, stamp: &Stamp, intent: &'a Intent) -> Result<De
         Command::Ticket(TicketCommand::Revoke { node }) => cluster::node::revoke_ticket(state, *node),
         Command::Node(NodeCommand::Join(join)) => cluster::node::join(state, join),
         Command::Node(NodeCommand::Remove { node }) => cluster::node::remove(state, *node),
+        Command::Node(NodeCommand::Update { node, address }) => cluster::node::update(state, *node, address),
         Command::Mark => Ok(vec![Event::StateMarked]),
         Command::Seat(command) => seat::decide(state, stamp, intent, command),
         Command::Job(command) => job::decide(state, actor, command),

@@ -110,7 +110,8 @@ impl RefusedRequest {
             Command::Ticket(TicketCommand::Create(create)) => {
                 RefusedRequest::new("", &[("ttl_ms", Some(create.ttl_ms))])
             }
-            Command::Ticket(TicketCommand::Revoke { node }) | Command::Node(NodeCommand::Remove { node }) => {
+            Command::Ticket(TicketCommand::Revoke { node })
+            | Command::Node(NodeCommand::Remove { node } | NodeCommand::Update { node, .. }) => {
                 RefusedRequest::new("", &[("node", Some(*node))])
             }
             Command::Node(NodeCommand::Join(join)) => {

@@ -74,11 +74,13 @@ async fn render(state: &ServerState, head: &Head) -> Result<String, ApiError> {
     health(state, &mut text).await;
     if let Ok(view) = &view {
         let releases = std::sync::Arc::clone(&state.seat_releases);
+        let context = std::sync::Arc::clone(&state.context);
         let state = std::sync::Arc::clone(&view.state);
         let walked = tokio::task::spawn_blocking(move || {
             licenses(&mut text, &state);
             shortfalls(&mut text, &state);
             volumes(&mut text, &state);
+            text.gauge(metrics::USAGE_BYTES, context.request_metrics.bytes_by_pool(&state.pools));
             backups(&mut text, &state);
             crate::api::gauges(&mut text, &state);
             slaves(&mut text, &state);
@@ -191,7 +193,7 @@ fn shortfalls(text: &mut Exposition, state: &State) {
 }
 
 fn backups(text: &mut Exposition, state: &State) {
-    let last = state.backups.last_success().map_or(0, |ended| ended.seconds());
+    let last = state.backups.last_success(state.now).map_or(0, |ended| ended.seconds());
     text.one(metrics::BACKUP_LAST_SUCCESS, value(last));
     text.one(metrics::BACKUP_INTERVAL, value(state.backups.every_ms / 1_000));
 }

@@ -114,6 +114,22 @@ pub fn expires(pem: &str) -> Result<i64, IdentityError> {
     Ok(parse(&der)?.validity().not_after.timestamp())
 }
 
+/// Checks that the first certificate in `pem` is valid at a time, in seconds since 1970.
+///
+/// # Errors
+/// Says why it is not.
+pub fn check_dates(pem: &str, at: u64) -> Result<(), String> {
+    let dates = first_certificate(pem).and_then(|der| Ok(parse(&der)?.validity().clone()));
+    let dates = dates.map_err(|error| error.to_string())?;
+    let (first, last) = (dates.not_before.timestamp(), dates.not_after.timestamp());
+    let day = |seconds| chrono::DateTime::from_timestamp(seconds, 0).unwrap_or_default().date_naive();
+    match i64::try_from(at).unwrap_or(i64::MAX) {
+        at if at < first => Err(format!("the node's certificate is not valid before {}", day(first))),
+        at if at > last => Err(format!("the node's certificate expired on {}", day(last))),
+        _valid => Ok(()),
+    }
+}
+
 /// In how many days the first certificate in `pem` ends; negative if it has ended.
 ///
 /// # Errors

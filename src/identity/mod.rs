@@ -19,9 +19,9 @@ use serde::{Deserialize, Serialize};
 
 pub use admin_reset::AdminReset;
 pub use authority::{CertifiedKey, ClusterCa};
-pub use certificate::{PeerName, days_left, expires, hosts, is_older_authority, peer_name};
+pub use certificate::{PeerName, check_dates, days_left, expires, hosts, is_older_authority, peer_name};
 pub use files::NodeIdentity;
-pub use statement::{Signer, verify_statement};
+pub use statement::{Signer, verify_signature, verify_statement};
 pub use ticket::{Ticket, TicketMember};
 pub use tls::{api_server, peer_client, peer_server};
 

@@ -80,11 +80,17 @@ pub fn verify_statement(
     let dns = ServerName::try_from(name.dns()).map_err(|error| unusable(&error))?;
     let then = UnixTime::since_unix_epoch(Duration::from_secs(at));
     verifier.verify_server_cert(&node, &[], &dns, &[], then).map_err(|error| unusable(&error))?;
-    let key = public_key(&node)?;
-    UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, key)
+    verify_signature(certificate, statement, signature).map(|()| name)
+}
+
+/// Checks that the key of a certificate signed `statement`, whoever issued that certificate.
+///
+/// # Errors
+/// When it did not.
+pub fn verify_signature(certificate: &str, statement: &[u8], signature: &[u8]) -> Result<(), IdentityError> {
+    UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, public_key(&first_certificate(certificate)?)?)
         .verify(statement, signature)
-        .map_err(|_unspecified| IdentityError::unusable("signature", "the node did not sign these bytes"))?;
-    Ok(name)
+        .map_err(|_unspecified| IdentityError::unusable("signature", "the node did not sign these bytes"))
 }
 
 #[cfg(test)]

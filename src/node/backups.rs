@@ -2,7 +2,7 @@
 //! and the first to say so in the log makes the next backup.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, BufWriter, Write as _};
+use std::io::{self, BufWriter};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command as Process, Stdio};
@@ -13,7 +13,7 @@ use chrono::{DateTime, Utc};
 use tokio::time::{Instant, sleep};
 
 use crate::api::borrow_proof::Prover;
-use crate::backup::{Head, write};
+use crate::backup::{self, Head, write};
 use crate::domain::account::user::{Actor, Credential};
 use crate::domain::cluster::backup::{Backup, BackupCommand, BackupEvent};
 use crate::domain::command::Command;
@@ -119,6 +119,7 @@ impl Backups {
 
     /// Saves a backup, checks it and removes old ones. Returns its last record and its size.
     async fn save(self: &Arc<Self>, head: Head, keep: usize) -> Result<(u64, u64), String> {
+        let sign = (self.sign)(head.made)?;
         let files = self.replica.backup().await.map_err(|error| error.to_string())?;
         let head = head.at(files.seq, &files.digest);
         let this = Arc::clone(self);
@@ -128,15 +129,18 @@ impl Backups {
             let name = format!("{prefix}{}.backup", made.with_timezone(&Utc).format("%Y%m%dT%H%M%SZ"));
             let path = this.folder.join(name);
             clear_parts(&this.folder, &prefix)?;
+            // also beforehand: a lower `keep` must make room in a full folder
+            remove_old(&this.folder, &prefix, keep)?;
             let part = path.with_extension("part");
-            let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&part)?;
-            let mut to = BufWriter::new(file);
-            write(&head, files.dir(), &*this.sign, &mut to)?;
-            to.flush()?;
-            to.get_ref().sync_all()?;
-            drop(files);
-            check(&part, &this.ca)?;
-            fs::rename(&part, &path)?;
+            let save = || {
+                let mut to = BufWriter::new(OpenOptions::new().write(true).create_new(true).mode(0o600).open(&part)?);
+                write(&head, files.dir(), &*sign, &mut to)?;
+                to.get_ref().sync_all()?;
+                drop(files);
+                check(&part, &this.ca)?;
+                fs::rename(&part, &path)
+            };
+            save().and(clear_parts(&this.folder, &prefix))?;
             File::open(&this.folder)?.sync_all()?;
             let bytes = fs::metadata(&path)?.len();
             tracing::info!(path = %path.display(), record = head.seq, bytes, "saved and verified a backup");
@@ -160,7 +164,9 @@ fn due(state: &State, node: u64, members: &[u64]) -> Option<Moment> {
     if backups.every_ms == 0 || state.rules < ORIGINS || backups.running(state.now).is_some() {
         return None;
     }
-    let Some(last) = &backups.last_scheduled else { return Some(Moment(0)) };
+    // one of a later date is from before cluster time was set back
+    let last = backups.last_scheduled.as_ref().filter(|last| last.began.max(last.ended) <= state.now);
+    let Some(last) = last else { return Some(Moment(0)) };
     let due = if last.error.is_empty() {
         last.began.plus_ms(backups.every_ms)
     } else {
@@ -177,6 +183,8 @@ fn due(state: &State, node: u64, members: &[u64]) -> Option<Moment> {
 fn check(file: &Path, ca: &Path) -> io::Result<()> {
     let mut verify = Process::new(std::env::current_exe()?);
     verify.args(["backup", "verify"]).arg(file).arg("--ca").arg(ca).env_clear();
+    // not /tmp unasked: that may be memory, or the disk of the node's data
+    verify.env("TMPDIR", std::env::var_os("TMPDIR").unwrap_or_else(|| file.with_file_name("").into()));
     let done = verify.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).output()?;
     if done.status.success() {
         return Ok(());
@@ -184,7 +192,7 @@ fn check(file: &Path, ca: &Path) -> io::Result<()> {
     Err(io::Error::other(format!("not good: {}", String::from_utf8_lossy(&done.stderr).trim())))
 }
 
-/// This node's files of one cluster in the folder, with this ending, the oldest first.
+/// This node's files of one cluster in the folder, with this ending.
 fn own_files(folder: &Path, prefix: &str, ending: &str) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(folder)? {
@@ -193,7 +201,6 @@ fn own_files(folder: &Path, prefix: &str, ending: &str) -> io::Result<Vec<PathBu
             files.push(folder.join(name));
         }
     }
-    files.sort();
     Ok(files)
 }
 
@@ -203,9 +210,17 @@ fn clear_parts(folder: &Path, prefix: &str) -> io::Result<()> {
     own_files(folder, &format!(".{prefix}"), ".check")?.iter().try_for_each(fs::remove_dir_all)
 }
 
+/// Keeps the backups with the newest records: the dates in their names may be those of a wrong clock.
 fn remove_old(folder: &Path, prefix: &str, keep: usize) -> io::Result<()> {
-    let files = own_files(folder, prefix, ".backup")?;
-    files.iter().take(files.len().saturating_sub(keep)).try_for_each(fs::remove_file)
+    let mut files = Vec::new();
+    for path in own_files(folder, prefix, ".backup")? {
+        match File::open(&path).map_err(backup::Invalid::Read).and_then(backup::head) {
+            Ok(head) => files.push((head.seq, path)),
+            Err(error) => tracing::warn!(path = %path.display(), %error, "a backup cannot be read; it is left alone"),
+        }
+    }
+    files.sort();
+    files.iter().rev().skip(keep).try_for_each(|(_, path)| fs::remove_file(path))
 }
 
 #[cfg(test)]
@@ -236,5 +251,19 @@ mod tests {
         let alone = due(&failed, 2, &[2]).expect("scheduled");
         assert_eq!(alone, Moment(1_050_000 + RETRY_MS + TURN_MS));
         assert_eq!(due(&State::default(), 1, &[1]), None, "none are scheduled");
+        assert_eq!(due(&State { now: Moment(5), ..state }, 2, &[2]), Some(Moment(0)), "time was set back");
+    }
+
+    #[test]
+    fn the_backups_with_the_newest_records_are_kept() {
+        let [folder, empty] = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
+        let path = |date: &str| folder.path().join(format!("c-{date}.backup"));
+        for (date, seq) in [("0402", 5), ("0303", 6), ("0304", 7)] {
+            let (head, file) = (Head::new(&State::default(), 1).at(seq, &[0; 32]), File::create(path(date)));
+            write(&head, empty.path(), &|_| Ok(Default::default()), file.expect("created")).expect("written");
+        }
+        fs::write(path("0305"), "damaged").expect("written");
+        remove_old(folder.path(), "c-", 2).expect("removed");
+        assert_eq!(["0402", "0303", "0304", "0305"].map(|date| path(date).exists()), [false, true, true, true]);
     }
 }

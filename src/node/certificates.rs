@@ -11,7 +11,9 @@ use super::NodeError;
 use crate::api::borrow_proof::Prover;
 use crate::config::NodeConfig;
 use crate::http::tls::Tls;
-use crate::identity::{NodeIdentity, Signer, days_left, expires, is_older_authority, peer_client, peer_server};
+use crate::identity::{
+    NodeIdentity, Signer, check_dates, days_left, expires, is_older_authority, peer_client, peer_server,
+};
 use crate::metrics;
 use crate::replica::peers::Security;
 
@@ -19,6 +21,8 @@ use crate::replica::peers::Security;
 const WARN_DAYS: i64 = 30;
 /// How often it does.
 const WARN_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
+/// How our own certificates are renewed.
+const RENEW: &str = "`quartermaster cluster cert`, see docs/operations.md#certificates";
 
 /// The certificates in use, shared with the parts of the node that show them.
 pub(super) struct Certificates {
@@ -31,7 +35,7 @@ pub(super) struct Certificates {
     pub(super) peers: Security,
     /// For clients; `None` without TLS.
     pub(super) clients: Option<Tls>,
-    signer: Arc<Mutex<Signer>>,
+    signer: Arc<Mutex<Arc<Signer>>>,
     /// What the node trusts: `ca.pem` as it was loaded last.
     authority: Mutex<String>,
     /// When the first certificate of the identity ends, in seconds since 1970.
@@ -56,7 +60,7 @@ impl Certificates {
         let (certificate, key) = api_files(&dir, own_api.as_ref());
         let clients =
             if config.plain_http { None } else { Some(Tls::load(&certificate, &key).map_err(NodeError::new)?) };
-        let signer = Arc::new(Mutex::new(Signer::new(&identity).map_err(NodeError::new)?));
+        let signer = Arc::new(Mutex::new(Arc::new(Signer::new(&identity).map_err(NodeError::new)?)));
         let authority = Mutex::new(identity.ca.clone());
         let certificates = Certificates { node, dir, own_api, peers, clients, signer, authority, end: Arc::default() };
         certificates.note_end(&identity)?;
@@ -66,10 +70,14 @@ impl Certificates {
     /// Signs statements with the node's key.
     pub(super) fn prover(&self) -> Box<Prover> {
         let signer = Arc::clone(&self.signer);
-        Box::new(move |bytes: &[u8]| {
-            let signer = signer.lock().unwrap_or_else(PoisonError::into_inner);
-            let signature = signer.sign(bytes).map_err(|error| error.to_string())?;
-            Ok((signature, signer.certificate().to_owned()))
+        Box::new(move |at| {
+            let signer = Arc::clone(&signer.lock().unwrap_or_else(PoisonError::into_inner));
+            check_dates(signer.certificate(), at)
+                .map_err(|why| format!("{why}, so it cannot sign: if the time is right, renew it by {RENEW}"))?;
+            Ok(Box::new(move |bytes| {
+                let signature = signer.sign(bytes).map_err(|error| error.to_string())?;
+                Ok((signature, signer.certificate().to_owned()))
+            }))
         })
     }
 
@@ -111,7 +119,7 @@ impl Certificates {
             server.set(new_server.map_err(NodeError::new)?);
             client.set(new_client.map_err(NodeError::new)?);
         }
-        *self.signer.lock().unwrap_or_else(PoisonError::into_inner) = signer;
+        *self.signer.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(signer);
         authority.clone_from(&identity.ca);
         self.note_end(&identity)
     }
@@ -138,10 +146,9 @@ impl Certificates {
     }
 
     fn warn(&self) {
-        let ours = "`quartermaster cluster cert`, see docs/operations.md#certificates";
         let api = api_files(&self.dir, self.own_api.as_ref()).0;
-        let renewed_by = if self.own_api.is_some() { "whoever made it" } else { ours };
-        for (file, renew) in [(self.dir.join("node.pem"), ours), (api, renewed_by), (self.dir.join("ca.pem"), ours)] {
+        let renewed_by = if self.own_api.is_some() { "whoever made it" } else { RENEW };
+        for (file, renew) in [(self.dir.join("node.pem"), RENEW), (api, renewed_by), (self.dir.join("ca.pem"), RENEW)] {
             if let Some(days) = ends_soon(&file) {
                 let file = file.display();
                 tracing::warn!(%file, days, node = self.node, "a certificate ends soon: renew it by {renew}");

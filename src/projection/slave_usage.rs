@@ -4,13 +4,14 @@
 use serde::{Deserialize, Serialize};
 
 use crate::domain::name::{Map, SlaveId};
-use crate::domain::slave::table::Slaves;
-use crate::domain::state::State;
+use crate::domain::state::{RULES_7, State};
 use crate::domain::time::Day;
 use crate::domain::usage::day::first_kept;
 
 /// Most slaves of which a closed day is kept: copying them takes a few milliseconds.
 pub const SLAVES_PER_DAY: usize = 10_000;
+/// Most known slaves among which those are looked for, for the same reason. Slaves that are gone stay known.
+const SEARCHED: usize = 100_000;
 
 /// Bytes by day and slave. Days of more than [`SLAVES_PER_DAY`] slaves are left out.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,11 +19,11 @@ pub struct SlaveDays(Map<Day, Map<SlaveId, u64>>);
 
 impl SlaveDays {
     /// Copies a day that closed, from the slaves as they were then. Keeps at most so many days.
-    pub fn close(&mut self, day: Day, slaves: &Slaves, most: usize) {
-        if slaves.len() <= SLAVES_PER_DAY {
-            let used = slaves.values().map(|slave| (slave.id.clone(), slave.used.on(day)));
-            let used: Map<SlaveId, u64> = used.filter(|(_, bytes)| *bytes > 0).collect();
-            if !used.is_empty() {
+    pub fn close(&mut self, day: Day, state: &State, most: usize) {
+        if state.slaves.len() <= if state.rules >= RULES_7 { SEARCHED } else { SLAVES_PER_DAY } {
+            let active = state.slaves.values().filter(|slave| slave.used.on(day) > 0).take(SLAVES_PER_DAY + 1);
+            let used: Map<SlaveId, u64> = active.map(|slave| (slave.id.clone(), slave.used.on(day))).collect();
+            if (1..=SLAVES_PER_DAY).contains(&used.len()) {
                 self.0.insert(day, used);
             }
         }

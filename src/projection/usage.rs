@@ -164,7 +164,7 @@ impl UsageHistory {
         let Outcome::Done(events) = &record.outcome else { return };
         if let [Event::DayClosed(closed)] | [Event::DayClosed(closed), Event::DaySettled { .. }, ..] = &events[..] {
             let most = if state.rules >= RULES_7 { usize::MAX } else { self.retention_days as usize };
-            self.slaves.close(closed.day, &state.slaves, most);
+            self.slaves.close(closed.day, state, most);
         }
         if state.rules >= RULES_7 && matches!(events[..], [Event::DayClosed(_) | Event::RulesAdopted { .. }, ..]) {
             self.slaves.keep_days_of(state);

@@ -1,13 +1,14 @@
 //! Signed positions and reports of a real node, before and after a restore.
 
 use std::fs;
-use std::process::Output;
+use std::process::{Command, Output};
 
 use super::backups::{go_on, restore};
 use super::harness::{Cluster, offline};
+use super::node::binary;
 
 #[track_caller]
-fn says(output: &Output, code: i32, words: &str) {
+pub(super) fn says(output: &Output, code: i32, words: &str) {
     let text = format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert!(output.status.code() == Some(code) && text.contains(words), "{}: {text}", output.status);
 }
@@ -45,4 +46,12 @@ fn a_restore_keeps_the_positions_before_its_backup_and_fails_those_after() {
         says(&offline(&["report", "verify", &report, "--ca", &ca, "--checkpoint", file]), code, words);
     }
     says(&offline(&["report", "verify", &backup, "--ca", &ca]), 6, "no true-up report");
+    let piped = |file: &str| {
+        let input = fs::File::open(file).expect("a file");
+        Command::new(binary()).args(["report", "verify", "-", "--ca", &ca]).stdin(input).output().expect("it runs")
+    };
+    says(&piped(&report), 0, "good");
+    says(&piped("/dev/zero"), 6, "no true-up report");
+    fs::File::options().write(true).open(&report).and_then(|file| file.set_len(8 << 30)).expect("a hole");
+    says(&offline(&["report", "verify", &report, "--ca", &ca]), 6, "the archive around its files was changed");
 }

@@ -34,7 +34,7 @@ pub(super) fn restore(cluster: &Cluster, file: &Path, node: &Node) -> Command {
     command
 }
 
-fn rescue(cluster: &Cluster, data: &Path) -> Command {
+pub(super) fn rescue(cluster: &Cluster, data: &Path) -> Command {
     let mut command = Command::new(binary());
     command.args(["cluster", "rescue", "--yes", "--data-dir"]).arg(data).arg("--operator-dir");
     command.arg(cluster.path("operator")).stdin(Stdio::null());

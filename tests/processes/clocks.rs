@@ -22,7 +22,7 @@ fn run(cluster: &Cluster, arguments: &[&str]) -> String {
 }
 
 /// Starts the only node again, with its clock so many days ahead.
-fn restart(cluster: &mut Cluster, days_ahead: u32) {
+pub(super) fn restart(cluster: &mut Cluster, days_ahead: u32) {
     cluster.nodes[0].stop();
     cluster.nodes[0].days_ahead = days_ahead;
     cluster.nodes[0].start();
@@ -57,6 +57,18 @@ fn cluster_time_does_not_follow_a_wrong_clock_for_good() {
     restart(&mut cluster, 0);
     run(&cluster, &["status"]);
     assert!(!license(&cluster).contains("expired"), "a restart reads the same");
+}
+
+#[test]
+fn silent_slaves_are_found_beyond_the_first_page() {
+    let cluster = Cluster::licensed(1);
+    let reports: Vec<_> =
+        (0..2_001).map(|nth| json!({"slave": format!("S{nth}"), "sequence": 1, "rows": [{"bytes": 1}]})).collect();
+    cluster.write("POST", "/api/v1/usage", &json!({"reports": reports}));
+    wait_for("all are silent", || {
+        let asked = text(&cluster.cli(&["slave", "forget", "--silent-for", "1s"]));
+        if asked.contains("forget 2001 slaves") { Ok(()) } else { Err(asked) }
+    });
 }
 
 /// Copies files into the identity of a node that runs, and has it read them again.

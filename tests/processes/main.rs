@@ -22,6 +22,7 @@ mod node;
 mod outages;
 mod overview;
 mod past;
+mod recovery;
 mod released;
 mod seats;
 mod secrets;

@@ -63,7 +63,7 @@ pub(crate) fn signal(pid: u32, name: &str) {
 }
 
 /// The library that gives a process another clock (Debian's libfaketime).
-fn faketime() -> String {
+pub(crate) fn faketime() -> String {
     let folders = fs::read_dir("/usr/lib").expect("a Unix system").flatten();
     let mut found = folders.map(|folder| folder.path().join("faketime/libfaketimeMT.so.1"));
     let found = found.find(|path| path.exists()).expect("libfaketime is installed: scripts/test does that");

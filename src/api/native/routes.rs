@@ -311,11 +311,12 @@ pub static ROUTES: &[Route] = &[
     later("GET", "/api/v1/reports/true-up", READ_JOURNAL, |call| Box::pin(audit::true_up(call)))
         .says("trueUpReport", "What was owned and used in a period, as a signed file")
         .gives(Shape::Archive)
-        .query(&["from", "to", "person", "anonymous"])
+        .query(&["from", "to", "person", "anonymous", "short_excerpt"])
         .long(),
     later("GET", "/api/v1/backup", MANAGE_CLUSTER, |call| Box::pin(backup::get(call)))
         .says("getBackup", "Stream a backup; also needs the rights manage_users and read_license_text")
-        .gives(Shape::Archive),
+        .gives(Shape::Archive)
+        .long(),
     later("POST", "/api/v1/backup", MANAGE_CLUSTER, |call| Box::pin(backup::saved(call)))
         .says("savedBackup", "Tell the cluster that a backup was saved and read back")
         .takes(one::<schema::SavedBackup>()),

@@ -196,6 +196,12 @@ impl Days {
         }
     }
 
+    /// Forgets the days after `last`, except the newest, which later events may still add to.
+    pub(super) fn forget_after(&mut self, last: Day) {
+        let newest = self.period.days.split_off(&Day(last.0 + 1)).pop_last();
+        self.period.days.extend(newest);
+    }
+
     /// Takes the state after a record.
     pub(super) fn after(&mut self, state: &State) {
         self.peak_accounts = self.peak_accounts.max(state.accounts.seats_taken);

@@ -8,58 +8,66 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
+use super::archive::File;
+use super::lines::{Draft, Kind};
 use crate::audit::{Chain, Invalid, Position, chain, invalid};
 use crate::domain::name::{Hash, blake3, from_hex, hex};
 use crate::domain::origin::ORIGINS;
-use crate::domain::record::Record;
+use crate::domain::record::{Record, Stored};
 
 pub(super) const FILE: &str = "journal.txt";
-/// From which size on no record is added: about 1.7 million hashes.
-const EXCERPT_BYTES: usize = 128 << 20;
 
 /// Writes the excerpt.
 #[derive(Default)]
 pub(super) struct Excerpt {
-    text: String,
+    draft: Option<Draft>,
     /// The last record of the period that older rules chained by its bytes, so that it cannot be left out.
     too_old: Option<u64>,
-    /// Where it ends if it is full.
-    cut: Option<Chain>,
+    /// Where it ends, if that is before the report's position.
+    end: Option<Chain>,
 }
 
 impl Excerpt {
     /// Takes a record, with the chain before and after it. The excerpt begins with the report's period.
-    pub(super) fn add(&mut self, (before, after): (&Chain, &Chain), bytes: &[u8], has_begun: bool, is_shown: bool) {
-        if self.text.is_empty() {
-            if !has_begun {
-                return;
-            }
-            if after.rules < ORIGINS {
-                // Every cluster begins under older rules, but no row cites those first records.
-                self.too_old = is_shown.then_some(after.seq).or(self.too_old);
-                return;
-            }
-            self.text = line("start", before.seq, &before.head);
+    pub(super) fn add(&mut self, (before, after): (&Chain, &Chain), stored: &Stored, has_begun: bool, is_shown: bool) {
+        if self.end.is_some() || (self.draft.is_none() && !has_begun) {
+            return;
         }
-        if self.text.len() >= EXCERPT_BYTES {
-            self.cut.get_or_insert(*before);
-        } else if is_shown {
-            self.text += &format!("record {} {}\n", after.seq, STANDARD.encode(bytes));
-        } else {
-            self.text += &line("hash", after.seq, &blake3(&[bytes]));
+        if after.rules < ORIGINS {
+            // Every cluster begins under older rules, but no row cites those first records.
+            self.too_old = is_shown.then_some(after.seq).or(self.too_old);
+            return;
         }
+        let draft = self.draft.get_or_insert_with(|| start(before.seq, &before.head));
+        draft.add(stored.seq, is_shown, &line_of(stored, is_shown));
+    }
+
+    /// Ends it with this record, unless it has ended before.
+    pub(super) fn end_at(&mut self, chain: Chain) {
+        self.end.get_or_insert(chain);
     }
 
     pub(super) fn notes(&self) -> impl Iterator<Item = String> {
-        let old = self.too_old.map(|seq| format!("Records up to {seq} are from before rules 6"));
-        let cut = self.cut.map(|end| format!("{FILE} is full and lacks the records after {}", end.seq));
-        old.into_iter().chain(cut).map(|which| format!("{which}: their rows rest on the signature alone."))
+        let old = |seq| format!("Records up to {seq} are from before rules 6: their rows rest on the signature alone.");
+        let short = |end: Chain| format!("{FILE} is short: it cannot be checked against positions after {}.", end.seq);
+        self.too_old.map(old).into_iter().chain(self.end.map(short))
     }
 
-    pub(super) fn finish(self, position: &Position) -> String {
-        let (seq, head) = self.cut.map_or((position.seq, position.audit), |end| (end.seq, end.head));
-        let text = if self.text.is_empty() { line("start", seq, &head) } else { self.text };
-        text + &line("end", seq, &head)
+    pub(super) fn finish(self, position: &Position) -> File {
+        let (seq, head) = self.end.map_or((position.seq, position.audit), |end| (end.seq, end.head));
+        self.draft.unwrap_or_else(|| start(seq, &head)).finish(FILE, &line("end", seq, &head))
+    }
+}
+
+fn start(seq: u64, head: &Hash) -> Draft {
+    Draft::new(Kind::Excerpt, line("start", seq, head))
+}
+
+pub(super) fn line_of(stored: &Stored, is_shown: bool) -> String {
+    if is_shown {
+        format!("record {} {}\n", stored.seq, STANDARD.encode(&stored.bytes))
+    } else {
+        line("hash", stored.seq, &blake3(&[&stored.bytes]))
     }
 }
 
@@ -67,30 +75,31 @@ fn line(word: &str, seq: u64, hash: &Hash) -> String {
     format!("{word} {seq} {}\n", hex(hash))
 }
 
-/// Computes the chain of an excerpt, and hands out the records that it shows. Returns the position of each line, with
-/// the chain's head there.
-pub(super) fn read(text: &str, mut shown: impl FnMut(&Record)) -> Result<Vec<(u64, Hash)>, Invalid> {
-    let mut heads: Vec<(u64, Hash)> = Vec::new();
-    let mut lines = text.lines().peekable();
-    while let Some(line) = lines.next() {
-        let number = heads.len() + 1;
-        let broken = || invalid(format!("the chain in {FILE} breaks at line {number}"));
+/// Computes the chain of an excerpt. `each` gets the position of every line, the chain's head there, and the record if it
+/// is shown. Returns the last position and head.
+pub(super) fn read(
+    lines: impl Iterator<Item = Result<String, Invalid>>,
+    mut each: impl FnMut(u64, &Hash, Option<Record>) -> Result<(), Invalid>,
+) -> Result<(u64, Hash), Invalid> {
+    let (mut lines, mut before) = (lines.zip(1_u64..).peekable(), None::<(u64, Hash)>);
+    while let Some((line, number)) = lines.next() {
+        let (line, broken) = (line?, || invalid(format!("the chain in {FILE} breaks at line {number}")));
         let (word, rest) = line.split_once(' ').ok_or_else(broken)?;
         let (seq, value) = rest.split_once(' ').ok_or_else(broken)?;
         let seq: u64 = seq.parse().map_err(|_no_number| broken())?;
         let hash = || from_hex::<32>(value).ok_or_else(broken);
-        let head = match (word, heads.last(), lines.peek()) {
-            ("start", None, Some(_)) => hash()?,
-            ("hash", Some((last, head)), Some(_)) if seq > *last => blake3(&[head, &hash()?]),
-            ("record", Some((last, head)), Some(_)) if seq > *last => {
+        let (head, record) = match (word, before, lines.peek()) {
+            ("start", None, Some(_)) => (hash()?, None),
+            ("hash", Some((last, head)), Some(_)) if seq > last => (blake3(&[&head, &hash()?]), None),
+            ("record", Some((last, head)), Some(_)) if seq > last => {
                 let bytes = STANDARD.decode(value).map_err(|_no_base64| broken())?;
-                shown(&chain::decode(seq, &bytes)?);
-                blake3(&[head, &blake3(&[&bytes])])
+                (blake3(&[&head, &blake3(&[&bytes])]), Some(chain::decode(seq, &bytes)?))
             }
-            ("end", Some((last, head)), None) if seq >= *last && *head == hash()? => *head,
+            ("end", Some((last, head)), None) if seq >= last && head == hash()? => (head, None),
             _other => return Err(broken()),
         };
-        heads.push((seq, head));
+        each(seq, &head, record)?;
+        before = Some((seq, head));
     }
-    Ok(heads)
+    before.ok_or_else(|| invalid(format!("{FILE} is empty")))
 }

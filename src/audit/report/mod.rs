@@ -7,6 +7,7 @@ mod corrections;
 mod days;
 mod excerpt;
 mod licenses;
+mod lines;
 mod page;
 mod summary;
 mod table;
@@ -14,9 +15,12 @@ mod verify;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use verify::{Verified, verify};
+pub use archive::{Part, SIGNED, Signed};
+pub use lines::Lines;
+pub use verify::{Verified, verify, verify_stream};
 
 use super::{Chain, Invalid, Position, Sign, invalid};
+use crate::csv;
 use crate::domain::command::CommandKind;
 use crate::domain::event::Event;
 use crate::domain::name::Name;
@@ -25,16 +29,16 @@ use crate::domain::refusal::Refusal;
 use crate::domain::state::{RULES_7, State};
 use crate::domain::time::Day;
 use crate::projection::trail::Trail;
+use archive::File;
 use corrections::Corrections;
 use days::Days;
 use excerpt::Excerpt;
 use licenses::Licenses;
+use lines::{Draft, Kind};
 use table::Table;
 
 /// Most days in a report: three years, a usual term of a contract.
 pub const DAYS: u32 = 1_100;
-/// Largest report, in bytes. The limits of its parts keep it below that.
-pub const BYTES: usize = 512 << 20;
 
 /// What a report is about.
 #[derive(Debug, Clone)]
@@ -60,6 +64,8 @@ pub type Describe = fn(&Refusal) -> (&'static str, String);
 pub struct Report {
     scope: Scope,
     position: Position,
+    /// How often cluster time was set up to there.
+    times_set: u32,
     describe: Describe,
     chain: Chain,
     trail: Trail,
@@ -67,7 +73,10 @@ pub struct Report {
     licenses: Licenses,
     corrections: Corrections,
     excerpt: Excerpt,
+    has_short_excerpt: bool,
+    /// The listed refusals on the page, and in their file.
     refusals: Table,
+    refusal_rows: Draft,
     refused_by_code: BTreeMap<&'static str, u64>,
     notes: Vec<String>,
 }
@@ -80,16 +89,25 @@ impl Report {
             days: Days::new(scope.from, state),
             scope,
             position: Position::of(state),
+            times_set: state.times_set,
             describe,
             chain: Chain::default(),
             trail: Trail::default(),
             licenses: Licenses::default(),
             corrections: Corrections::default(),
             excerpt: Excerpt::default(),
+            has_short_excerpt: false,
             refusals: Table::new(&columns::REFUSALS),
+            refusal_rows: Draft::new(Kind::Refusals(describe), columns::REFUSALS.head()),
             refused_by_code: BTreeMap::new(),
             notes: Vec::new(),
         }
+    }
+
+    /// Whether the excerpt ends when the last day is final, instead of at the report's position.
+    #[must_use]
+    pub fn with_short_excerpt(self, has_short_excerpt: bool) -> Report {
+        Report { has_short_excerpt, ..self }
     }
 
     /// Takes the next audit record.
@@ -98,6 +116,9 @@ impl Report {
     /// When it cannot be read.
     pub fn add(&mut self, stored: &Stored) -> Result<(), Invalid> {
         let before = self.chain;
+        if self.has_short_excerpt && self.trail.state.calendar.oldest() > self.scope.to {
+            self.excerpt.end_at(before);
+        }
         let record = self.chain.add(stored)?;
         let mut is_shown = false;
         self.trail.apply(&record, |state, event| {
@@ -108,35 +129,44 @@ impl Report {
                 && days::totals_in(event).is_some_and(|(day, _)| self.scope.has(day));
             self.notes.extend(remark(&self.scope, state, record.seq, event));
         });
+        // Later days matter only while a record that sets the time back may still move them into the period.
+        if record.kind == CommandKind::CloseDay && self.trail.state.times_set == self.times_set {
+            self.days.forget_after(self.scope.to);
+        }
         self.days.after(&self.trail.state);
         self.licenses.after(&self.trail.state, &record);
         let today = self.trail.state.calendar.today;
-        is_shown |= self.scope.has(today) && self.list_refusal(&record);
-        self.excerpt.add((&before, &self.chain), &stored.bytes, today >= self.scope.from, is_shown);
+        let row = if self.scope.has(today) { self.list_refusal(&record) } else { None };
+        self.refusal_rows.add(record.seq, row.is_some(), row.as_deref().unwrap_or_default());
+        is_shown |= row.is_some();
+        self.excerpt.add((&before, &self.chain), stored, today >= self.scope.from, is_shown);
         Ok(())
     }
 
-    /// Counts a record that refuses something licensed. Returns whether it is listed, too.
-    fn list_refusal(&mut self, record: &Record) -> bool {
-        let Outcome::Refused(refusal) = &record.outcome else { return false };
+    /// Counts a record that refuses something licensed. Returns its row if it is listed, too.
+    fn list_refusal(&mut self, record: &Record) -> Option<String> {
+        let Outcome::Refused(refusal) = &record.outcome else { return None };
         let wants_seat =
             matches!(record.kind, CommandKind::TakeSeat | CommandKind::BorrowSeat | CommandKind::SubmitJob);
         if !wants_seat && !matches!(refusal, Refusal::NoAccountSeat { .. }) {
-            return false;
+            return None;
         }
-        let (code, message) = (self.describe)(refusal);
+        let (code, _) = (self.describe)(refusal);
         *self.refused_by_code.entry(code).or_default() += 1;
         // A refused account is about somebody else than who asked.
         let is_listed =
             self.scope.people.as_ref().is_none_or(|people| wants_seat && people.contains(&record.actor.user));
-        is_listed && self.refusals.push([refusal_cells(record), vec![code.to_owned(), message]].concat())
+        let cells = is_listed.then(|| refusal_row(record, self.describe))?;
+        let row = csv::line(&cells);
+        self.refusals.print(cells);
+        Some(row)
     }
 
     /// The signed file.
     ///
     /// # Errors
     /// When the records do not lead to the report's position, or the node cannot sign.
-    pub fn finish(self, sign: &Sign) -> Result<Vec<u8>, Invalid> {
+    pub fn finish(self, sign: &Sign) -> Result<Signed, Invalid> {
         let Report {
             scope, position, chain, trail, days, licenses, excerpt, refusals, refused_by_code, mut notes, ..
         } = self;
@@ -164,14 +194,24 @@ impl Report {
         notes.extend(summary::notes(&period, &scope));
         notes.extend(tables.iter().filter_map(Table::note).chain(excerpt.notes()));
         let page = page::render(&trail.state, (&scope, &position), &period, &tables, &notes).map_err(invalid)?;
-        let mut files = vec![("report.html", page), ("definitions.csv", table::definitions(&tables))];
-        files.extend(tables.into_iter().map(|table| (table.layout.file, table.csv)));
-        files.push((excerpt::FILE, excerpt.finish(&position)));
+        let mut files = vec![File::of("report.html", page), File::of("definitions.csv", table::definitions(&tables))];
+        let held = tables.into_iter().filter(|table| table.layout.file != columns::REFUSALS.file);
+        files.extend(held.map(|table| File::of(table.layout.file, table.csv)));
+        files.extend([self.refusal_rows.finish(columns::REFUSALS.file, ""), excerpt.finish(&position)]);
         let mut fields = position.fields();
         fields.extend([("from", scope.from.to_string()), ("to", scope.to.to_string())]);
         fields.extend(notes.into_iter().map(|note| ("note", note)));
-        archive::write(fields, &files, position.time, sign)
+        archive::write(fields, files, position.time, sign)
     }
+}
+
+fn refusal_row(record: &Record, describe: Describe) -> Vec<String> {
+    let mut cells = refusal_cells(record);
+    if let Outcome::Refused(refusal) = &record.outcome {
+        let (code, message) = describe(refusal);
+        cells.extend([code.to_owned(), message]);
+    }
+    cells
 }
 
 /// The first cells of a refusal's row: those that its record proves.

@@ -3,9 +3,9 @@
 use crate::csv::{BOM, line};
 
 /// Most rows of a table: about as many as a spreadsheet opens.
-const ROWS: usize = 1_000_000;
-/// Most bytes of a table. Only those of pools, seats and refusals can get near it.
-const TABLE_BYTES: usize = 96 << 20;
+pub(super) const ROWS: usize = 1_000_000;
+/// Most bytes of a table. Only those of pools and seats can get near it.
+pub(super) const TABLE_BYTES: usize = 96 << 20;
 
 /// The name of a column, and its definition.
 pub(super) type Column = (&'static str, &'static str);
@@ -39,19 +39,23 @@ impl Table {
         Table { layout, csv: layout.head(), printed: Vec::new(), rows: 0, left_out: 0 }
     }
 
-    /// Adds a row. Returns whether there was room for it.
-    pub(super) fn push(&mut self, cells: Vec<String>) -> bool {
+    /// Adds a row, if there is room for it.
+    pub(super) fn push(&mut self, cells: Vec<String>) {
         debug_assert_eq!(cells.len(), self.layout.columns.len(), "a cell for each column");
         if self.rows >= ROWS || self.csv.len() >= TABLE_BYTES {
             self.left_out += 1;
-            return false;
+            return;
         }
-        self.rows += 1;
         self.csv += &line(&cells);
+        self.print(cells);
+    }
+
+    /// Adds a row to the page alone.
+    pub(super) fn print(&mut self, cells: Vec<String>) {
+        self.rows += 1;
         if self.printed.len() < self.layout.printed {
             self.printed.push(cells);
         }
-        true
     }
 
     pub(super) fn extend(&mut self, rows: impl Iterator<Item = Vec<String>>) {

@@ -1,10 +1,12 @@
 //! Verifies a report without its cluster: the signature, the chain of its excerpt, and the rows that cite a record.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
+use std::io::{Cursor, Read, Seek};
+use std::iter::Peekable;
 
 use super::columns::{DAYS, POOL_DAYS, REFUSALS, STACK_DAYS};
 use super::days::{total_cells, totals_in, use_cells};
+use super::table::{Layout, ROWS, TABLE_BYTES};
 use super::{archive, excerpt, refusal_cells};
 use crate::audit::{Found, Invalid, Position, invalid};
 use crate::csv;
@@ -32,66 +34,63 @@ pub struct Verified {
     pub rows_proved: usize,
     /// Such rows that rest on the signature alone.
     pub rows_signed: usize,
-    /// The audit chain's head at each position of the excerpt.
-    heads: Vec<(u64, Hash)>,
+    /// The hash of the whole file.
+    pub sha256: Hash,
+    /// The first and the last position of its excerpt.
+    covers: (u64, u64),
+    /// The audit chain's head at the positions that were asked for.
+    heads: BTreeMap<u64, Hash>,
 }
 
 impl Verified {
-    /// Checks that the report's records are of the same journal as a signed position.
+    /// Checks that the report's records are of the same journal as a signed position that [`verify_stream`] was given.
     ///
     /// # Errors
     /// When they are not, or the position is outside of the report's excerpt.
     pub fn compare(&self, position: &Position) -> Result<(), Invalid> {
-        let [start, end] = [self.heads.first(), self.heads.last()].map(|line| line.map_or(0, |(seq, _)| *seq));
+        let (start, end) = self.covers;
         let seq = position.seq;
         if !(start..=end).contains(&seq) {
             return Err(invalid(format!("it is of record {seq}, and the report covers only records {start} to {end}")));
         }
-        let head = self.heads.iter().rfind(|(at, _)| *at <= seq);
-        position.compare(head.map(|(_, audit)| Found { audit: *audit, digest: None }))
+        position.compare(self.heads.get(&seq).map(|audit| Found { audit: *audit, digest: None }))
     }
 }
 
-/// Verifies a report with the certificate of its cluster's CA, as PEM.
+/// Verifies a report that is in memory, against no position.
+///
+/// # Errors
+/// As [`verify_stream`].
+pub fn verify(bytes: &[u8], authority: &str) -> Result<Verified, Invalid> {
+    verify_stream(Cursor::new(bytes), authority, &[])
+}
+
+/// Verifies a report with the certificate of its cluster's CA, as PEM. It can then be compared with `positions`. The memory
+/// that this takes does not depend on the number of records.
 ///
 /// # Errors
 /// When it is no report, was changed, or contradicts its own records.
-pub fn verify(bytes: &[u8], authority: &str) -> Result<Verified, Invalid> {
-    let report = archive::open(bytes, authority)?;
-    let mut proved: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
-    let mut records_shown = 0;
-    let heads = excerpt::read(report.file(excerpt::FILE)?, |record| {
-        records_shown += 1;
-        for (file, cells) in rows_of(record) {
-            proved.entry(file).or_default().insert(csv::line(cells).replace('\n', ","));
-        }
-    })?;
-    let position = report.position.clone();
-    let (start, end) = match heads[..] {
-        [(start, _), .., (end, head)] if end < position.seq || (end, head) == (position.seq, position.audit) => {
-            (start, end)
-        }
-        _ => return Err(invalid("its records do not lead to its position")),
-    };
-    let (mut rows_proved, mut rows_signed) = (0, 0);
+pub fn verify_stream(source: impl Read + Seek, authority: &str, positions: &[Position]) -> Result<Verified, Invalid> {
+    let report = archive::open(source, authority)?;
+    let mut tables = BTreeMap::new();
     for layout in [&STACK_DAYS, &POOL_DAYS, &DAYS, &REFUSALS] {
-        let (file, beginnings) = (layout.file, proved.entry(layout.file).or_default());
-        let rows = report.file(file)?.strip_prefix(&layout.head());
-        for row in rows.ok_or_else(|| invalid(format!("{file} has other columns")))?.lines() {
-            let cited = row.split(',').next().and_then(|cell| cell.parse::<u64>().ok());
-            let Some(seq) = cited.filter(|seq| start < *seq && *seq <= end) else {
-                rows_signed += 1;
-                continue;
-            };
-            let nearest = beginnings.range::<str, _>((Bound::Unbounded, Bound::Included(row))).next_back();
-            let Some(beginning) = nearest.filter(|beginning| row.starts_with(*beginning)).cloned() else {
-                return Err(invalid(format!("a row of {file} does not agree with record {seq}")));
-            };
-            // Each proves one row only.
-            beginnings.remove(&beginning);
-            rows_proved += 1;
-        }
+        tables.insert(layout.file, Rows::new(layout, report.lines(layout.file)?)?);
     }
+    let (mut start, mut heads, mut lines, mut records_shown) = (None, BTreeMap::new(), 0, 0);
+    let (end, head) = excerpt::read(report.lines(excerpt::FILE)?, |seq, head, record| {
+        let start = *start.get_or_insert(seq);
+        heads.extend(positions.iter().filter(|asked| seq <= asked.seq).map(|asked| (asked.seq, *head)));
+        lines += 1;
+        let Some(record) = record else { return Ok(()) };
+        records_shown += 1;
+        let proved = rows_of(&record);
+        tables.values_mut().try_for_each(|rows| rows.check(start, seq, &proved))
+    })?;
+    let (position, start) = (report.position.clone(), start.unwrap_or(end));
+    if end >= position.seq && (end, head) != (position.seq, position.audit) {
+        return Err(invalid("its records do not lead to its position"));
+    }
+    tables.values_mut().try_for_each(|rows| rows.finish(start, end))?;
     Ok(Verified {
         position,
         node: report.node,
@@ -99,11 +98,82 @@ pub fn verify(bytes: &[u8], authority: &str) -> Result<Verified, Invalid> {
         to: report.note.field("to")?,
         notes: report.note.all("note").map(str::to_owned).collect(),
         records_shown,
-        records_left_out: heads.len() - 2 - records_shown,
-        rows_proved,
-        rows_signed,
+        records_left_out: lines - 2 - records_shown,
+        rows_proved: tables.values().map(|rows| rows.proved).sum(),
+        rows_signed: tables.values().map(|rows| rows.signed).sum(),
+        sha256: report.sha256,
+        covers: (start, end),
         heads,
     })
+}
+
+/// A row, after the record that it cites; 0 if it cites none.
+type Row = Result<(u64, String), Invalid>;
+
+/// The rows of a table in the order of their records, so that they can be read along with the excerpt.
+struct Rows<'a> {
+    file: &'static str,
+    rest: Peekable<Box<dyn Iterator<Item = Row> + 'a>>,
+    proved: usize,
+    signed: usize,
+}
+
+impl<'a> Rows<'a> {
+    fn new(layout: &Layout, mut lines: impl Iterator<Item = Result<String, Invalid>> + 'a) -> Result<Self, Invalid> {
+        let file = layout.file;
+        if lines.next().transpose()?.unwrap_or_default() + "\n" != layout.head() {
+            return Err(invalid(format!("{file} has other columns")));
+        }
+        let cited = |row: &str| row.split(',').next().and_then(|cell| cell.parse().ok()).unwrap_or(0);
+        let mut rest: Box<dyn Iterator<Item = Row>> = Box::new(lines.map(move |row| row.map(|row| (cited(&row), row))));
+        // Refusals are in that order already, and the only table without a limit.
+        if file != REFUSALS.file {
+            let (mut rows, mut bytes) = (Vec::new(), 0);
+            for row in rest {
+                if rows.len() >= ROWS || bytes >= TABLE_BYTES {
+                    return Err(invalid(format!("{file} is too long")));
+                }
+                rows.push(row.inspect(|(_, row)| bytes += row.len())?);
+            }
+            rows.sort_by_key(|(cited, _)| *cited);
+            rest = Box::new(rows.into_iter().map(Ok));
+        }
+        Ok(Rows { file, rest: rest.peekable(), proved: 0, signed: 0 })
+    }
+
+    /// Checks the rows up to those of record `seq`, which proves the rows that begin with the cells in `proved`.
+    fn check(&mut self, start: u64, seq: u64, proved: &[(&str, Vec<String>)]) -> Result<(), Invalid> {
+        let own = proved.iter().filter(|(file, _)| *file == self.file);
+        let mut beginnings: BTreeSet<String> = own.map(|(_, cells)| csv::line(cells).replace('\n', ",")).collect();
+        while let Some(row) = self.rest.next_if(|row| !matches!(row, Ok((cited, _)) if *cited > seq)) {
+            let (cited, row) = row?;
+            if cited <= start {
+                self.signed += 1;
+                continue;
+            }
+            let nearest = beginnings.range::<String, _>(..=&row).next_back();
+            let beginning = nearest.filter(|beginning| row.starts_with(*beginning)).cloned();
+            // Each proves one row only.
+            beginnings.remove(&beginning.ok_or_else(|| self.disagrees(cited))?);
+            self.proved += 1;
+        }
+        Ok(())
+    }
+
+    /// Checks that the remaining rows cite no record of the excerpt.
+    fn finish(&mut self, start: u64, end: u64) -> Result<(), Invalid> {
+        while let Some((cited, _)) = self.rest.next().transpose()? {
+            if start < cited && cited <= end {
+                return Err(self.disagrees(cited));
+            }
+            self.signed += 1;
+        }
+        Ok(())
+    }
+
+    fn disagrees(&self, seq: u64) -> Invalid {
+        invalid(format!("a row of {} does not agree with record {seq}", self.file))
+    }
 }
 
 /// The rows that a record proves: their file, and their first cells.

@@ -25,7 +25,7 @@ use crate::node::{self, Member};
 /// Marks a data directory that is being filled.
 const FORMING: &str = "forming";
 /// What a data directory may have and still be empty.
-const NO_DATA: [&str; 3] = [FORMING, node::LOCK_FILE, "lost+found"];
+const NO_DATA: [&str; 3] = [FORMING, node::LOCK_FILE, crate::cli::files::LOST_AND_FOUND];
 /// The pause before the next attempt.
 const PAUSE: Duration = Duration::from_millis(250);
 /// How long a node tries to join with one ticket.

@@ -8,6 +8,7 @@ use serde_json::json;
 use tokio::runtime::Handle;
 
 use super::is_authority_of;
+use super::restore::warn_of_lost_usage;
 use crate::backup::{CannotStart, load_survivor, write_first_command};
 use crate::cli::print::{Field, Kind};
 use crate::cli::{Context, Failure, blocking, files};
@@ -38,16 +39,18 @@ pub(crate) struct Rescue {
     yes: bool,
 }
 
-const FIELDS: [Field; 4] = [
+const FIELDS: [Field; 6] = [
     ("Cluster", "/cluster_id", Kind::Plain),
     ("Rescued from", "/restored_from", Kind::Plain),
     ("Last record", "/seq", Kind::Plain),
     ("Node", "/node", Kind::Plain),
+    ("Peer", "/peer", Kind::Plain),
+    ("API", "/api", Kind::Plain),
 ];
 
 impl Rescue {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
-        let file = NodeFile::read(&self.data_dir)?;
+        let mut file = NodeFile::read(&self.data_dir)?;
         let _lock = node::lock(&self.data_dir)?;
         let mut authority = ClusterCa::load(&self.operator_dir)?;
         if !is_authority_of(&authority, &self.data_dir, &file) {
@@ -62,6 +65,10 @@ impl Rescue {
         let state = survivor.state;
         if state.cluster_id != file.cluster {
             return Err(Failure::usage("this node was restored and has not begun: start it, it needs no rescue"));
+        }
+        // `cluster update` changes the members, not the node's file
+        if let Some((_, own)) = survivor.members.iter().find(|(id, _)| *id == file.node) {
+            (file.peer, file.api) = (own.peer.clone(), own.api.clone());
         }
         let others = survivor.members.into_iter().filter(|(id, member)| {
             *id != file.node && !self.gone.iter().any(|gone| *gone == member.name || *gone == id.to_string())
@@ -79,6 +86,7 @@ impl Rescue {
              survived, too, rescue the one with more records",
             self.data_dir.display()
         ));
+        warn_of_lost_usage(context, crate::cli::now().seconds().saturating_sub(time.seconds()) / 86_400);
         let question =
             format!("go on with {} alone, as a new cluster? The other nodes must never start again", file.name);
         context.client.confirm(&question, self.yes)?;
@@ -105,7 +113,7 @@ impl Rescue {
         files::give_to_owner_of(&self.data_dir, &self.data_dir)?;
         let output = json!({
             "cluster_id": file.cluster, "restored_from": state.cluster_id, "seq": seq, "time": time.to_string(),
-            "node": file.node,
+            "node": file.node, "peer": file.peer, "api": file.api,
         });
         context.out.one(&output, &FIELDS)?;
         context.out.say("now start this node again; then add new ones by ticket, with empty data directories");

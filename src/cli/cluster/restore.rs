@@ -11,13 +11,13 @@ use super::found::{certify, write_node};
 use super::next_step::NewNode;
 use super::{check_peer, hosts};
 use crate::backup::{CannotStart, Contents, make_log, write_first_command};
-use crate::cli::print::{Field, Kind};
+use crate::cli::print::{self, Field, Kind};
 use crate::cli::{Context, Failure, backup, blocking, files};
 use crate::config::NodeFile;
 use crate::domain::cluster::node::NodeAddress;
 use crate::domain::cluster::restore::RestoreCluster;
 use crate::domain::name::is_name;
-use crate::domain::time::Moment;
+use crate::domain::time::{LATE_DAYS, Moment};
 use crate::identity::ClusterCa;
 use crate::node::{self, Member};
 
@@ -81,6 +81,7 @@ impl Restore {
         for old in output["answering"].as_array().into_iter().flatten().filter_map(Value::as_str) {
             context.out.say(&format!("the old cluster's node {old} answers: stop it, unless this is a trial"));
         }
+        warn_of_lost_usage(context, output["days_old"].as_u64().unwrap_or_default());
         if output["days_old"].as_u64().is_some_and(|days| days >= STEP_DAYS) {
             context
                 .out
@@ -96,15 +97,19 @@ impl Restore {
 
     fn restore(self, mut authority: ClusterCa, trusted: &str, hosts: &[String]) -> Result<serde_json::Value, Failure> {
         let dir = &self.data_dir;
+        let (file, invalid) = (files::open(&self.file)?, |error| backup::invalid(&self.file, error));
         make_dir(dir)?;
         let state_dir = dir.join("state");
-        let Contents { head, signer } = backup::unpack(&self.file, &state_dir, Some(trusted))?;
+        let Contents { head, signer, is_exact } = backup::unpack(file, &state_dir, Some(trusted)).map_err(invalid)?;
         if signer.is_none_or(|node| !authority.is_of(&node.cluster)) {
             let cluster = &head.cluster;
             return Err(Failure::refused("the CA in --operator-dir is not that of the backup's cluster")
                 .hint(format!("name the operator directory of cluster {cluster}")));
         }
-        let state = backup::load(&self.file, &state_dir, &head)?;
+        let state = backup::load(&state_dir, &head).map_err(invalid)?;
+        if !is_exact {
+            print::say(&format!("warning: {}: {}", self.file.display(), backup::NOT_EXACT));
+        }
         let (cluster, id) = (uuid::Uuid::new_v4().to_string(), state.nodes.next);
         let first = RestoreCluster {
             from: state.cluster_id.clone(),
@@ -150,15 +155,28 @@ impl Restore {
     }
 }
 
+/// Warns if the last record is older than the reports that agents send again.
+pub(super) fn warn_of_lost_usage(context: &Context, days_old: u64) {
+    if days_old >= LATE_DAYS as u64 {
+        context.out.say(&format!(
+            "warning: the data is {days_old} days old. Agents send again only the usage of today and the {LATE_DAYS} \
+             days before: whatever else was counted since then is lost"
+        ));
+    }
+}
+
 /// Makes the data directory, or clears what an interrupted restore left there.
 fn make_dir(dir: &Path) -> Result<(), Failure> {
     let begun = dir.join(NodeFile::RESTORE_BEGUN);
     if begun.exists() && !dir.join(NodeFile::NAME).exists() {
         for entry in fs::read_dir(dir).map_err(|error| cannot("read", dir, &error))?.flatten() {
             let path = entry.path();
+            if path == begun || path.ends_with(files::LOST_AND_FOUND) {
+                continue;
+            }
             if path.is_dir() {
                 fs::remove_dir_all(&path).map_err(|error| cannot("remove", &path, &error))?;
-            } else if path != begun {
+            } else {
                 remove(&path)?;
             }
         }

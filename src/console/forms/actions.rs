@@ -157,7 +157,16 @@ const POOLS: &[Action] = &[
 
 const USAGE: &[Action] = &[Action {
     subject: Subject::Year,
-    fields: &[field("from", "First day", Kind::Date, ""), field("to", "Last day", Kind::Date, "")],
+    fields: &[
+        field("from", "First day", Kind::Date, ""),
+        field("to", "Last day", Kind::Date, ""),
+        field(
+            "short_excerpt",
+            "Short excerpt",
+            Kind::Flag,
+            "A smaller file. It cannot be checked against later positions.",
+        ),
+    ],
     effect: "One signed file with what was owned and used on each day. Anybody with the cluster's ca.pem can \
                  check it: quartermaster report verify FILE --ca ca.pem",
     then: Then::Download("report"),

@@ -27,7 +27,7 @@ fn needs(state: &State, command: &Command) -> Needs {
     match command {
         Command::InitCluster(_) | Command::RestoreCluster(_) | Command::Node(NodeCommand::Join(_)) => Needs::System,
         Command::Mark
-        | Command::Node(NodeCommand::Remove { .. })
+        | Command::Node(NodeCommand::Remove { .. } | NodeCommand::Update { .. })
         | Command::UpgradeRules { .. }
         | Command::Backup(_) => Needs::RightOrSystem(Right::ManageCluster),
         Command::ChangeSettings(_)

@@ -68,13 +68,24 @@ impl Backups {
         self.kept.first().filter(|_| full).map(|(seq, _)| *seq)
     }
 
-    /// When the last good backup ended; with a schedule, the last scheduled one.
+    /// When the last good backup ended; with a schedule, the last scheduled one. A date after `now` is that of a wrong clock,
+    /// and does not count.
     #[must_use]
-    pub fn last_success(&self) -> Option<Moment> {
+    pub fn last_success(&self, now: Moment) -> Option<Moment> {
         if self.every_ms > 0 {
-            self.kept.last().map(|(_, ended)| *ended)
+            self.kept.iter().map(|(_, ended)| *ended).rfind(|ended| *ended <= now)
         } else {
-            self.good.as_ref().map(|good| good.ended)
+            self.good.as_ref().map(|good| good.ended).filter(|ended| *ended <= now)
+        }
+    }
+
+    /// Puts other dates on all backups.
+    pub(super) fn redate(&mut self, date: impl Fn(Moment) -> Moment) {
+        for backup in [&mut self.last, &mut self.last_scheduled, &mut self.good].into_iter().flatten() {
+            (backup.began, backup.ended) = (date(backup.began), date(backup.ended));
+        }
+        for (_, at) in self.kept.iter_mut().chain(&mut self.running) {
+            *at = date(*at);
         }
     }
 

@@ -87,6 +87,13 @@ pub enum NodeCommand {
         /// Its id.
         node: u64,
     },
+    /// Records a member's new addresses. Since rules 7.
+    Update {
+        /// Its id.
+        node: u64,
+        /// Its name and addresses.
+        address: NodeAddress,
+    },
 }
 
 /// Uses a ticket.
@@ -162,6 +169,15 @@ pub(in crate::domain) fn joined(state: &mut State, node: u64, address: &NodeAddr
     let joined = state.nodes.by_id.get(&node).map_or(state.now, |known| known.joined);
     state.nodes.by_id.insert(node, Node { address: address.clone(), joined, removed: None });
     state.nodes.next = state.nodes.next.max(node + 1);
+}
+
+/// Records a member's new addresses.
+pub(in crate::domain) fn update(state: &State, node: u64, address: &NodeAddress) -> Result<Vec<Event>, Refusal> {
+    let known = state.nodes.by_id.get(&node).ok_or(Refusal::NoSuchNode { node })?;
+    if known.removed.is_some() {
+        return Err(Refusal::NodeWasRemoved { node });
+    }
+    Ok(if known.address == *address { vec![] } else { vec![Event::NodeJoined { node, address: address.clone() }] })
 }
 
 /// Removes a node for good.

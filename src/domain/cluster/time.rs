@@ -75,6 +75,9 @@ pub(in crate::domain) fn was_set(state: &mut State, to: Moment, calendar: &Calen
         days_back(state, wrong);
     }
     credentials_back(state, back);
+    if state.rules >= RULES_7 {
+        Arc::make_mut(&mut state.backups).redate(|at| back.moment(at));
+    }
     seats_back(state, back);
     job::time_back(state, |at| back.moment(at), |since, ends| back.end(since, ends));
     state.answered.redate(to, |at| back.moment(at));

@@ -15,6 +15,7 @@ use crate::domain::cluster::node::{JoinNode, NodeAddress, NodeCommand};
 use crate::domain::command::Command;
 use crate::domain::name::sha256;
 use crate::domain::record::Outcome;
+use crate::domain::state::RULES_7;
 use crate::replica::peers::messages::{MembersCall, PeerCall, PeerReply};
 use crate::replica::shared::{Raft, Shared};
 use crate::replica::types::{Member, TypeConfig};
@@ -90,7 +91,7 @@ pub(in crate::replica) async fn change_as_leader(shared: &Arc<Shared>, change: M
             MembersCall::Promote(node) => promote(raft, node).await,
             MembersCall::Remove(node) => remove(shared, raft, node).await,
             MembersCall::Transfer(node) => transfer(shared, raft, node).await,
-            MembersCall::Update { node, peer, api } => update(raft, node, peer, api).await,
+            MembersCall::Update { node, peer, api } => update(shared, raft, node, peer, api).await,
         }
     };
     timeout_at(Instant::now() + CHANGE, work).await.unwrap_or(Err(Unavailable::Unknown))
@@ -225,7 +226,13 @@ async fn transfer(shared: &Arc<Shared>, raft: &Raft, node: u64) -> Result<(), Un
 }
 
 /// Changes a member's addresses. Its peers use the new one for their next connection.
-async fn update(raft: &Raft, node: u64, peer: Option<String>, api: Option<String>) -> Result<(), Unavailable> {
+async fn update(
+    shared: &Arc<Shared>,
+    raft: &Raft,
+    node: u64,
+    peer: Option<String>,
+    api: Option<String>,
+) -> Result<(), Unavailable> {
     let members: BTreeMap<u64, Member> = {
         let metrics = raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -241,10 +248,24 @@ async fn update(raft: &Raft, node: u64, peer: Option<String>, api: Option<String
         peer: peer.unwrap_or_else(|| known.peer.clone()),
         api: api.unwrap_or_else(|| known.api.clone()),
     };
-    if member == *known {
+    let command = Command::Node(NodeCommand::Update { node, address: address_of(&member) });
+    if member != *known {
+        change_result(raft.change_membership(ChangeMembers::SetNodes(BTreeMap::from([(node, member)])), true).await)?;
+    }
+    if shared.published.newest().state.rules < RULES_7 {
         return Ok(());
     }
-    change_result(raft.change_membership(ChangeMembers::SetNodes(BTreeMap::from([(node, member)])), true).await)
+    // The past and a restore know only the addresses that are in the journal.
+    let deadline = Instant::now() + CHANGE;
+    submit::submit(shared, &system(), None, &command, deadline, SubmitWhen::CatchingUpOrServing).await.map(drop)
+}
+
+fn address_of(member: &Member) -> NodeAddress {
+    NodeAddress {
+        name: member.name.as_str().into(),
+        peer: member.peer.as_str().into(),
+        api: member.api.as_str().into(),
+    }
 }
 
 /// Adds a node that has a valid ticket as a learner.
@@ -252,11 +273,7 @@ pub(in crate::replica) async fn join(shared: &Arc<Shared>, node: u64, secret: &s
     let Some(raft) = shared.raft().filter(|_| shared.leads()) else {
         return PeerReply::NotLeader { leader: shared.leadership.borrow().leader };
     };
-    let address = NodeAddress {
-        name: member.name.as_str().into(),
-        peer: member.peer.as_str().into(),
-        api: member.api.as_str().into(),
-    };
+    let address = address_of(&member);
     let command = Command::Node(NodeCommand::Join(JoinNode { node, hash: sha256(&[secret.as_bytes()]), address }));
     let deadline = Instant::now() + CHANGE;
     let answer = submit::submit(shared, &system(), None, &command, deadline, SubmitWhen::CatchingUpOrServing).await;

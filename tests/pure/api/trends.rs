@@ -76,13 +76,19 @@ async fn changes_are_against_a_week_before_and_never_against_what_is_not_kept() 
         estate.refuses(&format!("usage/changes?{bad}")).await;
     }
 
-    for first in (0..SLAVES_PER_DAY).step_by(1_000) {
+    for first in (0..=SLAVES_PER_DAY).step_by(1_000) {
         let reports: Vec<_> = (first..first + 1_000).map(|number| report(&format!("s{number}"), 1, 1)).collect();
         estate.run(Command::ReportUsage { reports: reports.into() });
     }
     estate.at(9 * DAY);
     assert_eq!(estate.get("usage/days?by=slave").await["kept_from"], "2026-12-01");
     assert_eq!(estate.get("usage/days?by=host").await["kept_from"], "2026-11-22");
+
+    // those that are gone do not count
+    estate.report("new", 7).await;
+    estate.at(10 * DAY);
+    let day = estate.get("usage/days?by=slave&from=2026-12-01&to=2026-12-01").await;
+    assert_eq!(day["days"][0]["rows"], json!([{"name": "new", "used_bytes": 7}]));
 }
 
 #[tokio::test]

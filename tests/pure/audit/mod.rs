@@ -5,7 +5,7 @@ mod signatures;
 mod what_if;
 
 use quartermaster::api::refusal_messages;
-use quartermaster::audit::report::{Report, Scope};
+use quartermaster::audit::report::{Part, Report, Scope};
 use quartermaster::audit::{Invalid, Sign};
 use quartermaster::domain::account::user::UserCommand;
 use quartermaster::domain::command::{Class, Command};
@@ -94,12 +94,31 @@ impl World {
     }
 
     fn true_up(&self, scope: Scope, keys: &Keys) -> Result<Vec<u8>, Invalid> {
+        self.true_up_with(scope, keys, false)
+    }
+
+    fn true_up_with(&self, scope: Scope, keys: &Keys, short_excerpt: bool) -> Result<Vec<u8>, Invalid> {
         let mut report = Report::new(scope, &self.ledger.state, |refusal| {
             let told = refusal_messages::refusal(refusal);
             (told.code, told.message)
-        });
+        })
+        .with_short_excerpt(short_excerpt);
         self.audit_records().try_for_each(|stored| report.add(stored))?;
-        report.finish(&keys.sign)
+        let (signed, mut file) = (report.finish(&keys.sign)?, Vec::new());
+        let records: Vec<Stored> = self.audit_records().cloned().collect();
+        for part in signed.parts {
+            match part {
+                Part::Bytes(bytes) => file.extend(bytes),
+                Part::Lines(mut lines) => {
+                    while let Some(after) = lines.after() {
+                        let rest = &records[records.partition_point(|stored| stored.seq <= after)..];
+                        file.extend_from_slice(lines.write(&rest[..rest.len().min(3)])?.as_bytes());
+                    }
+                }
+            }
+        }
+        assert_eq!(file.len() as u64, signed.bytes);
+        Ok(file)
     }
 }
 

@@ -1,10 +1,11 @@
 //! What signatures and chains prove.
 
+use std::io::Cursor;
 use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quartermaster::audit::report::{Scope, verify};
+use quartermaster::audit::report::{Part, Report, Scope, verify, verify_stream};
 use quartermaster::audit::{Chain, Found, Position};
 use quartermaster::domain::name::{hex, sha256};
 use quartermaster::domain::record::Stored;
@@ -69,6 +70,44 @@ fn no_report_is_signed_over_a_changed_journal() {
     assert!(changed.true_up(changed.everything(), &Keys::new()).is_err());
 }
 
+fn agrees_with(report: &[u8], ca: &str, position: &Position) -> bool {
+    let verified = verify_stream(Cursor::new(report), ca, std::slice::from_ref(position)).expect("it verifies");
+    assert_eq!(verified.sha256, sha256(&[report]));
+    verified.compare(position).is_ok()
+}
+
+#[test]
+fn a_short_excerpt_proves_the_same_rows_but_no_later_position() {
+    let (keys, mut world) = (Keys::new(), dispute(130));
+    let (scope, early) = (world.everything(), Position::of(&world.ledger.state));
+    world.uses("S1", 5, 0);
+    world.days_pass(30);
+    let late = Position::of(&world.ledger.state);
+    let [whole, short] = [false, true].map(|is_short| {
+        let report = world.true_up_with(scope.clone(), &keys, is_short).expect("a report");
+        assert_eq!([&early, &late].map(|position| agrees_with(&report, &keys.ca, position)), [true, !is_short]);
+        verify(&report, &keys.ca).expect("it verifies")
+    });
+    assert_eq!((short.rows_proved, short.rows_signed), (whole.rows_proved, whole.rows_signed));
+    assert_eq!(whole.records_left_out - short.records_left_out, 26, "the last day is final after four of 30");
+}
+
+#[test]
+fn what_a_node_holds_of_a_report_does_not_grow_with_its_records() {
+    let (keys, mut world) = (Keys::new(), dispute(1));
+    let [few, many] = [1_000, 3_000].map(|refusals| {
+        (0..refusals).for_each(|_| world.takes("the-claimant", Some(9)));
+        let mut report = Report::new(world.everything(), &world.ledger.state, |_| ("code", String::new()));
+        world.audit_records().try_for_each(|stored| report.add(stored)).expect("records");
+        let parts = report.finish(&keys.sign).expect("a report").parts;
+        parts.iter().map(|part| if let Part::Bytes(bytes) = part { bytes.len() } else { 0 }).sum::<usize>()
+    });
+    assert!(many < few + 3_000, "{few} and {many} bytes");
+    let report = world.true_up(world.everything(), &keys).expect("a report");
+    assert_eq!(files(&report)["refusals.csv"].lines().count(), 1 + 4_002);
+    assert_eq!(verify(&report, &keys.ca).expect("it verifies").records_shown, 4 + 4_002);
+}
+
 #[test]
 fn a_rewritten_history_verifies_but_not_against_a_position_that_was_kept() {
     let keys = Keys::new();
@@ -76,10 +115,10 @@ fn a_rewritten_history_verifies_but_not_against_a_position_that_was_kept() {
     for (bytes, agrees) in [(130, true), (99, false)] {
         let mut world = dispute(bytes);
         world.days_pass(50);
-        let made = |scope| verify(&world.true_up(scope, &keys).expect("a report"), &keys.ca).expect("it verifies");
-        assert_eq!(made(world.everything()).compare(&kept).is_ok(), agrees);
+        let made = |scope| agrees_with(&world.true_up(scope, &keys).expect("a report"), &keys.ca, &kept);
+        assert_eq!(made(world.everything()), agrees);
         let today = made(Scope { from: world.everything().to, ..world.everything() });
-        assert!(today.compare(&kept).is_err(), "a position outside of the excerpt proves nothing");
+        assert!(!today, "a position outside of the excerpt proves nothing");
     }
 }
 
@@ -162,5 +201,5 @@ fn what_was_signed_once_verifies_for_ever() {
     }
     let [ca, position, report] = paths.map(|path| std::fs::read_to_string(path).expect("a golden file"));
     let position = Position::verify(&position, &ca).expect("the position verifies");
-    assert_eq!(verify(report.as_bytes(), &ca).expect("the report verifies").compare(&position), Ok(()));
+    assert!(agrees_with(report.as_bytes(), &ca, &position));
 }

@@ -2,6 +2,7 @@
 
 use quartermaster::domain::account::user::{TokenKind, UserCommand};
 use quartermaster::domain::checkpoint::{Loader, encode_chunks};
+use quartermaster::domain::cluster::backup::{Backup, BackupCommand};
 use quartermaster::domain::cluster::time::SetTime;
 use quartermaster::domain::command::{Command, IdempotencyKey};
 use quartermaster::domain::ledger::{Ledger, encode_batch};
@@ -40,6 +41,24 @@ fn set(world: &mut World, to: u64, open: u64) -> Outcome {
     let outcome = world.run(world.admin(), Command::SetTime(SetTime { to: Moment(to), calendar }));
     world.now = to;
     outcome
+}
+
+#[test]
+fn no_backup_counts_with_a_future_date() {
+    for (rules, dated) in [(6, None), (NEWEST_RULES, Some(Moment(START + HOUR)))] {
+        let mut world = World::new();
+        world.run(system(), Command::UpgradeRules { rules });
+        world.now += 31 * DAY_MS;
+        let at = Moment(world.now);
+        let backup = Backup { node: 1, began: at, ended: at, seq: 1, bytes: 9, error: "".into(), scheduled: true };
+        world.run(system(), Command::Backup(BackupCommand::End(backup)));
+        world.run(system(), Command::Backup(BackupCommand::Begin { node: 2 }));
+        set(&mut world, START + HOUR, START / DAY_MS + 1);
+        let (backups, stored) = (&world.ledger.state.backups, dated.unwrap_or(at));
+        assert_eq!(backups.last_success(world.ledger.state.now), dated);
+        assert_eq!((backups.running, &backups.kept[..]), (Some((2, stored)), &[(1, stored)][..]));
+        assert_eq!(backups.last_scheduled.as_ref().map(|last| last.began), Some(stored));
+    }
 }
 
 fn token(ttl_ms: u64, hash: u8) -> Command {

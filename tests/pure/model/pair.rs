@@ -49,7 +49,11 @@ impl Pair {
     pub(super) fn new(rules: u32) -> Pair {
         let (Cluster { solo, .. }, keys) = (Cluster::new(), Keys::of("0b7c9a54-3f0e-4b6e-9a51-5a1f6f3c2d10", 2100));
         let mut context = Context::new(Replica::InMemory(solo.clone()), Limits::default());
-        context.prover = Some(keys.sign);
+        let sign = Arc::new(keys.sign);
+        context.prover = Some(Box::new(move |_| {
+            let sign = Arc::clone(&sign);
+            Ok(Box::new(move |bytes| sign(bytes)))
+        }));
         solo.submit(system(), None, Command::UpgradeRules { rules });
         let cluster = Cluster { solo, context: Arc::new(context) };
         let pair = Pair { cluster, model: Model::new(BEGIN), differences: BTreeMap::new(), ca: keys.ca, reports: 0 };

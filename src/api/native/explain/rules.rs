@@ -38,6 +38,7 @@ pub(super) const fn of_command(kind: Kind) -> &'static str {
         Kind::UnlockUser => "Whoever manages users may end a user's lock-outs.",
         Kind::ResetAdmin => "Whoever has the key of the cluster's CA may reset an administrator.",
         Kind::CreateTicket | Kind::RevokeTicket | Kind::JoinNode => "A node joins with a ticket, which is good once.",
+        Kind::UpdateNode => "A member that gets new addresses keeps its id and its data.",
         Kind::RemoveNode => "A node is removed for good, and its id is never used again.",
         Kind::Mark => "All nodes compare their state at a mark.",
         Kind::TakeSeat => "A seat is granted if one is free and the type's rules allow it; else the client may queue.",

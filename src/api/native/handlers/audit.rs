@@ -2,25 +2,29 @@
 
 use std::collections::BTreeSet;
 
-use hyper::StatusCode;
+use bytes::Bytes;
+use futures_util::stream;
+use tokio::sync::mpsc;
 
 use super::{Call, Result, date};
 use crate::api::error::{ApiError, BadRequest};
 use crate::api::native::schema;
 use crate::api::reply::Reply;
 use crate::api::{Context, refusal_messages};
-use crate::audit::report::{DAYS, Report, Scope};
+use crate::audit::report::{DAYS, Part, Report, Scope};
 use crate::audit::{Chain, Position, Sign};
 use crate::domain::name::{Name, hex};
-use crate::replica::Unavailable;
+use crate::replica::{Page, Replica, Unavailable};
 
 /// How many days before its last one a report begins by default.
 const YEAR: u32 = 364;
+/// How many records go into one piece of a report.
+const PIECE_RECORDS: usize = 1_000;
 
 pub(in crate::api::native) fn checkpoint(call: &Call) -> Result {
     let position = Position::of(&call.view().state);
     Ok(Reply::ok(&schema::SignedPosition {
-        text: position.sign(signer(&call.cx)?).map_err(failed)?,
+        text: position.sign(&*signer(&call.cx, position.time.seconds())?).map_err(failed)?,
         cluster_id: position.cluster.to_string(),
         seq: position.seq,
         time: position.time.to_string(),
@@ -44,17 +48,49 @@ pub(in crate::api::native) async fn true_up(call: &mut Call) -> Result {
     let scope = scope(call)?;
     let file = format!("attachment; filename=\"true-up-{}-{}.tar\"", scope.from, scope.to);
     let last = call.view().state.heads.seq;
+    let is_short = call.head.flag("short_excerpt")?;
+    let sign = signer(&call.cx, call.view().state.now.seconds())?;
     let report = Report::new(scope, &call.view().state, |refusal| {
         let told = refusal_messages::refusal(refusal);
         (told.code, told.message)
-    });
+    })
+    .with_short_excerpt(is_short);
     call.view = None;
     let _turn = call.cx.audit_turn.lock().await;
     let report = call.cx.replica.fold_audit(last, Box::new(report), |report, stored| report.add(stored)).await?;
-    let context = call.cx.clone();
-    let signed = tokio::task::spawn_blocking(move || report.finish(signer(&context)?).map_err(failed));
-    let bytes = signed.await.map_err(failed)??;
-    Ok(Reply::of(StatusCode::OK, "application/x-tar", bytes).with("content-disposition", &file))
+    let signed = tokio::task::spawn_blocking(move || report.finish(&*sign)).await.map_err(failed)?.map_err(failed)?;
+    let ((sender, mut pieces), replica) = (mpsc::channel(1), call.cx.replica.clone());
+    tokio::spawn(async move {
+        if let Err(error) = send(&replica, signed.parts, &sender).await {
+            tracing::warn!(%error, "a report was not sent completely");
+            drop(sender.send(Err(error.to_string())).await);
+        }
+    });
+    let reply = Reply::pieces("application/x-tar", Box::pin(stream::poll_fn(move |cx| pieces.poll_recv(cx))));
+    Ok(reply.with("content-length", &signed.bytes.to_string()).with("content-disposition", &file))
+}
+
+/// Sends a report as fast as its client reads, or until that is gone.
+async fn send(
+    replica: &Replica,
+    parts: Vec<Part>,
+    to: &mpsc::Sender<std::result::Result<Bytes, String>>,
+) -> std::result::Result<(), Unavailable> {
+    for part in parts {
+        match part {
+            Part::Bytes(bytes) => drop(to.send(Ok(bytes.into())).await),
+            Part::Lines(mut lines) => {
+                while let Some(after) = lines.after().filter(|_| !to.is_closed()) {
+                    let (page, _) = replica.audit_records(Page { after, limit: PIECE_RECORDS }).await?;
+                    let text = lines.write(&page).map_err(|why| Unavailable::NotServing(why.to_string()))?;
+                    if !text.is_empty() {
+                        drop(to.send(Ok(text.into())).await);
+                    }
+                }
+            }
+        }
+    }
+    Ok(())
 }
 
 fn scope(call: &Call) -> Result<Scope> {
@@ -77,11 +113,12 @@ fn scope(call: &Call) -> Result<Scope> {
     Ok(Scope { from, to, people: (is_anonymous || !people.is_empty()).then_some(people) })
 }
 
-fn signer(context: &Context) -> Result<&Sign> {
-    let keyless = || Unavailable::Membership("this node has no certificate to sign with".to_owned()).into();
-    context.prover.as_deref().ok_or_else(keyless)
+/// The node's key, for a statement of this time in seconds since 1970.
+pub(super) fn signer(context: &Context, at: u64) -> Result<Box<Sign>> {
+    let keyless = || Unavailable::Membership("this node has no certificate to sign with".to_owned());
+    context.prover.as_deref().ok_or_else(keyless)?(at).map_err(failed)
 }
 
-fn failed(why: impl ToString) -> ApiError {
+pub(super) fn failed(why: impl ToString) -> ApiError {
     Unavailable::NotServing(why.to_string()).into()
 }

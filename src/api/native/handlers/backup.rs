@@ -6,6 +6,7 @@ use bytes::{Bytes, BytesMut};
 use futures_util::stream;
 use tokio::sync::mpsc;
 
+use super::audit::{failed, signer};
 use super::{Call, Result, done};
 use crate::api::error::ApiError;
 use crate::api::native::schema::{self, moment};
@@ -18,7 +19,6 @@ use crate::domain::cluster::backup::{Backup, BackupCommand};
 use crate::domain::command::Command;
 use crate::domain::origin::ORIGINS;
 use crate::domain::refusal::Refusal;
-use crate::replica::Unavailable;
 
 /// How many bytes are sent at a time.
 const PIECE_BYTES: usize = 256 << 10;
@@ -65,17 +65,17 @@ pub(in crate::api::native) async fn get(call: &mut Call) -> Result {
         return Err(ApiError::Refused(Refusal::NotAllowed { needs }));
     }
     let head = Head::new(state, call.cx.replica.status().node);
+    let sign = signer(&call.cx, head.made)?;
     // not held while the files are copied: state that changes would have to be copied, too
     call.view = None;
     let files = call.cx.replica.backup().await?;
     let head = head.at(files.seq, &files.digest);
-    let bytes = size_of(files.dir()).map_err(|error| Unavailable::NotServing(error.to_string()))?;
+    let measured = tokio::task::spawn_blocking(move || size_of(files.dir()).map(|bytes| (files, bytes)));
+    let (files, bytes) = measured.await.map_err(failed)?.map_err(failed)?;
     let (pieces, waiting) = mpsc::channel(PIECES_WAITING);
-    let context = call.cx.clone();
     tokio::task::spawn_blocking(move || {
         let sender = Sender { pieces: pieces.clone(), next: BytesMut::with_capacity(2 * PIECE_BYTES) };
-        let Some(sign) = &context.prover else { return };
-        if let Err(error) = write(&head, files.dir(), sign, sender) {
+        if let Err(error) = write(&head, files.dir(), &*sign, sender) {
             tracing::warn!(%error, "a backup was not sent completely");
             // ends the connection, so that the client knows
             drop(pieces.blocking_send(Err(error.to_string())));

@@ -333,6 +333,10 @@ pub(in crate::api::native) async fn claim(call: &mut Call) -> Result {
 pub(in crate::api::native) async fn borrow(call: &mut Call) -> Result {
     let id = call.number()?;
     let (request, body) = call.json::<schema::BorrowRequest>().await?;
+    if let Some(prover) = &call.cx.prover {
+        // no seat is borrowed that could get no proof
+        prover(call.view().state.now.seconds()).map(drop).map_err(Unavailable::NotServing)?;
+    }
     let answer = call.submit(Command::Seat(SeatCommand::Borrow { id, for_ms: request.for_ms }), &body).await?;
     let state = &answer.view.state;
     let session = state.seats.sessions.get(&id).ok_or(ApiError::Refused(Refusal::SeatEnded { id }))?;
