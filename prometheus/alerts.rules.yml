@@ -248,6 +248,19 @@ groups:
         annotations:
           summary: "99th percentile of log fsync on {{ $labels.instance }} is {{ $value | humanizeDuration }}"
           runbook_url: docs/monitoring.md#fsyncslow
+      - alert: DiskHangs
+        expr: quartermaster_log_fsync_pending_seconds >= 2
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "A sync of the log on {{ $labels.instance }} has been waiting for {{ $value | humanizeDuration }}"
+          runbook_url: docs/monitoring.md#diskhangs
+      - alert: FilesDamaged
+        expr: quartermaster_db_damaged_files > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has damaged files: {{ $value }}"
+          runbook_url: docs/monitoring.md#filesdamaged
       # The forecast needs an hour of data: a node writes much right after its start.
       - alert: DiskFillsUp
         expr: quartermaster_data_dir_free_bytes and (quartermaster_data_dir_free_bytes < 2^30 or quartermaster_data_dir_free_bytes / quartermaster_data_dir_total_bytes < 0.1 or quartermaster_data_dir_free_bytes / quartermaster_data_dir_total_bytes < 0.4 and predict_linear(quartermaster_data_dir_free_bytes[4h], 24 * 3600) < 0 and quartermaster_data_dir_free_bytes offset 1h)

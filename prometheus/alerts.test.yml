@@ -596,6 +596,26 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, instance: n1 }
             exp_annotations: { summary: 99th percentile of log fsync on n1 is 1.985s, runbook_url: docs/monitoring.md#fsyncslow }
+  # n1's disk hangs from the start, n2's is slow, and n3's hangs once. n2 finds a damaged file after five minutes.
+  - name: hanging disks and damaged files
+    interval: 1m
+    input_series:
+      - { series: 'quartermaster_log_fsync_pending_seconds{job="quartermaster",cluster="c1",instance="n1"}', values: '0+60x10' }
+      - { series: 'quartermaster_log_fsync_pending_seconds{job="quartermaster",cluster="c1",instance="n2"}', values: '0.5x10' }
+      - { series: 'quartermaster_log_fsync_pending_seconds{job="quartermaster",cluster="c1",instance="n3"}', values: '0x4 9 0x5' }
+      - { series: 'quartermaster_db_damaged_files{job="quartermaster",cluster="c1",instance="n1"}', values: '0x10' }
+      - { series: 'quartermaster_db_damaged_files{job="quartermaster",cluster="c1",instance="n2"}', values: '0x4 1x5' }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: DiskHangs
+        exp_alerts:
+          - exp_labels: { severity: critical, job: quartermaster, cluster: c1, instance: n1 }
+            exp_annotations: { summary: A sync of the log on n1 has been waiting for 5m 0s, runbook_url: docs/monitoring.md#diskhangs }
+      - eval_time: 5m
+        alertname: FilesDamaged
+        exp_alerts:
+          - exp_labels: { severity: critical, job: quartermaster, cluster: c1, instance: n2 }
+            exp_annotations: { summary: "n2 has damaged files: 1", runbook_url: docs/monitoring.md#filesdamaged }
   # All disks have 100 GiB, but n3's has 4 GiB. n1 has plenty left, n2 less than a tenth, n3 less than 1 GiB.
   - name: free space
     interval: 1m

@@ -12,23 +12,40 @@ const MAX_LAG: u64 = 10_000;
 pub(crate) struct Voters {
     pub(crate) all: usize,
     pub(crate) up: usize,
+    /// Those that are up and acknowledge writes.
+    working: usize,
 }
 
 impl Voters {
     pub(crate) fn of(cluster: &Value) -> Voters {
         let voters =
             || cluster["members"].as_array().into_iter().flatten().filter(|member| member["role"] != "learner");
-        Voters { all: voters().count(), up: voters().filter(|member| is_up(member)).count() }
+        let up = || voters().filter(|member| is_up(member));
+        let working = up().filter(|member| why_not_working(member).is_none()).count();
+        Voters { all: voters().count(), up: up().count(), working }
     }
 
     /// How many more may fail while a majority stays.
     pub(crate) const fn can_lose(&self) -> usize {
-        self.up.saturating_sub(self.all / 2 + 1)
+        self.working.saturating_sub(self.all / 2 + 1)
     }
 }
 
 pub(crate) fn is_up(member: &Value) -> bool {
     !member["applied_seq"].is_null() && member["down_since"].is_null()
+}
+
+/// Why a member that responds does not acknowledge writes. What it does not tell does not count against it.
+fn why_not_working(member: &Value) -> Option<String> {
+    let name = member["name"].as_str().unwrap_or("?");
+    if let Some(ms) = member["disk_hangs_ms"].as_u64() {
+        return Some(format!("the disk of node {name} has been hanging for {}", rough_span(ms / 1_000)));
+    }
+    if let Some(error) = member["snapshot_error"].as_str() {
+        return Some(format!("node {name} needs a snapshot and does not get it: {error}"));
+    }
+    (member["takes_writes"] == false)
+        .then(|| format!("node {name} takes no writes: it is cut off from the leader, or behind"))
 }
 
 /// Why the last backup failed, if it did.
@@ -56,6 +73,15 @@ pub(crate) fn problems(cluster: &Value) -> Vec<String> {
             problems.push(format!("node {name} is down since {since}"));
             continue;
         }
+        if let Some(files) = member["damaged_files"].as_array() {
+            let files = files.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(", ");
+            problems.push(format!("node {name} has damaged files ({files}): replace it"));
+        }
+        // Without a quorum no node takes writes, which the first problem says.
+        let is_said = member["takes_writes"] == false
+            && !cluster["quorum_lost_ms"].is_null()
+            && member["disk_hangs_ms"].is_null();
+        problems.extend(why_not_working(member).filter(|_| !is_said));
         match member["applied_seq"].as_u64() {
             None => problems.push(format!("node {name} does not respond")),
             Some(seq) if applied - seq > MAX_LAG => {
@@ -110,6 +136,28 @@ mod tests {
     fn cluster(newest: [Option<u32>; 2]) -> Value {
         let member = |(id, newest)| json!({"id": id, "name": format!("n{id}"), "newest_rules": newest});
         json!({"rules": 5, "members": newest.into_iter().enumerate().map(member).collect::<Vec<_>>()})
+    }
+
+    #[test]
+    fn only_voters_that_acknowledge_writes_can_be_lost() {
+        let with = |more: Value| {
+            let member = |id: u64| json!({"id": id, "name": format!("n{id}"), "role": "follower", "applied_seq": 7});
+            let mut third = member(3);
+            third.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+            let cluster = json!({"leader": 1, "members": [member(1), member(2), third]});
+            (Voters::of(&cluster).can_lose(), problems(&cluster).join("; "))
+        };
+        assert_eq!(with(json!({})), (1, String::new()), "a released node tells nothing");
+        assert_eq!(with(json!({"takes_writes": true, "sync_us": 500_000})), (1, String::new()));
+        for (fault, can_lose, words) in [
+            (json!({"disk_hangs_ms": 2_500}), 0, "the disk of node n3 has been hanging"),
+            (json!({"takes_writes": false}), 0, "node n3 takes no writes"),
+            (json!({"snapshot_error": "it has too many files"}), 0, "does not get it: it has too many files"),
+            (json!({"damaged_files": ["000007.sst"]}), 1, "node n3 has damaged files (000007.sst)"),
+        ] {
+            let found = with(fault);
+            assert!(found.0 == can_lose && found.1.contains(words), "{found:?}");
+        }
     }
 
     #[test]

@@ -91,8 +91,12 @@ names! {
     CLOCKS_AGREE = "quartermaster_clocks_agree";
     CLUSTER_TIME_AHEAD = "quartermaster_cluster_time_ahead_seconds";
     LOG_FSYNC = "quartermaster_log_fsync_duration_seconds";
+    LOG_FSYNC_PENDING = "quartermaster_log_fsync_pending_seconds";
     LOG_APPEND_BYTES = "quartermaster_log_append_bytes_total";
     DB_SIZE = "quartermaster_db_size_bytes";
+    DB_TABLES = "quartermaster_db_tables";
+    DB_FLUSH = "quartermaster_db_flush_duration_seconds";
+    DB_DAMAGED_FILES = "quartermaster_db_damaged_files";
     DB_PENDING_COMPACTION = "quartermaster_db_pending_compaction_bytes";
     DB_WRITE_STALL = "quartermaster_db_write_stall";
     DATA_DIR_SIZE = "quartermaster_data_dir_size_bytes";
@@ -262,8 +266,12 @@ pub const ALL: &[Metric] = &[
     recorded(CLOCK_SKEW, Gauge, "The largest difference between another node's wall clock and this one's."),
     scraped(CLOCKS_AGREE, "Whether the wall clocks of a majority of voters agree within a minute.", &[]),
     recorded(LOG_FSYNC, Histogram, "How long one sync of the log took."),
+    recorded(LOG_FSYNC_PENDING, Gauge, "How long the sync of the log that is under way has taken."),
     recorded(LOG_APPEND_BYTES, Counter, "Bytes appended to the log."),
     recorded(DB_SIZE, Gauge, "Bytes of a database's live files.").labelled(&["db"], &[]),
+    recorded(DB_TABLES, Gauge, "Table files of a database.").labelled(&["db"], &[]),
+    recorded(DB_FLUSH, Histogram, "How long one flush of the journal took."),
+    recorded(DB_DAMAGED_FILES, Gauge, "Files of the journal and checkpoints that are known to be damaged."),
     recorded(DB_PENDING_COMPACTION, Gauge, "Bytes that compaction still has to rewrite.").labelled(&["db"], &[]),
     recorded(DB_WRITE_STALL, Gauge, "Whether a database holds its writers back.").labelled(&["db"], &[]),
     recorded(DATA_DIR_SIZE, Gauge, "Bytes in the data directory."),

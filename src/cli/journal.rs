@@ -77,7 +77,7 @@ pub(super) enum JournalCommand {
         /// Its position
         seq: u64,
     },
-    /// Check that all nodes have the same journal, or recompute the hash chains of a stopped node (offline)
+    /// Check that all nodes have the same journal and no damaged file, or recompute the hash chains of a stopped node (offline)
     Verify {
         /// A stopped node's data directory
         #[arg(long, value_name = "DIR")]
@@ -148,7 +148,7 @@ impl JournalCommand {
                 let record = client.send(Request::get(["journal".to_owned(), seq.to_string()])).await?.json()?;
                 context.out.text(&format!("{record:#}\n"))
             }
-            JournalCommand::Verify { .. } => compare(context, &client).await,
+            JournalCommand::Verify { .. } => super::compare::run(context, &client).await,
             JournalCommand::Checkpoint => super::position::print(context, &client).await,
         }
     }
@@ -216,36 +216,6 @@ fn record_row(record: &Value, with_header: bool) -> String {
     let head =
         if with_header { row(COLUMNS.iter().map(|(head, ..)| (*head).to_owned()).collect()) } else { String::new() };
     head + &row(COLUMNS.iter().map(|(_, at, kind)| print::cell(record.pointer(at), *kind)).collect())
-}
-
-/// Compares the digests of all members at the newest position that all of them have.
-async fn compare(context: &Context, client: &Client) -> Result<(), Failure> {
-    let cluster = client.send(Request::get(["cluster"])).await?.json()?;
-    let members = cluster["members"].as_array().cloned().unwrap_or_default();
-    let positions: Option<Vec<u64>> = members.iter().map(|member| member["applied_seq"].as_u64()).collect();
-    let Some(seq) = positions.and_then(|positions| positions.into_iter().min()) else {
-        return Err(Failure::unhealthy("not every node responds").hint("see quartermaster cluster status"));
-    };
-    let mut nodes = Vec::new();
-    for member in &members {
-        let api = member["api"].as_str().unwrap_or_default();
-        let request = Request::get(["journal", "digest"]).query("seq", seq).query("consistency", "stale");
-        let response = client.only(api)?.send(request).await?.json()?;
-        nodes.push(json!({ "node": member["id"], "name": member["name"], "digest": response["digest"] }));
-    }
-    let same = nodes.windows(2).all(|pair| pair[0]["digest"] == pair[1]["digest"]);
-    let verdict = json!({ "seq": seq, "same": same, "nodes": nodes });
-    const NODES: [Field; 3] =
-        [("ID", "/node", Kind::Plain), ("NAME", "/name", Kind::Plain), ("DIGEST", "/digest", Kind::Plain)];
-    let summary = if same { "all nodes have the same journal" } else { "the nodes' journals differ" };
-    context.out.either(&verdict, || {
-        if context.out.is_csv() {
-            csv::csv(&nodes, &NODES)
-        } else {
-            format!("{}{summary} up to record {seq}\n", print::table(&nodes, &NODES))
-        }
-    })?;
-    if same { Ok(()) } else { Err(Failure::unhealthy(summary)) }
 }
 
 /// Recomputes both hash chains of a stopped node's journal.

@@ -7,6 +7,7 @@ mod backup;
 mod bench;
 mod changes;
 mod cluster;
+mod compare;
 mod connect;
 mod csv;
 mod download;

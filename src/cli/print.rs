@@ -37,6 +37,8 @@ pub(super) enum Kind {
     Quota,
     /// A time span in milliseconds, shown as the commands read it.
     Span,
+    /// A short time in microseconds, shown in milliseconds.
+    Micros,
     /// A content hash, of which only the beginning is shown.
     Short,
     /// A list or an object, of which only the number of entries is shown.
@@ -168,6 +170,7 @@ pub(super) fn cell(value: Option<&Value>, kind: Kind) -> String {
             number.as_u64().map_or_else(|| number.to_string(), quantity::human)
         }
         (Kind::Span, Value::Number(number)) => number.as_u64().map_or_else(|| number.to_string(), span::span),
+        (Kind::Micros, Value::Number(number)) => format!("{:.1} ms", number.as_f64().unwrap_or_default() / 1_000.0),
         (Kind::Short, Value::String(text)) => text.chars().take(HASH_DIGITS).collect(),
         (_, Value::Null) => "-".to_owned(),
         (_, Value::String(text)) if text.is_empty() => "-".to_owned(),

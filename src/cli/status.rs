@@ -119,6 +119,7 @@ fn status_text(status: &Value) -> String {
     lines.extend(forecast.iter().take(FORECASTS).map(|item| ("Forecast", cell(item.get("text"), Kind::Plain))));
     lines.extend((forecast.len() > FORECASTS).then(|| ("Forecast", "-o json shows what runs out later".to_owned())));
     lines.extend(members.iter().filter_map(ending_certificates).map(|line| ("Certificates", line)));
+    lines.extend(members.iter().filter_map(short_past).map(|line| ("Past", line)));
     if let Some(next) = next_upgrade_step(cluster) {
         lines.push(("Upgrade", next));
     }
@@ -126,7 +127,7 @@ fn status_text(status: &Value) -> String {
         lines.push(("Notice", cell(Some(notice), Kind::Plain)));
     }
     for problem in status["troubles"].as_array().map(Vec::as_slice).unwrap_or_default() {
-        lines.push(("Problem", text(problem)));
+        lines.push(("Problem", cell(Some(problem), Kind::Plain)));
     }
     lines.into_iter().map(|(head, line)| format!("{head:12}  {line}\n")).collect()
 }
@@ -141,6 +142,18 @@ fn backup(backups: &Value) -> String {
         Some(error) => format!("{good}; the last one failed: {error}"),
         None => good,
     }
+}
+
+/// That a member keeps fewer days than is set, and what takes the room.
+fn short_past(member: &Value) -> Option<String> {
+    let past = member.get("short_past")?;
+    let [audit, limit] = ["audit_bytes", "retention_bytes"].map(|field| cell(past.get(field), Kind::Bytes));
+    Some(format!(
+        "{} keeps only {} of {} days; audit records take {audit} of the {limit} that --retention-bytes allows",
+        cell(member.get("name"), Kind::Plain),
+        past["days"],
+        past["retention_days"]
+    ))
 }
 
 /// That a member's certificates end soon, and how to renew them.
@@ -174,6 +187,14 @@ mod tests {
             "{soon}"
         );
         assert!(ending_certificates(&member(-2)).expect("a line").contains("have ended"));
+    }
+
+    #[test]
+    fn a_past_that_is_shorter_than_set_is_shown() {
+        let past = json!({"days": 0, "retention_days": 35, "audit_bytes": 89 << 20, "retention_bytes": 64 << 20});
+        let line = short_past(&json!({"name": "n1", "short_past": past})).expect("a line");
+        assert!(line.starts_with("n1 keeps only 0 of 35 days; audit records take 89 MB of the 64 MB"), "{line}");
+        assert_eq!(short_past(&json!({"name": "n1"})), None);
     }
 
     #[test]

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use ::metrics::{counter, gauge};
+use tokio::task::JoinHandle;
 
 use crate::metrics::{self, value};
 use crate::replica::{Replica, Stats};
@@ -16,7 +17,7 @@ const DISK_ROUNDS: u32 = 15;
 
 /// Updates the metrics until the task is aborted.
 pub(super) async fn run(replica: Replica, data_dir: std::path::PathBuf) {
-    let mut leader = None;
+    let (mut leader, mut measuring) = (None, None);
     for round in 0_u32.. {
         if let Some(stats) = replica.stats() {
             carry(&stats);
@@ -27,8 +28,10 @@ pub(super) async fn run(replica: Replica, data_dir: std::path::PathBuf) {
             counter!(metrics::RAFT_LEADER_CHANGES).increment(u64::from(leader.is_some()));
             leader = now;
         }
-        if round % DISK_ROUNDS == 0 {
-            disk(&data_dir);
+        if round % DISK_ROUNDS == 0 && measuring.as_ref().is_none_or(JoinHandle::is_finished) {
+            // In another thread, and not awaited: the disk may hang, or have very many files.
+            let data_dir = data_dir.clone();
+            measuring = Some(tokio::task::spawn_blocking(move || disk(&data_dir)));
         }
         tokio::time::sleep(EVERY).await;
     }
@@ -45,6 +48,8 @@ fn carry(stats: &Stats) {
     let ack = if stats.is_leader { stats.age.as_secs_f64() } else { 0.0 };
     gauge!(metrics::RAFT_QUORUM_ACK_AGE).set(ack);
     gauge!(metrics::STATE_DIFFERS).set(f64::from(u8::from(stats.state_differs)));
+    gauge!(metrics::DB_DAMAGED_FILES).set(value(stats.damaged_files));
+    gauge!(metrics::LOG_FSYNC_PENDING).set(stats.pending_sync.as_secs_f64());
     gauge!(metrics::CLUSTER_TIME_AHEAD).set(-seconds(stats.clock_behind_ms));
     gauge!(metrics::CLOCK_SKEW).set(Duration::from_millis(stats.clock_skew_ms).as_secs_f64());
     counter!(metrics::RAFT_PROPOSALS, "result" => "applied").absolute(stats.committed_intents);
@@ -68,6 +73,7 @@ fn seconds(ms: i64) -> f64 {
 
 fn database(name: &'static str, sizes: &Sizes) {
     gauge!(metrics::DB_SIZE, "db" => name).set(value(sizes.tables + sizes.memory));
+    gauge!(metrics::DB_TABLES, "db" => name).set(value(sizes.files));
     gauge!(metrics::DB_PENDING_COMPACTION, "db" => name).set(value(sizes.compaction));
     gauge!(metrics::DB_WRITE_STALL, "db" => name).set(value(sizes.stopped));
 }

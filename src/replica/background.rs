@@ -36,6 +36,8 @@ const DIGEST_INTERVAL: Duration = Duration::from_secs(3_600);
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often expired bulk records are looked for.
 const SWEEP: Duration = Duration::from_secs(60);
+/// The most log entries that a purge leaves. Those of an idle cluster are so small that their bytes would fill months.
+const KEEP_ENTRIES: u64 = 500_000;
 /// How long a snapshot may take before the purge that depends on it is postponed.
 const SNAPSHOT: Duration = Duration::from_secs(300);
 
@@ -176,8 +178,13 @@ pub(super) async fn poll_peers(shared: Arc<Shared>) {
                 let reply = shared.peers.call(node, PeerCall::Status, Instant::now() + STATUS_INTERVAL).await;
                 if let Ok(PeerReply::Status(status)) = reply {
                     shared.state_digests.compare(node, &status.states);
-                    let build = shared.peers.build(node, Instant::now() + STATUS_INTERVAL).await;
-                    shared.peer_statuses.update(node, status, build, own_seq);
+                    let deadline = Instant::now() + STATUS_INTERVAL;
+                    let (build, health) = tokio::join!(
+                        shared.peers.build(node, deadline),
+                        shared.peers.call(node, PeerCall::Health, deadline)
+                    );
+                    let health = if let Ok(PeerReply::Health(health)) = health { Some(health) } else { None };
+                    shared.peer_statuses.update(node, status, build, health, own_seq);
                 }
             }
         });
@@ -213,16 +220,16 @@ async fn give_up_unreachable_leadership(shared: &Shared) {
     }
 }
 
-/// When the log holds twice the bytes to keep: makes a new snapshot and purges the log up to it, except for the newest
+/// When the log holds twice the bytes or entries to keep: makes a new snapshot and purges the log up to it, except for the newest
 /// entries, which lagging followers may still need.
 pub(super) async fn purge(shared: Arc<Shared>, raft: Raft, log: LogHandle, keep: u64) {
     loop {
         sleep(POLL_INTERVAL).await;
         let live = log.live_bytes();
-        if live <= keep.saturating_mul(2) {
-            continue;
-        }
-        let Some(upto) = shared.counters.purge_to(keep, live) else { continue };
+        let (purged, applied) = (log.purged().map_or(0, |log| log.index), *shared.published.applied().borrow());
+        let by_bytes = (live > keep.saturating_mul(2)).then(|| shared.counters.purge_to(keep, live)).flatten();
+        let by_number = (applied > purged + 2 * KEEP_ENTRIES).then(|| applied - KEEP_ENTRIES);
+        let Some(upto) = by_bytes.max(by_number) else { continue };
         if !renew_snapshot(&shared, &raft).await {
             continue;
         }
@@ -259,13 +266,15 @@ async fn wait_until_snapshot_known(raft: &Raft, shared: &Shared) -> bool {
     timeout(SNAPSHOT, known).await.is_ok()
 }
 
-/// Drops bulk records, whole days at a time, when they are too old or take too much space. Frees past states, too.
+/// Drops bulk records, whole days at a time, when they are too old or take too much space. Frees past states and the
+/// newest snapshot, too.
 pub(super) async fn sweep(shared: Arc<Shared>) {
     loop {
         sleep(SWEEP).await;
         let swept = Arc::clone(&shared);
         let done = tokio::task::spawn_blocking(move || {
             swept.past.free_unused();
+            swept.snapshots.release();
             super::apply::retention::sweep(&swept)
         });
         if let Ok(Err(error)) = done.await {

@@ -63,6 +63,12 @@ impl Default for Counters {
 }
 
 impl Counters {
+    /// The counters of a node that has replayed so many journal rows at its start.
+    #[must_use]
+    pub(super) fn after_replay(rows: u64) -> Counters {
+        Counters { replayed: AtomicU64::new(rows), ..Counters::default() }
+    }
+
     /// Counts an apply that ended at log index `index`.
     pub(super) fn applied(&self, records: usize, index: u64, log_bytes: u64) {
         self.records.fetch_add(records as u64, Ordering::Relaxed);

@@ -10,6 +10,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
+use super::apply::upkeep;
 use super::backup::{self, BackupFiles};
 use super::cluster::clock::wall;
 use super::cluster::{members, time};
@@ -21,13 +22,14 @@ use super::shared::Shared;
 use super::start::{self, Options, Running};
 use super::stats::Stats;
 use super::write::submit;
-use super::{Answer, Consistency, MemberStatus, Page, PageBack, Status, Unavailable, View, stats};
+use super::{Answer, Consistency, MemberStatus, NodeHealth, Page, PageBack, Status, Unavailable, View, stats};
 use crate::domain::account::user::Actor;
 use crate::domain::cluster::time::SetTime;
 use crate::domain::command::{Command, IdempotencyKey};
 use crate::domain::name::Hash;
 use crate::domain::origin::Origin;
 use crate::domain::record::Stored;
+use crate::store::{Damage, Scrubbed};
 
 /// The most records in one page: a page is held in memory.
 const PAGE_RECORDS: usize = 10_000;
@@ -265,6 +267,14 @@ impl Cluster {
         blocking(move || shared.journal.audit_page(page.after, page.limit.min(PAGE_RECORDS))).await
     }
 
+    /// See [`super::Replica::scrub`].
+    ///
+    /// # Errors
+    /// When the files cannot be read.
+    pub async fn scrub(&self, from: u64) -> Result<(Scrubbed, Damage), Unavailable> {
+        upkeep::scrub(self.readable()?, from).await.map_err(|error| Unavailable::NotServing(error.to_string()))
+    }
+
     /// See [`super::Replica::backup`].
     ///
     /// # Errors
@@ -349,6 +359,7 @@ fn roles(shared: &Shared, leader: Option<u64>, applied_seq: u64) -> Vec<MemberSt
     };
     let voters: Vec<u64> = membership.voter_ids().collect();
     let furthest_peer = shared.peer_statuses.furthest();
+    let traffic = shared.peers.traffic();
     let member = |(&id, member): (&u64, &super::types::Member)| {
         let last_status = shared.peer_statuses.get(id);
         let own = id == shared.node;
@@ -383,6 +394,10 @@ fn roles(shared: &Shared, leader: Option<u64>, applied_seq: u64) -> Vec<MemberSt
                 .filter(|ms| !own && *ms > DOWN_MS)
                 .map(|ms| wall().minus_ms(ms)),
             clock_ahead_ms: time::clock_ahead_ms(shared, id),
+            round_trip: (traffic.get(&id).and_then(|traffic| traffic.round_trip_us))
+                .filter(|_| shared.peer_statuses.is_live(id))
+                .map(Duration::from_micros),
+            health: if own { Some(NodeHealth::own(shared)) } else { shared.peer_statuses.health(id) },
             build: if own { Some(shared.build()) } else { last_status.and_then(|heard| heard.build) },
         }
     };

@@ -171,6 +171,8 @@ impl InMemory {
             applied_seq: state.heads.seq,
             digest: state.journal_digest(),
             members: vec![MemberStatus {
+                round_trip: None,
+                health: None,
                 id: 1,
                 member,
                 role: "leader",

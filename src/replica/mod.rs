@@ -9,6 +9,7 @@ mod cluster;
 mod counters;
 mod founding;
 mod handle;
+mod health;
 pub mod in_memory;
 mod joint;
 pub mod log;
@@ -27,11 +28,15 @@ pub mod types;
 mod write;
 
 #[cfg(test)]
+mod age_test;
+#[cfg(test)]
 mod cluster_test;
 #[cfg(test)]
 mod durability_test;
 #[cfg(test)]
 mod fixture_test;
+#[cfg(test)]
+mod health_test;
 #[cfg(test)]
 mod released_test;
 
@@ -40,6 +45,7 @@ pub use backup::BackupFiles;
 pub use cluster::calendar::next_calendar;
 pub use cluster::zone::{is_zone, zone_or_utc};
 pub use handle::Cluster;
+pub use health::{NodeHealth, ShortPast};
 pub use phase::Phase;
 pub use read::published_state::Readers;
 pub use start::{CannotStart, Options, RulesObserver, create};
@@ -70,6 +76,7 @@ use crate::domain::record::{Outcome, Record, Stored};
 use crate::domain::state::State;
 use crate::domain::time::{Moment, Stamp};
 use crate::projection::usage::UsageHistory;
+use crate::store::{Damage, Scrubbed};
 
 /// The result of a submitted command. This node has applied it.
 #[derive(Debug, Clone)]
@@ -329,6 +336,18 @@ impl Replica {
         match self {
             Replica::InMemory(solo) => Ok(solo.digest_at(seq)),
             Replica::Cluster(cluster) => cluster.digest_at(seq).await,
+        }
+    }
+
+    /// Verifies the checksums of this node's next files, from a position of the journal on. Also returns all damage
+    /// that the node knows of.
+    ///
+    /// # Errors
+    /// When the files cannot be read for another reason than damage.
+    pub async fn scrub(&self, from: u64) -> Result<(Scrubbed, Damage), Unavailable> {
+        match self {
+            Replica::InMemory(_) => Ok((Scrubbed { bytes: 0, next: None }, Damage::new())),
+            Replica::Cluster(cluster) => cluster.scrub(from).await,
         }
     }
 

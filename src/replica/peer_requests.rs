@@ -6,8 +6,10 @@ use futures_util::StreamExt;
 use openraft::base::BoxStream;
 
 use super::Unavailable;
+use super::apply::snapshot;
 use super::cluster::clock;
 use super::cluster::{members, settle};
+use super::health::NodeHealth;
 use super::log::LogHandle;
 use super::peers::messages::{
     AppendRequest, AppendResult, LeaderId, PeerCall, PeerReply, PeerStatus, Purpose, SnapshotMeta, SnapshotResponse,
@@ -16,7 +18,7 @@ use super::peers::messages::{
 use super::peers::{RequestHandler, Stopped};
 use super::read::leadership;
 use super::shared::{Raft, Shared};
-use super::types::SnapshotFiles;
+use super::types::{OwnedDir, SnapshotFiles};
 use super::write::batcher::Attempt;
 use openraft::alias::SnapshotOf;
 
@@ -139,8 +141,18 @@ impl RequestHandler for PeerRequests {
         meta: SnapshotMeta,
         files: SnapshotFiles,
     ) -> Result<SnapshotResponse, Stopped> {
+        let dir = files.dir.clone();
+        if let Err(reason) = snapshot::verify(dir.clone()).await {
+            tracing::warn!(reason, "a snapshot is refused");
+            drop(OwnedDir(dir));
+            return Err(Stopped(reason));
+        }
         let snapshot = SnapshotOf::<TypeConfig, SnapshotFiles> { meta, snapshot: files };
-        self.raft()?.install_full_snapshot(vote, snapshot).await.map_err(|fatal| Stopped(fatal.to_string()))
+        let response = self.raft()?.install_full_snapshot(vote, snapshot).await;
+        let response = response.map_err(|fatal| Stopped(fatal.to_string()))?;
+        // An installed snapshot has moved away, but one that was not needed any more is still there.
+        drop(OwnedDir(dir));
+        Ok(response)
     }
 
     async fn call(&self, from: u64, call: PeerCall) -> PeerReply {
@@ -157,6 +169,7 @@ impl RequestHandler for PeerRequests {
                 self.status()
             }
             PeerCall::Build => PeerReply::Build(self.shared.build()),
+            PeerCall::Health => PeerReply::Health(NodeHealth::own(&self.shared)),
             PeerCall::Members(change) => {
                 change_reply(members::change_as_leader(&self.shared, change).await, &self.shared)
             }

@@ -12,10 +12,13 @@ use super::apply::journal::Journal;
 use super::apply::snapshot::Snapshots;
 use super::apply::state_digests::StateDigests;
 use super::apply::state_machine::Machine;
+use super::apply::upkeep::Upkeep;
 use super::backup::Turns;
 use super::cluster::clock::Clock;
 use super::cluster::peer_status::PeerStatuses;
 use super::counters::Counters;
+use super::health::commits::Commits;
+use super::log::SyncTimes;
 use super::past::Past;
 use super::peers::Peers;
 use super::peers::messages::Build;
@@ -130,6 +133,12 @@ pub(super) struct Shared {
     pub state_digests: StateDigests,
     /// The thread that writes applied records to disk.
     pub flusher: Flusher,
+    /// What is known of the state database's files.
+    pub upkeep: Upkeep,
+    /// How long the log's disk takes.
+    pub sync_times: Arc<SyncTimes>,
+    /// Whether this node waits for a commit.
+    pub commits: Commits,
     /// Counters and histograms.
     pub counters: Counters,
     /// The current leader and term.

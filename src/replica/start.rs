@@ -17,12 +17,15 @@ use super::apply::snapshot::{self, Snapshots};
 use super::apply::state::{self, AppliedState};
 use super::apply::state_digests::StateDigests;
 use super::apply::state_machine::Machine;
+use super::apply::upkeep::{self, Upkeep};
 use super::background;
 use super::backup::Turns;
 use super::cluster::clock::Clock;
 use super::cluster::peer_status::PeerStatuses;
 use super::counters::Counters;
 use super::founding::{self, FirstCommand};
+use super::health::commits::{self, Commits};
+use super::health::handover;
 use super::ignore;
 use super::log::{LogHandle, LogOptions, LogStore, SyncObserver};
 use super::past::Past;
@@ -194,8 +197,6 @@ pub(super) async fn start(
     let (proposals, queue) = batcher::queue();
     let (reads, readers) = linearizable::queue();
     let (flusher, orders) = Flusher::new();
-    let counters = Counters::default();
-    counters.replayed.store(replayed, std::sync::atomic::Ordering::Relaxed);
     let local = Local { node: options.node, cluster: options.cluster.clone(), security: options.security.clone() };
     let published = PublishedState::new(applied_state.publish(&position), options.readers);
     if let Some(on_rules) = &options.on_rules {
@@ -221,7 +222,10 @@ pub(super) async fn start(
         backups: Turns::default(),
         state_digests: StateDigests::default(),
         flusher,
-        counters,
+        upkeep: Upkeep::default(),
+        sync_times: handle.sync_times(),
+        commits: Commits::default(),
+        counters: Counters::after_replay(replayed),
         leadership: watch::Sender::new(Leadership::default()),
         phase,
         first_zone: first.as_ref().and_then(FirstCommand::zone),
@@ -324,6 +328,9 @@ fn run(
     tasks.spawn(background::purge(Arc::clone(&shared), raft.clone(), log.clone(), pace.keep_log_bytes));
     tasks.spawn(super::joint::finish(Arc::clone(&shared), raft.clone()));
     tasks.spawn(background::sweep(Arc::clone(&shared)));
+    tasks.spawn(upkeep::run(Arc::clone(&shared)));
+    tasks.spawn(commits::watch(Arc::clone(&shared), raft.clone(), log.clone()));
+    tasks.spawn(handover::run(Arc::clone(&shared), raft.clone()));
     shared.phase.send_replace(Phase::CatchingUp);
     tasks.spawn(become_ready(Arc::clone(&shared), raft.clone(), first));
     Ok(Running { shared, raft, log, ends, serving, tasks })

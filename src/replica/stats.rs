@@ -7,6 +7,7 @@ use std::time::Duration;
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver;
 
+use super::health::commits;
 use super::log::LogHandle;
 use super::peers::Traffic;
 use super::shared::Shared;
@@ -73,6 +74,10 @@ pub struct Stats {
     pub reverted: Vec<u64>,
     /// Whether this node's state differs from another node's.
     pub state_differs: bool,
+    /// How many files of the state database are known to be damaged.
+    pub damaged_files: u64,
+    /// How long the sync of the log that is under way has taken.
+    pub pending_sync: Duration,
 }
 
 /// How long ago this node last knew that it was up to date.
@@ -91,12 +96,14 @@ pub(super) fn age(shared: &Shared) -> Duration {
 /// short enough for the clients that send requests to it.
 const CUT_OFF: Duration = Duration::from_secs(3);
 
-/// How long no majority has confirmed this node's leader; `None` while one does. The leader's heartbeats do not count,
-/// because it also sends them without a majority. Readiness, status and metrics use this to tell whether this node
+/// How long no majority has confirmed this node's leader, or has committed an entry that is due; `None` while one does.
+/// The leader's heartbeats do not count, because it also sends them without a majority.
+///
+/// Readiness, status and metrics use this to tell whether this node
 /// accepts writes. [`super::background::confirm_leader`] regularly asks for the confirmation.
 #[must_use]
 pub(super) fn quorum_lost(shared: &Shared) -> Option<Duration> {
-    Some(age(shared)).filter(|age| *age > CUT_OFF)
+    Some(age(shared).max(commits::stalled(shared))).filter(|age| *age > CUT_OFF)
 }
 
 /// All current numbers.
@@ -130,6 +137,8 @@ pub(super) fn stats(shared: &Shared, log: &LogHandle) -> Stats {
         traffic: shared.peers.traffic(),
         reverted: shared.peers.reverted(),
         state_differs: shared.state_digests.differ(),
+        damaged_files: shared.upkeep.findings().damage.len() as u64,
+        pending_sync: shared.sync_times.pending(),
         ..Stats::default()
     };
     if let Some(raft) = shared.raft() {

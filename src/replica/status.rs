@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::NodeHealth;
 use super::peers::messages::Build;
 use super::types::Member;
 use crate::domain::name::Hash;
@@ -83,9 +84,19 @@ pub struct MemberStatus {
     pub build: Option<Build>,
     /// Its wall clock minus cluster time, in milliseconds; `None` if it was not heard of lately.
     pub clock_ahead_ms: Option<i64>,
+    /// The last round trip from this node to it; `None` for this node itself, and while it is down.
+    pub round_trip: Option<Duration>,
+    /// Its health; `None` if it was not heard of lately, or its build does not tell.
+    pub health: Option<NodeHealth>,
 }
 
 impl MemberStatus {
+    /// Whether nothing says that it cannot acknowledge a write.
+    #[must_use]
+    pub fn can_sync(&self) -> bool {
+        self.down_since.is_none() && self.health.as_ref().is_none_or(|health| health.disk_hangs().is_none())
+    }
+
     /// Whether it was heard of lately.
     #[must_use]
     pub fn is_recent(&self) -> bool {

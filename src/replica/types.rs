@@ -55,3 +55,17 @@ pub struct SnapshotFiles {
     /// The directory of the files. The receiver of this value owns it.
     pub dir: PathBuf,
 }
+
+/// A directory that is removed with this value. That happens in another thread, because it may have many files.
+#[derive(Debug)]
+pub(super) struct OwnedDir(pub PathBuf);
+
+impl Drop for OwnedDir {
+    fn drop(&mut self) {
+        let dir = std::mem::take(&mut self.0);
+        match tokio::runtime::Handle::try_current() {
+            Ok(runtime) => drop(runtime.spawn_blocking(move || super::apply::snapshot::remove(&dir))),
+            Err(_) => super::apply::snapshot::remove(&dir),
+        }
+    }
+}

@@ -151,6 +151,16 @@ impl Checkpoint {
         self.seq
     }
 
+    /// The name of its file.
+    pub(super) fn name(&self) -> String {
+        self.path.file_name().unwrap_or_default().to_string_lossy().into_owned()
+    }
+
+    /// Verifies the checksums of all its chunks.
+    pub(super) fn verify(&self) -> Result<(), StoreError> {
+        self.chunks()?.try_for_each(|chunk| chunk.map(drop))
+    }
+
     /// Its size in bytes.
     ///
     /// # Errors

@@ -9,6 +9,8 @@
 
 mod audit_rows;
 mod checkpoint;
+mod checksums;
+mod compaction;
 mod error;
 mod log_db;
 mod newest_first;
@@ -16,16 +18,22 @@ mod record_block;
 mod replacement;
 mod state_db;
 mod stretch;
+mod tables;
 mod tuning;
 mod wal;
 
 #[cfg(test)]
+mod compaction_test;
+#[cfg(test)]
 mod log_db_test;
+#[cfg(test)]
+pub(crate) mod slow_disk_test;
 #[cfg(test)]
 mod state_db_test;
 #[cfg(test)]
 mod wal_test;
 
+pub use checksums::{Damage, Scrubbed};
 pub use error::{REPLACE, StoreError};
 pub use log_db::{LogBatch, LogDb};
 pub use state_db::{Checkpoint, CheckpointChunks, CheckpointWriter, Retention, Row, StateDb, StoredRow};

@@ -13,6 +13,7 @@ use rocksdb::{
     ColumnFamily, DB, DBIterator, Direction, FlushOptions, IteratorMode, ReadOptions, WriteBatch, WriteOptions,
 };
 
+use super::checksums::Damage;
 use super::error::StoreError;
 use super::record_block::{self, RecordBlock};
 use super::replacement;
@@ -25,14 +26,14 @@ pub(super) const WHAT: &str = "state";
 const AUDIT: u8 = b'k';
 /// Key prefix of blocks of bulk rows; the sequence number of the last row follows.
 const BULK: u8 = b'b';
-/// Column family of bulk rows. It only grows at its end, so compaction never merges its files with others.
+/// Column family of bulk rows. It grows at its end, and is dropped from its beginning.
 const BULK_FAMILY: &str = "passing";
-/// Column family of audit rows, which only grows at its end too.
+/// Column family of audit rows, which only grows at its end.
 const AUDIT_FAMILY: &str = rocksdb::DEFAULT_COLUMN_FAMILY_NAME;
 /// Column family of the named values, which are overwritten often.
-const VALUES_FAMILY: &str = "values";
+pub(super) const VALUES_FAMILY: &str = "values";
 
-const FAMILIES: [&str; 3] = [AUDIT_FAMILY, BULK_FAMILY, VALUES_FAMILY];
+pub(super) const FAMILIES: [&str; 3] = [AUDIT_FAMILY, BULK_FAMILY, VALUES_FAMILY];
 
 /// Maximum size of one write of many rows. Larger ones take more memory and are no faster.
 pub(super) const WRITE_BYTES: usize = 1 << 20;
@@ -40,7 +41,7 @@ pub(super) const WRITE_BYTES: usize = 1 << 20;
 /// How long a row is kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Retention {
-    /// Audit rows: until an operator prunes them.
+    /// Audit rows: for ever.
     Audit,
     /// Bulk rows: until their day is dropped ([`StateDb::drop_range`]).
     Bulk,
@@ -54,7 +55,7 @@ impl Retention {
         }
     }
 
-    const fn family(self) -> &'static str {
+    pub(super) const fn family(self) -> &'static str {
         match self {
             Retention::Audit => AUDIT_FAMILY,
             Retention::Bulk => BULK_FAMILY,
@@ -92,6 +93,11 @@ pub struct StateDb {
     has_appended: AtomicBool,
     /// Held while finished checkpoints are named, removed or linked, so that a snapshot contains all that it lists.
     pub(super) checkpoint_names: Mutex<()>,
+    /// Held while tables are merged or deleted.
+    pub(super) compacting: Mutex<()>,
+    /// Held while rows are appended.
+    appending: Mutex<()>,
+    pub(super) damaged_files: Mutex<Damage>,
 }
 
 /// What a database is opened for.
@@ -147,13 +153,23 @@ impl StateDb {
 
     fn open_with(dir: &Path, access: Access) -> Result<Self, StoreError> {
         let create = access == Access::Create;
-        let (options, families) = (tuning::state(create), FAMILIES.map(|name| (name, tuning::state(create))));
+        let options = tuning::state(create);
+        let families =
+            FAMILIES.map(|name| (name, if name == VALUES_FAMILY { options.clone() } else { tuning::rows(create) }));
         let db = match access {
             Access::Create | Access::Change => DB::open_cf_with_opts(&options, dir, families),
             Access::Read => DB::open_cf_with_opts_for_read_only(&options, dir, families, false),
         };
         let db = db.map_err(|error| StoreError::rocks(WHAT, dir, if create { "make" } else { "open" }, &error))?;
-        Ok(Self { db, dir: dir.to_owned(), has_appended: AtomicBool::new(false), checkpoint_names: Mutex::default() })
+        Ok(Self {
+            db,
+            dir: dir.to_owned(),
+            has_appended: AtomicBool::new(false),
+            checkpoint_names: Mutex::default(),
+            compacting: Mutex::default(),
+            appending: Mutex::default(),
+            damaged_files: Mutex::default(),
+        })
     }
 
     /// Builds from before the first release stored other keys in the column families of the rows.
@@ -185,9 +201,11 @@ impl StateDb {
         rows: impl IntoIterator<Item = Row<'a>>,
         meta: &[(&str, &[u8])],
     ) -> Result<(), StoreError> {
+        let _appending = self.appending.lock().unwrap_or_else(PoisonError::into_inner);
         let mut rows = rows.into_iter().peekable();
         if let Some(first) = rows.peek()
             && !self.has_appended.swap(true, Ordering::Relaxed)
+            && self.items(Retention::Bulk, first.seq, ReadOptions::default()).next().is_some()
         {
             // Rows that a crash left are in other blocks than the same rows written now, and would be there twice.
             self.write(self.deletion(Retention::Bulk, first.seq, u64::MAX)?)?;
@@ -281,7 +299,7 @@ impl StateDb {
     }
 
     /// Drops the rows of one retention from `first` to `last`, both included, by deleting whole files where possible.
-    /// The named values are set in the same write.
+    /// [`StateDb::compact`] frees the rest of their space. The named values are set in the same write.
     ///
     /// # Errors
     /// When the deletion cannot be written, or files cannot be deleted.
@@ -297,14 +315,17 @@ impl StateDb {
         for (name, bytes) in meta {
             batch.put_cf(self.values(), name, bytes);
         }
-        self.write(batch)?;
-        // Files are deleted only once the deletion of the rows is durable: otherwise a crash could restore some rows.
-        self.flush()?;
-        self.db.delete_file_in_range_cf(family, from, to).map_err(|error| self.error("shorten", &error))?;
-        // Repeated, because the first deletion may have been compacted into one of those files, and lost with it.
-        let mut batch = WriteBatch::default();
-        batch.delete_range_cf(family, from, row_key(retention, last.saturating_add(1)));
-        self.write(batch)
+        let _compacting = self.compacting.lock().unwrap_or_else(PoisonError::into_inner);
+        {
+            // The deletion gets a table of its own. With new rows in it, it would overlap all others.
+            let _appending = self.appending.lock().unwrap_or_else(PoisonError::into_inner);
+            self.flush()?;
+            self.write(batch)?;
+            self.flush()?;
+        }
+        // Only now that the deletion is durable: otherwise a crash could restore some rows. Its own table stays, because
+        // RocksDB deletes none at level 0.
+        self.db.delete_file_in_range_cf(family, from, to).map_err(|error| self.error("shorten", &error))
     }
 
     /// A batch that deletes the rows of one retention from `first` to `last`. Other rows in the same blocks stay.
@@ -313,7 +334,7 @@ impl StateDb {
         // no row has the sequence number `u64::MAX`
         batch.delete_range_cf(self.family(retention), row_key(retention, first), row_key(retention, after_last));
         if retention == Retention::Bulk {
-            for end in [first, after_last] {
+            for end in [first, after_last].into_iter().filter(|end| *end > 0) {
                 let Some(item) = self.items(retention, end, ReadOptions::default()).next() else { continue };
                 let rows = self.rows(retention, item)?;
                 for stays in [0..first, after_last..u64::MAX] {
@@ -425,6 +446,7 @@ impl StateDb {
     }
 
     pub(super) fn error(&self, doing: &'static str, error: &rocksdb::Error) -> StoreError {
+        self.note_damage(error);
         StoreError::rocks(WHAT, &self.dir, doing, error)
     }
 

@@ -3,8 +3,15 @@
 use rocksdb::Range;
 
 use super::state_db::{Retention, StateDb, row_key};
+use super::tuning::Sizes;
 
 impl StateDb {
+    /// How many bytes the flushed rows of one retention take on disk.
+    #[must_use]
+    pub fn bytes_of(&self, retention: Retention) -> u64 {
+        Sizes::of(&self.db, &[self.family(retention)]).tables
+    }
+
     /// About how many bytes the flushed rows between two sequence numbers take on disk. No row is read.
     #[must_use]
     pub fn bytes_between(&self, from: u64, to: u64) -> u64 {

@@ -12,18 +12,25 @@ const WAL_BYTES: u64 = 64 << 20;
 const TEXT_LOG_BYTES: usize = 1 << 20;
 /// How many files of the text log are kept.
 const TEXT_LOGS: usize = 2;
+/// RocksDB's list of changes to its tables is written anew at this size, or at six times that of a fresh list. Each
+/// flush adds to it, and by default it grows to 1 GB.
+const MANIFEST_BYTES: usize = 256 << 10;
 /// Open files of one database: far below the usual limit of 1,024 for a process.
 const OPEN_FILES: i32 = 256;
 /// Bits per key in a table's Bloom filter: 1 % false positives.
 const FILTER_BITS: f64 = 10.0;
 /// Threads of one database that flush and compact. They are few, because a node shares its cores with its clients.
 const BACKGROUND_JOBS: i32 = 2;
+/// RocksDB's default number of levels.
+const LEVELS: usize = 7;
 
 /// Size of a database, for the metrics.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Sizes {
     /// Bytes of the tables on disk.
     pub tables: u64,
+    /// The number of tables.
+    pub files: u64,
     /// Bytes of the memtables.
     pub memory: u64,
     /// Bytes that wait for compaction.
@@ -40,6 +47,7 @@ impl Sizes {
         };
         Sizes {
             tables: read("rocksdb.total-sst-files-size"),
+            files: (0..LEVELS).map(|level| read(&format!("rocksdb.num-files-at-level{level}"))).sum(),
             memory: read("rocksdb.cur-size-all-mem-tables"),
             compaction: read("rocksdb.estimate-pending-compaction-bytes"),
             stopped: read("rocksdb.is-write-stopped").min(1),
@@ -61,6 +69,7 @@ fn common(create: bool) -> Options {
     options.set_max_open_files(OPEN_FILES);
     options.set_max_log_file_size(TEXT_LOG_BYTES);
     options.set_keep_log_file_num(TEXT_LOGS);
+    options.set_max_manifest_file_size(MANIFEST_BYTES);
     options.set_log_level(LogLevel::Warn);
     options
 }
@@ -84,5 +93,12 @@ pub(super) fn state(create: bool) -> Options {
     options.create_missing_column_families(true);
     // With compression, a report takes 22 bytes instead of 67, for 2 % of the CPU.
     options.set_compression_type(DBCompressionType::Lz4);
+    options
+}
+
+/// Options of the column families of rows, which only [`super::StateDb::compact`] compacts.
+pub(super) fn rows(create: bool) -> Options {
+    let mut options = state(create);
+    options.set_disable_auto_compactions(true);
     options
 }

@@ -372,6 +372,11 @@ pub static ROUTES: &[Route] = &[
         .says("journalDigest", "The journal's digest at a position")
         .gives(one::<schema::Digest>())
         .query(&["seq"]),
+    later("GET", "/api/v1/journal/checksums", VIEW, |call| Box::pin(journal::checksums(call)))
+        .says("verifyChecksums", "Verify the checksums of the answering node's next files")
+        .gives(one::<schema::Checksums>())
+        .query(&["after"])
+        .long(),
     later("GET", "/api/v1/journal/{seq}", READ_JOURNAL, |call| Box::pin(journal::get(call)))
         .says("getRecord", "One record of the journal")
         .gives(one::<schema::JournalRecord>())

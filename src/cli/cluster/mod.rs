@@ -101,7 +101,7 @@ pub(super) enum ClusterCommand {
     Time(time::Time),
 }
 
-const MEMBERS: [Field; 11] = [
+const MEMBERS: [Field; 13] = [
     ("ID", "/id", Kind::Plain),
     ("NAME", "/name", Kind::Plain),
     ("ROLE", "/role", Kind::Plain),
@@ -113,6 +113,8 @@ const MEMBERS: [Field; 11] = [
     ("BEHIND", "/behind_records", Kind::Plain),
     ("VERSION", "/version", Kind::Plain),
     ("DISK FREE", "/disk_free_bytes", Kind::Bytes),
+    ("ROUND TRIP", "/round_trip_us", Kind::Micros),
+    ("SYNC", "/sync_us", Kind::Micros),
 ];
 
 /// How often a learner's progress is checked.

@@ -85,6 +85,7 @@ fn nodes(visit: &Visit, members: &[Value]) -> Block {
     let rows = members.iter().map(|member| {
         let (role, actions): (_, &[&str]) = match member.text("role") {
             _ if !health::is_up(member) => (Cell::badge(Tone::Bad, "down"), &["remove-node"]),
+            _ if !member["disk_hangs_ms"].is_null() => (Cell::badge(Tone::Bad, "disk hangs"), &["remove-node"]),
             "learner" => (Cell::badge(Tone::Info, "learner"), &["promote-node", "remove-node"]),
             // without a majority, the last leader is none
             _ if visit.age.is_some() => (Cell::badge(Tone::Warning, "voter"), &[]),

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use ::metrics::gauge;
+use ::metrics::{gauge, histogram};
 use tokio::sync::{oneshot, watch};
 
 use super::journal::{Position, Unreadable};
@@ -267,10 +267,14 @@ impl Worker {
 
     fn flush(&mut self) -> Result<Position, Unreadable> {
         self.write()?;
+        let begun = Instant::now();
         self.shared.journal.with_db(|db| db.flush())?;
         self.flushed = Instant::now();
         let position = self.written.clone().unwrap_or_else(|| self.shared.journal.position());
-        self.shared.flusher.flushed.send_replace(position.log.as_ref().map_or(0, |log| log.index));
+        let index = position.log.as_ref().map_or(0, |log| log.index);
+        if self.shared.flusher.flushed.send_replace(index) != index {
+            histogram!(metrics::DB_FLUSH).record(begun.elapsed());
+        }
         Ok(position)
     }
 

@@ -14,7 +14,7 @@ use crate::store::{StateDb, StoreError};
 const FOR_RESTART: usize = 2;
 /// The shortest stretch that gets a checkpoint, in bytes on disk: some 50,000 reports.
 const LEAST_STRETCH_BYTES: u64 = 2 << 20;
-/// Most checkpoints besides those of days. A snapshot has a limited number of files.
+/// Most checkpoints besides those of days. Version 0.2 accepts 10,000 files in a snapshot.
 const MOST: usize = 2_000;
 /// They may take one part in so many of [`Settings::retention_bytes`].
 const SHARE: u64 = 4;

@@ -8,4 +8,5 @@ pub(super) mod snapshot;
 pub(super) mod state;
 pub(super) mod state_digests;
 pub(super) mod state_machine;
+pub(super) mod upkeep;
 pub mod verify;

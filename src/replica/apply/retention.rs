@@ -6,6 +6,7 @@ use super::journal::{Position, Unreadable};
 use super::kept_checkpoints;
 use crate::domain::cluster::settings::Settings;
 use crate::domain::time::Day;
+use crate::replica::health::ShortPast;
 use crate::replica::shared::Shared;
 use crate::store::{Retention, StateDb, StoreError};
 
@@ -24,6 +25,9 @@ pub(in crate::replica) fn sweep(shared: &Shared) -> Result<(), Unreadable> {
         // the next sweep finds it
         shared.flusher.order(Order::Checkpoint);
     }
+    let (dropped, audit_bytes) = shared.journal.with_db(|db| Ok((dropped(db)?, db.bytes_of(Retention::Audit))))?;
+    let short_past = days_if_short(&position, settings, today, dropped).map(|days| ShortPast { days, audit_bytes });
+    shared.upkeep.findings().short_past = short_past;
     Ok(())
 }
 
@@ -42,7 +46,8 @@ pub(in crate::replica) fn sweep_db(
         return Ok(true);
     }
     tracing::info!(first = dropped + 1, last = upto, "dropping expired bulk records; their days' chain heads stay");
-    db.drop_range(Retention::Bulk, dropped + 1, upto, &[(DROPPED_KEY, &upto.to_be_bytes())])?;
+    // From the start, so that a table which an earlier day shared with these goes, too.
+    db.drop_range(Retention::Bulk, 0, upto, &[(DROPPED_KEY, &upto.to_be_bytes())])?;
     kept_checkpoints::thin_out(db, &position.days, settings)?;
     Ok(false)
 }
@@ -65,6 +70,13 @@ fn due(position: &Position, settings: &Settings, today: Day, dropped: u64, bytes
     let too_old = kept().take(surplus).filter(|(day, _)| *day < oldest).map(|(_, end)| *end).max();
     let too_many = kept().map(|(_, end)| *end).min().filter(|_| bytes > settings.retention_bytes);
     too_old.or(too_many)
+}
+
+/// How many closed days are kept, if one was dropped that is not too old.
+fn days_if_short(position: &Position, settings: &Settings, today: Day, dropped: u64) -> Option<u32> {
+    let (gone, kept) = position.days.split_at(position.days.partition_point(|(_, end)| *end <= dropped));
+    let is_short = gone.last().is_some_and(|(day, _)| *day >= today.back(settings.retention_days));
+    u32::try_from(kept.len()).ok().filter(|days| is_short && *days < settings.retention_days)
 }
 
 #[cfg(test)]
@@ -91,6 +103,13 @@ mod tests {
         let settings = Settings { retention_days: 50, retention_bytes: 1_000, ..Settings::default() };
         assert_eq!(due(&position(), &settings, Day(20), 1_100, 1_001), Some(1_200));
         assert_eq!(due(&position(), &settings, Day(20), 1_100, 1_000), None);
+    }
+
+    #[test]
+    fn the_past_is_short_when_a_day_within_the_retention_is_gone() {
+        let settings = Settings { retention_days: 5, ..Settings::default() };
+        let short = |dropped| days_if_short(&position(), &settings, Day(20), dropped);
+        assert_eq!([0, 1_400, 1_500, 1_900].map(short), [None, None, Some(4), Some(0)]);
     }
 
     #[test]

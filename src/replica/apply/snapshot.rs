@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use ::metrics::histogram;
@@ -15,7 +15,7 @@ use super::journal::Position;
 use super::state::{self, AppliedState, Unloadable};
 use crate::metrics;
 use crate::replica::shared::Shared;
-use crate::replica::types::{SnapshotFiles, TypeConfig};
+use crate::replica::types::{OwnedDir, SnapshotFiles, TypeConfig};
 use crate::store::{StateDb, StoreError};
 
 type Meta = SnapshotMetaOf<TypeConfig>;
@@ -23,7 +23,10 @@ type Meta = SnapshotMetaOf<TypeConfig>;
 /// The newest snapshot of this node, and the numbering of snapshot directories.
 #[derive(Default)]
 pub(in crate::replica) struct Snapshots {
-    current: Mutex<Option<(PathBuf, Meta)>>,
+    /// The last log entry in the newest snapshot.
+    index: Mutex<Option<u64>>,
+    /// Its files, for a short while.
+    current: Mutex<Option<Arc<(OwnedDir, Meta)>>>,
     next: AtomicU64,
 }
 
@@ -35,19 +38,26 @@ impl Snapshots {
     }
 
     /// Makes this the newest snapshot and removes the previous one.
-    fn replace(&self, dir: PathBuf, meta: Meta) {
-        let old = self.current.lock().unwrap_or_else(PoisonError::into_inner).replace((dir, meta));
-        if let Some((old, _)) = old {
-            remove(&old);
-        }
+    fn replace(&self, dir: PathBuf, meta: Meta) -> Arc<(OwnedDir, Meta)> {
+        *lock(&self.index) = meta.last_log_id.map(|log| log.index);
+        Arc::clone(lock(&self.current).insert(Arc::new((OwnedDir(dir), meta))))
+    }
+
+    /// Removes the files of the newest snapshot: their links would keep merged tables and dropped days on the disk. A
+    /// peer that needs a snapshot gets a new one.
+    pub(in crate::replica) fn release(&self) {
+        lock(&self.current).take();
     }
 
     /// The index of the last log entry in the newest snapshot.
     #[must_use]
     pub(in crate::replica) fn index(&self) -> Option<u64> {
-        let current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
-        current.as_ref().and_then(|(_, meta)| meta.last_log_id).map(|log| log.index)
+        *lock(&self.index)
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Builds a snapshot while apply goes on.
@@ -67,25 +77,24 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
     type SnapshotData = SnapshotFiles;
 
     async fn build_snapshot(&mut self) -> Result<SnapshotOf<TypeConfig, SnapshotFiles>, io::Error> {
-        let (dir, meta) = build(&self.shared).await?;
-        // openraft keeps only the metadata; `current` provides the files.
+        let built = build(&self.shared).await?;
+        let (dir, meta) = (built.0.0.clone(), built.1.clone());
+        // openraft keeps only the metadata; `for_peer` provides the files.
         Ok(SnapshotOf::<TypeConfig, SnapshotFiles> { meta, snapshot: SnapshotFiles { dir } })
     }
 }
 
 /// Makes a new snapshot, the newest from now on.
-async fn build(shared: &Shared) -> Result<(PathBuf, Meta), io::Error> {
+async fn build(shared: &Shared) -> Result<Arc<(OwnedDir, Meta)>, io::Error> {
     let begun = Instant::now();
     let dir = shared.snapshots.fresh_dir(&shared.dirs.snapshots(), "own");
     let position = shared.flusher.snapshot(dir.clone()).await.map_err(io::Error::other)?;
-    let meta = meta(&position);
-    shared.snapshots.replace(dir.clone(), meta.clone());
     histogram!(metrics::RAFT_SNAPSHOT_BUILD).record(begun.elapsed());
-    Ok((dir, meta))
+    Ok(shared.snapshots.replace(dir, meta(&position)))
 }
 
-/// A snapshot from which a peer can go on with the entries that the log still has. A node whose state came by snapshot has made
-/// none itself, or one that is older than its log: it makes a new one.
+/// A snapshot from which a peer can go on with the entries that the log still has, as a directory of hard links that the
+/// caller owns. `None` while the log is whole.
 ///
 /// # Errors
 /// On an I/O error.
@@ -93,10 +102,21 @@ pub(in crate::replica) async fn for_peer(
     shared: &Shared,
 ) -> Result<Option<SnapshotOf<TypeConfig, SnapshotFiles>>, io::Error> {
     let purged = shared.raft().and_then(|raft| raft.metrics().borrow_watched().purged.map(|log| log.index));
-    if purged.is_some() && shared.snapshots.index() < purged {
-        build(shared).await?;
+    let mut current = lock(&shared.snapshots.current).clone().filter(|_| shared.snapshots.index() >= purged);
+    if !shared.peers.snapshot_errors().is_empty() {
+        // It may have been refused for damage, or for tables that are merged by now.
+        shared.upkeep.scrub_soon();
+        current = None;
     }
-    current(shared)
+    let current = match current {
+        Some(current) => current,
+        None if purged.is_none() && shared.snapshots.index().is_none() => return Ok(None),
+        None => build(shared).await?,
+    };
+    let (dir, meta) = (shared.snapshots.fresh_dir(&shared.dirs.snapshots(), "sent"), current.1.clone());
+    let linked = tokio::task::spawn_blocking(move || link_all(&current.0.0, &dir).map(|()| dir));
+    let dir = linked.await.map_err(io::Error::other)??;
+    Ok(Some(SnapshotOf::<TypeConfig, SnapshotFiles> { meta, snapshot: SnapshotFiles { dir } }))
 }
 
 fn meta(position: &Position) -> Meta {
@@ -104,21 +124,26 @@ fn meta(position: &Position) -> Meta {
     Meta { last_log_id: position.log, last_membership: membership }
 }
 
-/// The newest snapshot, as a directory of hard links that the caller owns.
+fn link_all(from: &Path, to: &Path) -> io::Result<()> {
+    std::fs::create_dir_all(to)?;
+    for file in std::fs::read_dir(from)? {
+        let file = file?;
+        std::fs::hard_link(file.path(), to.join(file.file_name()))?;
+    }
+    Ok(())
+}
+
+/// Verifies the checksums of a snapshot that was received, before openraft gets it: an error while it is installed
+/// would end this node.
 ///
 /// # Errors
-/// When the links cannot be made.
-fn current(shared: &Shared) -> Result<Option<SnapshotOf<TypeConfig, SnapshotFiles>>, io::Error> {
-    // Locked while linking, so that the newest snapshot is not removed meanwhile. There are only a few links.
-    let current = shared.snapshots.current.lock().unwrap_or_else(PoisonError::into_inner);
-    let Some((source, meta)) = current.as_ref() else { return Ok(None) };
-    let dir = shared.snapshots.fresh_dir(&shared.dirs.snapshots(), "sent");
-    std::fs::create_dir_all(&dir)?;
-    for file in std::fs::read_dir(source)? {
-        let file = file?;
-        std::fs::hard_link(file.path(), dir.join(file.file_name()))?;
+/// What is damaged.
+pub(in crate::replica) async fn verify(dir: PathBuf) -> Result<(), String> {
+    match tokio::task::spawn_blocking(move || StateDb::verify_files(&dir)).await.map_err(|error| error.to_string())? {
+        Ok(()) => Ok(()),
+        Err(StoreError::Damaged { what, detail, .. }) => Err(format!("the sender's {what} is damaged: {detail}")),
+        Err(error) => Err(error.to_string()),
     }
-    Ok(Some(SnapshotOf::<TypeConfig, SnapshotFiles> { meta: meta.clone(), snapshot: SnapshotFiles { dir } }))
 }
 
 /// Verifies a snapshot, replaces the state database with it, and returns its state. Blocks: it reads all of it.

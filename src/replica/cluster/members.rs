@@ -16,6 +16,7 @@ use crate::domain::command::Command;
 use crate::domain::name::sha256;
 use crate::domain::record::Outcome;
 use crate::domain::state::RULES_7;
+use crate::replica::health::commits;
 use crate::replica::peers::messages::{MembersCall, PeerCall, PeerReply};
 use crate::replica::shared::{Raft, Shared};
 use crate::replica::types::{Member, TypeConfig};
@@ -26,6 +27,8 @@ use crate::replica::{SubmitWhen, Unavailable};
 const PROMOTE_LAG: u64 = 1_000;
 /// How long the leader may work on a change; the caller's deadline may be sooner.
 const CHANGE: Duration = Duration::from_secs(30);
+/// How old the last status of a peer may be.
+const STATUS_AGE: Duration = Duration::from_secs(3);
 /// The pause before a request is sent again.
 const AGAIN: Duration = Duration::from_millis(50);
 
@@ -44,20 +47,29 @@ pub(in crate::replica) async fn change(
     change: MembersCall,
     deadline: Instant,
 ) -> Result<(), Unavailable> {
-    let mut maybe_done = false;
+    let (mut maybe_done, mut leadership) = (false, shared.leadership.subscribe());
     let work = async {
         loop {
             // Not borrowed in the match itself: that would hold the lock during the wait, and block the Raft thread.
             let leader = shared.leadership.borrow().leader;
-            let done = match leader {
-                Some(leader) if leader == shared.node => change_as_leader(shared, change.clone()).await,
-                Some(leader) => ask_leader(shared, leader, change.clone(), deadline).await,
-                None => Err(Unavailable::NoLeader),
+            let attempt = async {
+                match leader {
+                    Some(leader) if leader == shared.node => change_as_leader(shared, change.clone()).await,
+                    Some(leader) => ask_leader(shared, leader, change.clone(), deadline).await,
+                    None => Err(Unavailable::NoLeader),
+                }
+            };
+            // If the deadline ends this attempt, it may still take effect.
+            let before = std::mem::replace(&mut maybe_done, true);
+            let done = tokio::select! {
+                done = attempt => done,
+                // A leader whose disk hangs may never answer.
+                Ok(_) = leadership.wait_for(|now| now.leader.is_some() && now.leader != leader) => Err(Unavailable::Unknown),
             };
             match done {
-                Err(Unavailable::NoLeader | Unavailable::Busy) => {}
+                Err(Unavailable::NoLeader | Unavailable::Busy) => maybe_done = before,
                 // All of the changes are idempotent, so they can be requested again.
-                Err(Unavailable::Unknown) => maybe_done = true,
+                Err(Unavailable::Unknown) => {}
                 done => return done,
             }
             sleep(AGAIN).await;
@@ -87,6 +99,7 @@ async fn ask_leader(shared: &Shared, leader: u64, change: MembersCall, deadline:
 pub(in crate::replica) async fn change_as_leader(shared: &Arc<Shared>, change: MembersCall) -> Result<(), Unavailable> {
     let raft = shared.raft().ok_or(Unavailable::NoLeader)?;
     let work = async {
+        settled(shared, raft).await?;
         match change {
             MembersCall::Promote(node) => promote(raft, node).await,
             MembersCall::Remove(node) => remove(shared, raft, node).await,
@@ -95,6 +108,19 @@ pub(in crate::replica) async fn change_as_leader(shared: &Arc<Shared>, change: M
         }
     };
     timeout_at(Instant::now() + CHANGE, work).await.unwrap_or(Err(Unavailable::Unknown))
+}
+
+/// Waits until an earlier change is committed and complete. Until then, the members in the log are only a proposal.
+async fn settled(shared: &Shared, raft: &Raft) -> Result<(), Unavailable> {
+    while shared.leads() {
+        let newest = Arc::clone(&raft.metrics().borrow_watched().membership_config);
+        let is_joint = newest.membership().get_joint_config().len() > 1;
+        if !is_joint && shared.published.newest().membership.log_id() >= newest.log_id() {
+            return Ok(());
+        }
+        sleep(AGAIN).await;
+    }
+    Err(Unavailable::NoLeader)
 }
 
 /// The voters, the learners, and by how many log entries each node lags, as the leader knows it.
@@ -132,20 +158,27 @@ async fn promote(raft: &Raft, node: u64) -> Result<(), Unavailable> {
     if lag > PROMOTE_LAG {
         return Err(refused(format!("node {node} lags by {lag} log entries; wait until it has caught up")));
     }
+    let mut after = roles.voters.clone();
+    after.insert(node);
+    check_harmless(raft, Some(node), &roles.voters, &after).await?;
     change_result(raft.change_membership(ChangeMembers::AddVoterIds(BTreeSet::from([node])), true).await)
 }
 
 async fn remove(shared: &Arc<Shared>, raft: &Raft, node: u64) -> Result<(), Unavailable> {
     let roles = member_roles(raft);
-    if roles.voters.contains(&node) {
-        rest_has_quorum(shared, raft, node, &roles.voters).await?;
+    let mut rest = roles.voters.clone();
+    rest.remove(&node);
+    if rest.is_empty() {
+        return Err(refused(format!("node {node} is the only voter; promote another node first")));
     }
-    if node == shared.node {
-        let successor = roles.voters.iter().copied().filter(|&voter| voter != node && is_live(shared, raft, voter));
-        let successor = successor.min_by_key(|voter| roles.lag.get(voter).copied().unwrap_or(u64::MAX));
-        transfer(shared, raft, successor.ok_or_else(|| refused("no other live voter can lead".to_owned()))?).await?;
-        // The caller then sends the request to the new leader.
-        return Err(Unavailable::NoLeader);
+    if roles.voters.contains(&node) {
+        let synced = check_harmless(raft, None, &roles.voters, &rest).await?;
+        if node == shared.node {
+            let successor =
+                rest.intersection(&synced).copied().find(|&voter| can_be_elected(shared, voter, &roles.voters));
+            let successor = successor.ok_or_else(|| refused("no other live voter can lead".to_owned()))?;
+            return hand_over(shared, raft, successor).await;
+        }
     }
     if roles.voters.contains(&node) {
         change_result(raft.change_membership(ChangeMembers::RemoveVoters(BTreeSet::from([node])), false).await)?;
@@ -155,36 +188,43 @@ async fn remove(shared: &Arc<Shared>, raft: &Raft, node: u64) -> Result<(), Unav
     record_removal(shared, node).await
 }
 
-/// Checks that a majority of the remaining voters is live. A node that has not responded yet gets the time of an
-/// election to do so.
-async fn rest_has_quorum(shared: &Shared, raft: &Raft, node: u64, voters: &BTreeSet<u64>) -> Result<(), Unavailable> {
-    let rest: Vec<u64> = voters.iter().copied().filter(|&voter| voter != node).collect();
-    if rest.is_empty() {
-        return Err(refused(format!("node {node} is the only voter; promote another node first")));
-    }
-    let until = Instant::now() + shared.timing.barrier();
-    loop {
-        let live = rest.iter().filter(|&&voter| is_live(shared, raft, voter)).count();
-        if live * 2 > rest.len() {
-            return Ok(());
+/// Checks that the cluster commits during a change of the voters and after it, and that the node `needed` takes part.
+/// Only a log entry that a node has just synced shows that. Returns the nodes that did.
+async fn check_harmless(
+    raft: &Raft,
+    needed: Option<u64>,
+    before: &BTreeSet<u64>,
+    after: &BTreeSet<u64>,
+) -> Result<BTreeSet<u64>, Unavailable> {
+    let harm = |synced: &BTreeSet<u64>| {
+        if let Some(node) = needed.filter(|node| !synced.contains(node)) {
+            return Some(format!("node {node} does not acknowledge writes: it is down, behind, or its disk hangs"));
         }
-        if Instant::now() >= until {
-            let count = rest.len();
-            return Err(refused(format!(
-                "without node {node} only {live} of {count} voters would be live, which is no quorum; start one first"
-            )));
-        }
-        sleep(AGAIN).await;
-    }
+        [(before, "are"), (after, "would be")].into_iter().find_map(|(voters, are)| {
+            let (live, count) = (voters.intersection(synced).count(), voters.len());
+            (live * 2 <= count)
+                .then(|| format!("only {live} of {count} voters {are} live, which is no quorum; start one first"))
+        })
+    };
+    let synced = commits::probe(raft, |synced| harm(synced).is_none()).await.ok_or(Unavailable::NoLeader)?;
+    harm(&synced).map_or(Ok(synced), |why| Err(refused(why)))
 }
 
-/// Whether a node recently acknowledged a heartbeat of this leader, or reported its status.
+/// Whether nothing says that a node is cut off from most voters.
+fn can_be_elected(shared: &Shared, node: u64, voters: &BTreeSet<u64>) -> bool {
+    shared.peer_statuses.health(node).is_none_or(|health| health.reaches_majority(node, voters))
+}
+
+/// Whether a node recently acknowledged a heartbeat of this leader, or reported its status, and its disk does not
+/// hang.
 pub(in crate::replica) fn is_live(shared: &Shared, raft: &Raft, node: u64) -> bool {
     let recent = Duration::from_millis(2 * shared.timing.election_max_ms);
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     let acked = metrics.heartbeat.as_ref().and_then(|acked| acked.get(&node).copied().flatten());
-    node == shared.node || acked.is_some_and(|acked| acked.elapsed() < recent) || shared.peer_statuses.is_live(node)
+    let responds = acked.is_some_and(|acked| acked.elapsed() < recent) || shared.peer_statuses.is_live(node);
+    let hangs = shared.peer_statuses.health(node).is_some_and(|health| health.disk_hangs().is_some());
+    node == shared.node || (responds && !hangs)
 }
 
 /// Records the removal in the replicated state, so that the id is never used again.
@@ -203,12 +243,31 @@ async fn record_removal(shared: &Arc<Shared>, node: u64) -> Result<(), Unavailab
 }
 
 async fn transfer(shared: &Arc<Shared>, raft: &Raft, node: u64) -> Result<(), Unavailable> {
-    if node == shared.node {
-        return Ok(());
-    }
-    if !member_roles(raft).voters.contains(&node) {
+    let voters = member_roles(raft).voters;
+    if !voters.contains(&node) {
         return Err(refused(format!("node {node} is no voter")));
     }
+    if node == shared.node {
+        // It is only the leader if it commits.
+        return change_result(raft.write_blank().await);
+    }
+    if !is_live(shared, raft, node) {
+        return Err(refused(format!("node {node} is down, or its disk hangs")));
+    }
+    check_harmless(raft, Some(node), &voters, &voters).await?;
+    // What a node that has just started says of its peers may be out of date.
+    let until = Instant::now() + STATUS_AGE;
+    while !can_be_elected(shared, node, &voters) {
+        if Instant::now() >= until {
+            return Err(refused(format!("node {node} does not reach a majority of the voters")));
+        }
+        sleep(AGAIN).await;
+    }
+    hand_over(shared, raft, node).await
+}
+
+/// Hands leadership to a voter. Never succeeds: the caller sends its request to the new leader.
+async fn hand_over(shared: &Shared, raft: &Raft, node: u64) -> Result<(), Unavailable> {
     let mut leadership = shared.leadership.subscribe();
     // openraft drops an attempt when the successor is not up to date at that moment, so it is repeated.
     loop {
@@ -217,8 +276,7 @@ async fn transfer(shared: &Arc<Shared>, raft: &Raft, node: u64) -> Result<(), Un
         let moved =
             timeout_at(within, leadership.wait_for(|lead| lead.leader.is_some_and(|now| now != shared.node))).await;
         match moved.map(|moved| moved.map(|lead| lead.leader)) {
-            Ok(Ok(Some(leader))) if leader == node => return Ok(()),
-            Ok(Ok(Some(_))) => return Err(Unavailable::NoLeader),
+            Ok(Ok(Some(_))) => return Err(Unavailable::Unknown),
             Ok(Ok(None)) | Err(_) => {}
             Ok(Err(_)) => return Err(Unavailable::NotServing("it is stopping".to_owned())),
         }

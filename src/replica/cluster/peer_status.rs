@@ -1,11 +1,12 @@
 //! The last known status of the other nodes: their applied position, build and wall clock.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::clock;
+use crate::replica::NodeHealth;
 use crate::replica::peers::messages::{Build, Disk, PeerStatus};
 
 /// A status that is older than this is ignored.
@@ -18,6 +19,8 @@ pub(in crate::replica) struct LastStatus {
     pub status: PeerStatus,
     /// Which build it runs.
     pub build: Option<Build>,
+    /// Its health, if it tells it.
+    pub health: Option<NodeHealth>,
     /// The last record that this node had applied when it asked.
     pub own_seq: u64,
     /// When the status was received.
@@ -44,10 +47,17 @@ impl PeerStatuses {
     }
 
     /// Stores the status that a node has just reported.
-    pub(in crate::replica) fn update(&self, node: u64, status: PeerStatus, build: Option<Build>, own_seq: u64) {
+    pub(in crate::replica) fn update(
+        &self,
+        node: u64,
+        status: PeerStatus,
+        build: Option<Build>,
+        health: Option<NodeHealth>,
+        own_seq: u64,
+    ) {
         let ours = i64::try_from(clock::wall().0).unwrap_or(i64::MAX);
         let skew_ms = status.wall_ms.saturating_sub(ours);
-        self.lock().insert(node, LastStatus { status, build, own_seq, at: Instant::now(), skew_ms });
+        self.lock().insert(node, LastStatus { status, build, health, own_seq, at: Instant::now(), skew_ms });
     }
 
     /// The last record that any peer is known to have applied.
@@ -109,6 +119,18 @@ impl PeerStatuses {
     #[must_use]
     pub(in crate::replica) fn is_live(&self, node: u64) -> bool {
         self.lock().get(&node).is_some_and(|heard| heard.at.elapsed() < RECENT)
+    }
+
+    /// The nodes that reported their status recently.
+    #[must_use]
+    pub(in crate::replica) fn live(&self) -> BTreeSet<u64> {
+        self.lock().iter().filter(|(_, heard)| heard.at.elapsed() < RECENT).map(|(&node, _)| node).collect()
+    }
+
+    /// A node's recently reported health.
+    #[must_use]
+    pub(in crate::replica) fn health(&self, node: u64) -> Option<NodeHealth> {
+        self.lock().get(&node).filter(|heard| heard.at.elapsed() < RECENT)?.health.clone()
     }
 
     /// A node's recently reported wall clock minus this node's, in milliseconds.

@@ -13,6 +13,7 @@ mod cache;
 mod reader;
 mod recovery;
 mod state;
+mod sync_times;
 mod writer;
 
 #[cfg(test)]
@@ -46,6 +47,7 @@ use state::Shared;
 use writer::{Change, Completion, Job, LogWriter};
 
 pub use reader::LogReader;
+pub use sync_times::SyncTimes;
 
 /// A log id: leader and index.
 pub type LogId = LogIdOf<TypeConfig>;
@@ -241,6 +243,12 @@ impl LogHandle {
     #[must_use]
     pub fn stats(&self) -> &LogStats {
         &self.shared.stats
+    }
+
+    /// How long the disk takes.
+    #[must_use]
+    pub fn sync_times(&self) -> Arc<SyncTimes> {
+        Arc::clone(&self.shared.sync_times)
     }
 
     /// The size of the `log` database, for the metrics.

@@ -1,10 +1,10 @@
 //! State that the log store, its readers and the log writer share: the database, and an in-memory view of the log.
 
 use std::io;
-use std::sync::{OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use super::cache::Cache;
-use super::{Entry, LogId, LogStats, Vote};
+use super::{Entry, LogId, LogStats, SyncTimes, Vote};
 use crate::codec::{self, Malformed};
 use crate::store::{LogBatch, LogDb, StoreError};
 
@@ -41,6 +41,7 @@ pub(super) struct View {
 pub(super) struct Shared {
     pub(super) db: LogDb,
     pub(super) stats: LogStats,
+    pub(super) sync_times: Arc<SyncTimes>,
     view: RwLock<View>,
     acknowledged: RwLock<Option<LogId>>,
     failure: OnceLock<String>,
@@ -51,6 +52,7 @@ impl Shared {
         Self {
             db,
             stats: LogStats::default(),
+            sync_times: Arc::default(),
             view: RwLock::new(view),
             acknowledged: RwLock::new(acknowledged),
             failure: OnceLock::new(),

@@ -149,8 +149,10 @@ impl Worker {
         let mut group = Group::default();
         while let Ok(first) = inbox.try_recv().or_else(|_| {
             self.free_wal_space();
+            self.shared.sync_times.end();
             inbox.recv()
         }) {
+            self.shared.sync_times.begin();
             let mut stop = false;
             for job in std::iter::once(first).chain(inbox.try_iter()) {
                 match job {
@@ -183,8 +185,10 @@ impl Worker {
         }
         let begin = Instant::now();
         let result = self.make_durable(group.changes);
-        if let (Ok(()), Some(observe)) = (&result, &self.on_sync) {
-            observe(begin.elapsed());
+        if result.is_ok() {
+            let took = begin.elapsed();
+            self.shared.sync_times.record(took);
+            self.on_sync.iter().for_each(|observe| observe(took));
         }
         for done in group.completions {
             done.complete(result.clone());

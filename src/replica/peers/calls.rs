@@ -22,8 +22,14 @@ const PING_EVERY: Duration = Duration::from_secs(1);
 /// A connection is dead when nothing arrives for so long, which is several pings.
 const SILENCE: Duration = Duration::from_secs(4);
 
-/// The first set of messages that contains [`PeerCall::Build`] and [`MembersCall::Update`].
-const BUILD_MESSAGES: u8 = 2;
+/// The first set of messages that contains a request.
+const fn messages_needed(request: &RequestBody) -> u8 {
+    match request {
+        RequestBody::Call(PeerCall::Health) => 3,
+        RequestBody::Call(PeerCall::Build | PeerCall::Members(MembersCall::Update { .. })) => 2,
+        _ => 1,
+    }
+}
 
 /// A request to send, and the channel for its response.
 pub(super) struct Job {
@@ -232,9 +238,7 @@ impl Pending {
         if job.reply.is_closed() {
             return None;
         }
-        let newer =
-            matches!(job.body, RequestBody::Call(PeerCall::Build | PeerCall::Members(MembersCall::Update { .. })));
-        if newer && self.messages < BUILD_MESSAGES {
+        if self.messages < messages_needed(&job.body) {
             drop(job.reply.send(Err(RequestFailed::NotSent(LinkError::OlderBuild))));
             return None;
         }

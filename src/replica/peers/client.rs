@@ -149,6 +149,8 @@ pub(in crate::replica) struct Peer {
     pub(super) rollback_guard: Mutex<RollbackGuard>,
     /// Sends to the task that owns the call connection, if there is one.
     pub(super) calls: Mutex<Option<mpsc::Sender<Job>>>,
+    /// Why the last snapshot for it failed, while it is tried again.
+    pub(super) snapshot_error: Mutex<Option<String>>,
     pause: Mutex<Pause>,
     count: Arc<Bytecount>,
     failures: AtomicU64,
@@ -286,6 +288,11 @@ impl Peers {
         lock(&self.inner.peers).values().map(|peer| (peer.node, peer.traffic())).collect()
     }
 
+    /// All peers.
+    pub(super) fn all(&self) -> Vec<Arc<Peer>> {
+        lock(&self.inner.peers).values().cloned().collect()
+    }
+
     /// The peer `node`, if it is known.
     pub(super) fn get(&self, node: u64) -> Option<Arc<Peer>> {
         lock(&self.inner.peers).get(&node).cloned()
@@ -323,6 +330,7 @@ impl Peer {
             other_address,
             rollback_guard: Mutex::default(),
             calls: Mutex::default(),
+            snapshot_error: Mutex::default(),
             pause: Mutex::default(),
             count: Arc::default(),
             failures: AtomicU64::new(0),

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::domain::name::Hash;
 use crate::domain::state::{FIRST_RULES, NEWEST_RULES};
+use crate::replica::NodeHealth;
 use crate::replica::types::{Member, TypeConfig};
 
 /// The format number of everything after the greeting.
@@ -20,7 +21,8 @@ pub const WIRE_FORMAT: u8 = 1;
 /// higher number.
 ///
 /// - 2: [`PeerCall::Build`], [`MembersCall::Update`]
-pub const NEWEST_MESSAGES: u8 = 2;
+/// - 3: [`PeerCall::Health`]
+pub const NEWEST_MESSAGES: u8 = 3;
 /// The format number of the greeting itself. It never changes, so that any two releases can tell each other why they
 /// refuse.
 pub const GREETING_FORMAT: u8 = 1;
@@ -151,6 +153,8 @@ pub enum PeerCall {
     Members(MembersCall),
     /// The receiver's build. Answer: [`PeerReply::Build`]. Only for peers that know this call ([`NEWEST_MESSAGES`]).
     Build,
+    /// The receiver's health. Answer: [`PeerReply::Health`]. Only for peers that know this call ([`NEWEST_MESSAGES`]).
+    Health,
 }
 
 /// A change of the members, as an operator asked for it on any node. Grows only at the end.
@@ -183,6 +187,7 @@ impl fmt::Debug for PeerCall {
             PeerCall::Status => f.write_str("Status"),
             PeerCall::Members(call) => write!(f, "{call:?}"),
             PeerCall::Build => f.write_str("Build"),
+            PeerCall::Health => f.write_str("Health"),
         }
     }
 }
@@ -221,6 +226,8 @@ pub enum PeerReply {
     Unclear,
     /// The peer's build.
     Build(Build),
+    /// The peer's health.
+    Health(NodeHealth),
 }
 
 /// Which build a node runs, and when its certificates end.

@@ -17,6 +17,7 @@ pub mod messages;
 mod rollback_guard;
 mod server;
 mod snapshot_receive;
+mod snapshot_retry;
 mod snapshot_send;
 
 use std::future::Future;
@@ -29,7 +30,6 @@ pub use client::{CallFailed, Current, Local, Peers, Security, Traffic};
 pub(in crate::replica) use framing::LinkError;
 pub use rollback_guard::log_went_back;
 pub use server::{ServeOptions, Timeouts, serve};
-pub(in crate::replica) use snapshot_send::SendError;
 
 use super::types::SnapshotFiles;
 use messages::{

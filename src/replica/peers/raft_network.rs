@@ -1,29 +1,27 @@
 //! Implements openraft's network traits with the connections of this module.
 
 use std::future::Future;
-use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _};
 use openraft::base::{BoxFuture, BoxStream};
-use openraft::errors::{
-    ErrorSource as _, NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable,
-};
+use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{
     Backoff, NetBackoff, NetSnapshot, NetStreamAppend, NetTransferLeader, NetVote, RPCOption, RPCTypes,
     RaftNetworkFactory,
 };
-use openraft::{OptionalSend, StorageError, alias};
+use openraft::{OptionalSend, alias};
 use tokio::time::Instant;
 
 use super::messages::{
     AppendRequest, AppendResult, RequestBody, ResponseBody, RpcError, SnapshotResponse, TransferRequest,
     TransferResponse, Vote, VoteRequest, VoteResponse,
 };
-use super::{Appender, CallFailed, LinkError, Peer, Peers, STALL_TIMEOUT, SendError};
-use crate::replica::types::{Member, SnapshotFiles, TypeConfig};
+use super::snapshot_retry::Retries;
+use super::{Appender, CallFailed, LinkError, Peer, Peers, STALL_TIMEOUT};
+use crate::replica::types::{Member, OwnedDir, SnapshotFiles, TypeConfig};
 
 /// How long openraft waits at first after it could not reach a peer. The wait doubles each time.
 const FIRST_BACKOFF: Duration = Duration::from_millis(20);
@@ -38,6 +36,8 @@ pub struct Network {
     peers: Peers,
     peer: Arc<Peer>,
     appender: Appender,
+    /// There once a snapshot has failed.
+    retries: Option<Retries>,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Peers {
@@ -46,7 +46,7 @@ impl RaftNetworkFactory<TypeConfig> for Peers {
     async fn new_client(&mut self, target: u64, node: &Member) -> Network {
         let peer = self.get_or_add(target, node);
         let appender = Appender::new(self.clone(), Arc::clone(&peer));
-        Network { peers: self.clone(), peer, appender }
+        Network { peers: self.clone(), peer, appender, retries: None }
     }
 
     // A separate client has a separate connection, so heartbeats never wait for entries.
@@ -165,17 +165,6 @@ impl NetStreamAppend<TypeConfig> for Network {
     }
 }
 
-/// A directory that is removed with this value.
-struct OwnedDir(PathBuf);
-
-impl Drop for OwnedDir {
-    fn drop(&mut self) {
-        if let Err(error) = std::fs::remove_dir_all(&self.0) {
-            tracing::warn!(dir = %self.0.display(), %error, "cannot remove a snapshot that was sent");
-        }
-    }
-}
-
 impl NetSnapshot<TypeConfig> for Network {
     type SnapshotData = SnapshotFiles;
 
@@ -188,18 +177,21 @@ impl NetSnapshot<TypeConfig> for Network {
         _option: RPCOption,
     ) -> Result<SnapshotResponse, StreamingError<TypeConfig>> {
         let dir = OwnedDir(snapshot.snapshot.dir);
-        let ends = self.ends();
+        let attempt = async {
+            let sent = self.peers.send_snapshot(&self.peer, vote, snapshot.meta, &dir.0).await;
+            drop(dir);
+            match sent {
+                Ok(response) => Ok(response),
+                Err(error) => {
+                    let retries = self.retries.get_or_insert_with(|| Retries::new(Arc::clone(&self.peer)));
+                    retries.wait(&self.peers, &error).await;
+                    Err(StreamingError::Unreachable(Unreachable::new(&error)))
+                }
+            }
+        };
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
-            sent = self.peers.send_snapshot(&self.peer, vote, snapshot.meta, &dir.0) => {
-                sent.map_err(|error| match error {
-                    SendError::Files(error) => {
-                        StorageError::read_snapshot(None, alias::ErrorSourceOf::<TypeConfig>::from_error(&error)).into()
-                    }
-                    SendError::Link(error) => ends.broken(&error, RPCTypes::InstallSnapshot).into(),
-                    SendError::Refused(_) => StreamingError::Unreachable(Unreachable::new(&error)),
-                })
-            }
+            sent = attempt => sent,
         }
     }
 }

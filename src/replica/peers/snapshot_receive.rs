@@ -11,7 +11,7 @@ use tokio::time::{interval, timeout};
 
 use super::framing::{Link, LinkError, Reader};
 use super::messages::{FileHead, SnapshotAnswer, SnapshotMeta, SnapshotPart, Vote, WIRE_FORMAT};
-use super::snapshot_send::{CHUNK_BYTES, SNAPSHOT_FILES};
+use super::snapshot_send::CHUNK_BYTES;
 use super::{RequestHandler, Stopped};
 use crate::codec::sha256::Hasher;
 use crate::replica::types::SnapshotFiles;
@@ -177,11 +177,9 @@ async fn install<I: RequestHandler>(
     }
 }
 
-/// Accepts only names of files in one directory, and each name only once.
+/// Accepts only names of files in one directory, and each name only once. Only the size of a frame limits their number,
+/// to some millions: version 0.2 adds a file every few seconds.
 fn check_names(files: &[FileHead]) -> Result<(), Refusal> {
-    if files.len() > SNAPSHOT_FILES {
-        return Err(invalid("it has too many files"));
-    }
     let mut seen = BTreeSet::new();
     for FileHead { name, .. } in files {
         let plain = !name.is_empty() && name.len() <= NAME_BYTES && name != "." && name != "..";

@@ -19,10 +19,10 @@ use crate::codec::sha256::Hasher;
 
 /// Largest chunk of a file in one frame, in bytes.
 pub(super) const CHUNK_BYTES: usize = 512 << 10;
-/// Most files in one snapshot: a database of the largest supported size has a tenth as many.
-pub(super) const SNAPSHOT_FILES: usize = 10_000;
 /// A transfer that makes no progress for so long has failed.
 pub(super) const SNAPSHOT_STALL: Duration = Duration::from_secs(30);
+/// How long to wait for the reason of a peer that accepts no more data.
+const LAST_WORDS: Duration = Duration::from_millis(100);
 
 /// Why a snapshot was not installed on the peer.
 #[derive(Debug, thiserror::Error)]
@@ -30,7 +30,10 @@ pub(in crate::replica) enum SendError {
     /// This node cannot read its own files.
     #[error("cannot read the snapshot: {0}")]
     Files(std::io::Error),
-    /// The connection failed, or the peer rejected it.
+    /// The peer cannot be reached, or rejected the connection.
+    #[error(transparent)]
+    Connect(LinkError),
+    /// The connection broke.
     #[error(transparent)]
     Link(#[from] LinkError),
     /// The peer refused the snapshot.
@@ -49,15 +52,19 @@ impl Peers {
     ) -> Result<SnapshotResponse, SendError> {
         let files = list_files(dir).await.map_err(SendError::Files)?;
         let Link { mut reader, mut writer, messages: _ } =
-            peer.connect(self.local().clone(), Purpose::Snapshot).await?;
+            peer.connect(self.local().clone(), Purpose::Snapshot).await.map_err(SendError::Connect)?;
         let last = meta.last_log_id;
         let begin = SnapshotPart::Begin { vote, meta, files: files.clone() };
         // The peer may refuse at any time: then nothing more needs to be sent.
         let response = tokio::select! {
             answer = read_result(&mut reader, false) => answer?,
-            sent = send_all(&mut writer, &begin, dir, &files) => {
-                sent?;
-                read_result(&mut reader, true).await?
+            sent = send_all(&mut writer, &begin, dir, &files) => match sent {
+                Ok(()) => read_result(&mut reader, true).await?,
+                // A peer that refuses closes the connection, and its reason may have arrived.
+                Err(error) => return Err(match timeout(LAST_WORDS, read_result(&mut reader, false)).await {
+                    Ok(Err(refused @ SendError::Refused(_))) => refused,
+                    Ok(_) | Err(_) => error,
+                }),
             }
         };
         if let Some(last) = last.filter(|_| response.vote.leader_id <= vote.leader_id) {

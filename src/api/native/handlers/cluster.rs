@@ -1,5 +1,7 @@
 //! The cluster and its members.
 
+use std::time::Duration;
+
 use hyper::http::uri::Authority;
 use hyper::{StatusCode, Uri};
 
@@ -15,7 +17,7 @@ use crate::domain::origin::ORIGINS;
 use crate::domain::record::Outcome;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
-use crate::replica::{MemberStatus, Unavailable};
+use crate::replica::{MemberStatus, NodeHealth, Status, Unavailable};
 
 /// How long a ticket is valid by default.
 const TICKET_TTL_MS: u64 = 3_600_000;
@@ -39,6 +41,7 @@ pub(in crate::api::native) async fn promote(call: &mut Call) -> Result {
     call.no_body().await?;
     if call.head.dry_run {
         check_member(call, node, |_role| true, "no learner; let it join first")?;
+        check_syncs(call, node)?;
     } else {
         call.cx.replica.promote(node, call.head.deadline).await?;
     }
@@ -88,6 +91,7 @@ pub(in crate::api::native) async fn transfer_leader(call: &mut Call) -> Result {
     let (request, _) = call.json::<schema::NewLeader>().await?;
     if call.head.dry_run {
         check_member(call, request.node, |role| role != "learner", "no voter")?;
+        check_syncs(call, request.node)?;
     } else {
         call.cx.replica.transfer(request.node, call.head.deadline).await?;
     }
@@ -101,11 +105,19 @@ fn check_member(call: &Call, node: u64, fits: fn(&str) -> bool, otherwise: &str)
     if found { Ok(()) } else { Err(Unavailable::Membership(format!("node {node} is {otherwise}")).into()) }
 }
 
+/// Checks for a preview that a member is up, and that its disk does not hang.
+fn check_syncs(call: &Call, node: u64) -> Result<()> {
+    if call.cx.replica.status().members.iter().any(|member| member.id == node && member.can_sync()) {
+        return Ok(());
+    }
+    Err(Unavailable::Membership(format!("node {node} is down, or its disk hangs")).into())
+}
+
 /// Checks, like the leader does before it removes a voter, that a majority of the others is up.
 fn check_rest(members: &[MemberStatus], node: u64) -> Result<()> {
     let (removed, rest): (Vec<_>, Vec<_>) =
         members.iter().filter(|member| member.role != "learner").partition(|member| member.id == node);
-    let up = rest.iter().filter(|member| member.down_since.is_none()).count();
+    let up = rest.iter().filter(|member| member.can_sync()).count();
     if removed.is_empty() || up * 2 > rest.len() {
         return Ok(());
     }
@@ -157,7 +169,7 @@ fn cluster(call: &Call, state: &State) -> schema::Cluster {
         quorum_lost_ms: status.quorum_lost.map(|lost| u64::try_from(lost.as_millis()).unwrap_or(u64::MAX)),
         removed: status.is_removed,
         term: status.term,
-        members: status.members.iter().map(|member| self::member(member, status.node, state.heads.seq)).collect(),
+        members: status.members.iter().map(|member| self::member(member, &status, state)).collect(),
         applied_seq: state.heads.seq,
         digest: hex(&state.journal_digest()),
         time: state.now.to_string(),
@@ -184,13 +196,16 @@ fn cluster(call: &Call, state: &State) -> schema::Cluster {
     }
 }
 
-fn member(member: &MemberStatus, here: u64, applied_seq: u64) -> schema::Member {
+fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Member {
+    let health = member.health.as_ref();
+    let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
+    let mut all_health = status.members.iter().filter_map(|member| member.health.as_ref());
     let disk = member.build.as_ref().and_then(|build| build.disk);
     schema::Member {
         id: member.id,
         name: member.member.name.clone(),
         role: member.role,
-        applied_seq: if member.id == here { Some(applied_seq) } else { member.applied_seq },
+        applied_seq: if member.id == status.node { Some(state.heads.seq) } else { member.applied_seq },
         peer: member.member.peer.clone(),
         api: member.member.api.clone(),
         last_contact_ms: member.last_contact_ms,
@@ -206,6 +221,18 @@ fn member(member: &MemberStatus, here: u64, applied_seq: u64) -> schema::Member 
         behind_records: member.behind_records,
         disk_free_bytes: disk.map(|disk| disk.free_bytes),
         disk_total_bytes: disk.map(|disk| disk.total_bytes),
+        round_trip_us: member.round_trip.map(micros),
+        sync_us: health.and_then(|health| health.sync).map(micros),
+        takes_writes: health.map(|health| health.takes_writes),
+        disk_hangs_ms: health.and_then(NodeHealth::disk_hangs).map(|time| micros(time) / 1_000),
+        damaged_files: health.map(|health| health.damaged_files.clone()).unwrap_or_default(),
+        snapshot_error: all_health.find_map(|sender| sender.snapshot_errors.get(&member.id).cloned()),
+        short_past: health.and_then(|health| health.short_past).map(|past| schema::ShortPast {
+            days: past.days,
+            retention_days: state.settings.retention_days,
+            audit_bytes: past.audit_bytes,
+            retention_bytes: state.settings.retention_bytes,
+        }),
     }
 }
 
@@ -224,7 +251,7 @@ pub(in crate::api::native) async fn create_ticket(call: &mut Call) -> Result {
     });
     let ticket = made.ok_or_else(|| Unavailable::NotServing("no ticket was made".to_owned()))?;
     let (status, state) = (call.cx.replica.status(), &answer.view.state);
-    let members = status.members.iter().map(|member| self::member(member, status.node, state.heads.seq)).collect();
+    let members = status.members.iter().map(|member| self::member(member, &status, state)).collect();
     let cluster_id = state.cluster_id.to_string();
     let authority = state.authority().to_string();
     let expires = ticket.expires.to_string();

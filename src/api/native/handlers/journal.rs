@@ -192,6 +192,15 @@ pub(in crate::api::native) async fn digest(call: &Call) -> Result {
     Ok(Reply::ok(&schema::Digest { seq, digest: hex(&digest) }))
 }
 
+pub(in crate::api::native) async fn checksums(call: &mut Call) -> Result {
+    // While the state is held, whatever changes in it must be copied.
+    call.view = None;
+    let from = call.head.number("after")?.map_or(0, |after| after.saturating_add(1));
+    let (scrubbed, damaged_files) = call.cx.replica.scrub(from).await?;
+    let next = scrubbed.next.map(|next| next.saturating_sub(1));
+    Ok(Reply::ok(&schema::Checksums { bytes: scrubbed.bytes, next, damaged_files }))
+}
+
 pub(in crate::api::native) async fn get(call: &mut Call) -> Result {
     let seq = call.number()?;
     let gone = || missing("journal record", &seq.to_string());

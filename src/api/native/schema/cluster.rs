@@ -169,6 +169,51 @@ pub struct Member {
     /// The size of that file system.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk_total_bytes: Option<u64>,
+    /// The last round trip from the answering node to it, in microseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub round_trip_us: Option<u64>,
+    /// The average time of its last log syncs, in microseconds. Versions 0.1 and 0.2 tell neither this nor what follows.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sync_us: Option<u64>,
+    /// Whether it says that it takes writes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub takes_writes: Option<bool>,
+    /// How long its disk has been hanging; absent while it does not.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disk_hangs_ms: Option<u64>,
+    /// The names of its first damaged files; absent if none is known.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub damaged_files: Vec<String>,
+    /// Why the leader cannot give it the snapshot that it needs; absent otherwise.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub snapshot_error: Option<String>,
+    /// Present if it has dropped days that `retention_days` would still keep.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub short_past: Option<ShortPast>,
+}
+
+/// A node keeps fewer days than is set.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct ShortPast {
+    /// How many closed days it keeps.
+    pub days: u32,
+    /// How many it should keep.
+    pub retention_days: u32,
+    /// The size of its audit records, which are never dropped.
+    pub audit_bytes: u64,
+    /// The limit for all records.
+    pub retention_bytes: u64,
+}
+
+/// What the answering node found in some of its files.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct Checksums {
+    /// The size of the files that were read.
+    pub bytes: u64,
+    /// The value of `after` for the next files; null after the last.
+    pub next: Option<u64>,
+    /// All damaged files that the node knows of, and what is wrong with each.
+    pub damaged_files: BTreeMap<String, String>,
 }
 
 /// An unused ticket.

@@ -176,6 +176,7 @@ impl RequestHandler for Double {
             PeerCall::Members(_) => PeerReply::Done,
             PeerCall::Join { .. } => PeerReply::Joined { members: [].into() },
             PeerCall::Acknowledged => PeerReply::Acknowledged(None),
+            PeerCall::Health => PeerReply::Health(crate::replica::NodeHealth::default()),
             PeerCall::Build => PeerReply::Build(Build::own()),
             PeerCall::Status => PeerReply::Status(PeerStatus { applied_seq: 1, ..PeerStatus::default() }),
         }

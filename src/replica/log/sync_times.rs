@@ -1,0 +1,48 @@
+//! How long the log's disk takes.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// About so many of the last syncs make up the average.
+const AVERAGED: u32 = 8;
+
+/// The times of the log writer's work. They can be read while it hangs.
+#[derive(Debug, Default)]
+pub struct SyncTimes(Mutex<Times>);
+
+#[derive(Debug, Default)]
+struct Times {
+    busy_since: Option<Instant>,
+    average: Option<Duration>,
+}
+
+impl SyncTimes {
+    /// The moving average of the last syncs; `None` before the first.
+    #[must_use]
+    pub fn average(&self) -> Option<Duration> {
+        self.lock().average
+    }
+
+    /// How long the writer has been waiting for the disk; zero while it is idle.
+    #[must_use]
+    pub fn pending(&self) -> Duration {
+        self.lock().busy_since.map_or(Duration::ZERO, |since| since.elapsed())
+    }
+
+    pub(super) fn begin(&self) {
+        self.lock().busy_since = Some(Instant::now());
+    }
+
+    pub(super) fn end(&self) {
+        self.lock().busy_since = None;
+    }
+
+    pub(super) fn record(&self, took: Duration) {
+        let mut times = self.lock();
+        times.average = Some(times.average.map_or(took, |before| (before * (AVERAGED - 1) + took) / AVERAGED));
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Times> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

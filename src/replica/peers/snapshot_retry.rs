@@ -1,0 +1,59 @@
+//! What happens between two attempts to send a snapshot. openraft would try again at once, and for ever.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::client::{Peer, Peers, lock};
+use super::snapshot_send::SendError;
+
+/// The pause after the first failure. It doubles each time.
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+/// The longest pause.
+const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+/// How often a peer that is down is asked whether it is back, and how long its answer may take.
+const PING: Duration = Duration::from_secs(2);
+/// The pause between two such pings.
+const PING_PAUSE: Duration = Duration::from_millis(100);
+
+/// The failures of one transfer. Its last error shows in [`Peers::snapshot_errors`] until this is dropped.
+pub(super) struct Retries {
+    peer: Arc<Peer>,
+    pause: Duration,
+}
+
+impl Retries {
+    pub(super) const fn new(peer: Arc<Peer>) -> Retries {
+        Retries { peer, pause: FIRST_PAUSE }
+    }
+
+    /// Reports a failed attempt, and waits until the next one is due: for a peer that is down, when it is back.
+    pub(super) async fn wait(&mut self, peers: &Peers, error: &SendError) {
+        if !matches!(error, SendError::Connect(_)) {
+            tracing::warn!(node = self.peer.node, %error, retry_in = ?self.pause, "a node did not get its snapshot");
+            *lock(&self.peer.snapshot_error) = Some(error.to_string());
+            sleep(self.pause).await;
+            self.pause = (self.pause * 2).min(LONGEST_PAUSE);
+        }
+        while peers.request(&self.peer, super::messages::RequestBody::Ping, Instant::now() + PING).await.is_err() {
+            sleep(PING_PAUSE).await;
+        }
+    }
+}
+
+impl Drop for Retries {
+    fn drop(&mut self) {
+        *lock(&self.peer.snapshot_error) = None;
+    }
+}
+
+impl Peers {
+    /// The peers that this node tries in vain to give a snapshot, and why the last attempt failed.
+    #[must_use]
+    pub fn snapshot_errors(&self) -> BTreeMap<u64, String> {
+        let error = |peer: Arc<Peer>| Some((peer.node, lock(&peer.snapshot_error).clone()?));
+        self.all().into_iter().filter_map(error).collect()
+    }
+}

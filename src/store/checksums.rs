@@ -1,0 +1,189 @@
+//! Verifies the checksums of the `state` database's tables and checkpoints, and remembers which files are damaged.
+//! RocksDB verifies only the blocks that it happens to read.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::{MutexGuard, PoisonError};
+
+use rocksdb::{DB, ErrorKind, ReadOptions};
+
+use super::checkpoint::Checkpoint;
+use super::error::StoreError;
+use super::state_db::{FAMILIES, StateDb, VALUES_FAMILY, WHAT, row_key};
+use super::tables::{Run, runs};
+use super::tuning;
+
+/// What the system says of a sector that cannot be read.
+const UNREADABLE: &str = "Input/output error";
+
+/// What is wrong with each damaged file, by its name.
+pub type Damage = BTreeMap<String, String>;
+
+/// How far [`StateDb::scrub`] got.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Scrubbed {
+    /// The size of the files that it read.
+    pub bytes: u64,
+    /// Where to go on; `None` after the last file.
+    pub next: Option<u64>,
+}
+
+/// The database, opened a second time to read its files. The caches of the first would hide later damage.
+pub(super) struct Checksums(DB);
+
+/// Something to verify.
+enum Part {
+    Tables(Run),
+    Checkpoint(Checkpoint),
+}
+
+impl Checksums {
+    fn open(dir: &Path) -> Result<Checksums, StoreError> {
+        let mut options = tuning::state(false);
+        // A damaged table is to fail where it is read, not here.
+        options.set_paranoid_checks(false);
+        options.set_skip_stats_update_on_db_open(true);
+        options.set_max_file_opening_threads(1);
+        let families = FAMILIES.map(|name| (name, options.clone()));
+        let db = DB::open_cf_with_opts_for_read_only(&options, dir, families, false);
+        db.map(Checksums).map_err(|error| StoreError::rocks(WHAT, dir, "check", &error))
+    }
+
+    /// Everything but the named values, with the sequence number at which it ends, in that order.
+    fn parts(&self) -> Result<Vec<(u64, Part)>, StoreError> {
+        let dir = self.0.path();
+        let runs = runs(&self.0).map_err(|error| StoreError::rocks(WHAT, dir, "check", &error))?;
+        let tables = runs.into_iter().flatten().map(|run| (run.last, Part::Tables(run)));
+        let checkpoints = Checkpoint::all(dir)?.into_iter().map(|one| (one.seq(), Part::Checkpoint(one)));
+        let mut parts: Vec<_> = tables.chain(checkpoints).collect();
+        parts.sort_by_key(|(end, _)| *end);
+        Ok(parts)
+    }
+
+    fn read_tables(&self, run: &Run) -> Result<(), rocksdb::Error> {
+        let mut options = ReadOptions::default();
+        options.set_iterate_lower_bound(row_key(run.retention, run.first));
+        options.set_iterate_upper_bound([&row_key(run.retention, run.last)[..], &[0]].concat());
+        self.read(run.retention.family(), options)
+    }
+
+    fn read(&self, family: &str, mut options: ReadOptions) -> Result<(), rocksdb::Error> {
+        options.fill_cache(false);
+        #[expect(deprecated, reason = "nothing else reads the dropped rows, which a compaction may read")]
+        options.set_ignore_range_deletions(true);
+        let mut rows = self.0.raw_iterator_cf_opt(self.0.cf_handle(family).expect("it was opened"), options);
+        rows.seek_to_first();
+        while rows.valid() {
+            rows.next();
+        }
+        rows.status()
+    }
+}
+
+impl StateDb {
+    /// Verifies all files of a database that nobody has open, such as a snapshot.
+    ///
+    /// # Errors
+    /// When one is damaged or cannot be read.
+    pub fn verify_files(dir: &Path) -> Result<(), StoreError> {
+        let checksums = Checksums::open(dir)?;
+        let failed = |error| StoreError::rocks(WHAT, dir, "check", &error);
+        checksums.read(VALUES_FAMILY, ReadOptions::default()).map_err(failed)?;
+        checksums.parts()?.iter().try_for_each(|(_, part)| match part {
+            Part::Tables(run) => checksums.read_tables(run).map_err(failed),
+            Part::Checkpoint(checkpoint) => checkpoint.verify(),
+        })
+    }
+
+    /// Verifies about `most_bytes` of the files that end at the sequence number `from` or later. What it finds is listed
+    /// in [`StateDb::damage`].
+    ///
+    /// # Errors
+    /// On an I/O error that is no damage.
+    pub fn scrub(&self, from: u64, most_bytes: u64) -> Result<Scrubbed, StoreError> {
+        self.with_checksums(|checksums| {
+            let (mut bytes, mut done) = (0, None);
+            for (end, part) in checksums.parts()?.into_iter().filter(|(end, _)| *end >= from) {
+                if bytes >= most_bytes && done.is_some_and(|done| done < end) {
+                    return Ok(Scrubbed { bytes, next: Some(end) });
+                }
+                bytes += match part {
+                    Part::Tables(run) => self.is_intact(checksums, &run).map(|_| run.bytes)?,
+                    Part::Checkpoint(checkpoint) => self.check_checkpoint(&checkpoint)?,
+                };
+                done = Some(end);
+            }
+            if let Err(error) = checksums.read(VALUES_FAMILY, ReadOptions::default())
+                && !self.note_damage(&error)
+            {
+                return Err(self.error("check", &error));
+            }
+            Ok(Scrubbed { bytes, next: None })
+        })
+    }
+
+    /// The damaged files that were met since the database was opened, and are still there.
+    #[must_use]
+    pub fn damage(&self) -> Damage {
+        let mut damage = self.damaged_files().clone();
+        damage.retain(|file, _| self.dir().join(file).exists());
+        damage
+    }
+
+    pub(super) fn with_checksums<T>(
+        &self,
+        work: impl FnOnce(&Checksums) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        self.db.disable_file_deletions().map_err(|error| self.error("check", &error))?;
+        let done = Checksums::open(self.dir()).and_then(|checksums| work(&checksums));
+        self.db.enable_file_deletions().map_err(|error| self.error("check", &error))?;
+        done
+    }
+
+    /// Whether these tables can be read. The damage may also be in a later table that RocksDB looks at on the way.
+    pub(super) fn is_intact(&self, checksums: &Checksums, run: &Run) -> Result<bool, StoreError> {
+        match checksums.read_tables(run) {
+            Ok(()) => {
+                self.damaged_files().retain(|file, _| !run.files.contains(file));
+                return Ok(true);
+            }
+            Err(error) if self.note_damage(&error) => {}
+            Err(error) if error.kind() == ErrorKind::Corruption => self.add_damage(&run.files[0], error.as_ref()),
+            Err(error) => return Err(self.error("check", &error)),
+        }
+        Ok(false)
+    }
+
+    /// Returns its size.
+    fn check_checkpoint(&self, checkpoint: &Checkpoint) -> Result<u64, StoreError> {
+        match checkpoint.verify() {
+            Ok(()) => drop(self.damaged_files().remove(&checkpoint.name())),
+            Err(StoreError::Damaged { detail, .. }) => self.add_damage(&checkpoint.name(), &detail),
+            Err(StoreError::Refused { detail, .. }) if detail.contains(UNREADABLE) => {
+                self.add_damage(&checkpoint.name(), &detail);
+            }
+            // It was removed meanwhile.
+            Err(_) if checkpoint.bytes().is_err() => {}
+            Err(error) => return Err(error),
+        }
+        Ok(checkpoint.bytes().unwrap_or(0))
+    }
+
+    /// Remembers the table that an error calls damaged, and returns whether there is one. Only its text tells.
+    pub(super) fn note_damage(&self, error: &rocksdb::Error) -> bool {
+        let text: &str = error.as_ref();
+        let is_damage = error.kind() == ErrorKind::Corruption || text.contains(UNREADABLE);
+        let number = text.rsplit_once(".sst").and_then(|(before, _)| before.rsplit('/').next());
+        number.filter(|_| is_damage).map(|number| self.add_damage(&format!("{number}.sst"), text)).is_some()
+    }
+
+    fn add_damage(&self, file: &str, detail: &str) {
+        if self.damaged_files().insert(file.to_owned(), detail.to_owned()).is_none() {
+            tracing::error!(file = %self.dir().join(file).display(), detail, "a file is damaged; {}", super::REPLACE);
+        }
+    }
+
+    fn damaged_files(&self) -> MutexGuard<'_, Damage> {
+        self.damaged_files.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

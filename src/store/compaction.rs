@@ -1,0 +1,142 @@
+//! Merges small tables, so that the number of files follows the bytes and not the number of flushes.
+//!
+//! Left to itself, RocksDB never merges the tables of rows, because their keys do not overlap. And when a compaction
+//! meets a damaged table, it refuses all further writes. So it compacts rows only when it is asked to here, after the
+//! checksums of the tables were verified.
+
+use std::sync::PoisonError;
+
+use rocksdb::{BottommostLevelCompaction, CompactOptions};
+
+use super::error::StoreError;
+use super::state_db::{StateDb, row_key};
+use super::tables::{Run, runs};
+
+/// A table of this size is left as it is.
+const FULL_BYTES: u64 = 16 << 20;
+/// A merge takes no further table once it has this many bytes, so that it is over within a second.
+const MERGE_BYTES: u64 = 2 * FULL_BYTES;
+/// The most tables in one merge. Only a directory of version 0.2 or earlier has so many.
+const MERGE_TABLES: usize = 4_096;
+/// The newest tables are merged when there are this many.
+const NEWEST_TABLES: usize = 32;
+
+impl StateDb {
+    /// Does the next merge that is due, and returns whether more may be due. A damaged table is left alone, and listed
+    /// in [`StateDb::damage`]. Reads and writes go on meanwhile.
+    ///
+    /// # Errors
+    /// On an I/O error.
+    pub fn compact(&self) -> Result<bool, StoreError> {
+        let _no_rows_are_dropped = self.compacting.lock().unwrap_or_else(PoisonError::into_inner);
+        let damage = self.damage();
+        let is_damaged = |run: &Run| run.files.iter().any(|file| damage.contains_key(file));
+        let runs = runs(&self.db).map_err(|error| self.error("list the tables of", &error))?;
+        for merge in runs.iter().flat_map(|runs| due(runs, is_damaged)) {
+            if self.with_checksums(|checksums| self.is_intact(checksums, &merge))? {
+                return self.merge(&merge).map(|()| true);
+            }
+            if self.damage().len() > damage.len() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn merge(&self, tables: &Run) -> Result<(), StoreError> {
+        let mut options = CompactOptions::default();
+        options.set_exclusive_manual_compaction(false);
+        // Without this, the tables would only move to the last level.
+        options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
+        let [from, to] = [tables.first, tables.last].map(|seq| Some(row_key(tables.retention, seq)));
+        self.db.compact_range_cf_opt(self.family(tables.retention), from, to, &options);
+        // That call has no result.
+        let left = self.db.live_files().map_err(|error| self.error("list the tables of", &error))?;
+        if left.iter().any(|table| table.name.trim_start_matches('/') == tables.files[0]) {
+            let (path, detail) = (self.dir().to_owned(), "the file LOG there says why".to_owned());
+            return Err(StoreError::Refused { doing: "merge tables of", what: super::state_db::WHAT, path, detail });
+        }
+        Ok(())
+    }
+}
+
+/// The merges that are due among the runs of one retention, the oldest first.
+fn due(runs: &[Run], is_damaged: impl Fn(&Run) -> bool) -> Vec<Run> {
+    let stays = |run: &Run| is_damaged(run) || (run.bytes >= FULL_BYTES && run.files.len() == 1 && !run.is_new);
+    let (mut merges, mut start, mut bytes) = (Vec::new(), 0, 0);
+    for (at, run) in runs.iter().enumerate() {
+        bytes += run.bytes;
+        let end = if stays(run) {
+            at
+        } else if bytes >= MERGE_BYTES || at + 1 - start >= MERGE_TABLES {
+            at + 1
+        } else {
+            continue;
+        };
+        merges.extend(joined(&runs[start..end]).filter(|merge| merge.files.len() > 1 || merge.is_new));
+        (start, bytes) = (at + 1, 0);
+    }
+    // More tables will follow these. One that is larger than all later ones together waits, so that its size at least
+    // doubles each time it is written again. Tables overlap where rows were dropped: merging them frees the disk.
+    let mut newest = &runs[start..];
+    while let [oldest, later @ ..] = newest
+        && (newest.len() < NEWEST_TABLES || oldest.bytes > bytes - oldest.bytes)
+    {
+        merges.extend((oldest.files.len() > 1).then(|| oldest.clone()));
+        (newest, bytes) = (later, bytes - oldest.bytes);
+    }
+    merges.extend(joined(newest));
+    merges
+}
+
+fn joined(runs: &[Run]) -> Option<Run> {
+    let (first, rest) = runs.split_first()?;
+    let mut all = first.clone();
+    rest.iter().for_each(|run| all.extend(run));
+    Some(all)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::Retention;
+
+    fn table(first: u64, last: u64, bytes: u64, is_new: bool) -> Run {
+        Run { retention: Retention::Bulk, first, last, files: vec![format!("{first}-{last}")], bytes, is_new }
+    }
+
+    /// The most tables at any time, and the bytes that merges wrote, for flushes of these sizes.
+    fn simulate(flushes: impl Iterator<Item = u64>) -> (u64, u64) {
+        let (mut tables, mut most, mut written) = (Vec::new(), 0, 0);
+        for (seq, bytes) in (1..).zip(flushes) {
+            tables.push(table(seq, seq, bytes, true));
+            most = most.max(tables.len() as u64);
+            while let Some(merge) = due(&tables, |_| false).first() {
+                tables.retain(|table| !(merge.first..=merge.last).contains(&table.first));
+                tables.push(table(merge.first, merge.last, merge.bytes, false));
+                tables.sort_by_key(|table| table.first);
+                written += merge.bytes;
+            }
+        }
+        (most, written)
+    }
+
+    #[test]
+    fn at_any_rate_tables_follow_bytes_and_a_byte_is_written_only_a_few_times() {
+        for (flushes, bytes, times) in
+            [(200_000, 200, 12), (20_000, 100_000, 4), (2_000, 2 << 20, 1), (500, 40 << 20, 1)]
+        {
+            let (most, written) = simulate(std::iter::repeat_n(bytes, flushes));
+            let total = bytes * flushes as u64;
+            assert!(most <= total / FULL_BYTES + 50, "{most} tables for flushes of {bytes} bytes");
+            assert!(written <= times * total, "{written} of {total} bytes");
+        }
+    }
+
+    #[test]
+    fn tables_on_both_sides_of_a_damaged_one_are_merged() {
+        let tables: Vec<Run> = (1..=100).map(|seq| table(seq, seq, 1_600, false)).collect();
+        let merges = due(&tables, |run| run.first == 10);
+        assert_eq!(merges.iter().map(|merge| (merge.first, merge.last)).collect::<Vec<_>>(), [(1, 9), (11, 100)]);
+    }
+}
