@@ -103,7 +103,7 @@ class Cluster:
         self.report([{"bytes": 1 + self.reports % 1000, "sourcetype": "syslog"}])
         if self.reports % 4 == 0:
             session = self.by.do(201, "POST", "/api/v1/sessions", {})
-            self.by.do(204, "DELETE", f"/api/v1/sessions/{session.get('id')}")
+            self.by.do(204, "DELETE", f"/api/v1/sessions/{session.get('seat')}")
             self.sessions += 1
         if self.reports % 200 == 0:
             self.by.do(200, "POST", "/api/v1/login", {"username": "admin", "password": PASSWORD}, "nobody")
