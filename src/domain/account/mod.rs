@@ -17,7 +17,7 @@ use super::name::{Hash, NAME_CHARS, Name, Set, SlaveId, check_new_name, check_ra
 use super::origin::ORIGINS;
 use super::refusal::Refusal;
 use super::slave::spelling::known_as;
-use super::state::{FIRST_RULES, State};
+use super::state::{FIRST_RULES, RULES_7, State};
 use super::time::Moment;
 use super::{evolve, seat};
 use locks::Begun;
@@ -323,7 +323,7 @@ fn create_token(state: &State, intent: &Intent, request: &TokenRequest<'_>) -> R
     // Seat tokens are not counted here: they end with their seat, and seats have a limit of their own.
     if state.accounts.tokens.count_of(request.user) >= TOKENS_PER_USER {
         let oldest = state.accounts.tokens.of_user(request.user).find(|token| token.kind == TokenKind::Session);
-        let oldest = oldest.filter(|_| request.kind == TokenKind::Session);
+        let oldest = oldest.filter(|_| request.kind == TokenKind::Session || state.rules >= RULES_7);
         let Some(oldest) = oldest else {
             return Err(Refusal::TooMany { what: "tokens of one user".into(), limit: TOKENS_PER_USER as u64 });
         };

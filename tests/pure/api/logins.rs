@@ -58,6 +58,17 @@ async fn ten_thousand_logins_of_one_account_are_let_in_and_leave_no_more_than_a_
     assert_eq!((state.accounts.tokens.len(), state.accounts.locks.len()), (TOKENS_PER_USER, 0));
 }
 
+#[tokio::test]
+async fn logins_make_room_for_an_api_token_since_rules_7() {
+    let cluster = Arc::new(Cluster::new());
+    statuses(&cluster, here(), (0..TOKENS_PER_USER).map(|_| body("admin", PASSWORD))).await;
+    assert_eq!(cluster.ask_as("admin", "POST", "/api/v1/tokens", "{}").await.0, 409);
+    cluster.upgrade();
+    assert_eq!(cluster.ask_as("admin", "POST", "/api/v1/tokens", "{}").await.0, 201);
+    let tokens = cluster.solo.view().state.accounts.tokens.clone();
+    assert_eq!((tokens.len(), tokens.get(1)), (TOKENS_PER_USER, None), "the oldest login has ended");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ten_thousand_logins_of_many_accounts_are_let_in() {
     let cluster = Arc::new(Cluster::new());
