@@ -1,5 +1,6 @@
 //! What really drops when a license expires, given all others that are installed.
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
 use super::allowance::Allowance;
@@ -39,23 +40,31 @@ impl Loss<'_> {
 /// What the installed licenses grant over time.
 pub struct Coverage<'a> {
     state: &'a State,
-    grants: BTreeMap<Allowance<'a>, Vec<Grant>>,
+    timelines: BTreeMap<Allowance<'a>, Timeline>,
+}
+
+/// The grants of one allowance.
+#[derive(Default)]
+struct Timeline {
+    grants: Vec<Grant>,
+    /// Each start so far, and what all grants gave then. The sum rises at no other moment.
+    starts: OnceCell<Vec<(Moment, u64)>>,
 }
 
 impl<'a> Coverage<'a> {
     /// Visits all licenses.
     #[must_use]
     pub fn new(state: &'a State) -> Coverage<'a> {
-        let mut grants: BTreeMap<_, Vec<Grant>> = BTreeMap::new();
+        let mut timelines: BTreeMap<_, Timeline> = BTreeMap::new();
         for license in state.licensing.licenses.values() {
             for (of, amount) in granted(state, license) {
-                grants.entry(of).or_default().push(license.grant(amount));
+                timelines.entry(of).or_default().grants.push(license.grant(amount));
             }
         }
-        Coverage { state, grants }
+        Coverage { state, timelines }
     }
 
-    /// What drops when a license expires. After its expiry: what dropped, and has not been made up for since.
+    /// What drops when a license expires. After its expiry: what dropped, and was never made up for since.
     #[must_use]
     pub fn losses(&self, license: &'a License) -> Vec<Loss<'a>> {
         if license.expires == NEVER {
@@ -63,8 +72,8 @@ impl<'a> Coverage<'a> {
         }
         let ends = end_of(license.expires);
         let losses = granted(self.state, license).into_keys().filter_map(|of| {
-            let [before, after, now] = [ends.minus_ms(1), ends, ends.max(self.state.now)].map(|at| self.at(of, at));
-            (after.max(now) < before).then_some(Loss { of, before, after })
+            let [before, after] = [ends.minus_ms(1), ends].map(|at| self.at(of, at));
+            (after < before && self.most_since(of, ends) < before).then_some(Loss { of, before, after })
         });
         let (features, mut losses): (Vec<_>, Vec<_>) =
             losses.partition(|loss| matches!(loss.of, Allowance::Feature(_)));
@@ -75,8 +84,18 @@ impl<'a> Coverage<'a> {
         losses
     }
 
+    /// The most that licenses gave at a start from this moment up to now.
+    fn most_since(&self, of: Allowance<'a>, since: Moment) -> u64 {
+        let Some(timeline) = self.timelines.get(&of).filter(|_| since <= self.state.now) else { return 0 };
+        let starts = timeline.starts.get_or_init(|| {
+            let begun = timeline.grants.iter().filter(|grant| grant.starts <= self.state.now);
+            begun.map(|grant| (grant.starts, self.at(of, grant.starts))).collect()
+        });
+        starts.iter().filter(|(at, _)| *at >= since).map(|(_, sum)| *sum).max().unwrap_or(0)
+    }
+
     fn at(&self, of: Allowance<'a>, at: Moment) -> u64 {
-        let grants = self.grants.get(&of).map_or(&[][..], Vec::as_slice);
+        let grants = self.timelines.get(&of).map_or(&[][..], |timeline| &timeline.grants);
         let mut each = grants.iter().map(|grant| sum_at(&[*grant], at));
         match of {
             Allowance::Feature(_) => each.any(|amount| amount > 0).into(),

@@ -82,6 +82,17 @@ async fn a_smaller_or_late_renewal_says_what_drops() {
 }
 
 #[tokio::test]
+async fn an_expiry_that_was_made_up_for_does_not_return_with_the_next_one() {
+    let estate = Estate::new();
+    old(&estate).await;
+    post(&estate, "licenses", &renewal("100GB", 2, "2026-11-28")).await;
+    post(&estate, "licenses", &claims("60GB", 2, "starts = 2027-11-26")).await;
+    estate.at(400 * DAY);
+    let dropped = "ended at 2027-11-25T23:59:59.000Z: the quota of stack a dropped from 100 GB to 60 GB";
+    assert_eq!(messages(&estate).await, [dropped]);
+}
+
+#[tokio::test]
 async fn previews_and_replays_judge_a_license_as_of_its_start() {
     let estate = Estate::new();
     let old = old(&estate).await;
