@@ -27,7 +27,7 @@ use crate::domain::name::Name;
 use crate::domain::record::{Outcome, Record, Stored};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::{RULES_7, State};
-use crate::domain::time::Day;
+use crate::domain::time::{Day, Moment};
 use crate::projection::trail::Trail;
 use archive::File;
 use corrections::Corrections;
@@ -79,6 +79,8 @@ pub struct Report {
     refusal_rows: Draft,
     refused_by_code: BTreeMap<&'static str, u64>,
     notes: Vec<String>,
+    /// Up to when the notes name the time zone.
+    zone_noted: Moment,
 }
 
 impl Report {
@@ -101,6 +103,7 @@ impl Report {
             refusal_rows: Draft::new(Kind::Refusals(describe), columns::REFUSALS.head()),
             refused_by_code: BTreeMap::new(),
             notes: Vec::new(),
+            zone_noted: Moment(0),
         }
     }
 
@@ -127,7 +130,7 @@ impl Report {
             // Setting the time closes a day, too, but that record names a person.
             is_shown |= record.kind == CommandKind::CloseDay
                 && days::totals_in(event).is_some_and(|(day, _)| self.scope.has(day));
-            self.notes.extend(remark(&self.scope, state, record.seq, event));
+            self.notes.extend(remark(&self.scope, state, record.seq, event, &mut self.zone_noted));
         });
         // Later days matter only while a record that sets the time back may still move them into the period.
         if record.kind == CommandKind::CloseDay && self.trail.state.times_set == self.times_set {
@@ -228,7 +231,7 @@ fn refusal_cells(record: &Record) -> Vec<String> {
 }
 
 /// What the reader must know about an event that may have changed the period's numbers.
-fn remark(scope: &Scope, state: &State, seq: u64, event: &Event) -> Option<String> {
+fn remark(scope: &Scope, state: &State, seq: u64, event: &Event, zone_noted: &mut Moment) -> Option<String> {
     let (now, calendar) = (state.now, state.calendar);
     let matters = calendar.oldest() <= scope.to;
     match event {
@@ -248,7 +251,9 @@ fn remark(scope: &Scope, state: &State, seq: u64, event: &Event) -> Option<Strin
         )),
         Event::SettingsChanged { settings } if settings.zone != state.settings.zone && calendar.today >= scope.from => {
             let until = if state.rules >= RULES_7 { calendar.ends } else { now };
-            Some(format!("Record {seq}: until {until}, days ended at midnight in {}.", state.settings.zone))
+            // A zone that is replaced before it applies has ended no day.
+            (std::mem::replace(zone_noted, until) != until)
+                .then(|| format!("Record {seq}: until {until}, days ended at midnight in {}.", state.settings.zone))
         }
         _other => None,
     }

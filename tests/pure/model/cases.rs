@@ -236,6 +236,9 @@ async fn a_new_zone_applies_from_the_end_of_the_open_day() {
             pair.pass(MIDNIGHT, false, None).await;
             assert_eq!((pair.model.days[1].starts, pair.model.days[1].ends), (MIDNIGHT, MIDNIGHT + hours * HOUR));
         };
-        mended(&[(100, 0, LATER)], history).await;
+        let report = mended(&[(100, 0, LATER)], history).await;
+        let notes = report["signature.txt"].lines().filter_map(|line| line.split_once(": until "));
+        let notes: Vec<&str> = notes.map(|(_, note)| note).collect();
+        assert_eq!(notes, ["2026-11-23T00:00:00.000Z, days ended at midnight in UTC."]);
     }
 }
