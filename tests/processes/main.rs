@@ -8,6 +8,7 @@ mod backups;
 mod clocks;
 mod curl;
 mod damage;
+mod days;
 mod failover;
 mod files;
 mod form;

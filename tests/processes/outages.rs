@@ -19,7 +19,7 @@ fn cluster(nodes: usize) -> Cluster {
     cluster
 }
 
-fn token(cluster: &Cluster, ttl_ms: u64) -> String {
+pub(super) fn token(cluster: &Cluster, ttl_ms: u64) -> String {
     let created = cluster.write("POST", "/api/v1/tokens", &json!({"ttl_ms": ttl_ms}));
     created["token"].as_str().expect("a token").to_owned()
 }
@@ -53,7 +53,7 @@ fn report(slave: &str) -> Value {
     json!({"slave": slave, "sequence": 1, "rows": [{"bytes": 60}]})
 }
 
-fn time(value: &Value) -> jiff::Timestamp {
+pub(super) fn time(value: &Value) -> jiff::Timestamp {
     value.as_str().and_then(|text| text.parse().ok()).expect("a time")
 }
 

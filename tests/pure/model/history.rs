@@ -97,9 +97,10 @@ fn report_late(pair: &mut Pair, dice: &mut Dice) {
 fn use_seats(pair: &mut Pair, dice: &mut Dice) {
     let sessions = pair.model.sessions.len() as u64;
     let session = dice.below(sessions) as usize;
-    match dice.below(8) {
+    match dice.below(10) {
         0 if sessions > 0 => pair.beat(session),
-        1 if sessions > 0 => pair.give_back(session),
+        1 | 2 if sessions > 0 => pair.give_back(session),
+        3 | 4 if sessions > 0 => pair.borrow(session, dice.pick(&[2 * HOUR, 3 * DAY, 12 * DAY, 60 * DAY])),
         _ => (0..=dice.below(2)).for_each(|_| pair.take(dice.pick(&USERS), dice.one_in(3))),
     }
 }

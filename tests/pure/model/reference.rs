@@ -166,6 +166,14 @@ impl Model {
         expiries.chain([last]).map(|at| sum(&licenses, at)).max().unwrap_or(0)
     }
 
+    /// The sums before and after a license's expiry, if that is a drop and licenses have not given as much again.
+    pub(crate) fn drop_of(&self, license: &License) -> Option<(u64, u64)> {
+        let (all, until) = (self.installed(license.stack), license.until());
+        let later = all.iter().map(|it| it.from()).chain([self.now]).filter(|at| (until..=self.now).contains(at));
+        let before = sum(&all, until - 1);
+        later.chain([until]).all(|at| sum(&all, at) < before).then(|| (before, sum(&all, until)))
+    }
+
     pub(crate) fn existing(&self) -> impl Iterator<Item = (usize, &Pool)> {
         self.pools.iter().enumerate().filter(|(_, pool)| !pool.deleted)
     }
@@ -290,13 +298,16 @@ impl Model {
         }
     }
 
-    /// A borrow ends when no license covers it any more.
+    /// A borrow goes on after today's licenses only while renewals have a seat that nobody else has borrowed.
     pub(crate) fn borrow(&mut self, session: usize, ms: u64) {
         if self.sessions[session].waits || self.seats() == 0 {
             return;
         }
         let licenses = self.installed(SEATS);
-        let gaps = licenses.iter().map(|it| it.until()).filter(|at| *at > self.now && sum(&licenses, *at) == 0);
+        let last = licenses.iter().filter(|it| it.covers(self.now)).map(|it| it.until()).max();
+        let others = self.sessions.iter().filter(|it| it.borrowed && it.id != self.sessions[session].id);
+        let is_full = |at: u64| sum(&licenses, at) <= others.clone().filter(|it| it.ends > at).count() as u64;
+        let gaps = licenses.iter().map(|it| it.until()).filter(|at| Some(*at) >= last && is_full(*at));
         self.sessions[session].ends = gaps.fold(self.now + ms, u64::min);
         self.sessions[session].borrowed = true;
     }

@@ -6,13 +6,14 @@ use std::time::Duration;
 use hyper::{HeaderMap, Method};
 use quartermaster::api::reply::Content;
 use quartermaster::api::request::{Head, Raw};
+use quartermaster::domain::name::hex;
 use quartermaster::http::{ServerState, limits, metrics_endpoint};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::history::SLAVES;
-use super::pair::Pair;
-use super::reference::{Model, written};
+use super::pair::{Pair, license_id};
+use super::reference::{DAY, License, Model, written};
 use super::true_up::{STACKS, difference, pool_rows, seat_row};
 
 /// Some fields of each item, with blanks between them.
@@ -41,10 +42,25 @@ fn slaves(model: &Model) -> Vec<String> {
     known.map(|slave| format!("{slave} {}", model.warnings(|day| *day.places.get(slave)?).len())).collect()
 }
 
+/// The licenses that are installed, with their indexes.
+fn installed(model: &Model) -> impl Iterator<Item = (usize, &License)> {
+    model.licenses.iter().enumerate().filter(|(_, license)| license.removed.is_none())
+}
+
+/// How the messages on expiries begin, without units and names of things.
+fn expiries(model: &Model) -> Vec<String> {
+    let near = installed(model).filter(|(_, license)| license.expires <= model.now + 30 * DAY);
+    let told = near.filter_map(|(index, license)| {
+        let (before, after) = model.drop_of(license)?;
+        let category = if license.until() <= model.now { "license_expired" } else { "license_expiring" };
+        Some(format!("{category} L{index} {}: {before} {after}", written(license.expires)))
+    });
+    told.collect()
+}
+
 /// Each license with one of these words: not yet valid, valid, expired.
 fn licenses(model: &Model, words: [&str; 3], with_seats: bool) -> Vec<String> {
-    let all = model.licenses.iter().enumerate();
-    let shown = all.filter(|(_, it)| it.removed.is_none() && (with_seats || !it.stack.is_empty()));
+    let shown = installed(model).filter(|(_, it)| with_seats || !it.stack.is_empty());
     let word = |from, until| words[usize::from(from <= model.now) + usize::from(until <= model.now)];
     shown.map(|(index, license)| format!("L{index} {}", word(license.from(), license.until()))).collect()
 }
@@ -125,6 +141,14 @@ impl Pair {
         let mut found = lines(&messages["items"], "category stack pool");
         found.retain(|line| line.contains("_window") || line.contains("_over_"));
         self.check(view, "messages", found, expected);
+
+        let told = lines(&messages["items"], "category text");
+        let found = told.iter().filter(|line| line.starts_with("license_expir")).map(|line| {
+            let words: Vec<&str> = line.split([' ', ';']).collect();
+            let after = |word| words[words.iter().position(|it| *it == word).expect(word) + 1];
+            [words[0], after("license"), after("at"), after("from"), after("to")].join(" ")
+        });
+        self.check(view, "expiries", found.collect(), expiries(&self.model));
     }
 
     async fn usage_history(&mut self, view: &'static str, query: &str) {
@@ -199,6 +223,10 @@ impl Pair {
             gauge("pool_used_bytes", &labels, model.pool_used(today, index));
             gauge("pool_quota_bytes", &labels, model.share(today, index));
             gauge("pool_warnings", &labels, model.warnings(|_| Some(index)).len() as u64);
+        }
+        for (index, license) in installed(model) {
+            let labels = format!("license={:?}", hex(&license_id(index)[..6]));
+            gauge("license_covered", &labels, model.drop_of(license).is_none().into());
         }
         gauge("seats_limit", "product=\"review\"", model.seats());
         gauge("seats_in_use", "product=\"review\"", model.held());
