@@ -43,7 +43,6 @@ impl Checksums {
         // A damaged table is to fail where it is read, not here.
         options.set_paranoid_checks(false);
         options.set_skip_stats_update_on_db_open(true);
-        options.set_max_file_opening_threads(1);
         let families = FAMILIES.map(|name| (name, options.clone()));
         let db = DB::open_cf_with_opts_for_read_only(&options, dir, families, false);
         db.map(Checksums).map_err(|error| StoreError::rocks(WHAT, dir, "check", &error))

@@ -67,6 +67,8 @@ fn common(create: bool) -> Options {
     options.set_max_write_buffer_number(WRITE_BUFFERS);
     options.set_max_background_jobs(BACKGROUND_JOBS);
     options.set_max_open_files(OPEN_FILES);
+    // Each of the 16 that it would start reserves 64 MB of address space, which may be limited.
+    options.set_max_file_opening_threads(1);
     options.set_max_log_file_size(TEXT_LOG_BYTES);
     options.set_keep_log_file_num(TEXT_LOGS);
     options.set_max_manifest_file_size(MANIFEST_BYTES);

@@ -89,6 +89,7 @@ fn a_backup_is_checked_with_little_room_and_not_called_damaged_without_any() {
         run(Command::new("sh").args(["-c", &script, binary(), &file]).env("TMPDIR", cluster.folder.path()))
     };
     says(&limited("-f 1"), 2, "set TMPDIR");
+    says(&limited("-v 1500000"), 0, "the backup is whole");
     assert_eq!(backups(&cluster), [&*file]);
     fs::write(cluster.path("backups/.eu.check"), "in the way").expect("written");
     says(&limited("-c 0"), 0, "the backup is whole");
