@@ -179,7 +179,7 @@ class Cluster:
         node = Node(self.by.node.binary, self.home / "restored", self.home / "restored.log", None)
         self.nodes.append(node)
         places = ["--data-dir", node.data, "--operator-dir", operator, "--peer", node.peer, "--api", node.api]
-        self.by.offline(0, "cluster", "restore", backup, *places, "--host", "127.0.0.1")
+        self.by.offline(0, "cluster", "restore", backup, *places, "--host", "127.0.0.1", "--node-name", "restored")
         self.check()
         node.start(300)
         self.check_use(node)
