@@ -13,8 +13,8 @@ use crate::domain::command::Class;
 use crate::domain::name::Hash;
 use crate::domain::record::Stored;
 use crate::domain::time::Day;
-use crate::replica::PageBack;
 use crate::replica::types::TypeConfig;
+use crate::replica::{PageBack, encoding};
 use crate::store::{Retention, Row, StateDb, StoreError, StoredRow};
 
 /// How many bytes one read of the database may return. A larger page is cut there, and the caller requests the rest.
@@ -32,8 +32,10 @@ const DIGEST_BYTES: usize = 32;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::replica) struct Position {
     /// The last log entry that is included.
+    #[serde(with = "encoding")]
     pub log: Option<LogIdOf<TypeConfig>>,
     /// The members as of that entry.
+    #[serde(with = "encoding")]
     pub membership: Arc<StoredMembershipOf<TypeConfig>>,
     /// The last record of that entry, or of the last entry before it that had one.
     pub seq: u64,

@@ -7,13 +7,13 @@
 use std::path::Path;
 
 use bytes::Bytes;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::cache::Cache;
 use super::state::{self, COMMITTED, ENTRY_FORMAT, LSN, PURGED, VALUE_FORMAT, VOTE, View, damaged, gap, next_index};
 use super::{Entry, LogId, Vote};
 use crate::codec;
+use crate::replica::encoding::{self, Encodable};
 use crate::store::{LogDb, StoreError, Wal};
 
 /// Maximum size of an entry in a WAL record, besides its bytes: index and length.
@@ -23,7 +23,9 @@ const ENTRY_BYTES: usize = 18;
 /// it, and must keep this vote or a higher one.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct WalRecord {
+    #[serde(with = "encoding")]
     pub(super) last: Option<LogId>,
+    #[serde(with = "encoding")]
     pub(super) vote: Option<Vote>,
     /// The entries that were appended since the record before. If `last` is neither among them nor in an earlier
     /// record, the database holds it and all entries before it.
@@ -150,12 +152,12 @@ fn log_id_at(db: &LogDb, index: u64) -> Result<LogId, StoreError> {
 }
 
 fn entry(db: &LogDb, index: u64, bytes: &[u8]) -> Result<Entry, StoreError> {
-    codec::decode(ENTRY_FORMAT, bytes).map_err(|error| damaged(db, index, &error))
+    encoding::decode(ENTRY_FORMAT, bytes).map_err(|error| damaged(db, index, &error))
 }
 
-fn value<T: DeserializeOwned>(db: &LogDb, name: &str) -> Result<Option<T>, StoreError> {
+fn value<T: Encodable>(db: &LogDb, name: &str) -> Result<Option<T>, StoreError> {
     let Some(bytes) = db.meta(name)? else { return Ok(None) };
-    let value = codec::decode(state::VALUE_FORMAT, &bytes).map_err(|error| StoreError::Damaged {
+    let value = encoding::decode(state::VALUE_FORMAT, &bytes).map_err(|error| StoreError::Damaged {
         what: "log",
         path: db.dir().to_owned(),
         detail: format!("its {name} cannot be read: {error}"),
@@ -165,4 +167,19 @@ fn value<T: DeserializeOwned>(db: &LogDb, name: &str) -> Result<Option<T>, Store
 
 fn damaged_wal(path: &Path, detail: String) -> StoreError {
     StoreError::Damaged { what: "write-ahead log", path: path.to_owned(), detail }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_is_stored_as_released() {
+        let vote = Vote::new_committed(7, 2);
+        let entries = vec![WalEntry { index: 9, bytes: Bytes::from_static(&[0xaa]) }];
+        let record = WalRecord { last: Some(LogId::new(vote.leader_id, 9)), vote: Some(vote), entries };
+        let golden = [1, 1, 7, 2, 9, 1, 7, 2, 1, 1, 9, 1, 0xaa];
+        assert_eq!(record.encode(), golden);
+        assert_eq!(codec::decode(VALUE_FORMAT, &golden), Ok(record));
+    }
 }

@@ -5,7 +5,8 @@ use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWrite
 
 use super::cache::Cache;
 use super::{Entry, LogId, LogStats, SyncTimes, Vote};
-use crate::codec::{self, Malformed};
+use crate::codec::Malformed;
+use crate::replica::encoding;
 use crate::store::{LogBatch, LogDb, StoreError};
 
 /// Format of an entry in the database.
@@ -99,7 +100,7 @@ impl Shared {
     }
 
     pub(super) fn decode_entry(&self, index: u64, bytes: &[u8]) -> Result<Entry, StoreError> {
-        let entry: Entry = codec::decode(ENTRY_FORMAT, bytes).map_err(|error| damaged(&self.db, index, &error))?;
+        let entry: Entry = encoding::decode(ENTRY_FORMAT, bytes).map_err(|error| damaged(&self.db, index, &error))?;
         if entry.log_id.index != index {
             return Err(gap(&self.db, index));
         }
@@ -146,7 +147,7 @@ impl View {
 }
 
 pub(super) fn encode_entry(entry: &Entry) -> Vec<u8> {
-    codec::encode(ENTRY_FORMAT, entry)
+    encoding::encode(ENTRY_FORMAT, entry)
 }
 
 /// The index after a log id's.

@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 use super::recovery::{WalEntry, WalRecord, bytes_of};
 use super::state::{self, COMMITTED, LSN, PURGED, Shared, VALUE_FORMAT, VOTE};
 use super::{LogId, LogOptions, SyncObserver, Vote};
-use crate::codec;
+use crate::replica::encoding;
 use crate::replica::types::TypeConfig;
 use crate::store::{LogBatch, LogDb, StoreError, Wal};
 
@@ -201,8 +201,8 @@ impl Worker {
         for change in &group {
             match change {
                 Change::Entries { .. } => {}
-                Change::Vote(vote) => values.put_meta(VOTE, &codec::encode(VALUE_FORMAT, vote)),
-                Change::Snapshot(last) => values.put_meta(PURGED, &codec::encode(VALUE_FORMAT, last)),
+                Change::Vote(vote) => values.put_meta(VOTE, &encoding::encode(VALUE_FORMAT, vote)),
+                Change::Snapshot(last) => values.put_meta(PURGED, &encoding::encode(VALUE_FORMAT, last)),
             }
         }
         if !values.is_empty() {
@@ -289,7 +289,7 @@ impl Worker {
         // Purged entries are not among them, and the job of that purge may still wait. The database must know of the
         // purge before the WAL releases those entries.
         if let Some(purged) = purged {
-            batch.put_meta(PURGED, &codec::encode(VALUE_FORMAT, &purged));
+            batch.put_meta(PURGED, &encoding::encode(VALUE_FORMAT, &purged));
         }
         for entry in &entries {
             batch.put_entry(entry.log_id.index, &state::encode_entry(entry));
@@ -317,7 +317,7 @@ impl Worker {
         // The newest purge, which may be later than that of this job: the value in the database must never go back.
         let Some(purged) = self.shared.view().purged else { return };
         let mut values = LogBatch::default();
-        values.put_meta(PURGED, &codec::encode(VALUE_FORMAT, &purged));
+        values.put_meta(PURGED, &encoding::encode(VALUE_FORMAT, &purged));
         if self.sync(values).is_err() {
             return;
         }
@@ -331,7 +331,7 @@ impl Worker {
     /// At shutdown: saves what is committed, so that the next start need not ask the leader. Entries stay in the WAL.
     fn save_committed(&self) {
         let mut values = LogBatch::default();
-        values.put_meta(COMMITTED, &codec::encode(VALUE_FORMAT, &self.shared.view().committed));
+        values.put_meta(COMMITTED, &encoding::encode(VALUE_FORMAT, &self.shared.view().committed));
         if let Err(error) = self.sync(values) {
             tracing::warn!(%error, "the last committed entry was not saved at shutdown; the leader will send it");
         }
@@ -339,7 +339,7 @@ impl Worker {
 
     /// Writes these values to the database, and syncs it.
     fn sync(&self, mut values: LogBatch) -> Result<(), StoreError> {
-        values.put_meta(LSN, &codec::encode(VALUE_FORMAT, &self.wal.lsn()));
+        values.put_meta(LSN, &encoding::encode(VALUE_FORMAT, &self.wal.lsn()));
         self.shared.write(values)?;
         self.shared.db.sync().map_err(|error| self.shared.fail(&error))?;
         self.shared.stats.log_syncs.fetch_add(1, Relaxed);

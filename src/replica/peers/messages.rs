@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::domain::name::Hash;
 use crate::domain::state::{FIRST_RULES, NEWEST_RULES};
 use crate::replica::NodeHealth;
+use crate::replica::encoding;
 use crate::replica::types::{Member, TypeConfig};
 
 /// The format number of everything after the greeting.
@@ -133,6 +134,7 @@ pub enum PeerCall {
     /// To the leader: a log index that covers every write acknowledged so far. Answer: [`PeerReply::ReadIndex`].
     ReadIndex {
         /// The leader that the caller follows. If that is the receiver, the caller counts towards its quorum.
+        #[serde(with = "encoding")]
         followed_leader: LeaderId,
     },
     /// To the leader: add this node as a learner. Answer: [`PeerReply::Joined`].
@@ -276,8 +278,10 @@ impl Build {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Acknowledged {
     /// The leader's term and id.
+    #[serde(with = "encoding")]
     pub leader: LeaderId,
     /// The log id.
+    #[serde(with = "encoding")]
     pub last: LogId,
 }
 
@@ -311,11 +315,11 @@ pub enum RequestBody {
     /// Checks that the peer is alive, asks which leader it follows, and measures the round trip.
     Ping,
     /// A candidate's request for a vote.
-    Vote(VoteRequest),
+    Vote(#[serde(with = "encoding")] VoteRequest),
     /// A candidate asks whether it would get the vote.
-    PreVote(VoteRequest),
+    PreVote(#[serde(with = "encoding")] VoteRequest),
     /// The leader asks the peer to take over leadership.
-    Transfer(TransferRequest),
+    Transfer(#[serde(with = "encoding")] TransferRequest),
     /// Everything that is not Raft.
     Call(PeerCall),
 }
@@ -333,11 +337,11 @@ pub struct Response {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ResponseBody {
     /// To [`RequestBody::Ping`]: the candidate that the peer voted for last, or the leader that it has accepted since.
-    Pong(Option<LeaderId>),
+    Pong(#[serde(with = "encoding")] Option<LeaderId>),
     /// To [`RequestBody::Vote`] and [`RequestBody::PreVote`].
-    Vote(VoteResponse),
+    Vote(#[serde(with = "encoding")] VoteResponse),
     /// To [`RequestBody::Transfer`].
-    Transfer(TransferResponse),
+    Transfer(#[serde(with = "encoding")] TransferResponse),
     /// To [`RequestBody::Call`].
     Reply(PeerReply),
     /// The node has stopped, or the request is not allowed on this connection.
@@ -350,6 +354,7 @@ pub struct Append {
     /// The sender's session. After a conflict the sender begins a new one, and ignores answers to older ones.
     pub session: u64,
     /// The entries.
+    #[serde(with = "encoding")]
     pub request: AppendRequest,
 }
 
@@ -359,6 +364,7 @@ pub struct Appended {
     /// The request's session.
     pub session: u64,
     /// The answer; `Err` when the node has stopped, or dropped the request after an earlier one's conflict.
+    #[serde(with = "encoding")]
     pub result: Result<AppendResult, String>,
 }
 
@@ -368,8 +374,10 @@ pub enum SnapshotPart {
     /// Announces the files.
     Begin {
         /// The sender's vote.
+        #[serde(with = "encoding")]
         vote: Vote,
         /// The metadata of the snapshot.
+        #[serde(with = "encoding")]
         meta: SnapshotMeta,
         /// The files, in the order in which they come.
         files: Vec<FileHead>,
@@ -398,7 +406,7 @@ pub enum SnapshotAnswer {
     /// Everything has arrived and is being installed.
     Working,
     /// Done.
-    Installed(SnapshotResponse),
+    Installed(#[serde(with = "encoding")] SnapshotResponse),
     /// Refused, and why; the connection is closed after this.
     Refused(String),
 }
