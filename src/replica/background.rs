@@ -32,7 +32,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const EFFECT_TIMEOUT: Duration = Duration::from_millis(200);
 /// How often all nodes compute the digest of their state for comparison.
 const DIGEST_INTERVAL: Duration = Duration::from_secs(3_600);
-/// How long a stopping node waits for its last responses, and then for its successor.
+/// How long a stopping node waits for its last responses, and then, besides the time of an election, for its successor.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often expired bulk records are looked for.
 const SWEEP: Duration = Duration::from_secs(60);
@@ -127,7 +127,7 @@ pub(super) async fn hand_over(shared: &Arc<Shared>, raft: &Raft) {
             ignore(raft.trigger().transfer_leader(successor).await);
             ignore(shared.leadership.subscribe().wait_for(|lead| lead.leader != Some(shared.node)).await);
         };
-        ignore(timeout(HANDOVER_TIMEOUT, moved).await);
+        ignore(timeout(HANDOVER_TIMEOUT + shared.network_delays().election(), moved).await);
     }
 }
 

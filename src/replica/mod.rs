@@ -7,6 +7,7 @@ mod background;
 mod backup;
 mod cluster;
 mod counters;
+mod election;
 mod encoding;
 mod founding;
 mod handle;

@@ -9,6 +9,7 @@ use super::Unavailable;
 use super::apply::snapshot;
 use super::cluster::clock;
 use super::cluster::{members, settle};
+use super::election::Elections;
 use super::health::NodeHealth;
 use super::log::LogHandle;
 use super::peers::messages::{
@@ -39,6 +40,10 @@ impl PeerRequests {
 
     fn raft(&self) -> Result<&Raft, Stopped> {
         self.shared.raft().ok_or_else(|| Stopped("it is starting".to_owned()))
+    }
+
+    fn elections(&self) -> Result<Elections<'_>, Stopped> {
+        Ok(Elections { shared: &self.shared, raft: self.raft()?, log: &self.log })
     }
 
     fn status(&self) -> PeerReply {
@@ -124,11 +129,11 @@ impl RequestHandler for PeerRequests {
     }
 
     async fn vote(&self, request: VoteRequest) -> Result<VoteResponse, Stopped> {
-        self.raft()?.vote(request).await.map_err(|error| Stopped(error.to_string()))
+        self.elections()?.vote(request).await.map_err(|error| Stopped(error.to_string()))
     }
 
     async fn pre_vote(&self, request: VoteRequest) -> Result<VoteResponse, Stopped> {
-        self.raft()?.pre_vote(request).await.map_err(|error| Stopped(error.to_string()))
+        self.elections()?.pre_vote(request).await.map_err(|error| Stopped(error.to_string()))
     }
 
     async fn transfer_leader(&self, request: TransferRequest) -> Result<TransferResponse, Stopped> {

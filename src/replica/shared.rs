@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use openraft::alias::StoredMembershipOf;
 use tokio::sync::watch;
@@ -27,7 +28,7 @@ use super::read::leadership::Followers;
 use super::read::linearizable::Reads;
 use super::read::published_state::PublishedState;
 use super::start::RulesObserver;
-use super::timing::Timing;
+use super::timing::{Delays, Timing};
 use super::types::{Member, TypeConfig};
 use super::write::batcher::Proposals;
 use super::write::pending::PendingProposals;
@@ -176,6 +177,18 @@ impl Shared {
     #[must_use]
     pub(super) fn leads(&self) -> bool {
         self.leadership.borrow().leader == Some(self.node)
+    }
+
+    /// The measured delays of the network alone.
+    #[must_use]
+    pub(super) fn network_delays(&self) -> Delays {
+        Delays::new(self.peers.longest_round_trip(), Duration::ZERO)
+    }
+
+    /// How long it may take to get a read index: a follower asks the leader, and that asks the others.
+    #[must_use]
+    pub(super) fn barrier_timeout(&self) -> Duration {
+        self.timing.barrier() + 2 * self.network_delays().round_trip()
     }
 
     /// The time zone whose midnight ends the license day. `None` on a node that has not applied the first command yet.

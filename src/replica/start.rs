@@ -45,9 +45,9 @@ use crate::domain::cluster::InitCluster;
 use crate::domain::state::FIRST_RULES;
 use crate::store::{REPLACE, StateDb, StoreError};
 
-/// How long to wait for peers to report what this node has acknowledged. Running peers respond in milliseconds, and the
-/// nodes of a cluster that starts as a whole must not wait long for each other.
-const ACKNOWLEDGED_TIMEOUT: Duration = Duration::from_millis(1_000);
+/// How long to wait for peers to report what this node has acknowledged. Running peers respond within four round trips,
+/// and the nodes of a cluster that starts as a whole must not wait long for each other.
+const ACKNOWLEDGED_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// The timeout of one attempt to catch up, or to have an initial command applied.
 pub(super) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often the replay progress is updated.
@@ -318,6 +318,7 @@ fn run(
     let ((for_lead, its_raft), (for_failure, another)) = (again(), again());
     tasks.spawn(background::track_leadership(for_lead, its_raft));
     tasks.spawn(background::watch_failure(for_failure, another));
+    tasks.spawn(super::election::run(Arc::clone(&shared), raft.clone(), log.clone()));
     tasks.spawn(batcher::run(Arc::clone(&shared), queue));
     tasks.spawn(linearizable::run(Arc::clone(&shared), log.clone(), readers));
     tasks.spawn(background::confirm_leader(Arc::clone(&shared)));

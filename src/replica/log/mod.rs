@@ -34,7 +34,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use openraft::OptionalSend;
 use openraft::alias::{EntryOf, LeaderIdOf, LogIdOf, VoteOf};
@@ -56,6 +56,15 @@ type Vote = VoteOf<TypeConfig>;
 
 /// Called with the time it took to make each group of writes durable.
 pub type SyncObserver = Arc<dyn Fn(Duration) + Send + Sync>;
+
+/// How a vote was made durable.
+#[derive(Debug, Clone, Copy)]
+pub struct VoteSync {
+    /// When that was done.
+    pub ended: Instant,
+    /// How long it took.
+    pub took: Duration,
+}
 
 /// How a log store is opened.
 #[derive(Clone)]
@@ -171,8 +180,16 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         self.shared.refuse_after_failure()?;
-        self.shared.view_mut().vote = Some(*vote);
-        self.writer.wait(|done| Job::Commit { change: Change::Vote(*vote), done }).await
+        let before = self.shared.view_mut().vote.replace(*vote);
+        // That the candidate has won is no new promise, and the leader says so again after a restart. Not writing it
+        // saves each node two syncs before the new leader's first entry.
+        if vote.committed && before == Some(Vote { committed: false, ..*vote }) {
+            return Ok(());
+        }
+        let begin = Instant::now();
+        self.writer.wait(|done| Job::Commit { change: Change::Vote(*vote), done }).await?;
+        self.shared.view_mut().vote_sync = Some(VoteSync { ended: Instant::now(), took: begin.elapsed() });
+        Ok(())
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
@@ -262,6 +279,12 @@ impl LogHandle {
     #[must_use]
     pub fn voted_leader(&self) -> Option<LeaderIdOf<TypeConfig>> {
         self.shared.view().vote.map(|vote| vote.leader_id)
+    }
+
+    /// How the last vote since the start was made durable.
+    #[must_use]
+    pub fn vote_sync(&self) -> Option<VoteSync> {
+        self.shared.view().vote_sync
     }
 
     /// The last entry, durable or not.

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt};
 
+use super::Vote;
 use super::fixture_test::{Disk, append, append_each, entry, id, ids, ids_of, vote};
 use super::{LogOptions, LogStore};
 use crate::store::StoreError;
@@ -26,6 +27,23 @@ async fn an_append_writes_only_to_the_wal() {
     assert_eq!(rocksdb_wal_bytes(&disk), synced);
     assert_eq!(store.handle().stats().log_syncs.load(Relaxed), 1);
     assert_eq!(ids(&mut disk.copy().store()).await, [ids_of(1, 0..=3), ids_of(2, 4..=12)].concat());
+}
+
+#[tokio::test]
+async fn a_vote_is_not_synced_again_when_its_candidate_has_won() {
+    let disk = Disk::new();
+    let mut store = disk.store();
+    let handle = store.handle();
+    let syncs = || handle.stats().log_syncs.load(Relaxed) + handle.stats().syncs.load(Relaxed);
+    store.save_vote(&vote(2)).await.expect("a vote is saved");
+    let before = syncs();
+    store.save_vote(&Vote::new_committed(2, 1)).await.expect("a vote is saved");
+    assert_eq!((syncs(), store.shared.view().vote), (before, Some(Vote::new_committed(2, 1))));
+    append(&mut store, 2, 0..=3).await;
+    assert_eq!(disk.copy().store().shared.view().vote, Some(vote(2)));
+    // A leader that this node has not voted for is a new promise.
+    store.save_vote(&Vote::new_committed(2, 3)).await.expect("a vote is saved");
+    assert_eq!(disk.copy().store().shared.view().vote, Some(Vote::new_committed(2, 3)));
 }
 
 #[tokio::test]

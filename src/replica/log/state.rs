@@ -4,7 +4,7 @@ use std::io;
 use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use super::cache::Cache;
-use super::{Entry, LogId, LogStats, SyncTimes, Vote};
+use super::{Entry, LogId, LogStats, SyncTimes, Vote, VoteSync};
 use crate::codec::Malformed;
 use crate::replica::encoding;
 use crate::store::{LogBatch, LogDb, StoreError};
@@ -27,6 +27,7 @@ pub(super) const LSN: &str = "turn";
 #[derive(Default)]
 pub(super) struct View {
     pub(super) vote: Option<Vote>,
+    pub(super) vote_sync: Option<VoteSync>,
     pub(super) committed: Option<LogId>,
     pub(super) purged: Option<LogId>,
     /// Index of the first entry: the one after the purged ones, or the first one that was ever appended.

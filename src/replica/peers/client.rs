@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use super::calls::{Job, as_reply};
@@ -136,6 +136,8 @@ struct Inner {
     /// Other addresses to try.
     addresses: BTreeMap<u64, String>,
     peers: Mutex<BTreeMap<u64, Arc<Peer>>>,
+    /// Changes whenever a heartbeat is due.
+    heartbeats: watch::Sender<()>,
 }
 
 /// One peer: its address, what it acknowledged, and the connection for calls.
@@ -197,7 +199,9 @@ impl Peers {
     /// their new ones.
     #[must_use]
     pub fn with_addresses(local: Local, addresses: BTreeMap<u64, String>) -> Self {
-        Self { inner: Arc::new(Inner { local, addresses, peers: Mutex::default() }) }
+        Self {
+            inner: Arc::new(Inner { local, addresses, peers: Mutex::default(), heartbeats: watch::Sender::new(()) }),
+        }
     }
 
     /// How this node identifies itself.
@@ -291,6 +295,25 @@ impl Peers {
     /// All peers.
     pub(super) fn all(&self) -> Vec<Arc<Peer>> {
         lock(&self.inner.peers).values().cloned().collect()
+    }
+
+    /// The longest of the last round trips to the peers that can be reached.
+    #[must_use]
+    pub fn longest_round_trip(&self) -> Duration {
+        let peers = lock(&self.inner.peers);
+        let reached = peers.values().filter(|peer| lock(&peer.pause).failures == 0);
+        Duration::from_micros(reached.map(|peer| peer.round_trip_us.load(Ordering::Relaxed)).max().unwrap_or(0))
+    }
+
+    /// Sends the heartbeats again that have no answer yet. openraft sends a peer one at a time, so a distant one would
+    /// hear its leader only once in a round trip.
+    pub fn repeat_heartbeats(&self) {
+        self.inner.heartbeats.send_replace(());
+    }
+
+    /// Notice of [`Peers::repeat_heartbeats`].
+    pub(super) fn heartbeats(&self) -> watch::Receiver<()> {
+        self.inner.heartbeats.subscribe()
     }
 
     /// The peer `node`, if it is known.

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::{Stream, StreamExt as _};
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{
@@ -27,8 +27,6 @@ use crate::replica::types::{Member, OwnedDir, SnapshotFiles, TypeConfig};
 const FIRST_BACKOFF: Duration = Duration::from_millis(20);
 /// The longest such wait: a peer that comes back hears from its leader before it would call an election.
 const LONGEST_BACKOFF: Duration = Duration::from_millis(150);
-/// The shortest timeout for a vote: on a busy machine, the first connection takes longer than a short election timeout.
-const SHORTEST_VOTE: Duration = Duration::from_millis(100);
 
 /// A client for one peer, as openraft owns it: one for entries, one for heartbeats, one for each snapshot or vote. Each
 /// has its own append connection, made when it is first used; all share the peer's call connection.
@@ -38,6 +36,7 @@ pub struct Network {
     appender: Appender,
     /// There once a snapshot has failed.
     retries: Option<Retries>,
+    is_for_heartbeats: bool,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Peers {
@@ -46,12 +45,12 @@ impl RaftNetworkFactory<TypeConfig> for Peers {
     async fn new_client(&mut self, target: u64, node: &Member) -> Network {
         let peer = self.get_or_add(target, node);
         let appender = Appender::new(self.clone(), Arc::clone(&peer));
-        Network { peers: self.clone(), peer, appender, retries: None }
+        Network { peers: self.clone(), peer, appender, retries: None, is_for_heartbeats: false }
     }
 
     // A separate client has a separate connection, so heartbeats never wait for entries.
     async fn new_heartbeat_client(&mut self, target: u64, node: &Member) -> Network {
-        self.new_client(target, node).await
+        Network { is_for_heartbeats: true, ..self.new_client(target, node).await }
     }
 }
 
@@ -99,7 +98,7 @@ impl Network {
     }
 
     async fn request_vote(&self, body: RequestBody, option: &RPCOption) -> Result<VoteResponse, RpcError> {
-        match self.request(body, RPCTypes::Vote, option.soft_ttl().max(SHORTEST_VOTE)).await? {
+        match self.request(body, RPCTypes::Vote, option.hard_ttl()).await? {
             ResponseBody::Vote(response) => Ok(response),
             ResponseBody::Pong(_) | ResponseBody::Transfer(_) | ResponseBody::Reply(_) | ResponseBody::Failed(_) => {
                 Err(unexpected())
@@ -131,7 +130,7 @@ impl NetVote<TypeConfig> for Network {
 
 impl NetTransferLeader<TypeConfig> for Network {
     async fn transfer_leader(&mut self, req: TransferRequest, option: RPCOption) -> Result<TransferResponse, RpcError> {
-        let within = option.soft_ttl().max(SHORTEST_VOTE);
+        let within = option.hard_ttl();
         match self.request(RequestBody::Transfer(req), RPCTypes::TransferLeader, within).await? {
             ResponseBody::Transfer(response) => Ok(response),
             ResponseBody::Pong(_) | ResponseBody::Vote(_) | ResponseBody::Reply(_) | ResponseBody::Failed(_) => {
@@ -155,12 +154,18 @@ impl NetStreamAppend<TypeConfig> for Network {
             // openraft waits for its backoff where it makes the first request. Connecting before that request is there
             // would turn a peer that is down into a loop that takes a whole core.
             let mut input = input.peekable();
-            Pin::new(&mut input).peek().await;
-            let session = self.appender.session(input).await;
-            let session = session.map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))?;
-            let answers =
-                session.map(move |answer| answer.map_err(|error| ends.broken(&error, RPCTypes::AppendEntries)));
-            Ok(Box::pin(answers) as BoxStream<'s, _>)
+            let first = Pin::new(&mut input).peek().await;
+            let unreachable = |error: LinkError| RPCError::Unreachable(Unreachable::new(&error));
+            let broken = move |error: LinkError| ends.broken(&error, RPCTypes::AppendEntries);
+            if let Some(heartbeat) = first.filter(|_| self.is_for_heartbeats).cloned() {
+                let due = stream::unfold(self.peers.heartbeats(), |mut due| async move {
+                    due.changed().await.ok().map(|()| ((), due))
+                });
+                let repeated = input.chain(due.map(move |()| heartbeat.clone())).boxed();
+                let session = self.appender.session(repeated).await.map_err(unreachable)?;
+                return Ok(session.take(1).map_err(broken).boxed());
+            }
+            Ok(self.appender.session(input).await.map_err(unreachable)?.map_err(broken).boxed())
         })
     }
 }

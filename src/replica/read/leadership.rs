@@ -99,7 +99,7 @@ pub(in crate::replica) async fn read_index(shared: &Shared, asking: Option<(u64,
     let claim = shared.raft()?.with_raft_state(move |state| Claim::from_state(state, node)).await.ok()??;
     let mut followers = BTreeSet::from([node]);
     followers.extend(asking.and_then(|(peer, follows)| (follows == claim.id).then_some(peer)));
-    let deadline = Instant::now() + shared.timing.barrier();
+    let deadline = Instant::now() + shared.barrier_timeout();
     let ask = |peer| shared.peers.followed_leader(peer, deadline);
     let last = shared.followers.last();
     if !has_quorum(&claim, &mut followers, &last, ask).await {

@@ -13,11 +13,13 @@ use crate::replica::cluster::settle;
 use crate::replica::ignore;
 use crate::replica::log::LogHandle;
 use crate::replica::peers::messages::{PeerCall, PeerReply};
-use crate::replica::shared::Shared;
+use crate::replica::shared::{Leadership, Shared};
 use crate::replica::write::gather::wait_to_fill;
 
 /// The pause after a failed barrier; a change of the leader ends it sooner.
 const BETWEEN_BARRIERS: Duration = Duration::from_millis(20);
+/// How long a barrier waits for this node to apply its index. A new barrier would only have a later one.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The queue of requests that wait for the next barrier.
 pub(in crate::replica) struct Reads {
@@ -68,8 +70,7 @@ pub(in crate::replica) async fn run(shared: Arc<Shared>, log: LogHandle, Readers
             }
             let started = Instant::now();
             let leadership = *shared.leadership.borrow();
-            let is_confirmed =
-                timeout(shared.timing.barrier(), barrier(&shared, &log, leadership.leader)).await == Ok(true);
+            let is_confirmed = barrier(&shared, &log, leadership).await;
             if is_confirmed {
                 shared.published.mark_fresh(started);
             }
@@ -88,20 +89,35 @@ pub(in crate::replica) async fn run(shared: Arc<Shared>, log: LogHandle, Readers
 }
 
 /// Waits until this node has applied every write that was acknowledged before; `false` if no leader confirms the index.
-async fn barrier(shared: &Shared, log: &LogHandle, leader: Option<u64>) -> bool {
-    let index = match leader {
-        Some(leader) if leader == shared.node => leadership::read_index(shared, None).await,
-        Some(leader) => {
-            let Some(followed_leader) = log.voted_leader() else { return false };
-            let deadline = tokio::time::Instant::now() + shared.timing.barrier();
-            match shared.peers.call(leader, PeerCall::ReadIndex { followed_leader }, deadline).await {
-                Ok(PeerReply::ReadIndex { log_index }) => Some(log_index),
-                Ok(_) | Err(_) => None,
-            }
-        }
-        None => None,
-    };
-    let Some(index) = index else { return false };
-    shared.published.has_applied(index)
-        || shared.published.applied().wait_for(|applied| *applied >= index).await.is_ok()
+async fn barrier(shared: &Shared, log: &LogHandle, leadership: Leadership) -> bool {
+    let deadline = tokio::time::Instant::now() + shared.barrier_timeout();
+    let asked = read_index(shared, log, leadership.leader, deadline);
+    let Ok(Some(index)) = timeout_at(deadline, asked).await else { return false };
+    if shared.published.has_applied(index) {
+        return true;
+    }
+    let (mut applied, mut changed) = (shared.published.applied(), shared.leadership.subscribe());
+    tokio::select! {
+        biased;
+        applied = timeout(APPLY_TIMEOUT, applied.wait_for(|applied| *applied >= index)) => matches!(applied, Ok(Ok(_))),
+        // The log of another leader may end before the index.
+        _ = changed.wait_for(|now| *now != leadership) => false,
+    }
+}
+
+/// An index that covers every write that was acknowledged before.
+async fn read_index(
+    shared: &Shared,
+    log: &LogHandle,
+    leader: Option<u64>,
+    deadline: tokio::time::Instant,
+) -> Option<u64> {
+    let leader = leader?;
+    if leader == shared.node {
+        return leadership::read_index(shared, None).await;
+    }
+    match shared.peers.call(leader, PeerCall::ReadIndex { followed_leader: log.voted_leader()? }, deadline).await {
+        Ok(PeerReply::ReadIndex { log_index }) => Some(log_index),
+        Ok(_) | Err(_) => None,
+    }
 }

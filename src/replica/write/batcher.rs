@@ -17,7 +17,7 @@ use crate::replica::cluster::settle;
 use crate::replica::peers::messages::{PeerCall, PeerReply};
 use crate::replica::shared::Shared;
 use crate::replica::types::Batch;
-use crate::replica::{Unavailable, ignore, next_calendar};
+use crate::replica::{Unavailable, election, ignore, next_calendar};
 
 /// The most intents in one log entry: enough that many share one sync of the disk, few enough that an apply takes well
 /// under 20 ms.
@@ -229,6 +229,9 @@ async fn propose(shared: &Shared, gathered: PendingBatch, time: TimeStatus) {
 /// As the leader: stamps the batch and writes it as one log entry.
 async fn propose_as_leader(shared: &Shared, intents: &[Bytes]) -> Attempt {
     let (Some(raft), Some(zone)) = (shared.raft(), shared.zone()) else { return Attempt::NotProposed };
+    if !election::has_lease(shared, raft) {
+        return Attempt::NotProposed;
+    }
     let Calendar { today: open, ends, .. } = shared.published.newest().state.calendar;
     let mut stamp = shared.clock.stamp(&zone, open);
     if stamp.at >= ends {
