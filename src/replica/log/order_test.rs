@@ -270,7 +270,7 @@ async fn a_bounded_read_is_bounded_by_bytes_but_never_empty() {
     for cache_bytes in [0, 64 << 20] {
         let mut store = disk.store_with_cache(cache_bytes);
         let first = super::state::next_index(store.handle().last());
-        let entries: Vec<_> = (first..first + 8).map(|index| entry(1, index, 400_000)).collect();
+        let entries: Vec<_> = (first..first + 8).map(|index| entry(1, index, 100_000)).collect();
         store.blocking_append(entries).await.expect("entries are appended");
         store.blocking_append([entry(1, first + 8, 3_000_000)]).await.expect("an entry is appended");
         let mut reader = store.get_log_reader().await;

@@ -17,8 +17,9 @@ use super::state::{Shared, gap, next_index};
 use super::{Entry, Vote};
 use crate::replica::types::TypeConfig;
 
-/// Maximum bytes of a bounded read, unless its first entry alone is larger. It is the size of one frame to a peer.
-const READ_BYTES: usize = 1 << 20;
+/// Maximum bytes of a bounded read, unless its first entry alone is larger. It is the size of one frame to a peer. A
+/// leader that searches for the end of a follower's log sends several in vain, which takes time on a slow link.
+const READ_BYTES: usize = 256 << 10;
 
 type LeaderId = LeaderIdOf<TypeConfig>;
 

@@ -23,6 +23,9 @@ pub(super) const WINDOW: usize = 64;
 /// A connection is dropped when requests wait and no answer has come for so long: longer than a slow disk takes to
 /// sync, shorter than people are willing to wait.
 pub(in crate::replica) const STALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// A request also gets the time that its bytes take at this rate, 256 kbit/s. The sender cannot see them move: they wait
+/// in the buffers of the system and of the network.
+const SLOWEST_BYTES_PER_SECOND: u32 = 32_000;
 /// A connection that was not used for so long is not used again: the receiver closes it soon.
 const IDLE: Duration = Duration::from_secs(120);
 
@@ -35,6 +38,8 @@ struct SentRequest {
     known: Option<LogId>,
     /// When it was sent, if it carried no entries: its answer then measures the round trip.
     heartbeat: Option<Instant>,
+    /// Its size.
+    bytes: u32,
 }
 
 struct OpenLink {
@@ -116,11 +121,17 @@ impl OpenLink {
                 return Err(LinkError::Reverted);
             }
         }
-        let limit = if self.unanswered.is_empty() { IDLE } else { STALL_TIMEOUT };
-        if self.last_answer.elapsed() > limit || self.unanswered.len() >= WINDOW {
+        if Instant::now() > self.deadline() || self.unanswered.len() >= WINDOW {
             return Err(LinkError::Slow("an answer"));
         }
         Ok(())
+    }
+
+    /// When the connection is given up, unless an answer comes.
+    fn deadline(&self) -> Instant {
+        let limit =
+            |next: &SentRequest| STALL_TIMEOUT + Duration::from_secs(next.bytes.into()) / SLOWEST_BYTES_PER_SECOND;
+        self.last_answer + self.unanswered.front().map_or(IDLE, limit)
     }
 
     fn send(&mut self, peer: &Peer, session: u64, request: AppendRequest) -> Result<(), LinkError> {
@@ -133,8 +144,8 @@ impl OpenLink {
             previous: request.prev_log_id,
             known: lock(&peer.rollback_guard).known(&request.vote),
             heartbeat: request.entries.is_empty().then(Instant::now),
+            bytes: self.link.writer.put(WIRE_FORMAT, &Append { session, request })?,
         };
-        self.link.writer.put(WIRE_FORMAT, &Append { session, request })?;
         self.unanswered.push_back(sent);
         Ok(())
     }
@@ -296,8 +307,7 @@ where
 
     /// Ready when requests wait and no answer has come for too long.
     fn poll_stalled(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        let last_answer = self.appender.open.as_ref().map_or_else(Instant::now, |open| open.last_answer);
-        let end = last_answer + STALL_TIMEOUT;
+        let end = self.appender.open.as_ref().map_or_else(Instant::now, OpenLink::deadline);
         let sleep = self.stalled.get_or_insert_with(|| Box::pin(tokio::time::sleep_until(end)));
         if sleep.deadline() != end {
             sleep.as_mut().reset(end);

@@ -166,7 +166,7 @@ impl Writer {
     pub(super) async fn feed<T: Serialize>(&mut self, format: u8, value: &T) -> Result<(), LinkError> {
         let ready = std::future::poll_fn(|context| self.poll_ready(context));
         timeout(SEND_TIMEOUT, ready).await.unwrap_or(Err(LinkError::Slow("sending")))?;
-        self.put(format, value)
+        self.put(format, value).map(drop)
     }
 
     /// Sends everything in the buffer.
@@ -191,8 +191,8 @@ impl Writer {
         Sink::<Bytes>::poll_ready(Pin::new(&mut self.frames), context).map_err(LinkError::from)
     }
 
-    /// Adds the value to the buffer.
-    pub(super) fn put<T: Serialize>(&mut self, format: u8, value: &T) -> Result<(), LinkError> {
+    /// Adds the value to the buffer, and returns its size in bytes.
+    pub(super) fn put<T: Serialize>(&mut self, format: u8, value: &T) -> Result<u32, LinkError> {
         let buffer = self.frames.write_buffer_mut();
         let begin = buffer.len();
         buffer.put_u32(0);
@@ -204,7 +204,7 @@ impl Writer {
         };
         buffer[begin..begin + LENGTH_BYTES].copy_from_slice(&field.to_be_bytes());
         self.count.sent.fetch_add((length + LENGTH_BYTES) as u64, Ordering::Relaxed);
-        Ok(())
+        Ok(field)
     }
 
     /// As [`Writer::flush`], polled.

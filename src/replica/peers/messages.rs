@@ -403,7 +403,7 @@ pub struct FileHead {
 /// The receiver's messages on a snapshot connection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SnapshotAnswer {
-    /// Everything has arrived and is being installed.
+    /// The snapshot is still arriving, or being installed. Versions 0.1 and 0.2 say so only while they install it.
     Working,
     /// Done.
     Installed(#[serde(with = "encoding")] SnapshotResponse),

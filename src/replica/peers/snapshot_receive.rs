@@ -9,7 +9,7 @@ use tokio::fs::{self, File, OpenOptions};
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::{interval, timeout};
 
-use super::framing::{Link, LinkError, Reader};
+use super::framing::{Link, LinkError, Reader, Writer};
 use super::messages::{FileHead, SnapshotAnswer, SnapshotMeta, SnapshotPart, Vote, WIRE_FORMAT};
 use super::snapshot_send::CHUNK_BYTES;
 use super::{RequestHandler, Stopped};
@@ -18,7 +18,7 @@ use crate::replica::types::SnapshotFiles;
 
 /// Prefix of the directories of snapshots that are being received.
 const INCOMING: &str = "incoming-";
-/// How often the sender is told that installing continues.
+/// How often the sender is told that receiving or installing continues.
 const WORKING_EVERY: Duration = Duration::from_secs(1);
 /// Longest file name.
 const NAME_BYTES: usize = 255;
@@ -66,7 +66,7 @@ impl SnapshotReceiver<'_> {
     ) -> Result<(), LinkError> {
         let dir = self.snapshots.join(format!("{INCOMING}{}", uuid::Uuid::now_v7()));
         let guard = Unfinished(Some(dir.clone()));
-        let answer = match self.receive_files(&mut link.reader, &dir).await {
+        let answer = match reporting(&mut link.writer, self.receive_files(&mut link.reader, &dir)).await? {
             Ok((vote, meta)) => {
                 tracing::info!(from, %meta, "received a snapshot");
                 guard.finished();
@@ -159,20 +159,23 @@ async fn install<I: RequestHandler>(
     meta: SnapshotMeta,
     dir: PathBuf,
 ) -> Result<SnapshotAnswer, LinkError> {
-    let mut installing = std::pin::pin!(handler.install_snapshot(vote, meta, SnapshotFiles { dir }));
+    let installing = handler.install_snapshot(vote, meta, SnapshotFiles { dir });
+    Ok(match reporting(&mut link.writer, installing).await? {
+        Ok(response) => SnapshotAnswer::Installed(response),
+        Err(Stopped(reason)) => SnapshotAnswer::Refused(reason),
+    })
+}
+
+/// Does `work`, and tells the sender meanwhile that it is in progress.
+async fn reporting<T>(writer: &mut Writer, work: impl Future<Output = T>) -> Result<T, LinkError> {
+    let mut work = std::pin::pin!(work);
     let mut working = interval(WORKING_EVERY);
     let mut sent = Ok(());
     loop {
         tokio::select! {
-            installed = &mut installing => {
-                // An install must not stop halfway because the sender has gone: that error is returned only now.
-                sent?;
-                return Ok(match installed {
-                    Ok(response) => SnapshotAnswer::Installed(response),
-                    Err(Stopped(reason)) => SnapshotAnswer::Refused(reason),
-                });
-            }
-            _ = working.tick(), if sent.is_ok() => sent = link.writer.send(WIRE_FORMAT, &SnapshotAnswer::Working).await,
+            // An install must not stop halfway because the sender has gone: that error is returned only now.
+            done = &mut work => return sent.map(|()| done),
+            _ = working.tick(), if sent.is_ok() => sent = writer.send(WIRE_FORMAT, &SnapshotAnswer::Working).await,
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Sends snapshots: the files of a directory, in chunks, over a connection of their own. The whole transfer has no time
 //! limit, but it fails when it makes no progress for too long.
 
+use std::future::poll_fn;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::fs::File;
 use tokio::io::AsyncReadExt as _;
+use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use super::client::{Peer, Peers, lock};
@@ -51,21 +53,23 @@ impl Peers {
         dir: &Path,
     ) -> Result<SnapshotResponse, SendError> {
         let files = list_files(dir).await.map_err(SendError::Files)?;
-        let Link { mut reader, mut writer, messages: _ } =
+        let Link { mut reader, writer, messages: _ } =
             peer.connect(self.local().clone(), Purpose::Snapshot).await.map_err(SendError::Connect)?;
         let last = meta.last_log_id;
         let begin = SnapshotPart::Begin { vote, meta, files: files.clone() };
+        let progress = Notify::new();
+        let mut sender = PartSender { writer, progress: &progress };
         // The peer may refuse at any time: then nothing more needs to be sent.
         let response = tokio::select! {
-            answer = read_result(&mut reader, false) => answer?,
-            sent = send_all(&mut writer, &begin, dir, &files) => match sent {
-                Ok(()) => read_result(&mut reader, true).await?,
-                // A peer that refuses closes the connection, and its reason may have arrived.
-                Err(error) => return Err(match timeout(LAST_WORDS, read_result(&mut reader, false)).await {
+            answer = read_result(&mut reader, &progress) => answer?,
+            // A peer that refuses closes the connection, and its reason may have arrived.
+            Err(error) = sender.send_all(&begin, dir, &files) => {
+                return Err(match timeout(LAST_WORDS, read_result(&mut reader, &progress)).await {
                     Ok(Err(refused @ SendError::Refused(_))) => refused,
                     Ok(_) | Err(_) => error,
-                }),
+                });
             }
+            () = stalled(&progress) => return Err(LinkError::Slow("sending a snapshot").into()),
         };
         if let Some(last) = last.filter(|_| response.vote.leader_id <= vote.leader_id) {
             lock(&peer.rollback_guard).record_stored(&vote, last);
@@ -90,47 +94,60 @@ async fn list_files(dir: &Path) -> std::io::Result<Vec<FileHead>> {
     Ok(files)
 }
 
-/// Waits for the result. Once everything was sent, the peer reports that it is still working, and each report restarts
-/// the timeout.
-async fn read_result(reader: &mut Reader, sent: bool) -> Result<SnapshotResponse, SendError> {
+/// Returns when there was no progress for too long.
+async fn stalled(progress: &Notify) {
+    while timeout(SNAPSHOT_STALL, progress.notified()).await.is_ok() {}
+}
+
+/// Waits for the result. The peer's reports that it is still working count as progress: on a slow link, the buffers on
+/// the way hold minutes of data.
+async fn read_result(reader: &mut Reader, progress: &Notify) -> Result<SnapshotResponse, SendError> {
     loop {
-        let answer = if sent {
-            let answer = timeout(SNAPSHOT_STALL, reader.expect()).await;
-            answer.unwrap_or(Err(LinkError::Slow("installing a snapshot")))?
-        } else {
-            reader.expect().await?
-        };
-        match answer {
-            SnapshotAnswer::Working => {}
+        match reader.expect().await? {
+            SnapshotAnswer::Working => progress.notify_one(),
             SnapshotAnswer::Installed(response) => return Ok(response),
             SnapshotAnswer::Refused(reason) => return Err(SendError::Refused(reason)),
         }
     }
 }
 
-async fn send_all(writer: &mut Writer, begin: &SnapshotPart, dir: &Path, files: &[FileHead]) -> Result<(), SendError> {
-    writer.feed(WIRE_FORMAT, begin).await?;
-    for file in files {
-        send_file(writer, &dir.join(&file.name), file.length).await?;
-    }
-    Ok(writer.flush().await?)
+/// Sends the parts of a snapshot. Each counts as progress.
+struct PartSender<'a> {
+    writer: Writer,
+    progress: &'a Notify,
 }
 
-async fn send_file(writer: &mut Writer, path: &Path, length: u64) -> Result<(), SendError> {
-    let mut file = File::open(path).await.map_err(SendError::Files)?.take(length);
-    let mut digest = Hasher::default();
-    loop {
-        let mut chunk = Vec::with_capacity(CHUNK_BYTES);
-        let full = CHUNK_BYTES as u64;
-        let read = (&mut file).take(full).read_to_end(&mut chunk).await.map_err(SendError::Files)?;
-        if read == 0 {
-            break;
+impl PartSender<'_> {
+    async fn send_all(&mut self, begin: &SnapshotPart, dir: &Path, files: &[FileHead]) -> Result<(), SendError> {
+        self.send(begin).await?;
+        for file in files {
+            self.send_file(&dir.join(&file.name), file.length).await?;
         }
-        digest.update(&chunk);
-        writer.feed(WIRE_FORMAT, &SnapshotPart::Chunk(Bytes::from(chunk))).await?;
+        Ok(poll_fn(|context| self.writer.poll_flush(context)).await?)
     }
-    if file.limit() != 0 {
-        return Err(SendError::Files(std::io::Error::other("a file became shorter while it was sent")));
+
+    async fn send_file(&mut self, path: &Path, length: u64) -> Result<(), SendError> {
+        let mut file = File::open(path).await.map_err(SendError::Files)?.take(length);
+        let mut digest = Hasher::default();
+        loop {
+            let mut chunk = Vec::with_capacity(CHUNK_BYTES);
+            let full = CHUNK_BYTES as u64;
+            let read = (&mut file).take(full).read_to_end(&mut chunk).await.map_err(SendError::Files)?;
+            if read == 0 {
+                break;
+            }
+            digest.update(&chunk);
+            self.send(&SnapshotPart::Chunk(Bytes::from(chunk))).await?;
+        }
+        if file.limit() != 0 {
+            return Err(SendError::Files(std::io::Error::other("a file became shorter while it was sent")));
+        }
+        Ok(self.send(&SnapshotPart::End { digest: digest.finish() }).await?)
     }
-    Ok(writer.feed(WIRE_FORMAT, &SnapshotPart::End { digest: digest.finish() }).await?)
+
+    async fn send(&mut self, part: &SnapshotPart) -> Result<(), LinkError> {
+        poll_fn(|context| self.writer.poll_ready(context)).await?;
+        self.progress.notify_one();
+        self.writer.put(WIRE_FORMAT, part).map(drop)
+    }
 }

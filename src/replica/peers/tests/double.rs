@@ -81,6 +81,8 @@ pub(super) struct Double {
     pub log: Arc<Mutex<Option<LogId>>>,
     /// How many append streams it was given.
     pub streams: AtomicUsize,
+    /// How many requests came in them.
+    pub requests: Arc<AtomicUsize>,
     /// The purpose for which it accepts no connections; `None` when it accepts all.
     forbidden: Mutex<Option<Purpose>>,
     /// Notified when a call waits for a read index.
@@ -122,8 +124,11 @@ impl RequestHandler for Double {
         requests: BoxStream<'static, AppendRequest>,
     ) -> BoxStream<'static, Result<AppendResult, Stopped>> {
         self.streams.fetch_add(1, Ordering::Relaxed);
-        let log = Arc::clone(&self.log);
-        let answers = requests.map(move |request| append_one(&log, &request));
+        let (log, count) = (Arc::clone(&self.log), Arc::clone(&self.requests));
+        let answers = requests.map(move |request| {
+            count.fetch_add(1, Ordering::Relaxed);
+            append_one(&log, &request)
+        });
         // Like openraft's own stream, it ends after the first conflict.
         Box::pin(answers.scan(false, |ended, answer| {
             let answer = (!*ended).then(|| {

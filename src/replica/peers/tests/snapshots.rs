@@ -121,6 +121,17 @@ async fn a_snapshot_that_is_not_what_was_said_is_refused_and_leaves_nothing_behi
 }
 
 #[tokio::test]
+async fn the_receiver_reports_progress_before_everything_has_arrived() {
+    let two = Endpoint::start(plain(2)).await;
+    let mut link = sender(&two).await;
+    for part in [begin(&["a"], 4), chunk(b"ab")] {
+        link.writer.send(WIRE_FORMAT, &part).await.expect("sent");
+    }
+    assert_eq!(link.reader.expect().await, Ok(SnapshotAnswer::Working));
+    two.stop().await;
+}
+
+#[tokio::test]
 async fn a_sender_that_stalls_is_given_up() {
     let two = Endpoint::impatient(plain(2)).await;
     let answer = receiver_answer(&two, vec![begin(&["a"], 4), chunk(b"ab")]).await;

@@ -1,5 +1,6 @@
 //! Tests of append streams: order, reuse of the connection, and what happens after a conflict.
 
+use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -8,6 +9,10 @@ use openraft::errors::RPCError;
 use openraft::network::{NetStreamAppend as _, NetVote as _, RPCOption, RaftNetworkFactory as _};
 use openraft::raft::StreamAppendError;
 use openraft::{Entry, EntryPayload};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout_at};
 
 use super::double::{Endpoint, Keys, member, plain, soon};
 use crate::replica::peers::Peers;
@@ -16,7 +21,7 @@ use crate::replica::peers::messages::{
     AppendRequest, AppendResult, LeaderId, LogId, PeerCall, PeerReply, RpcError, Vote, VoteRequest,
 };
 use crate::replica::peers::raft_network::Network;
-use crate::replica::types::Batch;
+use crate::replica::types::{Batch, Member};
 
 fn option() -> RPCOption {
     RPCOption::new(Duration::from_secs(1))
@@ -150,6 +155,60 @@ async fn a_peer_whose_log_went_back_is_refused_until_it_is_removed() {
     assert!(one.reverted().is_empty());
     one.set_members(&[(2, member(two.address))].into());
     assert!(matches!(one.call(2, PeerCall::Status, soon()).await, Ok(PeerReply::Status(_))));
+    two.stop().await;
+}
+
+/// The address of a link to `endpoint` for one connection. It carries `rate` bytes a second there, and the answers back
+/// while `answers` is true.
+async fn slow_link(endpoint: &Endpoint, rate: usize, mut answers: watch::Receiver<bool>) -> Member {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let (near, far) = (listener.local_addr().expect("an address"), endpoint.address);
+    tokio::spawn(async move {
+        let (mut from_near, mut to_near) = listener.accept().await?.0.into_split();
+        let (mut from_far, mut to_far) = TcpStream::connect(far).await?.into_split();
+        tokio::spawn(async move {
+            let mut bytes = [0; 1_024];
+            while let read @ 1.. = from_far.read(&mut bytes).await? {
+                answers.wait_for(|&pass| pass).await.map(drop).map_err(io::Error::other)?;
+                to_near.write_all(&bytes[..read]).await?;
+            }
+            io::Result::Ok(())
+        });
+        let mut bytes = vec![0; rate / 10];
+        while let read @ 1.. = from_near.read(&mut bytes).await? {
+            to_far.write_all(&bytes[..read]).await?;
+            sleep(Duration::from_millis(100)).await;
+        }
+        io::Result::Ok(())
+    });
+    member(near)
+}
+
+#[tokio::test]
+async fn a_megabyte_of_entries_gets_through_a_megabit_a_second() {
+    let two = Endpoint::start(plain(2)).await;
+    let answers = watch::Sender::new(true);
+    let mut network = Peers::new(plain(1)).new_client(2, &slow_link(&two, 125_000, answers.subscribe()).await).await;
+    assert_eq!(session(&mut network, vec![request(None, Some(9_000))]).await, [Ok(Ok(Some(log_id(9_000))))]);
+    two.stop().await;
+}
+
+#[tokio::test]
+async fn a_follower_hears_heartbeats_while_its_answer_is_on_the_way() {
+    let two = Endpoint::start(plain(2)).await;
+    let (mut one, answers) = (Peers::new(plain(1)), watch::Sender::new(true));
+    let mut network = one.new_heartbeat_client(2, &slow_link(&two, 125_000, answers.subscribe()).await).await;
+    assert_eq!(session(&mut network, vec![request(None, None)]).await, [Ok(Ok(None))]);
+    answers.send_replace(false);
+    let beat = async {
+        while two.double.requests.load(Ordering::Relaxed) < 4 {
+            one.repeat_heartbeats();
+            sleep(Duration::from_millis(50)).await;
+        }
+        answers.send_replace(true);
+    };
+    let both = async { tokio::join!(session(&mut network, vec![request(None, None)]), beat).0 };
+    assert_eq!(timeout_at(soon(), both).await.expect("it hears them"), [Ok(Ok(None))], "one answer for openraft");
     two.stop().await;
 }
 
