@@ -149,7 +149,8 @@ pub struct ClientConfig {
     pub credential: Credential,
     /// Timeout of a request, including all attempts; `None` means [`TIMEOUT`].
     pub timeout: Option<Duration>,
-    /// Timeout of one attempt; `None` means [`ATTEMPT_TIMEOUT`].
+    /// Timeout of one attempt. `None` means [`ATTEMPT_TIMEOUT`], but at most half of the time that is left while there are
+    /// other nodes to try.
     pub attempt_timeout: Option<Duration>,
     /// When to give up if no node can be connected to; `None` means [`UNREACHABLE_PATIENCE`].
     pub unreachable_patience: Option<Duration>,
@@ -185,7 +186,7 @@ struct Inner {
     /// Whether only the CA certificates of the configuration are trusted, and not the system's.
     has_own_ca: bool,
     timeout: Duration,
-    attempt_timeout: Duration,
+    attempt_timeout: Option<Duration>,
     unreachable_patience: Duration,
 }
 
@@ -220,7 +221,7 @@ impl Client {
             preferred: AtomicUsize::new(0),
             credential: config.credential,
             timeout: config.timeout.unwrap_or(TIMEOUT),
-            attempt_timeout: config.attempt_timeout.unwrap_or(ATTEMPT_TIMEOUT),
+            attempt_timeout: config.attempt_timeout,
             unreachable_patience: config.unreachable_patience.unwrap_or(UNREACHABLE_PATIENCE),
         };
         Ok(Client { inner: Arc::new(inner), reason: None, on_changes: None, dry_run: false, past: None })

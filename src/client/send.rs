@@ -8,7 +8,9 @@ use serde::Deserialize;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::error::cause;
-use super::{AnsweringCluster, ApiError, Attempt, Client, ClientError, Credential, Reply, Request, display_url};
+use super::{
+    ATTEMPT_TIMEOUT, AnsweringCluster, ApiError, Attempt, Client, ClientError, Credential, Reply, Request, display_url,
+};
 
 /// Maximum size of a response, in bytes: enough for a list of a million entries.
 pub const ANSWER_BYTES: usize = 512 << 20;
@@ -19,6 +21,8 @@ const PAUSE_MOST: Duration = Duration::from_millis(800);
 /// With less time left than this, no further attempt is made: it would probably time out, and leave unknown whether a
 /// write was applied.
 const TRY_LEAST: Duration = Duration::from_millis(50);
+/// The shortest share of the timeout that a node gets: in less, a healthy one may not answer.
+const SHARE_LEAST: Duration = Duration::from_millis(250);
 
 /// In a request, asks for the URLs of the cluster's members; in the response, holds them, separated by spaces.
 const NODES: &str = "quartermaster-nodes";
@@ -90,8 +94,9 @@ impl Client {
         loop {
             tries.retry_after = None;
             let (mut outdated, mut may_serve) = (false, false);
-            for node in self.node_order() {
-                let asked = self.try_node(node, &request, deadline).await;
+            for (turn, node) in self.node_order().enumerate() {
+                let is_last = turn + 1 == self.inner.nodes.len();
+                let asked = self.try_node(node, &request, self.attempt_deadline(&request, deadline, is_last)).await;
                 if let AttemptResult::Settled(result) = asked {
                     self.prefer(node);
                     let repeated = tries.maybe_done;
@@ -116,7 +121,7 @@ impl Client {
         }
     }
 
-    async fn try_node(&self, node: usize, request: &Request, deadline: Instant) -> AttemptResult {
+    async fn try_node(&self, node: usize, request: &Request, attempt: Instant) -> AttemptResult {
         let url = match request.url_on(&self.inner.nodes[node]) {
             Ok(url) => url,
             Err(error) => return AttemptResult::Settled(Err(error)),
@@ -125,7 +130,6 @@ impl Client {
         if let Some((_, body)) = &request.body {
             http = http.body(body.clone());
         }
-        let attempt = deadline.min(Instant::now() + self.attempt_timeout(request));
         let response = match timeout_at(attempt, http.send()).await {
             Ok(Ok(response)) => response,
             Ok(Err(error)) if error.is_connect() => return AttemptResult::NotConnected(cause(&error)),
@@ -169,11 +173,15 @@ impl Client {
         interpret_error(name, status, retry_after, unsure, &body)
     }
 
-    /// A node that rebuilds an earlier state gets most of the time, because the next one would have to begin anew.
-    fn attempt_timeout(&self, request: &Request) -> Duration {
+    /// When an attempt ends. A node that hangs leaves time for the others, unless it is the last of its round. A node
+    /// that rebuilds an earlier state gets most of the time, because the next one would have to begin anew.
+    fn attempt_deadline(&self, request: &Request, deadline: Instant, is_last: bool) -> Instant {
+        let now = Instant::now();
+        let left = deadline.saturating_duration_since(now).saturating_sub(request.long_poll);
+        let share = if is_last { ATTEMPT_TIMEOUT } else { (left / 2).clamp(SHARE_LEAST, ATTEMPT_TIMEOUT) };
         let rebuilds = request.has_query("at") || request.has_query("explain");
         let least = if rebuilds { self.inner.timeout / 3 * 2 } else { Duration::ZERO };
-        self.inner.attempt_timeout.max(least) + request.long_poll
+        deadline.min(now + self.inner.attempt_timeout.unwrap_or(share).max(least) + request.long_poll)
     }
 
     pub(super) fn headers(&self, request: &Request) -> HeaderMap {

@@ -139,6 +139,15 @@ async fn a_hanging_node_does_not_keep_the_next_one_from_being_asked() {
 }
 
 #[tokio::test]
+async fn a_short_timeout_is_shared_between_the_nodes() {
+    let (hanging, alive) = (Node::start(&[Act::Hang]).await, Node::start(&[OK]).await);
+    let config =
+        ClientConfig { timeout: Some(super::ATTEMPT_TIMEOUT), ..ClientConfig::new([&hanging.url, &alive.url]) };
+    let reply = Client::new(config).expect("a client").send(Request::get(["pools"])).await.expect("an answer");
+    assert_eq!(reply.node, alive.url);
+}
+
+#[tokio::test]
 async fn no_other_node_is_asked_when_its_answer_could_hardly_come_in_time() {
     let (first, second) = (Node::start(&[NO_LEADER]).await, Node::start(&[OK]).await);
     let error = client(&[&first.url, &second.url], 50).send(Request::get(["pools"])).await.expect_err("no time");

@@ -1,6 +1,7 @@
 //! Background tasks of a node: they track the leader, advance cluster time, poll the peers' status and limit disk use.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
@@ -22,6 +23,8 @@ use crate::domain::deadline::next_deadline;
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 /// How often a majority is asked to confirm the leader.
 const CONFIRM: Duration = Duration::from_millis(500);
+/// The pause after a failed confirmation. It is short, because requests may be refused until one succeeds.
+const CONFIRM_AGAIN: Duration = Duration::from_millis(10);
 /// For how many status polls a leader waits for the other nodes to connect to it.
 const UNREACHED: u32 = 5;
 /// How often this node checks whether openraft still runs. If it has ended, requests get no response until the check.
@@ -64,8 +67,9 @@ pub(super) async fn track_leadership(shared: Arc<Shared>, raft: Raft) {
 pub(super) async fn confirm_leader(shared: Arc<Shared>) {
     let mut was_lost = false;
     loop {
-        ignore(shared.reads.fresh(&shared, Instant::now() + STATUS_INTERVAL).await);
+        let has_failed = shared.reads.fresh(&shared, Instant::now() + STATUS_INTERVAL).await.is_err();
         let lost = stats::quorum_lost(&shared);
+        shared.is_unconfirmed.store(has_failed || lost.is_some(), Ordering::Relaxed);
         match lost {
             Some(age) if !was_lost && shared.peers.is_removed() => {
                 tracing::warn!(?age, "this node was removed from the cluster: stop it, and never start it again");
@@ -75,7 +79,7 @@ pub(super) async fn confirm_leader(shared: Arc<Shared>) {
             Some(_) | None => {}
         }
         was_lost = lost.is_some();
-        sleep(CONFIRM).await;
+        sleep(if has_failed { CONFIRM_AGAIN } else { CONFIRM }).await;
     }
 }
 

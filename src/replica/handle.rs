@@ -218,6 +218,7 @@ impl Cluster {
         };
         match consistency {
             Consistency::Linearizable => {
+                shared.check_quorum()?;
                 let published = shared.reads.fresh(shared, deadline).await?;
                 Ok(View::new(&published, Duration::ZERO).at(shared.clock.now()))
             }
@@ -288,7 +289,9 @@ impl Cluster {
     /// # Errors
     /// When the change is not possible, or there is no quorum.
     pub async fn change(&self, change: MembersCall, deadline: Instant) -> Result<(), Unavailable> {
-        members::change(self.serving()?, change, deadline).await
+        let shared = self.serving()?;
+        shared.check_quorum()?;
+        members::change(shared, change, deadline).await
     }
 
     /// See [`super::Replica::right_time`].

@@ -1,7 +1,7 @@
 //! The data that all parts of a running replica share.
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -32,6 +32,7 @@ use super::timing::{Delays, Timing};
 use super::types::{Member, TypeConfig};
 use super::write::batcher::Proposals;
 use super::write::pending::PendingProposals;
+use super::{Unavailable, stats};
 
 /// openraft with this crate's types and state machine.
 pub(super) type Raft = openraft::Raft<TypeConfig, Machine>;
@@ -144,6 +145,8 @@ pub(super) struct Shared {
     pub counters: Counters,
     /// The current leader and term.
     pub leadership: watch::Sender<Leadership>,
+    /// Whether the last regular confirmation of the leader has failed. Only then can this node be cut off.
+    pub is_unconfirmed: AtomicBool,
     /// This node's phase.
     pub phase: Arc<watch::Sender<Phase>>,
     /// The time zone of a new cluster before its first command is applied; `None` on all nodes but the first.
@@ -177,6 +180,12 @@ impl Shared {
     #[must_use]
     pub(super) fn leads(&self) -> bool {
         self.leadership.borrow().leader == Some(self.node)
+    }
+
+    /// Refuses a request that needs a majority while this node is cut off, so that its client can try another node.
+    pub(super) fn check_quorum(&self) -> Result<(), Unavailable> {
+        let is_cut_off = self.is_unconfirmed.load(Ordering::Relaxed) && stats::quorum_lost(self).is_some();
+        if is_cut_off { Err(Unavailable::NoLeader) } else { Ok(()) }
     }
 
     /// The measured delays of the network alone.

@@ -227,6 +227,7 @@ pub(super) async fn start(
         commits: Commits::default(),
         counters: Counters::after_replay(replayed),
         leadership: watch::Sender::new(Leadership::default()),
+        is_unconfirmed: false.into(),
         phase,
         first_zone: first.as_ref().and_then(FirstCommand::zone),
         raft: OnceLock::new(),

@@ -88,6 +88,32 @@ fn without_a_majority_every_answer_says_so_and_with_one_again_none_does() {
     wait_for_majority_warnings(node, 2);
 }
 
+#[test]
+fn a_node_that_is_cut_off_refuses_without_waiting_and_still_shows_what_it_has() {
+    let mut cluster = Cluster::start(3);
+    // Longer than any client here waits.
+    cluster.nodes[2].stop();
+    cluster.nodes[2].arguments = ["--request-timeout-ms", "600000"].map(str::to_owned).into();
+    cluster.nodes[2].start();
+    cluster.wait_ready(2);
+    cluster.nodes[..2].iter_mut().for_each(Node::kill);
+    wait_not_ready(&cluster.nodes[2], "no majority has confirmed a leader for ");
+    wait_for_majority_warnings(&cluster.nodes[2], 1);
+
+    let write = cluster.ask(2, "PUT", "/api/v1/roles/reader", br#"{"rights": ["view"]}"#).expect("an answer");
+    assert_eq!(write.status, 503, "{write:?}");
+    assert!(write.head.to_lowercase().contains("quartermaster-write: not-done"), "{}", write.head);
+    let status = |path| cluster.ask(2, "GET", path, b"").expect("an answer").status;
+    assert_eq!(["/api/v1/roles", "/api/v1/roles?consistency=stale"].map(status), [503, 200]);
+    let file = cluster.path("stale.backup");
+    let saved = cluster.cli(&["backup", "save", "--stale", file.to_str().expect("a path")]);
+    assert!(saved.status.success() && file.exists(), "{saved:?}");
+
+    cluster.nodes[0].start();
+    cluster.wait_ready(2);
+    assert_eq!(cluster.ask(2, "GET", "/api/v1/roles/reader", b"").expect("an answer").status, 404);
+}
+
 /// Waits until each of these nodes says of itself what a write through it gets.
 fn expect_writes(cluster: &Cluster, nodes: &[usize], works: bool) {
     for &index in nodes {

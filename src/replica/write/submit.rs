@@ -86,6 +86,9 @@ fn propose<'a>(
     when: SubmitWhen,
 ) -> Result<Proposed<'a>, Unavailable> {
     check_phase(shared, when)?;
+    if when == SubmitWhen::Serving {
+        shared.check_quorum()?;
+    }
     let id = shared.waiters.next_id();
     let rules = shared.published.newest().state.rules;
     let intent = Intent::encode_parts(rules, id, actor, key, command, origin);
