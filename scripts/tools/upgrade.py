@@ -2,7 +2,8 @@
 
 Three voters, and clients that report all the time through all of them and try again until each report is counted. After each
 step every node must have counted exactly what was acknowledged, and all must agree on the journal. Nodes go back to the released
-build while they can; then the upgrade is finalized while a node is killed, and the released build must refuse to start.
+build while they can. While both builds run, each hands leadership to the other and is elected with the other's vote. Then the
+upgrade is finalized while a node is killed, and the released build must refuse to start.
 
 Each release is upgraded directly. Build them beside this checkout:
 
@@ -25,6 +26,7 @@ import tempfile
 import threading
 import time
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -39,6 +41,8 @@ LOAD_SECONDS = 1.0
 """Load before and after whatever happens in a step."""
 AIM_SECONDS = 1.0
 """What a client that tries again should wait at most."""
+HAND_OVER_TRIES = 3
+"""On a busy machine, an election may get in between."""
 FINALIZE_SECONDS = 90.0
 REFUSE_SECONDS = 30.0
 REFUSALS = ("needs_a_quartermaster_that_knows_rules", "install the newer build")
@@ -110,6 +114,55 @@ class Upgrade:
         """Runs a command of the new build as the administrator."""
         return run(self.new, [*words, *self.builder.client()])
 
+    def named(self, node: Node) -> str:
+        return f"{node['name']} ({'new' if node['start'][0] == str(self.new) else 'old'})"
+
+    def kill(self, node: Node) -> None:
+        for pid in local.processes(node):
+            local.send(pid, signal.SIGKILL)
+        local.reap()
+
+    def leadership(self, node: Node) -> tuple[int | None, int]:
+        """The leader's id and the term, as a node knows them."""
+        api = self.builder.api(node)
+        cluster = api.get("cluster")
+        api.close()
+        return cluster["leader"], cluster["term"]
+
+    def transfer(self, node: Node) -> None:
+        done = self.command("cluster", "transfer", str(node["id"]))
+        if done.returncode or self.leadership(node)[0] != node["id"]:
+            raise Problem(f"{self.named(node)} does not take over: {done.stdout}{done.stderr}")
+
+    def hand_over(self, leader: Node, successor: Node) -> None:
+        """A hand-over takes one term. It would take more if a message were lost and an election followed."""
+        for _ in range(HAND_OVER_TRIES):
+            self.transfer(leader)
+            _, term = self.leadership(leader)
+            self.transfer(successor)
+            if self.leadership(successor) == (successor["id"], term + 1):
+                return
+        raise Problem(f"each hand-over from {self.named(leader)} to {self.named(successor)} took several terms")
+
+    def elect(self, winner: Node, voter: Node) -> None:
+        """The leader dies. Only `winner` has its last entries, and it needs the pre-vote and the vote of `voter`."""
+        leader = next(node for node in self.nodes if node is not winner and node is not voter)
+        self.transfer(leader)
+        self.kill(voter)
+        self.leadership(winner)  # its login is a write
+        self.kill(leader)
+        local.wait_ready(voter, local.start(voter))
+        if (elected := self.leadership(winner)[0]) != winner["id"]:
+            raise Problem(f"node {elected} leads, not {self.named(winner)}")
+        local.wait_ready(leader, local.start(leader))
+
+    def change_leaders(self, new: Node, old: Node) -> None:
+        """Hand-overs and elections between a node of each build, in both directions."""
+        for one, other in ((new, old), (old, new)):
+            first, second = self.named(one), self.named(other)
+            self.clients.during(f"{first} hands over to {second}", partial(self.hand_over, one, other))
+            self.clients.during(f"two nodes die, and {second} elects {first}", partial(self.elect, one, other))
+
     def roll(self, before_last: Callable[[], None]) -> None:
         """Every node gets the new build; after each but the last it goes back once."""
         self.clients.during("all run the old build", lambda: None)
@@ -117,6 +170,7 @@ class Upgrade:
             self.step(node, self.new)
             self.step(node, self.old)
             self.step(node, self.new)
+            self.change_leaders(node, self.nodes[-1])
         before_last()
         self.step(self.nodes[-1], self.new)
 
