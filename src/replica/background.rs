@@ -9,13 +9,13 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::SubmitWhen;
 use super::cluster::members::{is_live, system};
-use super::ignore;
 use super::log::LogHandle;
 use super::peers::messages::{PeerCall, PeerReply};
 use super::phase::Phase;
 use super::shared::{Leadership, Raft, Shared};
 use super::stats;
 use super::write::submit;
+use super::{election, ignore};
 use crate::domain::command::Command;
 use crate::domain::deadline::next_deadline;
 
@@ -25,8 +25,10 @@ const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 const CONFIRM: Duration = Duration::from_millis(500);
 /// The pause after a failed confirmation. It is short, because requests may be refused until one succeeds.
 const CONFIRM_AGAIN: Duration = Duration::from_millis(10);
-/// For how many status polls a leader waits for the other nodes to connect to it.
-const UNREACHED: u32 = 5;
+/// A node that has not asked for this one's status for so long cannot connect to it. Nodes ask at least every two seconds.
+const UNREACHED: Duration = Duration::from_millis(2_250);
+/// How often a leader checks that.
+const REACH_CHECK: Duration = Duration::from_millis(100);
 /// How often this node checks whether openraft still runs. If it has ended, requests get no response until the check.
 const HEALTH: Duration = Duration::from_millis(100);
 /// The longest time between two checks for due work. A nearer deadline is met to the millisecond.
@@ -168,7 +170,6 @@ pub(super) async fn request_state_digests(shared: Arc<Shared>) {
 
 /// Polls every peer's status, and compares state digests.
 pub(super) async fn poll_peers(shared: Arc<Shared>) {
-    let mut led = 0;
     loop {
         let members = Arc::clone(&shared.published.newest().membership);
         let nodes: Vec<u64> = members.nodes().map(|(&node, _)| node).filter(|&node| node != shared.node).collect();
@@ -193,35 +194,38 @@ pub(super) async fn poll_peers(shared: Arc<Shared>) {
             }
         });
         futures_util::future::join_all(requests).await;
-        if shared.leads() {
-            led += 1;
-            if led > UNREACHED {
-                led = 0;
-                give_up_unreachable_leadership(&shared).await;
-            }
-        } else {
-            led = 0;
-        }
         sleep(STATUS_INTERVAL).await;
     }
 }
 
 /// Hands leadership over when this node can connect to a majority, but a majority cannot connect to it. Its heartbeats
 /// arrive, so no other node would be elected, but it gets none of the requests that other nodes forward.
-async fn give_up_unreachable_leadership(shared: &Shared) {
-    let Some(raft) = shared.raft() else { return };
+pub(super) async fn give_up_unreachable_leadership(shared: Arc<Shared>, raft: Raft) {
+    let mut since = Instant::now();
+    loop {
+        sleep(REACH_CHECK).await;
+        if !shared.leads() || !election::has_lease(&shared, &raft) || is_reached_by_majority(&shared) {
+            since = Instant::now();
+        }
+        // After a partition, the others need time to connect again.
+        if since.elapsed() < STATUS_INTERVAL + shared.network_delays().election() {
+            continue;
+        }
+        since = Instant::now();
+        let members = Arc::clone(&shared.published.newest().membership);
+        let successor = members.voter_ids().find(|&node| node != shared.node && is_live(&shared, &raft, node));
+        if let Some(successor) = successor {
+            let address = &shared.member.peer;
+            tracing::warn!(%address, successor, "other nodes cannot connect to this peer address: another node takes over");
+            ignore(raft.trigger().transfer_leader(successor).await);
+        }
+    }
+}
+
+fn is_reached_by_majority(shared: &Shared) -> bool {
     let voters: Vec<u64> = shared.published.newest().membership.voter_ids().collect();
-    let reached =
-        voters.iter().filter(|&&node| node == shared.node || shared.peer_statuses.is_reached_by(node)).count();
-    if reached * 2 > voters.len() {
-        return;
-    }
-    let successor = voters.into_iter().find(|&node| node != shared.node && is_live(shared, raft, node));
-    if let Some(successor) = successor {
-        let address = &shared.member.peer;
-        tracing::warn!(%address, successor, "other nodes cannot connect to this peer address: another node takes over");
-        ignore(raft.trigger().transfer_leader(successor).await);
-    }
+    let reaches = |node: u64| node == shared.node || shared.peer_statuses.is_reached_by(node, UNREACHED);
+    voters.iter().filter(|&&node| reaches(node)).count() * 2 > voters.len()
 }
 
 /// When the log holds twice the bytes or entries to keep: makes a new snapshot and purges the log up to it, except for the newest

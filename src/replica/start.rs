@@ -327,6 +327,7 @@ fn run(
     tasks.spawn(background::advance_time(Arc::clone(&shared)));
     tasks.spawn(background::request_state_digests(Arc::clone(&shared)));
     tasks.spawn(background::poll_peers(Arc::clone(&shared)));
+    tasks.spawn(background::give_up_unreachable_leadership(Arc::clone(&shared), raft.clone()));
     tasks.spawn(background::purge(Arc::clone(&shared), raft.clone(), log.clone(), pace.keep_log_bytes));
     tasks.spawn(super::joint::finish(Arc::clone(&shared), raft.clone()));
     tasks.spawn(background::sweep(Arc::clone(&shared)));

@@ -86,11 +86,11 @@ impl PeerStatuses {
         self.asked_by.lock().unwrap_or_else(PoisonError::into_inner).insert(node, Instant::now());
     }
 
-    /// Whether a node has reached this one recently.
+    /// Whether a node has reached this one `within` this time.
     #[must_use]
-    pub(in crate::replica) fn is_reached_by(&self, node: u64) -> bool {
+    pub(in crate::replica) fn is_reached_by(&self, node: u64, within: Duration) -> bool {
         let asked = self.asked_by.lock().unwrap_or_else(PoisonError::into_inner);
-        asked.get(&node).is_some_and(|at| at.elapsed() < RECENT)
+        asked.get(&node).is_some_and(|at| at.elapsed() < within)
     }
 
     /// Notes that these peers are asked now, and removes those that are no members any more.
