@@ -379,6 +379,13 @@ MUTANTS = [
         [["--lib", "replica::read::leadership"]],
     ),
     Mutant(
+        "a read quorum is one node short",
+        "src/replica/read/leadership.rs",
+        "(voters.len() / 2 + 1).saturating_sub(",
+        "(voters.len() / 2).saturating_sub(",
+        [["--lib", "replica::partition_test::a_leader_that_is_cut_off"]],
+    ),
+    Mutant(
         "whoever asks for a read counts as a follower",
         "src/replica/read/leadership.rs",
         "(follows == claim.id)",

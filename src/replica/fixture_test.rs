@@ -7,8 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use smallvec::smallvec;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
+use super::cluster::clock::wall;
+use super::partition_test::network::{self, Network};
 use super::peers::messages::{PeerCall, PeerReply};
 use super::peers::{Local, Peers, Security};
 use super::types::Member;
@@ -25,6 +27,8 @@ use crate::identity::{CertifiedKey, ClusterCa, NodeIdentity, peer_client, peer_s
 
 /// A timeout that is long enough for a machine that stalls. It only passes when a test fails.
 pub(super) const LONG: Duration = Duration::from_secs(60);
+/// The pause before a request is sent again.
+const RETRY: Duration = Duration::from_millis(100);
 pub(super) const CLUSTER: &str = "0190a0e2-0000-7000-8000-000000000001";
 
 /// The first administrator, authenticated by the cluster's initial password.
@@ -41,6 +45,10 @@ pub(super) struct Fixture {
     dir: tempfile::TempDir,
     ca: ClusterCa,
     pace: Pace,
+    timing: Timing,
+    zone: &'static str,
+    /// What the nodes connect through; `None`: they connect directly.
+    network: Option<Arc<Network>>,
 }
 
 /// A node under test.
@@ -62,7 +70,21 @@ impl Fixture {
         let filter = tracing_subscriber::EnvFilter::from_default_env();
         super::ignore(tracing_subscriber::fmt().with_env_filter(filter).with_test_writer().try_init());
         let dir = tempfile::tempdir().expect("a temporary directory");
-        Fixture { dir, ca: ClusterCa::create(CLUSTER).expect("an authority"), pace }
+        let ca = ClusterCa::create(CLUSTER).expect("an authority");
+        Fixture { dir, ca, pace, timing: Timing::wide(), zone: "Europe/Berlin", network: None }
+    }
+
+    /// Nodes with the default timers that connect through `network`. Their license day does not end within hours.
+    pub(super) fn on(network: Arc<Network>) -> Fixture {
+        let zone = if (6..18).contains(&(wall().0 / 3_600_000 % 24)) { "UTC" } else { "Pacific/Auckland" };
+        Fixture { timing: Timing::default(), zone, network: Some(network), ..Fixture::new() }
+    }
+
+    /// A new port for a node, and the address at which its peers reach it.
+    fn listen(&self, id: u64) -> (TcpListener, String) {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+        let port = listener.local_addr().expect("an address");
+        (listener, self.network.as_ref().map_or(port, |network| network.attach(id, port)).to_string())
     }
 
     pub(super) fn path(&self, name: &str) -> PathBuf {
@@ -75,21 +97,20 @@ impl Fixture {
         let identity = NodeIdentity { ca: self.ca.certificate().to_owned(), node, api };
         Security::Tls {
             server: peer_server(&identity).expect("a server config").into(),
-            client: peer_client(&identity).expect("a client config").into(),
+            client: network::with_sender(&peer_client(&identity).expect("a client config"), id).into(),
             authority: self.ca.cluster().to_owned(),
         }
     }
 
     /// The first node of a new cluster, created and started.
     pub(super) async fn first(&self) -> Node {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-        let address = listener.local_addr().expect("an address").to_string();
+        let (listener, address) = self.listen(1);
         let dir = self.path("n1");
         let member = member(1, &address);
         let first = InitCluster {
             cluster_id: CLUSTER.into(),
             name: "test".into(),
-            zone: "Europe/Berlin".into(),
+            zone: self.zone.into(),
             node: NodeAddress { name: "n1".into(), peer: address.as_str().into(), api: member.api.as_str().into() },
             admin: "admin".into(),
             password: "$argon2id$".into(),
@@ -104,22 +125,31 @@ impl Fixture {
     pub(super) async fn join(&self, leader: &Node) -> Node {
         let secret = "ticket-secret";
         let create_ticket = CreateTicket { hash: sha256(&[secret.as_bytes()]), ttl_ms: 600_000 };
-        let answer = leader.admin(Command::Ticket(TicketCommand::Create(create_ticket))).await.expect("a ticket");
+        let answer = leader.insist(Command::Ticket(TicketCommand::Create(create_ticket))).await.expect("a ticket");
         let Outcome::Done(events) = &answer.outcome else { panic!("{:?}", answer.outcome) };
         let ticket = events.iter().find_map(|event| match event {
             Event::TicketCreated { ticket } => Some(ticket.node),
             _other => None,
         });
         let id = ticket.expect("a fresh id");
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-        let address = listener.local_addr().expect("an address").to_string();
+        let (listener, address) = self.listen(id);
         let dir = self.path(&format!("n{id}"));
         create(&dir, None).expect("a new node");
         let node = self.start_on(id, &dir, listener, &address);
         let peers = Peers::new(Local { node: id, cluster: CLUSTER.to_owned(), security: self.security(id) });
         let call = PeerCall::Join { node: id, secret: secret.to_owned(), member: member(id, &address) };
-        let reply = peers.join(leader.id, &leader.address, call, long_deadline()).await.expect("an answer");
-        assert!(matches!(reply, PeerReply::Joined { .. }), "{reply:?}");
+        let deadline = long_deadline();
+        // On a busy machine, another node may lead by now.
+        loop {
+            let members = leader.replica.status().members;
+            let asked = members.iter().find(|member| member.role == "leader").unwrap_or(&members[0]);
+            let reply = peers.join(asked.id, &asked.member.peer, call.clone(), deadline).await;
+            if matches!(reply, Ok(PeerReply::Joined { .. })) {
+                break;
+            }
+            assert!(Instant::now() < deadline, "{reply:?}");
+            sleep(RETRY).await;
+        }
         node.wait_until_serving().await;
         node
     }
@@ -136,7 +166,10 @@ impl Fixture {
 
     /// Starts a stopped node again, with its old directory and address.
     pub(super) fn restart(&self, node: &Node) -> Node {
-        let listener = TcpListener::bind(&node.address).expect("its old port");
+        let listener = match self.network {
+            Some(_) => self.listen(node.id).0,
+            None => TcpListener::bind(&node.address).expect("its old port"),
+        };
         self.start_on(node.id, &node.dir, listener, &node.address)
     }
 
@@ -147,7 +180,7 @@ impl Fixture {
             cluster: CLUSTER.to_owned(),
             member: member(id, address),
             security: self.security(id),
-            timing: Timing::wide(),
+            timing: self.timing,
             pace: self.pace,
             readers: Readers::SameThread,
             is_upgraded: false,
@@ -182,6 +215,17 @@ impl Node {
 
     pub(super) async fn admin(&self, command: Command) -> Result<Answer, Unavailable> {
         self.replica.submit(&admin(), None, &command, long_deadline()).await
+    }
+
+    /// The same, repeated while it is surely not done: on a busy machine, a node may seem cut off for a while.
+    pub(super) async fn insist(&self, command: Command) -> Result<Answer, Unavailable> {
+        let deadline = long_deadline();
+        loop {
+            match self.replica.submit(&admin(), None, &command, deadline).await {
+                Err(error) if error.surely_not_done() && Instant::now() < deadline => sleep(RETRY).await,
+                answer => return answer,
+            }
+        }
     }
 
     /// Reports `bytes` for a slave.

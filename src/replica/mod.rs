@@ -40,6 +40,8 @@ mod fixture_test;
 #[cfg(test)]
 mod health_test;
 #[cfg(test)]
+mod partition_test;
+#[cfg(test)]
 mod released_test;
 
 pub use apply::flusher::Pace;

@@ -268,6 +268,8 @@ impl Worker {
     fn flush(&mut self) -> Result<Position, Unreadable> {
         self.write()?;
         let begun = Instant::now();
+        #[cfg(test)]
+        crate::store::slow_disk_test::wait(&self.shared.dirs.root);
         self.shared.journal.with_db(|db| db.flush())?;
         self.flushed = Instant::now();
         let position = self.written.clone().unwrap_or_else(|| self.shared.journal.position());
