@@ -120,6 +120,14 @@ impl Flusher {
         Ok(())
     }
 
+    /// Notes that the database on disk has everything up to `position`. Returns whether that is more than before.
+    pub(in crate::replica) fn mark_flushed(&self, position: &Position) -> bool {
+        let (index, mut before) = (position.log.map_or(0, |log| log.index), 0);
+        // A flush may end after a newer snapshot was installed.
+        self.flushed.send_modify(|flushed| before = std::mem::replace(flushed, index.max(*flushed)));
+        index > before
+    }
+
     /// Sends an order; it is ignored once the thread has ended.
     pub(in crate::replica) fn order(&self, order: Order) {
         ignore(self.orders.lock().unwrap_or_else(PoisonError::into_inner).send(order));
@@ -273,8 +281,7 @@ impl Worker {
         self.shared.journal.with_db(|db| db.flush())?;
         self.flushed = Instant::now();
         let position = self.written.clone().unwrap_or_else(|| self.shared.journal.position());
-        let index = position.log.as_ref().map_or(0, |log| log.index);
-        if self.shared.flusher.flushed.send_replace(index) != index {
+        if self.shared.flusher.mark_flushed(&position) {
             histogram!(metrics::DB_FLUSH).record(begun.elapsed());
         }
         Ok(position)

@@ -169,6 +169,7 @@ pub(in crate::replica) fn install(
         let db = StateDb::open(&state)?;
         Ok::<_, StoreError>((db, position.clone()))
     })?;
+    shared.flusher.mark_flushed(&position);
     histogram!(metrics::RAFT_SNAPSHOT_INSTALL).record(begun.elapsed());
     tracing::info!(seq = position.seq, took = ?begun.elapsed(), "the snapshot is installed");
     Ok((loaded, position))
