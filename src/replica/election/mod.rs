@@ -15,6 +15,7 @@ use openraft::errors::Fatal;
 use openraft::{Instant as _, RaftState, ServerState};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
+use super::health::{NodeHealth, commits};
 use super::log::LogHandle;
 use super::peers::messages::{TransferRequest, VoteRequest, VoteResponse};
 use super::shared::{Raft, Shared};
@@ -57,6 +58,19 @@ fn acknowledged_ago(shared: &Shared, raft: &Raft) -> Option<Duration> {
     metrics.last_quorum_acked.map(|acked| acked.elapsed())
 }
 
+/// Whether a majority of the voters have answered this leader `within` this time, and have no disk that hangs.
+fn can_commit(shared: &Shared, within: Duration) -> bool {
+    let syncs = |health: NodeHealth| health.disk_hangs().is_none();
+    let works = |node: u64| {
+        if node == shared.node {
+            return syncs(NodeHealth::own(shared));
+        }
+        shared.peer_statuses.get(node).is_some_and(|last| last.at.elapsed() < within && last.health.is_none_or(syncs))
+    };
+    let voters: Vec<u64> = shared.published.newest().membership.voter_ids().collect();
+    voters.iter().filter(|&&node| works(node)).count() * 2 > voters.len()
+}
+
 fn random() -> u64 {
     uuid::Uuid::new_v4().as_u64_pair().1
 }
@@ -94,7 +108,8 @@ impl Elections<'_> {
             let confirmed = shared.published.age().min(elected.elapsed());
             let unconfirmed = acknowledged_ago(shared, raft).map_or(confirmed, |ago| ago.min(confirmed));
             let limit = shared.timing.quorum_loss(self.delays());
-            if unconfirmed < limit || sent.elapsed() >= limit {
+            let has_majority = unconfirmed < limit && (commits::stalled(shared) < limit || can_commit(shared, limit));
+            if has_majority || sent.elapsed() >= limit {
                 sent = Instant::now();
                 shared.peers.repeat_heartbeats();
                 raft.trigger().heartbeat().await?;

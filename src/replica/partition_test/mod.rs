@@ -56,6 +56,11 @@ fn a_leader_whose_disk_hangs_gives_way_to_a_majority() {
 }
 
 #[test]
+fn a_leader_that_needs_a_hanging_disk_for_its_majority_gives_way() {
+    check(5, [step(Busy, 0, [HangingSyncs(vec![1]), Cut(vec![0], vec![3, 4])])]);
+}
+
+#[test]
 fn a_majority_serves_while_the_old_leader_still_reaches_one_node() {
     check(5, [step(Busy, 0, [Cut(vec![0], vec![2, 3, 4])])]);
 }
