@@ -213,7 +213,12 @@ pub(super) async fn give_up_unreachable_leadership(shared: Arc<Shared>, raft: Ra
         }
         since = Instant::now();
         let members = Arc::clone(&shared.published.newest().membership);
-        let successor = members.voter_ids().find(|&node| node != shared.node && is_live(&shared, &raft, node));
+        let live = members.voter_ids().filter(|&node| node != shared.node && is_live(&shared, &raft, node));
+        // A node that reaches this one may be behind the same firewall. Otherwise they take turns.
+        let successor = live.min_by_key(|&node| {
+            let hangs = shared.peer_statuses.health(node).is_some_and(|health| health.disk_hangs().is_some());
+            (hangs, shared.peer_statuses.is_reached_by(node, UNREACHED), node < shared.node)
+        });
         if let Some(successor) = successor {
             let address = &shared.member.peer;
             tracing::warn!(%address, successor, "other nodes cannot connect to this peer address: another node takes over");

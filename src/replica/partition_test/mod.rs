@@ -11,7 +11,7 @@ mod plan;
 mod run;
 mod testbed;
 
-use plan::Fault::{self, Crash, Cut, HangingSyncs, OneWay, RoundTrip, SlowSyncs};
+use plan::Fault::{self, Crash, Cut, Firewall, HangingSyncs, OneWay, RoundTrip, SlowSyncs};
 use plan::Load::{self, Busy, Quiet};
 use plan::{MAX_ROUND_TRIP_MS, MAX_SYNC_MS, Plan, Step};
 
@@ -63,6 +63,11 @@ fn a_leader_that_needs_a_hanging_disk_for_its_majority_gives_way() {
 #[test]
 fn a_majority_serves_while_the_old_leader_still_reaches_one_node() {
     check(5, [step(Busy, 0, [Cut(vec![0], vec![2, 3, 4])])]);
+}
+
+#[test]
+fn two_nodes_behind_a_firewall_do_not_keep_the_lead_between_them() {
+    check(5, [step(Busy, 0, [Firewall(vec![2, 3, 4], vec![0, 1])])]);
 }
 
 #[test]
