@@ -111,7 +111,7 @@ async fn a_transfer_to_a_node_that_is_down_is_refused_without_an_election() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_promotion_that_is_not_committed_is_not_reported_as_done() {
+async fn a_half_done_promotion_is_not_reported_as_done_and_is_finished_after_its_leader_died() {
     let fixture = Fixture::new();
     let one = fixture.first().await;
     let two = fixture.join(&one).await;
@@ -125,7 +125,12 @@ async fn a_promotion_that_is_not_committed_is_not_reported_as_done() {
     }
     let soon = tokio::time::Instant::now() + Duration::from_secs(1);
     assert_eq!(one.replica.promote(two.id, soon).await, Err(Unavailable::Unknown));
+    one.cluster.abandon().await;
+    let one = fixture.restart(&one);
     hang(&two, false);
+    one.wait_until_serving().await;
+    let voter_sets = || one.cluster.parts().published.newest().membership.membership().get_joint_config().clone();
+    until("the second half is committed", || voter_sets() == [[1, 2].into()]).await;
     one.replica.promote(two.id, long_deadline()).await.unwrap();
     stop([one, two]).await;
 }

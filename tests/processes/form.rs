@@ -8,7 +8,7 @@ use std::process::Output;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::harness::{Cluster, offline};
+use super::harness::offline;
 use super::node::{Node, tail, wait_for};
 
 const HOSTS: [&str; 3] = ["127.0.0.1", "127.0.0.2", "127.0.0.3"];
@@ -172,20 +172,4 @@ fn wrong_flags_and_foreign_files_are_refused() {
     fs::write(node.data.join("notes"), "mine").expect("written");
     is_refused(node, "neither empty nor");
     assert!(node.data.join("notes").exists());
-}
-
-#[test]
-fn a_promotion_that_its_leader_did_not_survive_is_finished() {
-    let mut cluster = Cluster::start(1);
-    let learner = cluster.join();
-    // Without the learner, the first half of the change is written but not committed.
-    cluster.nodes[learner].kill();
-    let answer = cluster.ask(0, "POST", "/api/v1/cluster/members/2/promote", b"");
-    assert!(!answer.is_ok_and(|answer| answer.status == 200));
-    cluster.nodes[0].kill();
-    cluster.nodes.iter_mut().for_each(Node::start);
-    wait_for("the second half", || {
-        let log: String = cluster.nodes.iter().map(Node::log_text).collect();
-        if log.contains("an interrupted change of the voters is finished") { Ok(()) } else { Err(tail(&log)) }
-    });
 }
