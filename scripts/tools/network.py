@@ -23,6 +23,8 @@ AGREES_SECONDS = 5.0
 SERVES_SECONDS = 4.0
 # With slow links or disks, a majority gets the time of so many round trips and syncs more.
 SLOW_ROUNDS = 16
+# And so much more if a disk hangs: the time until that is known.
+HANG_NOTICED_SECONDS = 2.0
 # What does not happen within this time counts as never.
 NEVER_SECONDS = 30.0
 AT_ONCE_SECONDS = 1.0
@@ -144,9 +146,18 @@ def hanging_leader(trial: Trial) -> None:
     leader, one, other = trial.cluster.by_rank()
     leader.set_sync_ms(HANGS)
     trial.begin(f"the disk of the leader {leader.name} hangs")
+
+    def is_replaced() -> tuple[bool, str]:
+        return one.ask("GET", "cluster?consistency=stale").json().get("leader") in (one.id, other.id), "none does"
+
+    try:
+        local.wait_for("another node leads", SERVES_SECONDS + HANG_NOTICED_SECONDS, is_replaced)
+        # Until now, the old leader took writes through the disks of the others.
+        trial.begin(f"another node leads after {trial.elapsed():.1f} s")
+    except local.Problem as problem:
+        trial.expect(False, str(problem))
     trial.agree(healthy=False)
     trial.expect("can lose 0" in one.command("status").stdout, "status says that no node can be lost")
-    trial.expect(one.ask("GET", "cluster").json().get("leader") in (one.id, other.id), "another node leads")
     other.kill()
     trial.begin(f"{other.name} is killed, too")
     trial.agree(writes=False)
@@ -157,8 +168,8 @@ def hanging_leader_cut(trial: Trial) -> None:
     leader.set_sync_ms(HANGS)
     trial.cluster.cut([leader], [other])
     trial.begin(f"the disk of the leader {leader.name} hangs, and it does not reach {other.name}")
+    trial.serve([one, other], SERVES_SECONDS + HANG_NOTICED_SECONDS)
     trial.agree(healthy=False)
-    trial.serve([one, other], SERVES_SECONDS + AGREES_SECONDS)
 
 
 def throttled(trial: Trial) -> None:

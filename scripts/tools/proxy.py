@@ -67,6 +67,8 @@ class Proxy:
     def __init__(self) -> None:
         self.links: defaultdict[tuple[int, int], Link] = defaultdict(Link)
         self.servers: list[asyncio.Server] = []
+        # The loop holds its tasks only weakly.
+        self.connections: set[asyncio.Task[None]] = set()
         self.loop = asyncio.new_event_loop()
         self.thread = threading.Thread(target=self.loop.run_forever, daemon=True)
         self.thread.start()
@@ -78,7 +80,7 @@ class Proxy:
             host = to_caller.get_extra_info("peername")[0]
             caller = int(host.rpartition(".")[2]) if host.startswith("127.0.1.") else 0
             there, back = self.links[caller, node], self.links[node, caller]
-            with contextlib.closing(to_caller), contextlib.suppress(OSError, ExceptionGroup, asyncio.CancelledError):
+            with contextlib.closing(to_caller), contextlib.suppress(OSError, ExceptionGroup):
                 # TCP's handshake
                 for link in (there, back):
                     await link.wait_until_whole()
@@ -89,7 +91,12 @@ class Proxy:
                         both.create_task(there.carry(requests, to_callee))
                         both.create_task(back.carry(responses, to_caller))
 
-        server = asyncio.run_coroutine_threadsafe(asyncio.start_server(serve, "127.0.0.1", 0), self.loop).result()
+        def accept(requests: asyncio.StreamReader, to_caller: asyncio.StreamWriter) -> None:
+            connection = asyncio.create_task(serve(requests, to_caller))
+            self.connections.add(connection)
+            connection.add_done_callback(self.connections.discard)
+
+        server = asyncio.run_coroutine_threadsafe(asyncio.start_server(accept, "127.0.0.1", 0), self.loop).result()
         self.servers.append(server)
         return f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
 

@@ -29,6 +29,8 @@ const SERVES_WITHIN: Duration = Duration::from_secs(4);
 const SLOW_ROUNDS: u32 = 16;
 /// And it gets so much more if a disk hangs: the time until that is known.
 const HANG_NOTICED: Duration = Duration::from_secs(2);
+/// And so much more if the logs are purged: the time to send and install a snapshot.
+const SNAPSHOT_TIME: Duration = Duration::from_secs(5);
 /// The quiet spell after healing: longer than a leader's lease.
 const QUIET_SPELL: Duration = Duration::from_millis(1_500);
 
@@ -80,7 +82,8 @@ pub(super) fn run(plan: &Plan) -> Result<Passed, String> {
 
 async fn run_on_testbed(plan: &Plan) -> Result<Passed, String> {
     let testbed = Testbed::start(plan.nodes).await;
-    let run = Run { testbed: &testbed, clients: Clients::new(&testbed), waits: RefCell::default() };
+    let catch_up = if plan.purges { SNAPSHOT_TIME } else { Duration::ZERO };
+    let run = Run { testbed: &testbed, clients: Clients::new(&testbed), waits: RefCell::default(), catch_up };
     let ended = tokio::select! {
         ended = run.all(plan) => ended,
         broken = invariants::watch(&testbed) => Err(broken),
@@ -102,6 +105,8 @@ struct Run<'a> {
     testbed: &'a Testbed,
     clients: Clients<'a>,
     waits: RefCell<Vec<Wait>>,
+    /// The time that a node gets to catch up.
+    catch_up: Duration,
 }
 
 impl Run<'_> {
@@ -172,7 +177,7 @@ impl Run<'_> {
             let has_hang = ids.iter().any(|&node| conditions.sync_time(node) == HANGS);
             let slowness = SLOW_ROUNDS * conditions.slowest_round() + HANG_NOTICED * u32::from(has_hang);
             let goal = if slowness.is_zero() { Goal::Majority } else { Goal::SlowMajority };
-            self.note(Wait { goal, took, limit: SERVES_WITHIN + slowness });
+            self.note(Wait { goal, took, limit: SERVES_WITHIN + slowness + self.catch_up });
             Ok(())
         };
         let agree = async |node: &Node| {
@@ -203,7 +208,7 @@ impl Run<'_> {
         self.wait_for_starts(&Conditions::default()).await?;
         let took = within(what, self.take_writes(self.testbed.ids().len())).await?;
         // A connection that lost packets may first have to time out.
-        self.note(Wait { goal: Goal::Recovery, took, limit: SERVES_WITHIN + REQUEST_TIMEOUT });
+        self.note(Wait { goal: Goal::Recovery, took, limit: SERVES_WITHIN + REQUEST_TIMEOUT + self.catch_up });
         self.cope(&Conditions::default()).await
     }
 
