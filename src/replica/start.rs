@@ -196,8 +196,7 @@ pub(super) async fn start(
 
     let (proposals, queue) = batcher::queue();
     let (reads, readers) = linearizable::queue();
-    let (flusher, orders) = Flusher::new();
-    flusher.mark_flushed(&position);
+    let (flusher, orders) = Flusher::new(&position);
     let local = Local { node: options.node, cluster: options.cluster.clone(), security: options.security.clone() };
     let published = PublishedState::new(applied_state.publish(&position), options.readers);
     if let Some(on_rules) = &options.on_rules {

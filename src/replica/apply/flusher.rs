@@ -90,11 +90,11 @@ pub(in crate::replica) struct Flusher {
 }
 
 impl Flusher {
-    /// The handle, and the queue of orders for [`Flusher::start`].
+    /// The handle for a database that ends at `position`, and the queue of orders for [`Flusher::start`].
     #[must_use]
-    pub(in crate::replica) fn new() -> (Flusher, Receiver<Order>) {
+    pub(in crate::replica) fn new(position: &Position) -> (Flusher, Receiver<Order>) {
         let (orders, received) = sync_channel(ORDERS_WAITING);
-        let flushed = watch::Sender::new(0);
+        let flushed = watch::Sender::new(position.log.map_or(0, |log| log.index));
         (Flusher { orders: Mutex::new(orders), thread: Mutex::default(), flushed }, received)
     }
 
