@@ -65,6 +65,10 @@ class Member:
         headers = {"Authorization": self.cluster.authorization, "Content-Type": "application/json"}
         return ask(self.api, method, f"/api/v1/{path}", None if body is None else json.dumps(body), headers)
 
+    def new_token(self) -> tuple[str | None, str]:
+        answer = self.ask("POST", "tokens", {"ttl_ms": 3_600_000})
+        return answer.json().get("token"), answer.text
+
     def write(self, rows: Iterable[object] = ({"bytes": 1},)) -> int:
         """Sends a new report; the answer's status."""
         return self.ask("POST", "usage", {"slave": self.name, "sequence": next(self.cluster.sequences), "rows": [*rows]}).status
@@ -105,7 +109,7 @@ class Cluster:
             member.start()
             member.wait_until_ready()
             if member is first:
-                token = first.ask("POST", "tokens", {"ttl_ms": 3_600_000}).json()["token"]
+                token = local.wait_for("there is a token", START_SECONDS, first.new_token)
                 local.write_secret(self.home / "token", token)
                 self.authorization = f"Bearer {token}"
             else:

@@ -227,8 +227,9 @@ def one_link(trial: Trial) -> None:
     far.kill()
     trial.begin(f"{far.name} is killed")
     verified = near.command("journal", "verify")
-    said = " ".join((verified.stdout + verified.stderr).split())
-    trial.expect("no node answered" not in said and far.name in said, f"journal verify says: {said[:200]}")
+    has_compared = leader.name in verified.stdout and near.name in verified.stdout
+    said = verified.stderr.partition("\n")[0]
+    trial.expect(has_compared and far.name in said, f"journal verify {'compares the rest and ' * has_compared}says: {said}")
 
 
 CASES: dict[str, tuple[int, Callable[[Trial], None]]] = {
