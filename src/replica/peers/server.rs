@@ -17,7 +17,7 @@ use super::connection_limit::ConnectionLimit;
 use super::framing::{Channel, Link, LinkError};
 use super::handlers::{serve_appends, serve_calls};
 use super::messages::{GREETING_FORMAT, Hello, MAGIC, NEWEST_MESSAGES, Purpose, Rejected, WIRE_FORMAT, Welcome};
-use super::snapshot_receive::{SnapshotReceiver, remove_unfinished};
+use super::snapshot_receive::{SnapshotReceiver, Turn, remove_unfinished};
 use super::snapshot_send::SNAPSHOT_STALL;
 use super::{RequestHandler, Stopped};
 use crate::identity::{PeerName, peer_name};
@@ -68,8 +68,7 @@ pub(super) struct ServerState<I> {
     timeouts: Timeouts,
     connection_permits: Arc<Semaphore>,
     connection_limit: Arc<ConnectionLimit>,
-    /// One snapshot is received at a time.
-    snapshot_permit: Semaphore,
+    snapshot_turn: Turn,
     /// When a rejected connection was last logged.
     rejection_logged: Mutex<Option<Instant>>,
 }
@@ -83,7 +82,6 @@ pub async fn serve<I: RequestHandler>(
     let ServeOptions { peers, handler, snapshots, timeouts } = options;
     remove_unfinished(&snapshots).await;
     let connection_permits = Arc::new(Semaphore::new(CONNECTIONS));
-    let snapshot_permit = Semaphore::new(1);
     let connection_limit = Arc::default();
     let state = Arc::new(ServerState {
         peers,
@@ -92,7 +90,7 @@ pub async fn serve<I: RequestHandler>(
         timeouts,
         connection_permits,
         connection_limit,
-        snapshot_permit,
+        snapshot_turn: Turn::default(),
         rejection_logged: Mutex::default(),
     });
     let greetings = Arc::new(Semaphore::new(GREETINGS));
@@ -170,11 +168,8 @@ impl<I: RequestHandler> ServerState<I> {
             Purpose::Append => serve_appends(self, link, hello.node).await,
             Purpose::Calls | Purpose::Join => serve_calls(self, link, hello.node, hello.purpose).await,
             Purpose::Snapshot => {
-                let Ok(_one) = self.snapshot_permit.try_acquire() else {
-                    let busy = super::messages::SnapshotAnswer::Refused("it is receiving another snapshot".to_owned());
-                    return link.writer.send(WIRE_FORMAT, &busy).await;
-                };
-                let receiver = SnapshotReceiver { snapshots: &self.snapshots, timeout: self.timeouts.snapshot };
+                let (snapshots, turn) = (&self.snapshots, &self.snapshot_turn);
+                let receiver = SnapshotReceiver { snapshots, turn, timeout: self.timeouts.snapshot };
                 receiver.receive(link, &*self.handler, hello.node).await
             }
         }

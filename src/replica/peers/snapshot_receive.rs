@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::fs::{self, File, OpenOptions};
 use tokio::io::AsyncWriteExt as _;
+use tokio::sync::{Mutex, Notify};
 use tokio::time::{interval, timeout};
 
 use super::framing::{Link, LinkError, Reader, Writer};
@@ -48,10 +49,20 @@ pub(super) async fn remove_unfinished(snapshots: &Path) {
     }
 }
 
+/// One snapshot is received at a time. A new one ends the one that is still arriving, whose sender may be cut off and
+/// lead no more. It waits for one that is being installed.
+#[derive(Default)]
+pub(super) struct Turn {
+    held: Mutex<()>,
+    wanted: Notify,
+}
+
 /// Receives snapshots into a directory, with a timeout for each part.
 pub(super) struct SnapshotReceiver<'a> {
     /// The directory in which each snapshot gets a directory of its own.
     pub snapshots: &'a Path,
+    /// Shared by all connections.
+    pub turn: &'a Turn,
     /// Receiving fails when the next part does not arrive within this time.
     pub timeout: Duration,
 }
@@ -64,9 +75,19 @@ impl SnapshotReceiver<'_> {
         handler: &I,
         from: u64,
     ) -> Result<(), LinkError> {
+        self.turn.wanted.notify_waiters();
+        let replaced = self.turn.wanted.notified();
+        let _held = reporting(&mut link.writer, self.turn.held.lock()).await?;
         let dir = self.snapshots.join(format!("{INCOMING}{}", uuid::Uuid::now_v7()));
         let guard = Unfinished(Some(dir.clone()));
-        let answer = match reporting(&mut link.writer, self.receive_files(&mut link.reader, &dir)).await? {
+        let received = async {
+            tokio::select! {
+                biased;
+                () = replaced => Err(invalid("a newer one has begun")),
+                received = self.receive_files(&mut link.reader, &dir) => received,
+            }
+        };
+        let answer = match reporting(&mut link.writer, received).await? {
             Ok((vote, meta)) => {
                 tracing::info!(from, %meta, "received a snapshot");
                 guard.finished();

@@ -141,6 +141,23 @@ async fn a_sender_that_stalls_is_given_up() {
 }
 
 #[tokio::test]
+async fn a_new_snapshot_replaces_one_whose_sender_is_cut_off() {
+    let two = Endpoint::start(plain(2)).await;
+    let mut cut_off = sender(&two).await;
+    cut_off.writer.send(WIRE_FORMAT, &begin(&["a"], 4)).await.expect("sent");
+    assert_eq!(cut_off.reader.expect().await, Ok(SnapshotAnswer::Working));
+    let newer = receiver_answer(&two, vec![begin(&["b"], 2), chunk(b"ok"), end(b"ok")]).await;
+    assert!(matches!(newer, SnapshotAnswer::Installed(_)), "{newer:?}");
+    let mut answer = SnapshotAnswer::Working;
+    while answer == SnapshotAnswer::Working {
+        answer = cut_off.reader.expect().await.expect("an answer");
+    }
+    assert_eq!(answer, SnapshotAnswer::Refused("a newer one has begun".to_owned()));
+    assert_eq!(*lock(&two.double.installed), [("b".to_owned(), b"ok".to_vec())]);
+    two.stop().await;
+}
+
+#[tokio::test]
 async fn what_an_earlier_life_did_not_finish_is_cleared_away() {
     let dir = tempfile::tempdir().expect("a directory");
     std::fs::create_dir_all(dir.path().join("incoming-1")).expect("made");
