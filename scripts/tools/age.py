@@ -219,7 +219,7 @@ def upgrade(cluster: Cluster, new: Path) -> None:
     cluster.purge()
     try:
         stranded.start(15)
-    except Problem:
+    except local.Problem:
         say(f"the nodes have {tables(first)} and {tables(second)} tables")
     if "too many files" not in stranded.log.read_text(encoding="utf-8"):
         raise Problem(f"the third voter is not stranded:\n{stranded.log.read_text(encoding='utf-8')[-500:]}")
