@@ -222,7 +222,7 @@ MUTANTS = [
     ),
     Mutant(
         "a dropped day takes rows of the next one along",
-        "src/store/state_db.rs",
+        "src/store/deletion.rs",
         "for stays in [0..first, after_last..u64::MAX] {",
         "for stays in [0..first] {",
         [["--lib", "store::"]],

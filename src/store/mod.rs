@@ -11,6 +11,7 @@ mod audit_rows;
 mod checkpoint;
 mod checksums;
 mod compaction;
+mod deletion;
 mod error;
 mod log_db;
 mod newest_first;

@@ -96,7 +96,7 @@ pub struct StateDb {
     /// Held while tables are merged or deleted.
     pub(super) compacting: Mutex<()>,
     /// Held while rows are appended.
-    appending: Mutex<()>,
+    pub(super) appending: Mutex<()>,
     pub(super) damaged_files: Mutex<Damage>,
 }
 
@@ -245,7 +245,7 @@ impl StateDb {
         self.write(batch)
     }
 
-    fn put_block(&self, block: &mut RecordBlock, to: &mut WriteBatch) {
+    pub(super) fn put_block(&self, block: &mut RecordBlock, to: &mut WriteBatch) {
         let retention = Retention::Bulk;
         block.take(|last, bytes| to.put_cf(self.family(retention), row_key(retention, last), bytes));
     }
@@ -296,56 +296,6 @@ impl StateDb {
         let audit = self.walk(Retention::Audit, first, options());
         let bulk = self.walk(Retention::Bulk, first, options());
         merge(audit, bulk, |audit, bulk| audit < bulk, limit, max_bytes)
-    }
-
-    /// Drops the rows of one retention from `first` to `last`, both included, by deleting whole files where possible.
-    /// [`StateDb::compact`] frees the rest of their space. The named values are set in the same write.
-    ///
-    /// # Errors
-    /// When the deletion cannot be written, or files cannot be deleted.
-    pub fn drop_range(
-        &self,
-        retention: Retention,
-        first: u64,
-        last: u64,
-        meta: &[(&str, &[u8])],
-    ) -> Result<(), StoreError> {
-        let (family, from, to) = (self.family(retention), row_key(retention, first), row_key(retention, last));
-        let mut batch = self.deletion(retention, first, last)?;
-        for (name, bytes) in meta {
-            batch.put_cf(self.values(), name, bytes);
-        }
-        let _compacting = self.compacting.lock().unwrap_or_else(PoisonError::into_inner);
-        {
-            // The deletion gets a table of its own. With new rows in it, it would overlap all others.
-            let _appending = self.appending.lock().unwrap_or_else(PoisonError::into_inner);
-            self.flush()?;
-            self.write(batch)?;
-            self.flush()?;
-        }
-        // Only now that the deletion is durable: otherwise a crash could restore some rows. Its own table stays, because
-        // RocksDB deletes none at level 0.
-        self.db.delete_file_in_range_cf(family, from, to).map_err(|error| self.error("shorten", &error))
-    }
-
-    /// A batch that deletes the rows of one retention from `first` to `last`. Other rows in the same blocks stay.
-    fn deletion(&self, retention: Retention, first: u64, last: u64) -> Result<WriteBatch, StoreError> {
-        let (mut batch, after_last) = (WriteBatch::default(), last.saturating_add(1));
-        // no row has the sequence number `u64::MAX`
-        batch.delete_range_cf(self.family(retention), row_key(retention, first), row_key(retention, after_last));
-        if retention == Retention::Bulk {
-            for end in [first, after_last].into_iter().filter(|end| *end > 0) {
-                let Some(item) = self.items(retention, end, ReadOptions::default()).next() else { continue };
-                let rows = self.rows(retention, item)?;
-                for stays in [0..first, after_last..u64::MAX] {
-                    let mut block = RecordBlock::default();
-                    let rows = rows.iter().filter(|row| stays.contains(&row.seq));
-                    rows.for_each(|row| block.add(row.seq, &[&row.bytes]));
-                    self.put_block(&mut block, &mut batch);
-                }
-            }
-        }
-        Ok(batch)
     }
 
     /// Begins a checkpoint as of `seq`. It replaces an unfinished one, so only one can be written at a time.
