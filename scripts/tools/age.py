@@ -233,7 +233,7 @@ def upgrade(cluster: Cluster, new: Path) -> None:
         merged = time.monotonic() - began
         say(f"{node.data.name} was ready after {ready:.0f} s, and had {tables(node)} tables after {merged:.0f} s")
     client = ["--addr", first.api, "--user", "admin", "--password-file", cluster.by.password_file]
-    until("it is finalized", lambda: run(new, ["cluster", "upgrade", "--finalize", *client]).returncode == 0)
+    until("it is finalized", lambda: run(new, ["cluster", "upgrade", "--finalize", "--yes", *client]).returncode == 0)
     cluster.join_by_snapshot()
     cluster.restore()
 
