@@ -34,7 +34,7 @@ STORED = ROOT / "tests" / "golden" / "rules-5.backup"
 LATER = 10
 """Seconds after the fixture's clock at which a restored node starts: cluster time is not ahead of it then."""
 
-NODE = r"\.members\[0\]\.(id|applied_seq|certificates_end|clock_ahead_ms|disk_free_bytes|disk_total_bytes)"
+NODE = r"\.members\[0\]\.(id|applied_seq|certificates_end|clock_ahead_ms|disk_free_bytes|disk_total_bytes|sync_us)"
 LEASES = r"/api/v1/(sessions.*|seats/review/queue)"
 DIFFERS = [
     (r"/api/v1/cluster", r"\.(node|leader)|" + NODE, "it has one new node: ids are not used twice"),
