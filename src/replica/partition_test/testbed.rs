@@ -103,7 +103,7 @@ impl Testbed {
 
     /// Purges the nodes' logs, so that those that lag need a snapshot.
     pub(super) async fn purge(&self) {
-        let purge = async |node: Rc<Node>| {
+        async fn purge(node: Rc<Node>) {
             let Ok(shared) = node.cluster.shared() else { return };
             let applied = *shared.published.applied().borrow();
             if let Some(raft) = shared.raft().filter(|_| shared.snapshots.index() < Some(applied))
@@ -112,7 +112,7 @@ impl Testbed {
                 // openraft purges no more than the snapshot has.
                 ignore(raft.trigger().purge_log(applied).await);
             }
-        };
+        }
         ignore(timeout(PURGE_TIMEOUT, join_all(self.running().into_iter().map(purge))).await);
     }
 
