@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::durability_test::{manual_pace, reports, reports_and_purge};
-use super::fixture_test::{Fixture, Node, long_deadline};
+use super::fixture_test::{Fixture, Node};
 use super::health_test::{health, until};
 use super::{Pace, offline};
 
@@ -61,7 +61,6 @@ async fn a_cluster_that_has_flushed_often_has_few_files_takes_a_node_and_is_back
         until("its tables are merged", || files(node).len() < 100).await;
         until("its log is purged", || node.replica.stats().unwrap().purged.is_some()).await;
     }
-    nodes[0].replica.transfer(nodes[0].id, long_deadline()).await.unwrap();
     let four = fixture.join(&nodes[0]).await;
     assert_eq!(four.used("s1").await, 4_500);
     let backup = four.replica.backup().await.unwrap();

@@ -19,7 +19,7 @@ async fn one_node_begins_a_cluster_and_keeps_it_over_a_restart() {
     let fixture = Fixture::new();
     let node = fixture.first().await;
     for sequence in 1..=20 {
-        let answer = node.report("s1", sequence, 100).await.expect("an answer");
+        let answer = node.insist(usage("s1", sequence, 100)).await.expect("an answer");
         assert!(matches!(answer.outcome, Outcome::Counted(_)), "{:?}", answer.outcome);
     }
     assert_eq!(node.used("s1").await, 2_000);
@@ -40,7 +40,7 @@ async fn three_nodes_write_on_any_and_read_on_any_and_go_on_without_their_leader
     let nodes = fixture.three().await;
     for (index, node) in nodes.iter().enumerate() {
         for sequence in 0..10 {
-            node.report("s1", 1 + index as u64 * 10 + sequence, 7).await.expect("an answer");
+            node.insist(usage("s1", 1 + index as u64 * 10 + sequence, 7)).await.expect("an answer");
         }
         assert_eq!(node.used("s1").await, 7 * 10 * (index as u64 + 1));
     }
@@ -63,7 +63,7 @@ async fn three_nodes_write_on_any_and_read_on_any_and_go_on_without_their_leader
     };
     gone.replica.stop().await;
     for sequence in 31..=40 {
-        other.report("s1", sequence, 7).await.expect("an answer without the old leader");
+        other.insist(usage("s1", sequence, 7)).await.expect("an answer without the old leader");
     }
     assert_eq!(third.used("s1").await, 280);
     let back = fixture.restart(&gone);
@@ -79,7 +79,7 @@ async fn the_journal_pages_and_a_long_poll_wakes() {
     let fixture = Fixture::new();
     let node = fixture.first().await;
     for sequence in 1..=30 {
-        node.report("s1", sequence, 1).await.expect("an answer");
+        node.insist(usage("s1", sequence, 1)).await.expect("an answer");
     }
     let last = node.applied_seq();
     let (mut after, mut seqs) = (0, Vec::new());
@@ -100,7 +100,7 @@ async fn the_journal_pages_and_a_long_poll_wakes() {
 async fn when_idle_only_the_published_state_holds_the_state() {
     let fixture = Fixture::new();
     let nodes = fixture.three().await;
-    nodes[0].report("s1", 1, 1).await.expect("an answer");
+    nodes[0].insist(usage("s1", 1, 1)).await.expect("an answer");
     for node in &nodes {
         let shared = node.cluster.parts();
         let peer = nodes.iter().find(|other| other.id != node.id).expect("three nodes").id;
@@ -131,7 +131,7 @@ async fn when_idle_only_the_published_state_holds_the_state() {
 async fn without_a_quorum_a_write_is_refused_truthfully_and_only_stale_reads_work() {
     let fixture = Fixture::new();
     let [one, two, three] = fixture.three().await;
-    one.report("s1", 1, 1).await.expect("an answer");
+    one.insist(usage("s1", 1, 1)).await.expect("an answer");
     two.replica.stop().await;
     three.replica.stop().await;
     let deadline = tokio::time::Instant::now() + Duration::from_secs(3);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Pace;
 use super::apply::flusher::Order;
-use super::fixture_test::{Fixture, LONG, Node, admin, copy, long_deadline};
+use super::fixture_test::{Fixture, LONG, Node, admin, copy, long_deadline, usage};
 use crate::domain::cluster::node::{CreateTicket, TicketCommand};
 use crate::domain::command::{Command, Intent};
 use crate::domain::record::{Outcome, Record};
@@ -17,7 +17,7 @@ pub(super) fn manual_pace() -> Pace {
 
 pub(super) async fn reports(node: &Node, sequences: std::ops::RangeInclusive<u64>) {
     for sequence in sequences {
-        node.report("s1", sequence, 10).await.expect("an answer");
+        node.insist(usage("s1", sequence, 10)).await.expect("an answer");
     }
 }
 
@@ -230,7 +230,7 @@ async fn all_nodes_work_out_the_same_state_at_a_mark() {
     let fixture = Fixture::new();
     let nodes = fixture.three().await;
     reports(&nodes[1], 1..=9).await;
-    nodes[0].admin(Command::Mark).await.expect("an answer");
+    nodes[0].insist(Command::Mark).await.expect("an answer");
     let mut all = Vec::new();
     for node in &nodes {
         let shared = node.cluster.parts();

@@ -217,15 +217,9 @@ impl Node {
         self.replica.submit(&admin(), None, &command, long_deadline()).await
     }
 
-    /// The same, repeated while it is surely not done: on a busy machine, a node may seem cut off for a while.
+    /// The same, repeated while it is surely not done.
     pub(super) async fn insist(&self, command: Command) -> Result<Answer, Unavailable> {
-        let deadline = long_deadline();
-        loop {
-            match self.replica.submit(&admin(), None, &command, deadline).await {
-                Err(error) if error.surely_not_done() && Instant::now() < deadline => sleep(RETRY).await,
-                answer => return answer,
-            }
-        }
+        retry(|| self.admin(command.clone())).await
     }
 
     /// Reports `bytes` for a slave.
@@ -234,7 +228,7 @@ impl Node {
     }
 
     pub(super) async fn linearizable_view(&self) -> View {
-        self.replica.view(Consistency::Linearizable, long_deadline()).await.expect("a view")
+        retry(|| self.replica.view(Consistency::Linearizable, long_deadline())).await.expect("a view")
     }
 
     /// Bytes that a slave has used in the current license day, by a linearizable read on this node.
@@ -250,6 +244,18 @@ impl Node {
 
     pub(super) fn applied_seq(&self) -> u64 {
         self.replica.status().applied_seq
+    }
+}
+
+/// Repeats a request while it is surely not done, as a client does. A node refuses requests for a moment after an
+/// election, and when a busy machine makes it seem cut off.
+async fn retry<T, F: Future<Output = Result<T, Unavailable>>>(request: impl Fn() -> F) -> Result<T, Unavailable> {
+    let deadline = long_deadline();
+    loop {
+        match request().await {
+            Err(error) if error.surely_not_done() && Instant::now() < deadline => sleep(RETRY).await,
+            answer => return answer,
+        }
     }
 }
 
