@@ -13,10 +13,10 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
 pub use network::Network;
 pub use node_file::NodeFile;
+pub use quartermaster_types::LogFormat;
+use serde::Deserialize;
 
 use crate::text;
 
@@ -53,19 +53,6 @@ pub enum ConfigError {
     /// Settings that contradict each other or are not safe.
     #[error("{0}")]
     Refused(String),
-}
-
-/// Format of log lines.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
-#[serde(rename_all = "lowercase")]
-pub enum LogFormat {
-    /// Text if standard error is a terminal, otherwise JSON
-    #[default]
-    Auto,
-    /// Readable text
-    Text,
-    /// One JSON object per line
-    Json,
 }
 
 /// The settings from one source; absent ones are `None`.
@@ -213,7 +200,8 @@ impl Settings {
         let table = toml::de::DeTable::parse(text).map_err(wrong)?;
         if let Some(key) = table.get_ref().keys().find(|key| !known.iter().any(|name| name == key.get_ref())) {
             let line = text[..key.span().start].matches('\n').count() + 1;
-            let nearest = known.iter().min_by_key(|name| distance(name, key.get_ref())).cloned().unwrap_or_default();
+            let nearest =
+                known.iter().min_by_key(|name| strsim::levenshtein(name, key.get_ref())).cloned().unwrap_or_default();
             return Err(ConfigError::UnknownKey {
                 path: path.to_owned(),
                 line,
@@ -351,12 +339,6 @@ impl NodeConfig {
         }
         Ok(())
     }
-
-    /// The directory with the node's certificates.
-    #[must_use]
-    pub fn identity_dir(&self) -> PathBuf {
-        self.data_dir.join("identity")
-    }
 }
 
 fn read_bounded(path: &Path) -> Result<String, ConfigError> {
@@ -374,21 +356,6 @@ const fn loopback(port: u16) -> SocketAddr {
 
 fn refused(why: impl Into<String>) -> ConfigError {
     ConfigError::Refused(why.into())
-}
-
-/// The edit distance of two words: how many letters must be added, removed or changed.
-fn distance(one: &str, other: &str) -> usize {
-    let other: Vec<char> = other.chars().collect();
-    let mut row: Vec<usize> = (0..=other.len()).collect();
-    for (i, a) in one.chars().enumerate() {
-        let mut diagonal = std::mem::replace(&mut row[0], i + 1);
-        for (j, b) in other.iter().enumerate() {
-            let changed = diagonal + usize::from(a != *b);
-            diagonal = row[j + 1];
-            row[j + 1] = changed.min(diagonal + 1).min(row[j] + 1);
-        }
-    }
-    row.last().copied().unwrap_or_default()
 }
 
 #[cfg(test)]

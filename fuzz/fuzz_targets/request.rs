@@ -40,9 +40,9 @@ fn fresh() -> fixture::Cluster {
         label: "fuzz".into(),
         ttl_ms: 3_600_000,
     };
-    cluster.solo.submit(admin(), None, Command::User(token));
+    cluster.in_memory.submit(admin(), None, Command::User(token));
     for key in TRUSTED.values() {
-        cluster.solo.submit(admin(), None, Command::TrustKey(key.clone()));
+        cluster.in_memory.submit(admin(), None, Command::TrustKey(key.clone()));
     }
     cluster
 }

@@ -17,7 +17,10 @@ pub const NOW: Moment = Moment(1_795_341_600_000);
 
 /// Claims files, with at least one for each format.
 pub const CLAIMS: [(Format, &str); 10] = [
-    (Format::Native, "id = \"5f0c2f3e-8d0e-4a55-9d70-0d8b3c1f6a01\"\nstack = \"enterprise\"\nquota = \"1GB\"\nlabel = \"a\"\n"),
+    (
+        Format::Native,
+        "id = \"5f0c2f3e-8d0e-4a55-9d70-0d8b3c1f6a01\"\nstack = \"enterprise\"\nquota = \"1GB\"\nlabel = \"a\"\n",
+    ),
     (
         Format::Native,
         "id = \"5f0c2f3e-8d0e-4a55-9d70-0d8b3c1f6a02\"\nlabel = \"b\"\n[[seats]]\ntype = \"review\"\ndescription = \"Review\"\n\
@@ -88,9 +91,8 @@ pub static DOCUMENTS: LazyLock<Vec<String>> = LazyLock::new(|| {
 });
 
 /// The licenses in these documents. Any other license that verifies is a forgery.
-pub static KNOWN: LazyLock<BTreeSet<LicenseId>> = LazyLock::new(|| {
-    DOCUMENTS.iter().map(|text| read_license(text, &TRUSTED).expect("a license").id).collect()
-});
+pub static KNOWN: LazyLock<BTreeSet<LicenseId>> =
+    LazyLock::new(|| DOCUMENTS.iter().map(|text| read_license(text, &TRUSTED).expect("a license").id).collect());
 
 /// Writes first inputs into the folder that `QM_CORPUS` names, each under its own hash. The fuzzer reads them afterwards.
 pub fn seed(inputs: impl IntoIterator<Item = Vec<u8>>) {

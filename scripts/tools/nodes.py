@@ -191,3 +191,8 @@ class Node:
         daemon, self.daemon = self.daemon, None
         if daemon:
             daemon.kill()
+
+
+def ended(*_: Any) -> None:
+    """Lets everything that was started be stopped."""
+    raise SystemExit(143)

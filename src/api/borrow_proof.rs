@@ -2,19 +2,16 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quartermaster_types::api::BorrowProof;
 use serde::{Deserialize, Serialize};
 
 use super::Context;
-use crate::audit::Sign;
 use crate::domain::seat::Session;
 use crate::domain::state::State;
+use crate::identity::IdentityError;
 
 /// The name of the proof format.
 pub const FORMAT: &str = "quartermaster-borrow-1";
-
-/// Gives this node's own key for statements of a time, in seconds since 1970. It refuses if the key's certificate is not
-/// valid then, because they would never verify.
-pub type Prover = dyn Fn(u64) -> Result<Box<Sign>, String> + Send + Sync;
 
 /// The statement of a proof. The signature covers its JSON, with the fields in this order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,23 +35,12 @@ pub struct Borrowed {
     pub until_ms: u64,
 }
 
-/// A proof in text form.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Proof {
-    /// The signed JSON, in base64.
-    pub payload: String,
-    /// The signature, in base64.
-    pub signature: String,
-    /// The signer's certificate, as PEM.
-    pub certificate: String,
-}
-
 /// Creates the proof for a borrowed session; `None` when this node has no certificate to sign with.
 ///
 /// # Errors
 /// When signing fails.
-pub fn prove(cx: &Context, state: &State, session: &Session) -> Result<Option<Proof>, String> {
-    let Some(prover) = &cx.prover else { return Ok(None) };
+pub fn prove(cx: &Context, state: &State, session: &Session) -> Result<Option<BorrowProof>, IdentityError> {
+    let Some(signer) = &cx.signer else { return Ok(None) };
     let borrowed = Borrowed {
         cluster: state.authority().to_string(),
         seat: session.id,
@@ -65,7 +51,13 @@ pub fn prove(cx: &Context, state: &State, session: &Session) -> Result<Option<Pr
         issued_ms: state.now.0,
         until_ms: session.ends.0,
     };
-    let payload = serde_json::to_vec(&borrowed).map_err(|error| error.to_string())?;
-    let (signature, certificate) = prover(state.now.seconds())?(&payload)?;
-    Ok(Some(Proof { payload: STANDARD.encode(payload), signature: STANDARD.encode(signature), certificate }))
+    let payload = serde_json::to_vec(&borrowed).expect("plain values are always JSON");
+    let signer = signer.at(state.now.seconds())?;
+    let (signature, certificate) = (signer.sign(&payload)?, signer.certificate().to_owned());
+    Ok(Some(BorrowProof {
+        format: FORMAT.to_owned(),
+        payload: STANDARD.encode(payload),
+        signature: STANDARD.encode(signature),
+        certificate,
+    }))
 }

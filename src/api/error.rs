@@ -7,7 +7,7 @@ use super::request::Head;
 use crate::auth::AuthError;
 use crate::domain::refusal::Refusal;
 use crate::replica::Unavailable;
-use crate::signing::LicenseProblem;
+use crate::signing::LicenseError;
 
 /// A request that cannot be parsed or routed. It never reaches the replicated log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,14 +23,12 @@ pub enum BadRequest {
     NotUtf8,
     /// A query parameter is invalid.
     BadQuery {
-        /// Its name.
         name: &'static str,
         /// What is wrong.
         what: String,
     },
     /// A header is invalid.
     BadHeader {
-        /// Its name.
         name: &'static str,
         /// What is wrong.
         what: String,
@@ -81,11 +79,10 @@ pub enum ApiError {
     NotFound {
         /// The kind of object: `pool`, `slave`.
         what: &'static str,
-        /// Its name.
         name: String,
     },
     /// The license document is not accepted.
-    License(LicenseProblem),
+    License(LicenseError),
     /// There was no answer before the deadline. For a write it is unknown whether it happened.
     TooLate {
         /// Whether the request might have changed something.
@@ -111,8 +108,8 @@ impl From<Refusal> for ApiError {
     }
 }
 
-impl From<LicenseProblem> for ApiError {
-    fn from(problem: LicenseProblem) -> ApiError {
+impl From<LicenseError> for ApiError {
+    fn from(problem: LicenseError) -> ApiError {
         ApiError::License(problem)
     }
 }

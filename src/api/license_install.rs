@@ -11,7 +11,7 @@ use crate::domain::name::{Map, Name};
 use crate::domain::refusal::Refusal;
 use crate::metrics;
 use crate::replica::{Answer, Consistency};
-use crate::signing::{LicenseProblem, read_license};
+use crate::signing::{LicenseError, read_license};
 
 impl Call {
     /// Reads a document and verifies it with the keys that the cluster trusts. If this node does not know the key, it
@@ -22,7 +22,7 @@ impl Call {
     pub async fn read_license(&self, text: &str) -> Result<License, ApiError> {
         let read = |keys: &Map<Name, TrustedKey>| read_license(text, keys);
         match read(&self.view().state.licensing.keys) {
-            Err(LicenseProblem::UnknownKey { .. }) => {
+            Err(LicenseError::UnknownKey { .. }) => {
                 let view = self.cx.replica.view(Consistency::Linearizable, self.head.deadline).await?;
                 Ok(read(&view.state.licensing.keys)?)
             }
@@ -50,7 +50,7 @@ impl Call {
         let outcome = match &result {
             Ok(_) => "installed",
             Err(ApiError::Refused(Refusal::LicenseExists { .. })) => "duplicate",
-            Err(ApiError::License(LicenseProblem::BadSignature { .. })) => "bad_signature",
+            Err(ApiError::License(LicenseError::BadSignature { .. })) => "bad_signature",
             Err(ApiError::License(_)) => "malformed",
             Err(_) => "refused",
         };

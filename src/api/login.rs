@@ -63,7 +63,7 @@ pub async fn make_token(
     actor: Actor,
     request: &TokenRequest,
 ) -> Result<(String, Token), ApiError> {
-    let (token, hash) = token::fresh_before_step(cx.replica.pending_step_ms()).map_err(Unavailable::NotServing)?;
+    let (token, hash) = token::fresh_before_step(cx.replica.pending_step_ms())?;
     let scope = format!("token {} {:?} {} {}", request.user, request.kind, request.label, request.ttl_ms);
     let key = idempotency_key(head, scope.as_bytes())?;
     let command = |hash| {

@@ -22,6 +22,7 @@ pub mod rights;
 pub mod router;
 pub mod splunk;
 mod submit;
+mod wildcard;
 
 use std::borrow::Cow;
 use std::future::Future;
@@ -29,11 +30,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::auth::{Access, AuthError, Caller, Credentials};
-use crate::domain::account::user::Right;
-use crate::domain::name::NAME_CHARS;
-use crate::metrics;
-use crate::replica::{Replica, View};
 use error::{ApiError, BadRequest};
 use offload::Offload;
 pub use pipeline::consistency;
@@ -43,6 +39,13 @@ use request::{Body, Head, Request};
 use request_metrics::RequestMetrics;
 use router::{Handler, Names, Route, Router, Template};
 pub use submit::{KEY_BYTES, Preview, idempotency_key, submit};
+
+use crate::auth::{Access, AuthError, Caller, Credentials};
+use crate::domain::account::user::Right;
+use crate::domain::name::NAME_CHARS;
+use crate::identity::CurrentSigner;
+use crate::metrics;
+use crate::replica::{Replica, View};
 
 /// The limits of a request. A node's configuration can change them.
 #[derive(Debug, Clone)]
@@ -88,8 +91,8 @@ pub struct Context {
     pub license_folder: Option<PathBuf>,
     /// Runs requests that may take long; `None`: they run on the thread that received them.
     pub offload: Option<Offload>,
-    /// Signs proofs that a seat is borrowed; `None` when this node has no certificate of a cluster.
-    pub prover: Option<Box<borrow_proof::Prover>>,
+    /// Signs proofs, reports and backups; `None` when this node has no certificate of a cluster.
+    pub signer: Option<CurrentSigner>,
     /// Held by a request that reads all audit records, so that they take turns.
     pub audit_turn: tokio::sync::Mutex<()>,
 }
@@ -106,7 +109,7 @@ impl Context {
             request_metrics,
             license_folder: None,
             offload: None,
-            prover: None,
+            signer: None,
             audit_turn: tokio::sync::Mutex::default(),
         }
     }
@@ -131,9 +134,9 @@ impl Context {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Needs {
     /// Anybody, without a credential.
-    Nobody,
+    Public,
     /// Anybody with a valid credential. What they may see or do depends on the user.
-    Somebody,
+    Authenticated,
     /// Anybody with this right.
     Right(Right),
     /// Anybody with a valid credential, even the token of a session that is closing. Such a token can ask for the
@@ -147,7 +150,6 @@ pub struct Call {
     pub cx: Arc<Context>,
     /// The request's head.
     pub head: Arc<Head>,
-    /// Its route.
     pub route: &'static Route,
     /// The values of the variables in the route's path.
     pub names: Names,
@@ -213,7 +215,7 @@ pub trait Dialect: 'static {
 
 /// All dialects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Language {
+pub enum DialectId {
     /// Our own `/api/v1`. It also replies to requests whose path belongs to no dialect.
     Native,
     /// Immuta's admin API.
@@ -228,40 +230,46 @@ pub enum Language {
     Redis,
 }
 
-impl Language {
+impl DialectId {
     /// All of them.
-    pub const ALL: [Language; 6] =
-        [Language::Native, Language::Immuta, Language::Nuix, Language::Splunk, Language::Elastic, Language::Redis];
+    pub const ALL: [DialectId; 6] = [
+        DialectId::Native,
+        DialectId::Immuta,
+        DialectId::Nuix,
+        DialectId::Splunk,
+        DialectId::Elastic,
+        DialectId::Redis,
+    ];
 
     /// The dialect of a path, which depends on the first segment.
     #[must_use]
-    pub fn of_path(path: &[String]) -> Language {
-        let Some(first) = path.first().map(String::as_str) else { return Language::Elastic };
+    pub fn of_path(path: &[String]) -> DialectId {
+        let Some(first) = path.first().map(String::as_str) else { return DialectId::Elastic };
         if elastic::Elastic::PREFIXES.contains(&first) || first.starts_with('_') {
-            return Language::Elastic;
+            return DialectId::Elastic;
         }
         if immuta::Immuta::PREFIXES.contains(&first) {
-            return Language::Immuta;
+            return DialectId::Immuta;
         }
         if nuix::Nuix::PREFIXES.contains(&first) {
-            return Language::Nuix;
+            return DialectId::Nuix;
         }
         if splunk::Splunk::PREFIXES.contains(&first) {
-            return Language::Splunk;
+            return DialectId::Splunk;
         }
-        if redis::Redis::PREFIXES.contains(&first) { Language::Redis } else { Language::Native }
+        if redis::Redis::PREFIXES.contains(&first) { DialectId::Redis } else { DialectId::Native }
     }
 
     /// Its table of routes.
     #[must_use]
     pub fn router(self) -> &'static Router {
         match self {
-            Language::Native => native::Native::router(),
-            Language::Immuta => immuta::Immuta::router(),
-            Language::Nuix => nuix::Nuix::router(),
-            Language::Splunk => splunk::Splunk::router(),
-            Language::Elastic => elastic::Elastic::router(),
-            Language::Redis => redis::Redis::router(),
+            DialectId::Native => native::Native::router(),
+            DialectId::Immuta => immuta::Immuta::router(),
+            DialectId::Nuix => nuix::Nuix::router(),
+            DialectId::Splunk => splunk::Splunk::router(),
+            DialectId::Elastic => elastic::Elastic::router(),
+            DialectId::Redis => redis::Redis::router(),
         }
     }
 
@@ -269,12 +277,12 @@ impl Language {
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
-            Language::Native => native::Native::NAME,
-            Language::Immuta => immuta::Immuta::NAME,
-            Language::Nuix => nuix::Nuix::NAME,
-            Language::Splunk => splunk::Splunk::NAME,
-            Language::Elastic => elastic::Elastic::NAME,
-            Language::Redis => redis::Redis::NAME,
+            DialectId::Native => native::Native::NAME,
+            DialectId::Immuta => immuta::Immuta::NAME,
+            DialectId::Nuix => nuix::Nuix::NAME,
+            DialectId::Splunk => splunk::Splunk::NAME,
+            DialectId::Elastic => elastic::Elastic::NAME,
+            DialectId::Redis => redis::Redis::NAME,
         }
     }
 
@@ -282,12 +290,12 @@ impl Language {
     #[must_use]
     pub fn error(self, head: &Head, error: &ApiError) -> Reply {
         match self {
-            Language::Native => native::Native::error(head, error),
-            Language::Immuta => immuta::Immuta::error(head, error),
-            Language::Nuix => nuix::Nuix::error(head, error),
-            Language::Splunk => splunk::Splunk::error(head, error),
-            Language::Elastic => elastic::Elastic::error(head, error),
-            Language::Redis => redis::Redis::error(head, error),
+            DialectId::Native => native::Native::error(head, error),
+            DialectId::Immuta => immuta::Immuta::error(head, error),
+            DialectId::Nuix => nuix::Nuix::error(head, error),
+            DialectId::Splunk => splunk::Splunk::error(head, error),
+            DialectId::Elastic => elastic::Elastic::error(head, error),
+            DialectId::Redis => redis::Redis::error(head, error),
         }
     }
 
@@ -295,12 +303,12 @@ impl Language {
     /// they do not make its future larger.
     pub async fn serve(self, cx: Arc<Context>, request: Request) -> Reply {
         match self {
-            Language::Native => serve::<native::Native>(cx, request).await,
-            Language::Immuta => Box::pin(serve::<immuta::Immuta>(cx, request)).await,
-            Language::Nuix => Box::pin(serve::<nuix::Nuix>(cx, request)).await,
-            Language::Splunk => Box::pin(serve::<splunk::Splunk>(cx, request)).await,
-            Language::Elastic => Box::pin(serve::<elastic::Elastic>(cx, request)).await,
-            Language::Redis => Box::pin(serve::<redis::Redis>(cx, request)).await,
+            DialectId::Native => serve::<native::Native>(cx, request).await,
+            DialectId::Immuta => Box::pin(serve::<immuta::Immuta>(cx, request)).await,
+            DialectId::Nuix => Box::pin(serve::<nuix::Nuix>(cx, request)).await,
+            DialectId::Splunk => Box::pin(serve::<splunk::Splunk>(cx, request)).await,
+            DialectId::Elastic => Box::pin(serve::<elastic::Elastic>(cx, request)).await,
+            DialectId::Redis => Box::pin(serve::<redis::Redis>(cx, request)).await,
         }
     }
 }

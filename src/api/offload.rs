@@ -10,7 +10,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinError;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::reply::{Content, Pieces, Reply};
+use super::reply::{BodyStream, Content, Reply};
 
 /// How many pieces of a streamed body are made in advance: one is sent while the next is made.
 const PIECES_AHEAD: usize = 1;
@@ -60,12 +60,12 @@ impl Offload {
     pub fn offload_body(&self, reply: Reply) -> Reply {
         match reply.body {
             Content::Whole(_) => reply,
-            Content::Pieces(pieces) => Reply { body: Content::Pieces(self.pieces(pieces)), ..reply },
+            Content::Stream(pieces) => Reply { body: Content::Stream(self.pieces(pieces)), ..reply },
         }
     }
 
-    fn pieces(&self, mut pieces: Pieces) -> Pieces {
-        let (sender, receiver) = mpsc::channel::<Result<Bytes, String>>(PIECES_AHEAD);
+    fn pieces(&self, mut pieces: BodyStream) -> BodyStream {
+        let (sender, receiver) = mpsc::channel::<std::io::Result<Bytes>>(PIECES_AHEAD);
         let task = AbortOnDropHandle::new(self.runtime.spawn(async move {
             while let Some(piece) = pieces.next().await
                 && sender.send(piece).await.is_ok()
@@ -105,15 +105,15 @@ mod tests {
         let offload = Offload::new(runtime.handle().clone());
         assert_eq!(alone(offload.run(async { here() })).as_deref(), Some("offload"));
         let named = stream::iter(0..3).map(|at| Ok(Bytes::from(format!("{at} {}", here().unwrap_or_default()))));
-        let reply = offload.offload_body(Reply::pieces("text/plain", Box::pin(named)));
+        let reply = offload.offload_body(Reply::stream("text/plain", Box::pin(named)));
         assert_eq!(reply.status, StatusCode::OK);
-        let Content::Pieces(pieces) = reply.body else { panic!("it stays in pieces") };
-        let all: Vec<_> = alone(pieces.collect());
-        assert_eq!(all, ["0 offload", "1 offload", "2 offload"].map(|piece| Ok(Bytes::from(piece))));
+        let Content::Stream(pieces) = reply.body else { panic!("it stays in pieces") };
+        let all: Vec<_> = alone(pieces.map(Result::unwrap).collect());
+        assert_eq!(all, ["0 offload", "1 offload", "2 offload"].map(Bytes::from));
     }
 
     #[test]
-    fn only_so_many_longer_requests_stay_at_a_time() {
+    fn the_number_of_medium_requests_on_the_request_thread_is_limited() {
         let runtime = runtime();
         let offload = Offload::new(runtime.handle().clone());
         let mut here: Vec<_> = std::iter::from_fn(|| offload.clone().room_here()).take(MEDIUM_REQUESTS + 1).collect();

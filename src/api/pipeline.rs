@@ -154,8 +154,8 @@ async fn authenticate_and_handle<D: Dialect>(
     body: Body,
 ) -> (Result<Reply, ApiError>, Body) {
     let known = match route.needs {
-        Needs::Nobody => Ok(None),
-        Needs::Somebody | Needs::Right(_) | Needs::Job => match D::credentials(&head) {
+        Needs::Public => Ok(None),
+        Needs::Authenticated | Needs::Right(_) | Needs::Job => match D::credentials(&head) {
             Ok(credentials) => {
                 caller(&cx, &head, &credentials, route.needs).await.map(|known| Some((known, credentials)))
             }

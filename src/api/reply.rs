@@ -18,11 +18,9 @@ const USUAL_HEADERS: usize = 2;
 /// A reply: status, headers, body.
 #[derive(Debug)]
 pub struct Reply {
-    /// The status.
     pub status: StatusCode,
     /// The headers, in order.
     pub headers: Vec<(HeaderName, HeaderValue)>,
-    /// The body.
     pub body: Content,
 }
 
@@ -31,17 +29,17 @@ pub enum Content {
     /// The whole body.
     Whole(Bytes),
     /// A streamed body. An error ends the connection, so that the client knows that something is missing.
-    Pieces(Pieces),
+    Stream(BodyStream),
 }
 
 /// The pieces of a streamed body.
-pub type Pieces = Pin<Box<dyn Stream<Item = Result<Bytes, String>> + Send + Sync>>;
+pub type BodyStream = Pin<Box<dyn Stream<Item = std::io::Result<Bytes>> + Send + Sync>>;
 
 impl fmt::Debug for Content {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Content::Whole(bytes) => write!(f, "Whole({} bytes)", bytes.len()),
-            Content::Pieces(_) => f.write_str("Pieces"),
+            Content::Stream(_) => f.write_str("Stream"),
         }
     }
 }
@@ -87,9 +85,9 @@ impl Reply {
 
     /// A reply with a streamed body.
     #[must_use]
-    pub fn pieces(kind: &'static str, pieces: Pieces) -> Reply {
+    pub fn stream(kind: &'static str, pieces: BodyStream) -> Reply {
         let headers = vec![(CONTENT_TYPE, HeaderValue::from_static(kind))];
-        Reply { status: StatusCode::OK, headers, body: Content::Pieces(pieces) }
+        Reply { status: StatusCode::OK, headers, body: Content::Stream(pieces) }
     }
 
     /// Adds a header. A value that is not allowed in a header is left out.

@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::net::IpAddr;
-use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::Duration;
@@ -16,9 +15,9 @@ use tokio::time::{Instant, timeout_at};
 
 use super::error::BadRequest;
 use super::pipeline::REQUEST_ID;
+use super::reply::BodyStream;
 use super::submit::Preview;
 use crate::auth::Credentials;
-use crate::domain::name::from_hex;
 use crate::text;
 
 /// Most bytes of an unwanted body that are read and discarded, so that its sender can read the reply.
@@ -33,7 +32,6 @@ const REQUEST_ID_CHARS: usize = 100;
 /// A request without its body.
 #[derive(Debug, Clone)]
 pub struct Head {
-    /// The method.
     pub method: Method,
     /// The path, split on `/` first and then percent-decoded: a name may hold `%2F`.
     pub path: Vec<String>,
@@ -41,7 +39,6 @@ pub struct Head {
     pub encoded_path: String,
     /// The query's pairs, decoded, in order.
     pub query: Vec<(String, String)>,
-    /// The headers.
     pub headers: HeaderMap,
     /// The credential of a request that the console makes inside this node. It counts in place of the headers'.
     pub credentials: Option<Box<Credentials>>,
@@ -94,13 +91,11 @@ pub struct Request {
 /// A request's head as received.
 #[derive(Debug)]
 pub struct Raw {
-    /// The method.
     pub method: Method,
     /// The path, still encoded.
     pub path: String,
     /// The query, still encoded, without its `?`.
     pub query: String,
-    /// The headers.
     pub headers: HeaderMap,
 }
 
@@ -224,26 +219,11 @@ pub fn split_query(query: &str) -> Option<Vec<(String, String)>> {
 
 /// Decodes percent-encoding. A `%` without two hex digits after it stands for itself.
 fn percent_decode(text: &str, plus_is_blank: bool) -> Option<String> {
-    let bytes = text.as_bytes();
-    if memchr::memchr2(b'%', b'+', bytes).is_none() {
+    if memchr2(b'%', b'+', text.as_bytes()).is_none() {
         return Some(text.to_owned());
     }
-    let mut out = Vec::with_capacity(bytes.len());
-    let mut at = 0;
-    while at < bytes.len() {
-        let hex = (bytes[at] == b'%').then(|| bytes.get(at + 1..at + 3)).flatten();
-        match hex.and_then(|hex| std::str::from_utf8(hex).ok()).and_then(from_hex) {
-            Some([byte]) => {
-                out.push(byte);
-                at += 3;
-            }
-            None => {
-                out.push(if plus_is_blank && bytes[at] == b'+' { b' ' } else { bytes[at] });
-                at += 1;
-            }
-        }
-    }
-    String::from_utf8(out).ok()
+    let text = if plus_is_blank { &text.replace('+', " ") } else { text };
+    percent_encoding::percent_decode_str(text).decode_utf8().ok().map(Into::into)
 }
 
 /// A request body, which is read from the connection.
@@ -251,11 +231,9 @@ pub struct Body(Option<Unread>);
 
 /// The part of a body that was not read yet.
 struct Unread {
-    pieces: Pieces,
+    pieces: BodyStream,
     deadline: Instant,
 }
-
-type Pieces = Pin<Box<dyn Stream<Item = Result<Bytes, String>> + Send + Sync>>;
 
 impl fmt::Debug for Body {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -272,7 +250,7 @@ impl From<Bytes> for Body {
 
 impl Body {
     /// A body whose pieces must all arrive by `deadline`.
-    pub fn new(pieces: impl Stream<Item = Result<Bytes, String>> + Send + Sync + 'static, deadline: Instant) -> Body {
+    pub fn new(pieces: impl Stream<Item = std::io::Result<Bytes>> + Send + Sync + 'static, deadline: Instant) -> Body {
         Body(Some(Unread { pieces: Box::pin(pieces), deadline }))
     }
 
@@ -318,9 +296,9 @@ impl Body {
                 self.0 = None;
                 Err(BadRequest::TooSlow)
             }
-            Ok(Some(Err(what))) => {
+            Ok(Some(Err(error))) => {
                 self.0 = None;
-                Err(BadRequest::CutOff { what })
+                Err(BadRequest::CutOff { what: error.to_string() })
             }
             Ok(Some(Ok(piece))) => Ok(Some(piece)),
             Ok(None) => {

@@ -15,7 +15,6 @@ use crate::metrics;
 /// The labels of a handled request. There are as many kinds as routes, methods and status codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Kind {
-    /// The dialect.
     pub dialect: &'static str,
     /// The path's template.
     pub route: &'static str,

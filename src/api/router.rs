@@ -69,9 +69,9 @@ pub struct Docs {
     /// A summary of one line.
     pub summary: &'static str,
     /// The format of the request body.
-    pub takes: Option<Shape>,
+    pub request: Option<Shape>,
     /// The format of the response body; `None`: status 204 without a body.
-    pub gives: Option<Shape>,
+    pub response: Option<Shape>,
     /// The statuses of a successful response with a body.
     pub statuses: &'static [StatusCode],
 }
@@ -132,7 +132,7 @@ pub(super) const fn page<T: ToSchema>() -> Shape {
 impl Route {
     /// A route without optional parts.
     pub(super) const fn new(method: &'static str, path: &'static str, needs: Needs, handler: Handler) -> Route {
-        let docs = Docs { id: "", summary: "", takes: None, gives: None, statuses: &[StatusCode::OK] };
+        let docs = Docs { id: "", summary: "", request: None, response: None, statuses: &[StatusCode::OK] };
         Route { method, path, needs, handler, is_quick: false, is_long: false, query: &[], permission: "", docs }
     }
 
@@ -152,16 +152,16 @@ impl Route {
         Route { permission, ..self }
     }
 
-    pub(super) const fn says(self, id: &'static str, summary: &'static str) -> Route {
+    pub(super) const fn operation(self, id: &'static str, summary: &'static str) -> Route {
         Route { docs: Docs { id, summary, ..self.docs }, ..self }
     }
 
-    pub(super) const fn takes(self, takes: Shape) -> Route {
-        Route { docs: Docs { takes: Some(takes), ..self.docs }, ..self }
+    pub(super) const fn request(self, request: Shape) -> Route {
+        Route { docs: Docs { request: Some(request), ..self.docs }, ..self }
     }
 
-    pub(super) const fn gives(self, gives: Shape) -> Route {
-        Route { docs: Docs { gives: Some(gives), ..self.docs }, ..self }
+    pub(super) const fn response(self, response: Shape) -> Route {
+        Route { docs: Docs { response: Some(response), ..self.docs }, ..self }
     }
 
     pub(super) const fn statuses(self, statuses: &'static [StatusCode]) -> Route {
@@ -192,7 +192,7 @@ pub(super) const fn later(
 
 /// The route for OPTIONS, in dialects that support it. Its only path variable holds the methods that the path supports.
 pub(super) const fn options(handler: fn(&Call) -> Result) -> Route {
-    now("OPTIONS", "options", Needs::Somebody, handler).says("options", "Which methods the path knows")
+    now("OPTIONS", "options", Needs::Authenticated, handler).operation("options", "Which methods the path knows")
 }
 
 /// A path and its routes.

@@ -10,9 +10,10 @@ use crate::domain::account::user::Actor;
 use crate::domain::command::{Command, IdempotencyKey};
 use crate::domain::license::outlook;
 use crate::domain::name::{NAME_CHARS, sha256};
-use crate::domain::origin::{ORIGINS, Origin, REASON_CHARS, client_address};
+use crate::domain::origin::{Origin, REASON_CHARS, client_address};
 use crate::domain::record::Outcome;
 use crate::domain::refusal::Refusal;
+use crate::domain::state::RULES_6;
 use crate::domain::time::Moment;
 use crate::replica::{Answer, Consistency, Unavailable, View};
 
@@ -36,7 +37,7 @@ fn origin(head: &Head) -> Result<Origin, BadRequest> {
     let client = head.header(USER_AGENT).unwrap_or_default();
     Ok(Origin {
         request: head.shown_id().into(),
-        address: client_address(ORIGINS, head.peer),
+        address: client_address(RULES_6, head.peer),
         client: client.chars().take(NAME_CHARS).collect::<String>().into(),
         reason: reason.into(),
     })
@@ -75,12 +76,12 @@ impl Call {
         if self.head.dry_run {
             return preview(&self.cx, &self.head, &self.caller().actor, command).await;
         }
-        let rules = self.view.take().map_or(ORIGINS, |view| view.state.rules);
+        let rules = self.view.take().map_or(RULES_6, |view| view.state.rules);
         let key = idempotency_key(&self.head, body)?;
         // Usage reports have no origin in the audit trail, and nothing may be allocated for it on this path.
         let reports = matches!(command, Command::ReportUsage { .. });
         let origin = if reports { None } else { Some(origin(&self.head)?) };
-        if rules < ORIGINS && origin.as_ref().is_some_and(|origin| !origin.reason.is_empty()) {
+        if rules < RULES_6 && origin.as_ref().is_some_and(|origin| !origin.reason.is_empty()) {
             return Err(needs_upgrade("a reason").into());
         }
         let answer = self.propose(origin.as_ref(), &command, key.as_ref());

@@ -1,6 +1,6 @@
 //! Computes the audit chain again from the bytes of its records.
 
-use super::{Invalid, invalid};
+use super::{VerifyError, invalid};
 use crate::domain::command::Class;
 use crate::domain::event::Event;
 use crate::domain::name::Hash;
@@ -23,7 +23,7 @@ impl Chain {
     ///
     /// # Errors
     /// When its bytes are not the record of that position.
-    pub fn add(&mut self, stored: &Stored) -> Result<Record, Invalid> {
+    pub fn add(&mut self, stored: &Stored) -> Result<Record, VerifyError> {
         let record = decode(stored.seq, &stored.bytes)?;
         for event in record.outcome.events().iter() {
             if let Event::ClusterInitialized { rules, .. } | Event::RulesAdopted { rules } = event {
@@ -37,7 +37,7 @@ impl Chain {
 }
 
 /// Decodes the audit record of a position.
-pub(super) fn decode(seq: u64, bytes: &[u8]) -> Result<Record, Invalid> {
+pub(super) fn decode(seq: u64, bytes: &[u8]) -> Result<Record, VerifyError> {
     let record = Record::decode(bytes).map_err(|error| invalid(format!("record {seq} cannot be read: {error}")))?;
     if record.seq != seq || record.kind.class() != Class::Audit {
         return Err(invalid(format!("record {seq} is out of place")));

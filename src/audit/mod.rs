@@ -9,14 +9,11 @@ pub mod report;
 pub use chain::Chain;
 pub use position::{Found, Position};
 
-/// Signs bytes with a node's key: returns the signature, and the certificate that goes with it as PEM.
-pub type Sign = dyn Fn(&[u8]) -> Result<(Vec<u8>, String), String> + Send + Sync;
-
 /// Why something is no evidence, or none can be made.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct Invalid(String);
+pub struct VerifyError(String);
 
-fn invalid(why: impl ToString) -> Invalid {
-    Invalid(why.to_string())
+fn invalid(why: impl ToString) -> VerifyError {
+    VerifyError(why.to_string())
 }

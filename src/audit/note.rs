@@ -7,8 +7,9 @@ use std::str::FromStr;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-use super::{Invalid, Sign, invalid};
+use super::{VerifyError, invalid};
 use crate::domain::name::{Hash, from_hex};
+use crate::identity::Signer;
 use crate::identity::{PeerName, verify_statement};
 
 const SIGNATURE: &str = "SIGNATURE";
@@ -25,15 +26,16 @@ pub(super) struct Note {
 
 impl Note {
     /// Signs these fields.
-    pub(super) fn sign(title: &str, fields: &[(&str, String)], sign: &Sign) -> Result<Note, Invalid> {
+    pub(super) fn sign(title: &str, fields: &[(&str, String)], signer: &Signer) -> Result<Note, VerifyError> {
         let body = fields.iter().fold(format!("{title}\n"), |body, (name, value)| format!("{body}{name} {value}\n"));
-        let (signature, certificate) = sign(body.as_bytes()).map_err(Invalid)?;
-        let certificate = unarmored(CERTIFICATE, &certificate).ok_or_else(|| invalid("the node has no certificate"))?;
+        let signature = signer.sign(body.as_bytes()).map_err(invalid)?;
+        let certificate =
+            unarmored(CERTIFICATE, signer.certificate()).ok_or_else(|| invalid("the node has no certificate"))?;
         Ok(Note { body, signature, certificate })
     }
 
     /// Reads exactly what [`Note::text`] writes. The signature is not checked yet.
-    pub(super) fn parse(title: &str, text: &str) -> Result<Note, Invalid> {
+    pub(super) fn parse(title: &str, text: &str) -> Result<Note, VerifyError> {
         if text.lines().next() != Some(title) {
             return Err(invalid(format!("it does not begin with `{title}`")));
         }
@@ -49,7 +51,7 @@ impl Note {
     }
 
     /// The node that signed it, with a certificate that was valid at `at`, in seconds since 1970.
-    pub(super) fn signer(&self, authority: &str, at: u64) -> Result<PeerName, Invalid> {
+    pub(super) fn signer(&self, authority: &str, at: u64) -> Result<PeerName, VerifyError> {
         let certificate = armored(CERTIFICATE, &self.certificate);
         verify_statement(authority, &certificate, self.body.as_bytes(), &self.signature, at)
             .map_err(|error| invalid(format!("it was changed, or no node of this CA signed it ({error})")))
@@ -60,16 +62,16 @@ impl Note {
         self.body.lines().skip(1).filter_map(move |line| line.strip_prefix(name)?.strip_prefix(' '))
     }
 
-    pub(super) fn field<T: FromStr>(&self, name: &str) -> Result<T, Invalid> {
+    pub(super) fn field<T: FromStr>(&self, name: &str) -> Result<T, VerifyError> {
         self.all(name).next().and_then(|value| value.parse().ok()).ok_or_else(|| unreadable(name))
     }
 
-    pub(super) fn hash(&self, name: &str) -> Result<Hash, Invalid> {
+    pub(super) fn hash(&self, name: &str) -> Result<Hash, VerifyError> {
         self.all(name).next().and_then(from_hex).ok_or_else(|| unreadable(name))
     }
 }
 
-fn unreadable(name: &str) -> Invalid {
+fn unreadable(name: &str) -> VerifyError {
     invalid(format!("its line `{name}` is missing or damaged"))
 }
 

@@ -4,10 +4,11 @@
 use chrono::{DateTime, Utc};
 
 use super::note::Note;
-use super::{Invalid, Sign, invalid};
+use super::{VerifyError, invalid};
 use crate::domain::name::{Hash, Name, hex};
 use crate::domain::state::State;
 use crate::domain::time::Moment;
+use crate::identity::Signer;
 
 const TITLE: &str = "quartermaster signed position 1";
 
@@ -55,15 +56,15 @@ impl Position {
     ///
     /// # Errors
     /// When the node cannot sign.
-    pub fn sign(&self, sign: &Sign) -> Result<String, Invalid> {
-        Ok(Note::sign(TITLE, &self.fields(), sign)?.text())
+    pub fn sign(&self, signer: &Signer) -> Result<String, VerifyError> {
+        Ok(Note::sign(TITLE, &self.fields(), signer)?.text())
     }
 
     /// Reads a signed position. Mail and editors may have changed its line ends, and the blanks around its lines.
     ///
     /// # Errors
     /// Unless a node of the CA `authority` (PEM) signed it as it is.
-    pub fn verify(text: &str, authority: &str) -> Result<Position, Invalid> {
+    pub fn verify(text: &str, authority: &str) -> Result<Position, VerifyError> {
         let text: String = text.trim_ascii().lines().flat_map(|line| [line.trim_ascii(), "\n"]).collect();
         Ok(Position::signed_in(&Note::parse(TITLE, &text)?, authority)?.0)
     }
@@ -72,7 +73,7 @@ impl Position {
     ///
     /// # Errors
     /// When that journal does not continue the one that was signed.
-    pub fn compare(&self, found: Option<Found>) -> Result<(), Invalid> {
+    pub fn compare(&self, found: Option<Found>) -> Result<(), VerifyError> {
         let Position { seq, time, .. } = self;
         match found {
             None => Err(invalid(format!("the journal ends before record {seq}, which was signed at {time}"))),
@@ -95,7 +96,7 @@ impl Position {
     }
 
     /// Checks a note's signature. Returns its position, and the node that signed it.
-    pub(super) fn signed_in(note: &Note, authority: &str) -> Result<(Position, u64), Invalid> {
+    pub(super) fn signed_in(note: &Note, authority: &str) -> Result<(Position, u64), VerifyError> {
         let time = note.field::<DateTime<Utc>>("time")?.timestamp_millis();
         let position = Position {
             cluster: note.field("cluster")?,

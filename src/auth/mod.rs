@@ -107,7 +107,6 @@ impl Caller {
 pub enum Credentials {
     /// A name and a password.
     Password {
-        /// The user.
         user: String,
         /// The password, in plain text.
         password: String,

@@ -34,14 +34,25 @@ fn argon2() -> Argon2<'static> {
     Argon2::new(Algorithm::Argon2id, Version::V0x13, params)
 }
 
-/// Whether a password may be set, and if not, why.
+/// Why a password cannot be set.
+#[derive(Debug, thiserror::Error)]
+pub enum PasswordError {
+    /// It has so many bytes, which are too few or too many.
+    #[error("a password has {LEAST_BYTES} to {MOST_BYTES} bytes, this one has {0}")]
+    Length(usize),
+    /// The machine has no randomness or memory for its hash.
+    #[error("the password could not be hashed: {0}")]
+    Hash(argon2::password_hash::Error),
+}
+
+/// Checks that a password may be set.
 ///
 /// # Errors
-/// Says what is wrong.
-pub fn check(password: &str) -> Result<(), String> {
+/// When it is too short or too long.
+pub const fn check(password: &str) -> Result<(), PasswordError> {
     match password.len() {
         LEAST_BYTES..=MOST_BYTES => Ok(()),
-        bytes => Err(format!("a password has {LEAST_BYTES} to {MOST_BYTES} bytes, this one has {bytes}")),
+        bytes => Err(PasswordError::Length(bytes)),
     }
 }
 
@@ -49,8 +60,8 @@ pub fn check(password: &str) -> Result<(), String> {
 ///
 /// # Errors
 /// When the machine has no randomness or memory for it.
-pub fn hash(password: &str) -> Result<String, String> {
-    argon2().hash_password(password.as_bytes()).map(|hash| hash.to_string()).map_err(|error| error.to_string())
+pub fn hash(password: &str) -> Result<String, PasswordError> {
+    argon2().hash_password(password.as_bytes()).map(|hash| hash.to_string()).map_err(PasswordError::Hash)
 }
 
 /// Whether a password belongs to a PHC string.

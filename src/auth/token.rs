@@ -5,6 +5,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
 use crate::domain::name::{Hash, sha256};
+use crate::replica::Unavailable;
 
 /// What every token begins with, so that secret scanners recognize a leaked one.
 pub const PREFIX: &str = "qm_";
@@ -15,7 +16,7 @@ const RANDOM_CHARS: usize = 43;
 ///
 /// # Errors
 /// When the machine has no randomness.
-pub fn fresh() -> Result<(String, Hash), String> {
+pub fn fresh() -> Result<(String, Hash), Unavailable> {
     fresh_before_step(0)
 }
 
@@ -25,9 +26,11 @@ pub fn fresh() -> Result<(String, Hash), String> {
 ///
 /// # Errors
 /// When the machine has no randomness.
-pub fn fresh_before_step(step_ms: u64) -> Result<(String, Hash), String> {
+pub fn fresh_before_step(step_ms: u64) -> Result<(String, Hash), Unavailable> {
     let mut bits = [0_u8; 32];
-    SystemRandom::new().fill(&mut bits).map_err(|_unspecified| "the machine gave no randomness".to_owned())?;
+    SystemRandom::new()
+        .fill(&mut bits)
+        .map_err(|_unspecified| Unavailable::NotServing("the machine gave no randomness".to_owned()))?;
     let step = if step_ms == 0 { String::new() } else { step_ms.to_string() };
     let token = format!("{PREFIX}{}{step}", URL_SAFE_NO_PAD.encode(bits));
     let hash = sha256(&[token.as_bytes()]);

@@ -14,16 +14,15 @@ mod write;
 
 use std::io;
 
+pub use read::{BackupError, Contents, check, head, unpack};
 use serde::{Deserialize, Serialize};
 use tar::{EntryType, Header};
+pub use write::write;
 
 use crate::domain::name::{Hash, hex};
 use crate::domain::state::State;
-
-pub use crate::replica::CannotStart;
+pub use crate::replica::StartError;
 pub use crate::replica::offline::{Survivor, load_survivor, make_log, write_first_command};
-pub use read::{Contents, Invalid, check, head, unpack};
-pub use write::{Sign, write};
 
 /// The format that is written and read.
 const FORMAT: u32 = 1;
@@ -92,7 +91,7 @@ impl Head {
             seq: 0,
             digest: String::new(),
             time: state.now.to_string(),
-            made: u64::try_from(chrono::Utc::now().timestamp()).unwrap_or_default(),
+            made: u64::try_from(crate::identity::wall_clock().timestamp()).unwrap_or_default(),
             bytes: 0,
             counts: Counts::of(state),
         }
@@ -168,4 +167,4 @@ fn header(name: &str, bytes: u64, made: u64) -> io::Result<Header> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

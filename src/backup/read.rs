@@ -24,7 +24,7 @@ const TEXT_BYTES: u64 = 1 << 20;
 
 /// Why a file was not found to be a good backup.
 #[derive(Debug, thiserror::Error)]
-pub enum Invalid {
+pub enum BackupError {
     /// It cannot be read.
     #[error("{0}")]
     Read(io::Error),
@@ -39,18 +39,18 @@ pub enum Invalid {
     OtherAuthority(String),
 }
 
-impl From<io::Error> for Invalid {
-    fn from(error: io::Error) -> Invalid {
+impl From<io::Error> for BackupError {
+    fn from(error: io::Error) -> BackupError {
         match error.kind() {
             ErrorKind::UnexpectedEof => changed("it is cut off"),
             ErrorKind::InvalidData => changed("it is damaged"),
-            _other => Invalid::Read(error),
+            _other => BackupError::Read(error),
         }
     }
 }
 
-fn changed(why: impl std::fmt::Display) -> Invalid {
-    Invalid::Changed(why.to_string())
+fn changed(why: impl std::fmt::Display) -> BackupError {
+    BackupError::Changed(why.to_string())
 }
 
 /// A backup that was unpacked.
@@ -68,15 +68,15 @@ pub struct Contents {
 ///
 /// # Errors
 /// When it is no backup.
-pub fn head(file: impl Read) -> Result<Head, Invalid> {
+pub fn head(file: impl Read) -> Result<Head, BackupError> {
     read_head(&mut Reader::new(file)).map(|(head, _)| head)
 }
 
 /// Reads the first entry, and begins the list of files with it.
-fn read_head(archive: &mut Reader<impl Read>) -> Result<(Head, Listing), Invalid> {
-    let entry = match archive.entry().map_err(Invalid::from) {
+fn read_head(archive: &mut Reader<impl Read>) -> Result<(Head, Listing), BackupError> {
+    let entry = match archive.entry().map_err(BackupError::from) {
         Ok(entry) if entry.name == HEAD => entry,
-        Err(error @ Invalid::Read(_)) => return Err(error),
+        Err(error @ BackupError::Read(_)) => return Err(error),
         Ok(_) | Err(_) => return Err(changed("this is no backup; if it is compressed, decompress it first")),
     };
     let (text, mut listing) = (archive.whole(TEXT_BYTES)?, Listing::new());
@@ -97,8 +97,8 @@ pub fn unpack(
     to: &Path,
     authority: Option<&str>,
     mut seen: impl FnMut(u64, u64),
-) -> Result<Contents, Invalid> {
-    fs::DirBuilder::new().mode(0o700).create(to).map_err(Invalid::Write)?;
+) -> Result<Contents, BackupError> {
+    fs::DirBuilder::new().mode(0o700).create(to).map_err(BackupError::Write)?;
     let mut archive = Reader::new(file);
     let (head, mut listing) = read_head(&mut archive)?;
     let next = |archive: &mut Reader<_>| {
@@ -139,7 +139,7 @@ pub fn unpack(
 ///
 /// # Errors
 /// When a node could not go on from it, or it is not what the head says.
-pub fn check(dir: &Path, head: &Head, seen: impl FnMut(u64, u64)) -> Result<State, Invalid> {
+pub fn check(dir: &Path, head: &Head, seen: impl FnMut(u64, u64)) -> Result<State, BackupError> {
     let (state, verified) = offline::check(dir, seen).map_err(changed)?;
     if (verified.seq, hex(&verified.digest).as_str()) != (head.seq, head.digest.as_str())
         || state.cluster_id != head.cluster_id
@@ -149,7 +149,7 @@ pub fn check(dir: &Path, head: &Head, seen: impl FnMut(u64, u64)) -> Result<Stat
     Ok(state)
 }
 
-fn parse_head(bytes: &[u8]) -> Result<Head, Invalid> {
+fn parse_head(bytes: &[u8]) -> Result<Head, BackupError> {
     #[derive(serde::Deserialize)]
     struct Format {
         format: u32,
@@ -160,7 +160,7 @@ fn parse_head(bytes: &[u8]) -> Result<Head, Invalid> {
     }
 }
 
-fn json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Invalid> {
+fn json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, BackupError> {
     serde_json::from_slice(bytes).map_err(|error| changed(format!("this is no backup, or it is damaged: {error}")))
 }
 
@@ -169,23 +169,23 @@ fn database_file(name: &str) -> Option<&str> {
     name.strip_prefix(STATE).filter(|file| !matches!(*file, "" | "." | "..") && !file.contains('/'))
 }
 
-fn copy(from: impl Read, to: &Path, piece: &mut [u8], mut seen: impl FnMut(u64)) -> Result<Hash, Invalid> {
+fn copy(from: impl Read, to: &Path, piece: &mut [u8], mut seen: impl FnMut(u64)) -> Result<Hash, BackupError> {
     let mut to = match OpenOptions::new().write(true).create_new(true).mode(0o600).open(to) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => return Err(changed("it has a file twice")),
-        file => file.map_err(Invalid::Write)?,
+        file => file.map_err(BackupError::Write)?,
     };
     let mut from = Hashing::new(from);
     while let count @ 1.. = from.read(piece)? {
-        to.write_all(&piece[..count]).map_err(Invalid::Write)?;
+        to.write_all(&piece[..count]).map_err(BackupError::Write)?;
         seen(count as u64);
     }
     Ok(from.finish()?)
 }
 
-fn verify(authority: Option<&str>, by: &Signature, signed: &[u8], made: u64) -> Result<Option<PeerName>, Invalid> {
+fn verify(authority: Option<&str>, by: &Signature, signed: &[u8], made: u64) -> Result<Option<PeerName>, BackupError> {
     let bytes = STANDARD.decode(&by.signature).map_err(|error| changed(format!("its signature: {error}")))?;
     verify_signature(&by.certificate, signed, &bytes).map_err(|error| changed(format!("it was changed: {error}")))?;
     check_dates(&by.certificate, made).map_err(|why| changed(format!("its signature is not valid: {why}")))?;
     let signer = authority.map(|authority| verify_statement(authority, &by.certificate, signed, &bytes, made));
-    signer.transpose().map_err(|error| Invalid::OtherAuthority(error.to_string()))
+    signer.transpose().map_err(|error| BackupError::OtherAuthority(error.to_string()))
 }

@@ -13,14 +13,13 @@ fn head() -> Head {
     Head::new(&State { cluster_id: CLUSTER.into(), ..State::default() }, 3).at(7, &[0; 32])
 }
 
-fn signer(ca: &ClusterCa) -> Box<Sign> {
+pub(crate) fn signer(ca: &ClusterCa) -> Signer {
     let identity = NodeIdentity {
         ca: ca.certificate().to_owned(),
         node: ca.issue_node(3).expect("a certificate"),
         api: ca.issue_api(3, &["localhost".to_owned()]).expect("a certificate"),
     };
-    let signer = Signer::new(&identity).expect("a signer");
-    Box::new(move |bytes| Ok((signer.sign(bytes).expect("signed"), signer.certificate().to_owned())))
+    Signer::new(&identity).expect("a signer")
 }
 
 /// A backup of a directory with two small files and an empty one.
@@ -31,7 +30,7 @@ fn backup(dir: &Path, ca: &ClusterCa) -> Vec<u8> {
         fs::write(state.join(name), text).expect("written");
     }
     let mut file = Vec::new();
-    write(&head(), &state, &*signer(ca), &mut file).expect("written");
+    write(&head(), &state, &signer(ca), &mut file).expect("written");
     file
 }
 
@@ -110,7 +109,7 @@ fn the_list_of_files_may_have_any_length() {
     for number in 0..27_000 {
         fs::write(from.join(format!("{}{number}", "\x01".repeat(88))), "").expect("written");
     }
-    write(&head(), &from, &*signer(&ca), &mut file).expect("written");
+    write(&head(), &from, &signer(&ca), &mut file).expect("written");
     let mut archive = tar::Archive::new(&*file);
     let list = archive.entries().expect("an archive").flatten().find(|entry| entry.path_bytes() == FILES.as_bytes());
     assert!(list.expect("a list").size() > 16 << 20);
@@ -122,7 +121,7 @@ fn the_list_of_files_may_have_any_length() {
 fn a_backup_that_an_expired_certificate_signed_is_not_called_good() {
     let (dir, ca) = (tempfile::tempdir().expect("a directory"), ClusterCa::create(CLUSTER).expect("a CA"));
     let (late, mut file) = (Head { made: head().made + 900 * 86_400, ..head() }, Vec::new());
-    write(&late, dir.path(), &*signer(&ca), &mut file).expect("written");
+    write(&late, dir.path(), &signer(&ca), &mut file).expect("written");
     let error = unpack(&*file, &dir.path().join("to"), None, |_, _| {}).expect_err("it cannot be restored");
     assert!(error.to_string().contains("certificate expired on"), "{error}");
 }

@@ -10,15 +10,13 @@ use base64::engine::general_purpose::STANDARD;
 use super::{FILES, HEAD, Head, Listing, PURPOSE, SIGNATURE, STATE, Signature, header, pretty};
 use crate::codec::archive::{END, padding};
 use crate::codec::sha256::Hashing;
-
-/// Signs bytes with the node's key: returns the signature, and the certificate that goes with it as PEM.
-pub type Sign = dyn Fn(&[u8]) -> Result<(Vec<u8>, String), String> + Send + Sync;
+use crate::identity::Signer;
 
 /// Writes the database in `dir` as a backup. `head.bytes` is set here.
 ///
 /// # Errors
 /// When a file cannot be read, or `to` cannot be written.
-pub fn write(head: &Head, dir: &Path, sign: &Sign, mut to: impl Write) -> io::Result<()> {
+pub fn write(head: &Head, dir: &Path, signer: &Signer, mut to: impl Write) -> io::Result<()> {
     let mut files = Vec::new();
     for file in fs::read_dir(dir)? {
         let file = file?;
@@ -43,7 +41,7 @@ pub fn write(head: &Head, dir: &Path, sign: &Sign, mut to: impl Write) -> io::Re
         listing.add(&name, bytes, &append(&name, bytes, &mut File::open(dir.join(file))?)?);
     }
     let signed = listing.finish();
-    let (signature, certificate) = sign(&signed).map_err(io::Error::other)?;
+    let (signature, certificate) = (signer.sign(&signed).map_err(io::Error::other)?, signer.certificate().to_owned());
     let signature = pretty(&Signature { signature: STANDARD.encode(signature), certificate })?;
     for (name, mut text) in [(FILES, &signed[PURPOSE.len()..]), (SIGNATURE, &signature)] {
         append(name, text.len() as u64, &mut text)?;

@@ -5,7 +5,6 @@
 //! at a time on each. Nothing is retried, and every request's response is awaited, so that the number of acknowledged
 //! writes is exact.
 
-mod histogram;
 mod message;
 mod native;
 mod wire;
@@ -15,11 +14,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+pub use message::Work;
 use serde::Serialize;
 use tokio::task::JoinSet;
-
-use histogram::Histogram;
-pub use message::Work;
 use worker::{Tally, Worker};
 
 /// Timeout for establishing a connection; all connections are made before the measurement starts.
@@ -170,9 +167,9 @@ fn outcome(plan: &Plan, tallies: Vec<Tally>, cpu_ns: &[u64], own_ns: u64) -> Res
         let lines: String = sum.trace.iter().map(|(begin, end)| format!("{begin} {end}\n")).collect();
         std::fs::write(path, lines).map_err(|error| BenchError::new(&path.display().to_string(), error))?;
     }
-    let requests = sum.latencies.count();
+    let requests = sum.latencies.0.len();
     let each = |ns: u64| ns as f64 / 1e3 / requests.max(1) as f64;
-    let at = |share: f64| sum.latencies.at(share) as f64 / 1e3;
+    let at = |share: f64| sum.latencies.0.value_at_quantile(share) as f64 / 1e3;
     let latency_us = Latency { p50: at(0.5), p90: at(0.9), p99: at(0.99), p999: at(0.999), max: at(1.0) };
     let seconds = plan.measured.as_secs_f64();
     Ok(Outcome {

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use super::message::{FILL, REPORT_BYTES};
 use super::native::Caller;
 use super::wire::{Connection, authority};
-use super::{BenchError, Histogram, Plan, Work, message, native};
+use super::{BenchError, Plan, Work, message, native};
 
 /// How many characters of an unsuccessful response are kept.
 const ODD_CHARS: usize = 300;
@@ -19,10 +19,20 @@ const FILL_PAUSE_MS: u64 = 250;
 /// What a response contains for each accepted report.
 const ACCEPTED: &[u8] = b"\"accepted\"";
 
+/// Latencies in nanoseconds, to three digits.
+#[derive(Debug)]
+pub(super) struct Latencies(pub(super) hdrhistogram::Histogram<u64>);
+
+impl Default for Latencies {
+    fn default() -> Latencies {
+        Latencies(hdrhistogram::Histogram::new(3).expect("up to five digits are possible"))
+    }
+}
+
 /// The results of one connection.
 #[derive(Debug, Default)]
 pub(super) struct Tally {
-    pub(super) latencies: Histogram,
+    pub(super) latencies: Latencies,
     pub(super) odd: u64,
     pub(super) first_odd: Option<String>,
     pub(super) acknowledged: u64,
@@ -32,7 +42,7 @@ pub(super) struct Tally {
 
 impl Tally {
     pub(super) fn add(&mut self, other: Tally) {
-        self.latencies.add(&other.latencies);
+        self.latencies.0 += &other.latencies.0;
         self.odd += other.odd;
         self.first_odd = self.first_odd.take().or(other.first_odd);
         self.acknowledged += other.acknowledged;
@@ -173,7 +183,7 @@ impl Worker {
             }
             let ended = Instant::now();
             if begun >= start && ended <= end {
-                self.tally.latencies.record(u64::try_from((ended - begun).as_nanos()).unwrap_or(u64::MAX));
+                self.tally.latencies.0 += u64::try_from((ended - begun).as_nanos()).unwrap_or(u64::MAX);
             }
             self.tally.record_response(work, work.writes(), status, &body);
             if let (Some(begin), Some(end)) = (wall, self.wall()) {

@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 
 use super::download::Part;
 use super::print::{self, Field, Kind};
-use super::report::PATIENCE;
+use super::report::TIMEOUT;
 use super::{Context, Failure, blocking, files};
-use crate::backup::{self, Contents, Head, Invalid};
+use crate::backup::{self, BackupError, Contents, Head};
 use crate::client::Request;
 use crate::domain::state::State;
 
@@ -93,7 +93,7 @@ impl Save {
         let mut part = Part::create(file, 0o600)?;
         let (client, authority) = (context.client.connect()?, context.client.ca_text()?);
         let request = Request::get(["backup"]).maybe("consistency", self.stale.then_some("stale"));
-        let download = client.download(request.waiting(PATIENCE)).await?;
+        let download = client.download(request.waiting(TIMEOUT)).await?;
         let bytes = part.fill(download.number("quartermaster-backup-bytes"), download).await?;
         let head = verify(&part.path, file, authority).await?;
         part.keep()?;
@@ -119,12 +119,12 @@ fn shown(head: &Head) -> Value {
 /// What is said of a backup that differs only in bytes that a restore does not need.
 pub(super) const NOT_EXACT: &str = "the archive around its files was changed; they are whole, so it can be restored";
 
-pub(super) fn invalid(file: &Path, error: Invalid) -> Failure {
+pub(super) fn invalid(file: &Path, error: BackupError) -> Failure {
     let (file, why) = (file.display(), print::plain(&error.to_string()));
     match error {
-        Invalid::Write(_) => Failure::usage(format!("{file} cannot be unpacked: {why}")),
-        Invalid::Read(_) | Invalid::Changed(_) => Failure::refused(format!("{file}: {why}")),
-        Invalid::OtherAuthority(_) => Failure::refused(format!("{file}: {why}")).hint(
+        BackupError::Write(_) => Failure::usage(format!("{file} cannot be unpacked: {why}")),
+        BackupError::Read(_) | BackupError::Changed(_) => Failure::refused(format!("{file}: {why}")),
+        BackupError::OtherAuthority(_) => Failure::refused(format!("{file}: {why}")).hint(
             "--ca must have the CA that the cluster had when it made the backup: after a new CA, that is ca.pem of the \
              old operator directory; behind a proxy, append the cluster's ca.pem to the proxy's",
         ),
@@ -163,18 +163,18 @@ async fn verify(file: &Path, name: &Path, authority: Option<String>) -> Result<H
     let (file, name) = (file.to_owned(), name.to_owned());
     blocking(move || {
         let check = |within: &Path, opened| {
-            let work = WorkDir::create(within, &file).map_err(Invalid::Write)?;
+            let work = WorkDir::create(within, &file).map_err(BackupError::Write)?;
             let dir = work.path.join("state");
             let contents = unpack(opened, &dir, authority.as_deref())?;
             load(&dir, &contents.head)?;
-            if contents.is_exact { Ok(contents.head) } else { Err(Invalid::Changed(NOT_EXACT.to_owned())) }
+            if contents.is_exact { Ok(contents.head) } else { Err(BackupError::Changed(NOT_EXACT.to_owned())) }
         };
         let checked = match check(files::parent(&file), files::open(&file)?) {
-            Err(Invalid::Write(_)) => check(&std::env::temp_dir(), files::open(&file)?),
+            Err(BackupError::Write(_)) => check(&std::env::temp_dir(), files::open(&file)?),
             checked => checked,
         };
         checked.map_err(|error| match error {
-            Invalid::Write(_) => {
+            BackupError::Write(_) => {
                 invalid(&name, error).hint("set TMPDIR to a directory with room that you may write to")
             }
             error => invalid(&name, error),
@@ -184,7 +184,7 @@ async fn verify(file: &Path, name: &Path, authority: Option<String>) -> Result<H
 }
 
 /// Loads an unpacked backup on trial, with a progress bar.
-pub(super) fn load(dir: &Path, head: &Head) -> Result<State, Invalid> {
+pub(super) fn load(dir: &Path, head: &Head) -> Result<State, BackupError> {
     let bar = print::bar(u64::MAX, "loading it on trial");
     let loaded = backup::check(dir, head, |done, all| {
         bar.set_length(all);
@@ -195,7 +195,7 @@ pub(super) fn load(dir: &Path, head: &Head) -> Result<State, Invalid> {
 }
 
 /// Unpacks a backup with a progress bar.
-pub(super) fn unpack(file: fs::File, to: &Path, authority: Option<&str>) -> Result<Contents, Invalid> {
+pub(super) fn unpack(file: fs::File, to: &Path, authority: Option<&str>) -> Result<Contents, BackupError> {
     let bar = print::bar(u64::MAX, "reading it back");
     let contents = backup::unpack(BufReader::new(file), to, authority, |done, all| {
         bar.set_length(all);

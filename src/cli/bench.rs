@@ -7,7 +7,7 @@ use clap::Args;
 
 use super::{Context, Failure};
 use crate::bench::{self, Outcome, Plan, Work};
-use crate::span::duration;
+use crate::duration;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -29,10 +29,10 @@ pub(super) struct Bench {
     #[arg(long, value_name = "N", default_value_t = 64)]
     connections: usize,
     /// How long to run before the measurement starts
-    #[arg(long, value_name = "TIME", value_parser = duration, default_value = "500ms")]
+    #[arg(long, value_name = "TIME", value_parser = duration::parse, default_value = "500ms")]
     warm_up: Duration,
     /// How long to measure
-    #[arg(long, value_name = "TIME", value_parser = duration, default_value = "3s")]
+    #[arg(long, value_name = "TIME", value_parser = duration::parse, default_value = "3s")]
     measure: Duration,
     /// Slaves, or keys, that the requests are spread over
     #[arg(long, value_name = "N", default_value_t = 1_000)]

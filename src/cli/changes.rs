@@ -4,27 +4,25 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::print::{Kind, cell, grid, plain, say};
+use super::print::{Kind, cell, grid, plain, say, shown};
 use crate::client::Reply;
-use crate::signing::quantity::human;
+use crate::client::types::{Change, DryRunChanges};
+use crate::quantity::human;
 
 /// How many of the slaves that leave or join a pool are named.
 const NAMED: usize = 2;
 
 /// Prints the changes in a reply on standard error, if it has any. Standard output has what the real write would print.
 pub(super) fn show(reply: &Reply) {
-    let answer = reply.json().unwrap_or_default();
-    let rows: Vec<_> = answer["changes"].as_array().into_iter().flatten().map(row).collect();
-    if rows.is_empty() {
-        return;
-    }
-    let more = answer["more_changes"].as_u64().filter(|more| *more > 0).map(|more| format!("and {more} more\n"));
+    let Some(answer) = reply.read::<DryRunChanges>().ok().filter(|answer| !answer.changes.is_empty()) else { return };
+    let rows = answer.changes.iter().map(row).collect();
+    let more = (answer.more_changes > 0).then(|| format!("and {} more\n", answer.more_changes));
     say(&(grid(&["KIND", "NAME", "FIELD", "BEFORE", "AFTER"], rows, &[]) + &more.unwrap_or_default()));
 }
 
-fn row(change: &Value) -> Vec<String> {
-    let [kind, name, field] = ["kind", "name", "field"].map(|name| cell(change.get(name), Kind::Plain));
-    let (before, after) = (&change["before"], &change["after"]);
+fn row(change: &Change) -> Vec<String> {
+    let [kind, name, field] = [&change.kind, &change.name, &change.field].map(|text| shown(text, Kind::Plain));
+    let (before, after) = (&change.before, &change.after);
     let unit = if field.ends_with("_bytes") { Kind::Bytes } else { Kind::Plain };
     let [before, after] = match (before.as_u64(), after.as_u64()) {
         // rounded volumes may look alike
@@ -35,8 +33,8 @@ fn row(change: &Value) -> Vec<String> {
         _ if before.is_array() || after.is_array() => [only_in(before, after), only_in(after, before)],
         _ => [before, after].map(|value| cell(Some(value), unit)),
     };
-    let after = match change["from"].as_str() {
-        Some(from) => format!("{after} from {}", plain(from)),
+    let after = match change.from {
+        Some(from) => format!("{after} from {from}"),
         None => after,
     };
     vec![kind, name, field, before, after]

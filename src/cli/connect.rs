@@ -10,7 +10,7 @@ use clap::Args;
 use super::{Failure, ask};
 use crate::agent::AgentSettings;
 use crate::client::{AsOf, Client, ClientConfig, Credential, Secret};
-use crate::span::duration;
+use crate::duration;
 
 /// The default of `--addr`: a node on this machine.
 const DEFAULT_ADDR: &str = "https://127.0.0.1:8089";
@@ -35,7 +35,7 @@ pub(super) struct ClientOptions {
     #[arg(long, global = true, env = "QUARTERMASTER_TOKEN_FILE", value_name = "FILE")]
     token_file: Option<PathBuf>,
     /// How long to try in total, such as 500ms, 15s or 2m
-    #[arg(long, global = true, env = "QUARTERMASTER_TIMEOUT", value_name = "TIME", value_parser = duration, default_value = "15s")]
+    #[arg(long, global = true, env = "QUARTERMASTER_TIMEOUT", value_name = "TIME", value_parser = duration::parse, default_value = "15s")]
     timeout: Duration,
     /// Why you make the change, such as "order 4711"; the journal records it
     #[arg(long, global = true, value_name = "TEXT")]

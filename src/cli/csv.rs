@@ -46,8 +46,9 @@ fn cell(value: Option<&Value>, kind: Kind) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use serde_json::json;
+
+    use super::*;
 
     #[test]
     fn a_spreadsheet_gets_numbers_as_numbers_and_runs_nothing() {

@@ -5,8 +5,10 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use super::files::cannot_write;
 use super::{Failure, files, print};
 use crate::client::Download;
+use crate::durable;
 
 /// A file that does not have its name yet.
 pub(super) struct Part {
@@ -47,8 +49,7 @@ impl Part {
 
     /// Gives it its name.
     pub(super) fn keep(self) -> Result<(), Failure> {
-        fs::rename(&self.path, &self.name).map_err(|error| cannot_write(&self.name, &error))?;
-        files::sync_dir(files::parent(&self.name))
+        durable::rename(&self.path, &self.name).map_err(|error| cannot_write(&self.name, &error))
     }
 }
 
@@ -60,10 +61,6 @@ impl Drop for Part {
             print::say(&format!("cannot remove {}: {error}", self.path.display()));
         }
     }
-}
-
-fn cannot_write(name: &Path, error: &io::Error) -> Failure {
-    Failure::usage(format!("cannot write {}: {error}", name.display()))
 }
 
 #[cfg(test)]

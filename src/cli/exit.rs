@@ -8,8 +8,8 @@ use crate::client::{Attempt, ClientError, host_of};
 use crate::config::ConfigError;
 use crate::identity::IdentityError;
 use crate::node::NodeError;
-use crate::signing::keys::KeyProblem;
-use crate::signing::{LicenseProblem, SignProblem};
+use crate::signing::keys::KeyError;
+use crate::signing::{LicenseError, SignError};
 
 /// The exit codes, as `--help` shows them.
 pub(super) const TABLE: &str = "\
@@ -221,26 +221,26 @@ impl From<IdentityError> for Failure {
     }
 }
 
-impl From<KeyProblem> for Failure {
-    fn from(problem: KeyProblem) -> Failure {
+impl From<KeyError> for Failure {
+    fn from(problem: KeyError) -> Failure {
         match problem {
-            KeyProblem::Unreadable(_) => Failure::usage(problem.to_string()),
-            KeyProblem::Failed(_) => Failure::failed(problem.to_string()),
+            KeyError::Unreadable(_) => Failure::usage(problem.to_string()),
+            KeyError::Failed(_) => Failure::failed(problem.to_string()),
         }
     }
 }
 
-impl From<LicenseProblem> for Failure {
-    fn from(problem: LicenseProblem) -> Failure {
+impl From<LicenseError> for Failure {
+    fn from(problem: LicenseError) -> Failure {
         Failure::refused(problem.to_string()).hint(problem.hint())
     }
 }
 
-impl From<SignProblem> for Failure {
-    fn from(problem: SignProblem) -> Failure {
+impl From<SignError> for Failure {
+    fn from(problem: SignError) -> Failure {
         match problem {
-            SignProblem::Key(problem) => problem.into(),
-            SignProblem::FormatNotBuilt(_) | SignProblem::WrongKey { .. } | SignProblem::Claims(_) => {
+            SignError::Key(problem) => problem.into(),
+            SignError::FormatNotBuilt(_) | SignError::WrongKey { .. } | SignError::Claims(_) => {
                 Failure::usage(problem.to_string())
             }
         }

@@ -2,47 +2,47 @@
 
 use serde_json::Value;
 
-use super::past::items;
 use super::print::{self, Field, Kind};
 use super::{Context, Failure};
+use crate::client::types::{Explanation, JournalRecord};
 use crate::client::{Client, Request};
+use crate::fields::pointer;
 
 const RECORD: [Field; 10] = [
-    ("Record", "/seq", Kind::Plain),
-    ("Time", "/time", Kind::Plain),
-    ("Actor", "/actor", Kind::Plain),
-    ("Address", "/origin/address", Kind::Plain),
-    ("Reason", "/origin/reason", Kind::Plain),
-    ("Command", "/command", Kind::Plain),
-    ("Outcome", "/outcome", Kind::Plain),
-    ("Refusal", "/refusal/message", Kind::Plain),
-    ("Rule", "/explanation/rule", Kind::Plain),
-    ("Note", "/explanation/note", Kind::Plain),
+    ("Record", pointer!(JournalRecord.seq), Kind::Plain),
+    ("Time", pointer!(JournalRecord.time), Kind::Plain),
+    ("Actor", pointer!(JournalRecord.actor), Kind::Plain),
+    ("Address", pointer!(JournalRecord.origin, Origin.address), Kind::Plain),
+    ("Reason", pointer!(JournalRecord.origin, Origin.reason), Kind::Plain),
+    ("Command", pointer!(JournalRecord.command), Kind::Plain),
+    ("Outcome", pointer!(JournalRecord.outcome), Kind::Plain),
+    ("Refusal", pointer!(JournalRecord.refusal, RecordedRefusal.message), Kind::Plain),
+    ("Rule", pointer!(JournalRecord.explanation, Explanation.rule), Kind::Plain),
+    ("Note", pointer!(JournalRecord.explanation, Explanation.note), Kind::Plain),
 ];
 /// The columns that name a row come first, in this order.
 const NAMING: [&str; 10] = ["seat", "license", "slave", "pool", "stack", "user", "role", "type", "key", "node"];
 
 pub(super) async fn run(context: &Context, client: &Client, seq: u64) -> Result<(), Failure> {
     let reply = client.send(Request::get(["journal".to_owned(), seq.to_string()]).query("explain", true)).await?;
-    let record = reply.json()?;
-    if !record["explanation"].is_object() {
+    let Some(explanation) = reply.read::<JournalRecord>()?.explanation else {
         let failure = Failure::failed(format!("the version of {} cannot explain records", reply.node));
         return Err(failure.hint("upgrade it, or name another node in --addr"));
-    }
-    context.out.either(&record, || text(&record))
+    };
+    let record = reply.json()?;
+    context.out.either(&record, || print::lines(&record, &RECORD) + &text(&explanation))
 }
 
-fn text(record: &Value) -> String {
-    let explanation = &record["explanation"];
-    let width = fields(&explanation["numbers"]).map(|(name, _)| words(name).len()).max().unwrap_or_default();
-    let number = |(name, value): (&String, _)| format!("{:width$}  {}\n", words(name), cell(name, value));
-    let sentences = |name: &str| items(&explanation[name]).iter().map(|one| cell("", one) + "\n").collect::<String>();
-    let mut text = print::lines(record, &RECORD);
-    text += &section("Numbers", &fields(&explanation["numbers"]).map(number).collect::<String>());
-    for (name, rows) in fields(&explanation["then"]) {
-        text += &section(&format!("Then: {}", words(name)), &table(items(rows)));
+fn text(explanation: &Explanation) -> String {
+    let width = explanation.numbers.keys().map(|name| words(name).len()).max().unwrap_or_default();
+    let number = |(name, value): (&String, &u64)| format!("{:width$}  {}\n", words(name), cell(name, &(*value).into()));
+    let sentences = |all: &[String]| all.iter().map(|one| print::plain(one) + "\n").collect::<String>();
+    let mut text = section("Numbers", &explanation.numbers.iter().map(number).collect::<String>());
+    for (name, rows) in &explanation.then {
+        text += &section(&format!("Then: {}", words(name)), &table(rows));
     }
-    text + &section("It would have passed if", &sentences("would_pass_if")) + &section("Since", &sentences("since"))
+    text += &section("It would have passed if", &sentences(&explanation.would_pass_if));
+    text + &section("Since", &sentences(&explanation.since))
 }
 
 fn section(title: &str, body: &str) -> String {

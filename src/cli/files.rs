@@ -1,12 +1,13 @@
 //! Reads and writes the files of commands: with a size limit, and private when they hold a secret.
 
 use std::borrow::Cow;
-use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
-use std::io::{Read as _, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, lchown};
+use std::fs::{self, DirBuilder, File, TryLockError};
+use std::io::Read as _;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, lchown};
 use std::path::Path;
 
 use super::Failure;
+use crate::durable::{self, PRIVATE, PUBLIC};
 use crate::text;
 
 /// Largest file that a command reads, in bytes, unless the command sets a lower limit.
@@ -56,27 +57,21 @@ pub(super) fn read_text(path: &Path, max_bytes: usize) -> Result<String, Failure
 
 /// Writes a file that must not exist yet. If `private`, only its owner can read it, from the first byte on.
 pub(super) fn write_new(path: &Path, bytes: &[u8], private: bool) -> Result<(), Failure> {
-    let file = OpenOptions::new().write(true).create_new(true).mode(if private { 0o600 } else { 0o644 }).open(path);
-    let written = file.and_then(|mut file| {
-        file.write_all(bytes)?;
-        file.sync_all()
-    });
-    written.map_err(|error| Failure::usage(format!("cannot write {}: {error}", path.display())))
+    durable::create(path, bytes, if private { PRIVATE } else { PUBLIC }).map_err(|error| cannot_write(path, &error))
 }
 
 /// Writes a private file that gets its name when it is whole.
 pub(super) fn write_whole(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
-    let new = path.with_extension("new");
-    if new.exists() {
-        fs::remove_file(&new).map_err(|error| Failure::usage(format!("cannot remove {}: {error}", new.display())))?;
-    }
-    write_new(&new, bytes, true)?;
-    fs::rename(&new, path).map_err(|error| Failure::usage(format!("cannot write {}: {error}", path.display())))
+    durable::replace(path, bytes, PRIVATE).map_err(|error| cannot_write(path, &error))
 }
 
 /// Writes a file, and replaces an older one.
 pub(super) fn write(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
-    fs::write(path, bytes).map_err(|error| Failure::usage(format!("cannot write {}: {error}", path.display())))
+    fs::write(path, bytes).map_err(|error| cannot_write(path, &error))
+}
+
+pub(super) fn cannot_write(path: &Path, error: &std::io::Error) -> Failure {
+    Failure::usage(format!("cannot write {}: {error}", path.display()))
 }
 
 /// Creates a directory that only its owner can access. An existing one must be empty.
@@ -94,9 +89,7 @@ pub(super) fn make_empty_dir(path: &Path) -> Result<(), Failure> {
 
 /// Makes the entries of a directory durable.
 pub(super) fn sync_dir(path: &Path) -> Result<(), Failure> {
-    File::open(path)
-        .and_then(|dir| dir.sync_all())
-        .map_err(|error| Failure::failed(format!("cannot sync {}: {error}", path.display())))
+    durable::sync_dir(path).map_err(|error| Failure::failed(format!("cannot sync {}: {error}", path.display())))
 }
 
 /// Gives a file, or a directory with all below it, to the owner of the data directory: root may have written there, and

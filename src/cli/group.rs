@@ -5,6 +5,7 @@ use clap::Subcommand;
 use super::print::{Field, Kind};
 use super::{Context, Failure};
 use crate::client::Request;
+use crate::fields::pointer;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum GroupCommand {
@@ -18,8 +19,11 @@ pub(super) enum GroupCommand {
     },
 }
 
-const COLUMNS: [Field; 3] =
-    [("NAME", "/name", Kind::Plain), ("ACTIVE", "/active", Kind::Plain), ("STACKS", "/stacks", Kind::Plain)];
+const COLUMNS: [Field; 3] = [
+    ("NAME", pointer!(Group.name), Kind::Plain),
+    ("ACTIVE", pointer!(Group.active), Kind::Plain),
+    ("STACKS", pointer!(Group.stacks), Kind::Plain),
+];
 
 impl GroupCommand {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {

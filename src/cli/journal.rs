@@ -9,6 +9,7 @@ use super::print::{self, Field, Kind};
 use super::{Context, Failure, csv};
 use crate::client::{Client, Journal, Newest, Request};
 use crate::domain::name::hex;
+use crate::fields::pointer;
 use crate::node;
 
 const EXAMPLES: &str = "\
@@ -91,12 +92,12 @@ pub(super) enum JournalCommand {
 }
 
 const COLUMNS: [Field; 6] = [
-    ("SEQ", "/seq", Kind::Plain),
-    ("TIME", "/time", Kind::Plain),
-    ("ACTOR", "/actor", Kind::Plain),
-    ("COMMAND", "/command", Kind::Plain),
-    ("OUTCOME", "/outcome", Kind::Plain),
-    ("DIGEST", "/digest", Kind::Short),
+    ("SEQ", pointer!(JournalRecord.seq), Kind::Plain),
+    ("TIME", pointer!(JournalRecord.time), Kind::Plain),
+    ("ACTOR", pointer!(JournalRecord.actor), Kind::Plain),
+    ("COMMAND", pointer!(JournalRecord.command), Kind::Plain),
+    ("OUTCOME", pointer!(JournalRecord.outcome), Kind::Plain),
+    ("DIGEST", pointer!(JournalRecord.digest), Kind::Short),
 ];
 
 impl JournalCommand {
@@ -155,8 +156,7 @@ impl JournalCommand {
 }
 
 async fn applied(client: &Client) -> Result<u64, Failure> {
-    let cluster = client.send(Request::get(["cluster"])).await?.json()?;
-    Ok(cluster["applied_seq"].as_u64().unwrap_or_default())
+    Ok(client.cluster().await?.applied_seq)
 }
 
 /// Prints records as they arrive, under one header.

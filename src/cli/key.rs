@@ -10,6 +10,7 @@ use super::{Context, Failure, files};
 use crate::client::Request;
 use crate::domain::license::issuer_key::TrustedKey;
 use crate::domain::name::Name;
+use crate::fields::pointer;
 use crate::signing::keys::{KEY_BYTES, PublicKey};
 
 const EXAMPLES: &str = "\
@@ -50,20 +51,20 @@ pub(super) enum KeyCommand {
 }
 
 const COLUMNS: [Field; 5] = [
-    ("ID", "/id", Kind::Plain),
-    ("ALGORITHM", "/algorithm", Kind::Plain),
-    ("LABEL", "/label", Kind::Plain),
-    ("TRUSTED SINCE", "/trusted_since", Kind::Plain),
-    ("DISTRUSTED SINCE", "/distrusted_since", Kind::Plain),
+    ("ID", pointer!(Key.id), Kind::Plain),
+    ("ALGORITHM", pointer!(Key.algorithm), Kind::Plain),
+    ("LABEL", pointer!(Key.label), Kind::Plain),
+    ("TRUSTED SINCE", pointer!(Key.trusted_since), Kind::Plain),
+    ("DISTRUSTED SINCE", pointer!(Key.distrusted_since), Kind::Plain),
 ];
 
 const FIELDS: [Field; 6] = [
-    ("Id", "/id", Kind::Plain),
-    ("Algorithm", "/algorithm", Kind::Plain),
-    ("Label", "/label", Kind::Plain),
-    ("Trusted since", "/trusted_since", Kind::Plain),
-    ("Distrusted since", "/distrusted_since", Kind::Plain),
-    ("Public key", "/public_key", Kind::Lines),
+    ("Id", pointer!(Key.id), Kind::Plain),
+    ("Algorithm", pointer!(Key.algorithm), Kind::Plain),
+    ("Label", pointer!(Key.label), Kind::Plain),
+    ("Trusted since", pointer!(Key.trusted_since), Kind::Plain),
+    ("Distrusted since", pointer!(Key.distrusted_since), Kind::Plain),
+    ("Public key", pointer!(Key.public_key), Kind::Lines),
 ];
 
 impl KeyCommand {

@@ -9,12 +9,14 @@ use super::license_help::{ADD_EXAMPLES, REVOKE_EXAMPLES, SIGN_EXAMPLES};
 use super::license_summary::{say_other_terms, summary};
 use super::print::{self, Field, Kind};
 use super::replay::Replay;
-use super::{Context, Exit, Failure, files, key, now};
-use crate::client::{Client, Request};
+use super::{Answer, Context, Exit, Failure, files, key, now};
+use crate::api::native::term;
+use crate::client::{Client, Request, types};
 use crate::domain::license::issuer_key::Algorithm;
-use crate::domain::license::{Format, License, Term};
-use crate::domain::name::{Map, Name, Set, hex};
+use crate::domain::license::{Format, License};
+use crate::domain::name::{Map, hex};
 use crate::domain::time::{Moment, NEVER};
+use crate::fields::pointer;
 use crate::signing::claims::ClaimsFile;
 use crate::signing::keys::{KEY_BYTES, SigningKey};
 use crate::signing::{self, DOCUMENT_BYTES, FORMATS, Signature, Verdict};
@@ -119,37 +121,45 @@ pub(super) enum LicenseCommand {
     },
 }
 
+/// The pointer to a field of a license's first term, if that is a volume.
+macro_rules! volume {
+    ($field:ident) => {{
+        const _: fn(&types::Term) -> bool = |term| matches!(term, types::Term::Volume { $field: _, .. });
+        concat!("/terms/0/", stringify!($field))
+    }};
+}
+
 const COLUMNS: [Field; 8] = [
-    ("ID", "/id", Kind::Short),
-    ("LABEL", "/label", Kind::Plain),
-    ("FORMAT", "/format", Kind::Plain),
-    ("STATE", "/state", Kind::Plain),
-    ("STACK", "/terms/0/stack", Kind::Plain),
-    ("QUOTA", "/terms/0/quota_bytes", Kind::Bytes),
-    ("STARTS", "/starts", Kind::Plain),
-    ("EXPIRES", "/expires", Kind::Plain),
+    ("ID", pointer!(License.id), Kind::Short),
+    ("LABEL", pointer!(License.label), Kind::Plain),
+    ("FORMAT", pointer!(License.format), Kind::Plain),
+    ("STATE", pointer!(License.state), Kind::Plain),
+    ("STACK", volume!(stack), Kind::Plain),
+    ("QUOTA", volume!(quota_bytes), Kind::Bytes),
+    ("STARTS", pointer!(License.starts), Kind::Plain),
+    ("EXPIRES", pointer!(License.expires), Kind::Plain),
 ];
 
 const FIELDS: [Field; 19] = [
-    ("Id", "/id", Kind::Plain),
-    ("Label", "/label", Kind::Plain),
-    ("Owner", "/owner", Kind::Plain),
-    ("Format", "/format", Kind::Plain),
-    ("Kind", "/kind", Kind::Plain),
-    ("State", "/state", Kind::Plain),
-    ("Key", "/key", Kind::Plain),
-    ("Issue", "/issue", Kind::Plain),
-    ("Created", "/created", Kind::Plain),
-    ("Starts", "/starts", Kind::Plain),
-    ("Expires", "/expires", Kind::Plain),
-    ("Installed", "/installed", Kind::Plain),
-    ("Group", "/terms/0/group", Kind::Plain),
-    ("Stack", "/terms/0/stack", Kind::Plain),
-    ("Quota", "/terms/0/quota_bytes", Kind::Bytes),
-    ("Max violations", "/terms/0/max_violations", Kind::Plain),
-    ("Window in days", "/terms/0/window_days", Kind::Plain),
-    ("Features", "/terms/0/features", Kind::Plain),
-    ("Sourcetypes", "/terms/0/sourcetypes", Kind::Plain),
+    ("Id", pointer!(License.id), Kind::Plain),
+    ("Label", pointer!(License.label), Kind::Plain),
+    ("Owner", pointer!(License.owner), Kind::Plain),
+    ("Format", pointer!(License.format), Kind::Plain),
+    ("Kind", pointer!(License.kind), Kind::Plain),
+    ("State", pointer!(License.state), Kind::Plain),
+    ("Key", pointer!(License.key), Kind::Plain),
+    ("Issue", pointer!(License.issue), Kind::Plain),
+    ("Created", pointer!(License.created), Kind::Plain),
+    ("Starts", pointer!(License.starts), Kind::Plain),
+    ("Expires", pointer!(License.expires), Kind::Plain),
+    ("Installed", pointer!(License.installed), Kind::Plain),
+    ("Group", volume!(group), Kind::Plain),
+    ("Stack", volume!(stack), Kind::Plain),
+    ("Quota", volume!(quota_bytes), Kind::Bytes),
+    ("Max violations", volume!(max_violations), Kind::Plain),
+    ("Window in days", volume!(window_days), Kind::Plain),
+    ("Features", volume!(features), Kind::Plain),
+    ("Sourcetypes", volume!(sourcetypes), Kind::Plain),
 ];
 
 impl LicenseCommand {
@@ -182,8 +192,8 @@ impl LicenseCommand {
             LicenseCommand::Show { id } => {
                 let client = context.client.connect()?;
                 let id = full_id(&client, id).await?;
-                let license = client.send(Request::get(["licenses".to_owned(), id])).await?.json()?;
-                context.out.one(&license, &FIELDS).map(|()| say_other_terms(&license))
+                let license = Answer::<types::License>::to(Request::get(["licenses", &id]), &client).await?;
+                context.out.one(&license.json, &FIELDS).map(|()| say_other_terms(&license.terms))
             }
             LicenseCommand::Remove { id, replay } => {
                 let client = context.client.connect()?;
@@ -262,7 +272,7 @@ fn inspect(context: &Context, file: PathBuf, key_files: Vec<PathBuf>) -> Result<
     fields.extend(FIELDS.iter().filter(|(head, ..)| !matches!(*head, "Key" | "Format")));
     fields.push(("Verdict", "/verdict", Kind::Plain));
     context.out.one(&output, &fields)?;
-    say_other_terms(&output);
+    verdict.license.iter().for_each(|license| say_other_terms(&terms(license)));
     match verdict.signature {
         Signature::Valid { .. } | Signature::NotChecked if verdict.license.is_ok() => Ok(()),
         _ => Err(Failure::refused("this license would not be accepted")),
@@ -306,44 +316,6 @@ fn validity(license: &License, now: Moment) -> String {
 
 /// A license that is not installed, with the API's field names.
 fn license_json(license: &License) -> Value {
-    let texts = |names: &Set<Name>| names.iter().map(ToString::to_string).collect::<Vec<String>>();
-    let terms = license.terms.iter().map(|term| match term {
-        Term::Meter(meter) => json!({
-            "group": meter.group.as_str(),
-            "stack": meter.stack.as_str(),
-            "quota_bytes": meter.quota_bytes,
-            "max_violations": meter.max_violations,
-            "window_days": meter.window_days,
-            "features": texts(&meter.features),
-            "sourcetypes": texts(&meter.sourcetypes),
-        }),
-        Term::Accounts(grant) => json!({
-            "accounts": grant.seats,
-            "soft_accounts": grant.soft_seats,
-            "hard_expiration": grant.hard_expiration,
-            "hard_delete": grant.hard_delete,
-            "notice": grant.notice.as_str(),
-            "notice_on_expire": grant.notice_on_expire.as_str(),
-        }),
-        Term::SeatLimits(limits) => json!({
-            "limits_of": limits.product.as_str(),
-            "users": limits.users,
-            "legal_holds": limits.holds,
-        }),
-        Term::Seats(grant) => json!({
-            "seats": grant.product.as_str(),
-            "description": grant.description.as_str(),
-            "count": grant.count,
-            "workers": grant.workers,
-            "can_choose_workers": grant.can_choose_workers,
-            "audited": grant.audited,
-            "audit_threshold_bytes": grant.audit_threshold_bytes,
-        }),
-        Term::Level(level) => json!({ "level": level.level.as_str(), "limit": level.limit }),
-        Term::Features(features) => json!({ "features": texts(features) }),
-        Term::Cluster(cluster) => json!({ "cluster": cluster.as_str() }),
-        Term::Issue(issue) => json!({ "series": issue.series.as_str(), "number": issue.number }),
-    });
     json!({
         "id": hex(&license.id),
         "label": license.label.as_str(),
@@ -353,8 +325,12 @@ fn license_json(license: &License) -> Value {
         "created": print::moment(license.created),
         "starts": print::moment(license.starts),
         "expires": (license.expires != NEVER).then(|| print::moment(license.expires)),
-        "terms": terms.collect::<Vec<Value>>(),
+        "terms": terms(license),
     })
+}
+
+fn terms(license: &License) -> Vec<types::Term> {
+    license.terms.iter().map(term).collect()
 }
 
 async fn add(context: &Context, files: Vec<PathBuf>) -> Result<(), Failure> {
@@ -373,12 +349,13 @@ async fn add(context: &Context, files: Vec<PathBuf>) -> Result<(), Failure> {
         bar.inc(1);
     }
     bar.finish_and_clear();
-    let output = match added.as_slice() {
+    let rows: Vec<Value> = added.iter().map(|license| license.json.clone()).collect();
+    let output = match rows.as_slice() {
         [one] if failed.is_empty() => one.clone(),
-        _ => json!({ "items": added }),
+        _ => json!({ "items": rows }),
     };
     if !added.is_empty() {
-        context.out.either(&output, || context.out.table(&added, &COLUMNS))?;
+        context.out.either(&output, || context.out.table(&rows, &COLUMNS))?;
     }
     for license in &added {
         let verb = if dry_run { "would add" } else { "added" };
@@ -413,14 +390,14 @@ async fn try_out(
     replay.send(context, client, request, |_| Ok(())).await
 }
 
-async fn add_one(client: &Client, file: &std::path::Path, dry_run: bool) -> Result<Value, Failure> {
+async fn add_one(client: &Client, file: &std::path::Path, dry_run: bool) -> Result<Answer<types::License>, Failure> {
     let document = files::read(file, DOCUMENT_BYTES)?;
     let mut request = Request::post(["licenses"]).body("text/plain; charset=utf-8", document);
     // the first release knows this one preview
     if dry_run {
         request = request.query("dry_run", true);
     }
-    Ok(client.send(request).await?.json()?)
+    Ok(Answer::to(request, client).await?)
 }
 
 /// How many hex digits a whole id has.
@@ -432,9 +409,8 @@ async fn full_id(client: &Client, id: String) -> Result<String, Failure> {
     if id.len() >= ID_DIGITS {
         return Ok(id);
     }
-    let all = client.send(Request::get(["licenses"]).query("all", true)).await?.json()?;
-    let items = all["items"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let mut candidates = items.iter().filter_map(|item| item["id"].as_str()).filter(|whole| whole.starts_with(&id));
+    let all = client.licenses().await?;
+    let mut candidates = all.iter().map(|license| &license.id).filter(|whole| whole.starts_with(&id));
     match (candidates.next(), candidates.next()) {
         (Some(one), None) => Ok(one.to_owned()),
         (Some(_), Some(_)) => Err(Failure::usage(format!("several licenses begin with {id}; give more digits"))),

@@ -1,11 +1,11 @@
 //! `message`: lists the cluster's current warnings.
 
 use clap::Subcommand;
-use serde_json::Value;
 
-use super::print::{Field, Kind, cell};
+use super::print::{Field, Kind};
 use super::{Context, Failure};
 use crate::client::Request;
+use crate::fields::pointer;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum MessageCommand {
@@ -22,13 +22,13 @@ pub(super) enum MessageCommand {
 }
 
 const COLUMNS: [Field; 7] = [
-    ("SEVERITY", "/severity", Kind::Plain),
-    ("CATEGORY", "/category", Kind::Plain),
-    ("STACK", "/stack", Kind::Plain),
-    ("POOL", "/pool", Kind::Plain),
-    ("SLAVE", "/slave", Kind::Plain),
-    ("CREATED", "/created", Kind::Plain),
-    ("TEXT", "/text", Kind::Plain),
+    ("SEVERITY", pointer!(Message.severity), Kind::Plain),
+    ("CATEGORY", pointer!(Message.category), Kind::Plain),
+    ("STACK", pointer!(Message.stack), Kind::Plain),
+    ("POOL", pointer!(Message.pool), Kind::Plain),
+    ("SLAVE", pointer!(Message.slave), Kind::Plain),
+    ("CREATED", pointer!(Message.created), Kind::Plain),
+    ("TEXT", pointer!(Message.text), Kind::Plain),
 ];
 
 impl MessageCommand {
@@ -37,15 +37,5 @@ impl MessageCommand {
         let request =
             Request::get(["messages"]).query("all", true).maybe("severity", severity).maybe("category", category);
         context.out.list(&context.client.connect()?.send(request).await?.json()?, &COLUMNS)
-    }
-}
-
-/// A message that stands alone. Some are worded for a table in which their pool or stack has a column.
-pub(super) fn line(message: &Value) -> String {
-    let field = |name: &str| cell(message.get(name), Kind::Plain);
-    let text = field("text");
-    match text.strip_prefix("This ").and_then(|rest| rest.split_once(' ')) {
-        Some((kind, rest)) => format!("{kind} {} {rest}", field(kind)),
-        None => text,
     }
 }

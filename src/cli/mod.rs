@@ -2,6 +2,7 @@
 //! code gives the result.
 
 mod agent;
+mod answer;
 mod ask;
 mod backup;
 mod bench;
@@ -46,11 +47,10 @@ mod user_group;
 #[cfg(test)]
 mod tests;
 
+use answer::Answer;
 use clap::{CommandFactory as _, Parser, Subcommand};
-
-pub use exit::{Exit, Failure};
-
 use connect::ClientOptions;
+pub use exit::{Exit, Failure};
 use print::{Format, Output};
 
 const EXAMPLES: &str = "\

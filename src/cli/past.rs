@@ -1,6 +1,6 @@
 //! `--at`: which commands can look back, and the status of a cluster as it was.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::cluster::ClusterCommand as Cluster;
 use super::group::GroupCommand as Group;
@@ -8,7 +8,7 @@ use super::journal::JournalCommand as Journal;
 use super::key::KeyCommand as Key;
 use super::license::LicenseCommand as License;
 use super::pool::PoolCommand as Pool;
-use super::print::{self, Field, Kind};
+use super::print::{self, Field, ITEMS, Kind};
 use super::role::RoleCommand as Role;
 use super::seat::SeatCommand as Seat;
 use super::settings::SettingsCommand as Settings;
@@ -17,26 +17,30 @@ use super::token::TokenCommand as Token;
 use super::usage::UsageCommand as Usage;
 use super::user::UserCommand as User;
 use super::user_group::UserGroupCommand as UserGroup;
-use super::{Command, Context, Failure, dispatch};
-use crate::client::Request;
+use super::{Answer, Command, Context, Failure, dispatch};
+use crate::client::{Request, types};
+use crate::fields::pointer;
 
 const CLUSTER: [Field; 7] = [
-    ("Cluster", "/name", Kind::Plain),
-    ("Id", "/cluster_id", Kind::Plain),
-    ("Record", "/applied_seq", Kind::Plain),
-    ("Digest", "/digest", Kind::Plain),
-    ("Time", "/time", Kind::Plain),
-    ("Day", "/day", Kind::Plain),
-    ("Active group", "/active_group", Kind::Plain),
+    ("Cluster", pointer!(Cluster.name), Kind::Plain),
+    ("Id", pointer!(Cluster.cluster_id), Kind::Plain),
+    ("Record", pointer!(Cluster.applied_seq), Kind::Plain),
+    ("Digest", pointer!(Cluster.digest), Kind::Plain),
+    ("Time", pointer!(Cluster.time), Kind::Plain),
+    ("Day", pointer!(Cluster.day), Kind::Plain),
+    ("Active group", pointer!(Cluster.active_group), Kind::Plain),
 ];
 const MEMBERS: [Field; 4] = [
-    ("ID", "/id", Kind::Plain),
-    ("NAME", "/name", Kind::Plain),
-    ("PEER", "/peer", Kind::Plain),
-    ("API", "/api", Kind::Plain),
+    ("ID", pointer!(Member.id), Kind::Plain),
+    ("NAME", pointer!(Member.name), Kind::Plain),
+    ("PEER", pointer!(Member.peer), Kind::Plain),
+    ("API", pointer!(Member.api), Kind::Plain),
 ];
-const STACKS: [Field; 3] =
-    [("STACK", "/id", Kind::Plain), ("USED", "/used_bytes", Kind::Bytes), ("QUOTA", "/quota_bytes", Kind::Bytes)];
+const STACKS: [Field; 3] = [
+    ("STACK", pointer!(Stack.id), Kind::Plain),
+    ("USED", pointer!(Stack.used_bytes), Kind::Bytes),
+    ("QUOTA", pointer!(Stack.quota_bytes), Kind::Bytes),
+];
 
 /// Refuses a command that would change something, or ignore `--at`.
 pub(super) fn check(command: &Command) -> Result<(), Failure> {
@@ -83,29 +87,23 @@ pub(super) async fn run(command: Command, context: &Context) -> Result<(), Failu
 async fn status(context: &Context) -> Result<(), Failure> {
     let client = context.client.connect()?;
     let cluster = client.send(stale("cluster")).await?.json()?;
-    let stacks = client.send(stale("stacks").query("all", true)).await?.json()?;
-    let notices = &client.send(stale("whoami")).await?.json()?["notices"];
-    let status = json!({"healthy": null, "cluster": cluster, "stacks": stacks["items"], "notices": notices});
+    let stacks = Answer::<types::Page<types::Stack>>::to(stale("stacks").query("all", true), &client).await?;
+    let notices = client.send(stale("whoami")).await?.read::<types::Identity>()?.notices;
+    let status = json!({"healthy": null, "cluster": cluster, "stacks": stacks.part(ITEMS), "notices": notices});
     context.out.either(&status, || {
-        let notices = items(notices).iter().map(|notice| format!("\n{}\n", print::cell(Some(notice), Kind::Plain)));
-        let stacks = print::table(items(&stacks["items"]), &STACKS);
-        format!("{}\n{stacks}{}", print::lines(&cluster, &CLUSTER), notices.collect::<String>())
+        let notices: String = notices.iter().map(|notice| format!("\n{}\n", print::plain(notice))).collect();
+        format!("{}\n{}{notices}", print::lines(&cluster, &CLUSTER), print::table(stacks.rows(ITEMS), &STACKS))
     })
 }
 
 async fn cluster(context: &Context) -> Result<(), Failure> {
-    let cluster = context.client.connect()?.send(stale("cluster")).await?.json()?;
-    let members = context.out.table(items(&cluster["members"]), &MEMBERS);
-    let head = if context.out.is_csv() { String::new() } else { print::lines(&cluster, &CLUSTER) + "\n" };
-    context.out.either(&cluster, || head + &members)
+    let cluster = Answer::<types::Cluster>::to(stale("cluster"), &context.client.connect()?).await?;
+    let members = context.out.table(cluster.rows(pointer!(Cluster.members)), &MEMBERS);
+    let head = if context.out.is_csv() { String::new() } else { print::lines(&cluster.json, &CLUSTER) + "\n" };
+    context.out.either(&cluster.json, || head + &members)
 }
 
 /// Like today's status, that of the past needs no quorum.
 fn stale(path: &str) -> Request {
     Request::get([path]).query("consistency", "stale")
-}
-
-/// The items of a JSON array.
-pub(super) fn items(list: &Value) -> &[Value] {
-    list.as_array().map(Vec::as_slice).unwrap_or_default()
 }

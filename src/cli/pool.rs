@@ -9,7 +9,9 @@ use super::replay::Replay;
 use super::search::Search;
 use super::{Context, Failure};
 use crate::client::Request;
-use crate::signing::quantity;
+use crate::client::types::Pool;
+use crate::fields::pointer;
+use crate::quantity;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -89,28 +91,28 @@ pub(super) enum PoolCommand {
 }
 
 const COLUMNS: [Field; 7] = [
-    ("NAME", "/name", Kind::Plain),
-    ("STACK", "/stack", Kind::Plain),
-    ("QUOTA", "/quota_bytes", Kind::Quota),
-    ("USED TODAY", "/used_bytes", Kind::Bytes),
-    ("WARNINGS", "/warning_count", Kind::Plain),
-    ("IN VIOLATION", "/in_violation", Kind::Plain),
-    ("SLAVES", "/slaves", Kind::Plain),
+    ("NAME", pointer!(Pool.name), Kind::Plain),
+    ("STACK", pointer!(Pool.stack), Kind::Plain),
+    ("QUOTA", pointer!(Pool.quota_bytes), Kind::Quota),
+    ("USED TODAY", pointer!(Pool.used_bytes), Kind::Bytes),
+    ("WARNINGS", pointer!(Pool.warning_count), Kind::Plain),
+    ("IN VIOLATION", pointer!(Pool.in_violation), Kind::Plain),
+    ("SLAVES", pointer!(Pool.slaves), Kind::Plain),
 ];
 
 const FIELDS: [Field; 12] = [
-    ("Name", "/name", Kind::Plain),
-    ("Stack", "/stack", Kind::Plain),
-    ("Description", "/description", Kind::Plain),
-    ("Quota a day", "/quota_bytes", Kind::Quota),
-    ("Effective quota", "/effective_quota_bytes", Kind::Bytes),
-    ("Used today", "/used_bytes", Kind::Bytes),
-    ("Warnings", "/warning_count", Kind::Plain),
-    ("In violation", "/in_violation", Kind::Plain),
-    ("Slaves", "/slaves", Kind::Plain),
-    ("Slaves that used it", "/slaves_used_bytes", Kind::Count),
-    ("Fixed", "/fixed", Kind::Plain),
-    ("Created", "/created", Kind::Plain),
+    ("Name", pointer!(Pool.name), Kind::Plain),
+    ("Stack", pointer!(Pool.stack), Kind::Plain),
+    ("Description", pointer!(Pool.description), Kind::Plain),
+    ("Quota a day", pointer!(Pool.quota_bytes), Kind::Quota),
+    ("Effective quota", pointer!(Pool.effective_quota_bytes), Kind::Bytes),
+    ("Used today", pointer!(Pool.used_bytes), Kind::Bytes),
+    ("Warnings", pointer!(Pool.warning_count), Kind::Plain),
+    ("In violation", pointer!(Pool.in_violation), Kind::Plain),
+    ("Slaves", pointer!(Pool.slaves), Kind::Plain),
+    ("Slaves that used it", pointer!(Pool.slaves_used_bytes), Kind::Count),
+    ("Fixed", pointer!(Pool.fixed), Kind::Plain),
+    ("Created", pointer!(Pool.created), Kind::Plain),
 ];
 
 impl PoolCommand {
@@ -119,7 +121,7 @@ impl PoolCommand {
         match self {
             PoolCommand::List { stack, search } => {
                 let request = Request::get(["pools"]).query("all", true).maybe("stack", stack);
-                context.out.list(&search.list(&client, request, &["name"]).await?, &COLUMNS)
+                context.out.list(&search.list(&client, request, |pool: &Pool| vec![&pool.name]).await?, &COLUMNS)
             }
             PoolCommand::Show { name } => {
                 context.out.one(&client.send(Request::get(["pools", &name])).await?.json()?, &FIELDS)

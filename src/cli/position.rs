@@ -5,11 +5,13 @@ use std::path::Path;
 use serde_json::json;
 
 use super::print::{self, Field, Kind};
-use super::report::PATIENCE;
-use super::{Context, Failure, blocking, files};
+use super::report::TIMEOUT;
+use super::{Answer, Context, Failure, blocking, files};
 use crate::audit::{Found, Position};
+use crate::client::types::{JournalChain, SignedPosition};
 use crate::client::{Client, Request};
 use crate::domain::name::{from_hex, hex};
+use crate::fields::name;
 use crate::node;
 
 /// Largest file that is read, in bytes: a certificate and a few lines.
@@ -24,15 +26,16 @@ const FIELDS: [Field; 5] = [
 ];
 
 pub(super) async fn print(context: &Context, client: &Client) -> Result<(), Failure> {
-    let signed = client.send(Request::get(["journal", "checkpoint"])).await?.json()?;
-    context.out.either(&signed, || signed["text"].as_str().unwrap_or_default().to_owned())
+    let signed = Answer::<SignedPosition>::to(Request::get(["journal", "checkpoint"]), client).await?;
+    context.out.either(&signed.json, || signed.text.clone())
 }
 
 /// Reads a signed position, as text or as the JSON around it, and checks its signature.
 pub(super) fn read(file: &Path, authority: &str) -> Result<Position, Failure> {
     let text = files::read_text(file, POSITION_BYTES)?;
     let json: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
-    Position::verify(json["text"].as_str().unwrap_or(&text), authority).map_err(|why| refused(file, why))
+    Position::verify(json[name!(SignedPosition.text)].as_str().unwrap_or(&text), authority)
+        .map_err(|why| refused(file, why))
 }
 
 /// The failure for a file that proves nothing. The reason may quote from it.
@@ -78,13 +81,13 @@ async fn in_files(data_dir: &Path, seq: u64) -> Result<Option<Found>, Failure> {
 }
 
 async fn in_cluster(context: &Context, position: &Position) -> Result<Option<Found>, Failure> {
-    let request = Request::get(["journal", "chain"]).query("seq", position.seq).waiting(PATIENCE);
-    let chain = context.client.connect()?.send(request).await?.json()?;
-    if chain["cluster_id"] != *position.cluster {
-        let id = print::cell(chain.get("cluster_id"), Kind::Plain);
+    let request = Request::get(["journal", "chain"]).query("seq", position.seq).waiting(TIMEOUT);
+    let chain: JournalChain = context.client.connect()?.send(request).await?.read()?;
+    if chain.cluster_id != *position.cluster {
+        let id = print::plain(&chain.cluster_id);
         context.out.say(&format!("this is cluster {id}: it was restored since, or another cluster signed"));
     }
-    let hash = |name: &str| chain[name].as_str().and_then(from_hex);
-    let audit = hash("audit").ok_or_else(|| Failure::failed("the node's answer has no head of the audit chain"))?;
-    Ok((chain["seq"] == position.seq).then(|| Found { audit, digest: hash("digest") }))
+    let audit =
+        from_hex(&chain.audit).ok_or_else(|| Failure::failed("the node's answer has no head of the audit chain"))?;
+    Ok((chain.seq == position.seq).then(|| Found { audit, digest: chain.digest.as_deref().and_then(from_hex) }))
 }

@@ -10,10 +10,11 @@ use serde_json::Value;
 use super::Failure;
 use super::csv::csv;
 use super::list::in_list;
+use crate::client::types::Page;
 use crate::domain::time::Moment;
+use crate::duration;
+use crate::quantity;
 use crate::signing::native::rfc3339;
-use crate::signing::quantity;
-use crate::span;
 
 /// How data is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -50,6 +51,12 @@ pub(super) enum Kind {
 /// A column or a line: its title, the JSON pointer of its value, and its type.
 pub(super) type Field = (&'static str, &'static str, Kind);
 
+/// Where a page has its items.
+pub(super) const ITEMS: &str = {
+    const _: usize = std::mem::offset_of!(Page<()>, items);
+    "/items"
+};
+
 /// How many hex digits of a hash are shown.
 const HASH_DIGITS: usize = 12;
 
@@ -79,6 +86,11 @@ impl Output {
         self.format == Format::Csv
     }
 
+    /// Whether data is written for programs.
+    pub(super) fn is_json(self) -> bool {
+        self.format == Format::Json
+    }
+
     /// Writes `value` as JSON, or `text` in the other formats.
     pub(super) fn either(self, value: &Value, text: impl FnOnce() -> String) -> Result<(), Failure> {
         match self.format {
@@ -102,7 +114,7 @@ impl Output {
 
     /// Writes a list: the whole response as JSON, or its `items` as a table.
     pub(super) fn list(self, response: &Value, columns: &[Field]) -> Result<(), Failure> {
-        let items = response.get("items").unwrap_or(response).as_array().map(Vec::as_slice).unwrap_or_default();
+        let items = response.pointer(ITEMS).and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
         self.either(response, || self.table(items, columns))
     }
 
@@ -169,7 +181,7 @@ pub(super) fn cell(value: Option<&Value>, kind: Kind) -> String {
         (Kind::Bytes | Kind::Quota, Value::Number(number)) => {
             number.as_u64().map_or_else(|| number.to_string(), quantity::human)
         }
-        (Kind::Span, Value::Number(number)) => number.as_u64().map_or_else(|| number.to_string(), span::span),
+        (Kind::Span, Value::Number(number)) => number.as_u64().map_or_else(|| number.to_string(), duration::format),
         (Kind::Micros, Value::Number(number)) => format!("{:.1} ms", number.as_f64().unwrap_or_default() / 1_000.0),
         (Kind::Short, Value::String(text)) => text.chars().take(HASH_DIGITS).collect(),
         (_, Value::Null) => "-".to_owned(),
@@ -187,6 +199,11 @@ pub(super) fn cell(value: Option<&Value>, kind: Kind) -> String {
     }
 }
 
+/// A typed value in a table's cell.
+pub(super) fn shown(value: impl serde::Serialize, kind: Kind) -> String {
+    cell(Some(&serde_json::json!(value)), kind)
+}
+
 /// A text without control characters: names come from other users and must not control the terminal.
 pub(super) fn plain(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect()
@@ -199,7 +216,7 @@ pub(super) fn moment(moment: Moment) -> String {
 
 /// Formats the time between two moments in whole seconds, minutes, hours or days.
 pub(super) fn duration_text(from: Moment, to: Moment) -> String {
-    span::rough_span(to.seconds().saturating_sub(from.seconds()))
+    duration::rough(to.seconds().saturating_sub(from.seconds()))
 }
 
 /// A progress bar on standard error. Hidden when that is no terminal, and for fewer than two steps.
@@ -228,8 +245,9 @@ fn is_interactive() -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use serde_json::json;
+
+    use super::*;
 
     #[test]
     fn a_table_has_heads_and_no_borders() {

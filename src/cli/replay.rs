@@ -4,29 +4,31 @@ use clap::Args;
 use serde_json::Value;
 
 use super::print::{self, Field, Kind};
-use super::report::PATIENCE;
-use super::{Context, Failure};
-use crate::client::{Client, Request};
-use crate::span;
+use super::report::TIMEOUT;
+use super::{Answer, Context, Failure};
+use crate::client::types::DryRunReplay;
+use crate::client::{Client, ClientError, Request};
+use crate::duration;
+use crate::fields::pointer;
 
 const DAY_MS: u64 = 86_400_000;
 
 const DAYS: [Field; 7] = [
-    ("DAY", "/day", Kind::Plain),
-    ("KIND", "/kind", Kind::Plain),
-    ("NAME", "/name", Kind::Plain),
-    ("USED", "/used_bytes", Kind::Bytes),
-    ("QUOTA", "/quota_bytes", Kind::Bytes),
-    ("WAS OVER", "/was_over", Kind::Plain),
-    ("WOULD BE OVER", "/over", Kind::Plain),
+    ("DAY", pointer!(ReplayedDay.day), Kind::Plain),
+    ("KIND", pointer!(ReplayedDay.kind), Kind::Plain),
+    ("NAME", pointer!(ReplayedDay.name), Kind::Plain),
+    ("USED", pointer!(ReplayedDay.used_bytes), Kind::Bytes),
+    ("QUOTA", pointer!(ReplayedDay.quota_bytes), Kind::Bytes),
+    ("WAS OVER", pointer!(ReplayedDay.was_over), Kind::Plain),
+    ("WOULD BE OVER", pointer!(ReplayedDay.over), Kind::Plain),
 ];
 
 const SEATS: [Field; 5] = [
-    ("TIME", "/time", Kind::Plain),
-    ("TYPE", "/type", Kind::Plain),
-    ("USER", "/user", Kind::Plain),
-    ("LACKING", "/lacking", Kind::Plain),
-    ("RECORD", "/record", Kind::Plain),
+    ("TIME", pointer!(ReplayedSeat.time), Kind::Plain),
+    ("TYPE", pointer!(ReplayedSeat.product), Kind::Plain),
+    ("USER", pointer!(ReplayedSeat.user), Kind::Plain),
+    ("LACKING", pointer!(ReplayedSeat.lacking), Kind::Plain),
+    ("RECORD", pointer!(ReplayedSeat.record), Kind::Plain),
 ];
 
 #[derive(Debug, Clone, Copy, Args)]
@@ -51,10 +53,13 @@ impl Replay {
     ) -> Result<(), Failure> {
         let Some(days) = self.replay else { return done(client.send(change).await?.json()?) };
         // A dry run has a path of its own, which a node that knows no replay cannot take for the change.
-        let request = change.query("replay", format!("{days}d")).waiting(PATIENCE);
-        let answer = client.with_dry_run().send(request).await?.json()?;
-        let too_old = || Failure::failed("this node cannot replay; nothing was changed").hint("upgrade it");
-        show(context, answer.get("replay").ok_or_else(too_old)?)
+        let request = change.query("replay", format!("{days}d")).waiting(TIMEOUT);
+        match Answer::to(request, &client.with_dry_run()).await {
+            Err(ClientError::Strange { .. }) => {
+                Err(Failure::failed("this node cannot replay; nothing was changed").hint("upgrade it"))
+            }
+            answer => show(context, &answer?),
+        }
     }
 
     /// The same for a change that has no answer to show.
@@ -73,24 +78,25 @@ impl Replay {
     }
 }
 
-fn show(context: &Context, replay: &Value) -> Result<(), Failure> {
-    let list = |name: &str| replay[name].as_array().map(Vec::as_slice).unwrap_or_default();
-    context.out.either(replay, || {
+fn show(context: &Context, answer: &Answer<DryRunReplay>) -> Result<(), Failure> {
+    let days = answer.rows(pointer!(DryRunReplay.replay, Replay.days));
+    let seats = answer.rows(pointer!(DryRunReplay.replay, Replay.seats));
+    context.out.either(answer.part(pointer!(DryRunReplay.replay)), || {
         if context.out.is_csv() {
-            return context.out.table(&[list("days"), list("seats")].concat(), &[&DAYS[..], &SEATS].concat());
+            return context.out.table(&[days, seats].concat(), &[&DAYS[..], &SEATS].concat());
         }
-        let tables = [(list("days"), &DAYS[..]), (list("seats"), &SEATS)].into_iter();
+        let tables = [(days, &DAYS[..]), (seats, &SEATS)].into_iter();
         tables.filter(|(rows, _)| !rows.is_empty()).map(|(rows, columns)| print::table(rows, columns) + "\n").collect()
     })?;
-    let text = |value: &Value| print::cell(Some(value), Kind::Plain);
-    list("notes").iter().for_each(|note| context.out.say(&text(note)));
-    context.out.say(&format!("Replayed {} to {}. Nothing was changed.", text(&replay["from"]), text(&replay["to"])));
+    let replay = &answer.replay;
+    replay.notes.iter().for_each(|note| context.out.say(&print::plain(note)));
+    context.out.say(&format!("Replayed {} to {}. Nothing was changed.", replay.from, replay.to));
     Ok(())
 }
 
 /// Whole days: `30d`, `4 weeks`, or a bare number.
 fn days(text: &str) -> Result<u64, String> {
-    let span = || span::duration(text).ok().map(span::millis).filter(|ms| ms.is_multiple_of(DAY_MS));
+    let span = || duration::parse(text).ok().map(duration::millis).filter(|ms| ms.is_multiple_of(DAY_MS));
     let days = text.trim().parse().ok().or_else(|| span().map(|ms| ms / DAY_MS));
     days.ok_or_else(|| "whole days are needed, such as 30d".to_owned())
 }

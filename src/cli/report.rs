@@ -19,7 +19,7 @@ use crate::codec::sha256::Hashing;
 use crate::domain::name::hex;
 
 /// How long a node may take to read all audit records, or to prepare a backup.
-pub(super) const PATIENCE: Duration = Duration::from_secs(600);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(600);
 
 const EXAMPLES: &str = "\
 Examples:
@@ -99,7 +99,7 @@ impl Make {
         let mut part = Part::create(&out, 0o644)?;
         let request = Request::get(["reports", "true-up"]).maybe("from", from).maybe("to", to);
         let request = person.iter().fold(request, |request, person| request.query("person", person));
-        let request = request.query("anonymous", anonymous).accept("application/x-tar").waiting(PATIENCE);
+        let request = request.query("anonymous", anonymous).accept("application/x-tar").waiting(TIMEOUT);
         let request = request.query("short_excerpt", short_excerpt);
         let client = context.client.connect()?;
         let spinner = print::spinner("reading the journal");

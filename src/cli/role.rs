@@ -7,6 +7,7 @@ use super::print::{Field, Kind};
 use super::{Context, Failure};
 use crate::client::Request;
 use crate::domain::account::user::Right;
+use crate::fields::pointer;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum RoleCommand {
@@ -34,8 +35,11 @@ pub(super) enum RoleCommand {
     },
 }
 
-const COLUMNS: [Field; 3] =
-    [("NAME", "/name", Kind::Plain), ("BUILT IN", "/builtin", Kind::Plain), ("RIGHTS", "/rights", Kind::Plain)];
+const COLUMNS: [Field; 3] = [
+    ("NAME", pointer!(Role.name), Kind::Plain),
+    ("BUILT IN", pointer!(Role.builtin), Kind::Plain),
+    ("RIGHTS", pointer!(Role.rights), Kind::Plain),
+];
 
 impl RoleCommand {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {

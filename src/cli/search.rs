@@ -1,9 +1,11 @@
 //! `--search` of the long lists.
 
 use clap::Args;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::Failure;
+use super::{Answer, Failure};
+use crate::client::types::Page;
 use crate::client::{Client, Request};
 use crate::projection::select;
 
@@ -15,13 +17,18 @@ pub(super) struct Search {
 }
 
 impl Search {
-    /// Requests a list whose `fields` are searched. A node of the first release ignores the search, which shows there.
-    pub(super) async fn list(self, client: &Client, request: Request, fields: &[&str]) -> Result<Value, Failure> {
-        let list = client.send(request.maybe("search", self.search.as_ref())).await?.json()?;
+    /// Requests a list. `names` gives what is searched of an item: a node of the first release ignores the search, which
+    /// shows there.
+    pub(super) async fn list<T: DeserializeOwned>(
+        self,
+        client: &Client,
+        request: Request,
+        names: fn(&T) -> Vec<&str>,
+    ) -> Result<Value, Failure> {
+        let list = Answer::<Page<T>>::to(request.maybe("search", self.search.as_ref()), client).await?;
         let part = select::Search::new(&self.search.unwrap_or_default());
-        let fits = |item: &Value| fields.iter().any(|field| part.is_in(item[field].as_str().unwrap_or_default()));
-        if list["items"].as_array().into_iter().flatten().all(fits) {
-            Ok(list)
+        if list.items.iter().all(|item| names(item).into_iter().any(|name| part.is_in(name))) {
+            Ok(list.json)
         } else {
             Err(Failure::refused("this node's version cannot search").hint("ask a newer node, or leave out --search"))
         }

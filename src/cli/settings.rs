@@ -9,8 +9,9 @@ use super::print::{Field, Kind};
 use super::{Context, Failure};
 use crate::client::Request;
 use crate::domain::cluster::policy::{Choice, Policy};
-use crate::signing::quantity;
-use crate::span;
+use crate::duration;
+use crate::fields::pointer;
+use crate::quantity;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum SettingsCommand {
@@ -32,10 +33,10 @@ pub(super) struct Set {
     #[arg(long, value_name = "BYTES", value_parser = quantity::bytes)]
     retention_bytes: Option<u64>,
     /// How often a slave should report
-    #[arg(long, value_name = "TIME", value_parser = span::duration)]
+    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     report_interval: Option<Duration>,
     /// How long after its last report a slave counts as silent
-    #[arg(long, value_name = "TIME", value_parser = span::duration)]
+    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     silent_after: Option<Duration>,
     /// Most different rows in a report; beyond that, host and source are dropped from its rows
     #[arg(long, value_name = "ROWS")]
@@ -44,10 +45,10 @@ pub(super) struct Set {
     #[arg(long, value_name = "N")]
     lockout_failures: Option<u32>,
     /// How long a lock-out lasts
-    #[arg(long, value_name = "TIME", value_parser = span::duration)]
+    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     lockout: Option<Duration>,
     /// How long a login's token is valid
-    #[arg(long, value_name = "TIME", value_parser = span::duration)]
+    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     session: Option<Duration>,
     /// Time between two backups, such as 6h, by nodes with a backup_folder; 0 ends them
     #[arg(long, value_name = "TIME", value_parser = interval)]
@@ -61,20 +62,20 @@ pub(super) struct Set {
 }
 
 const FIELDS: [Field; 14] = [
-    ("Zone", "/zone", Kind::Plain),
-    ("Open day ends", "/day_ends", Kind::Plain),
-    ("Retention in days", "/retention_days", Kind::Plain),
-    ("Retention in bytes", "/retention_bytes", Kind::Bytes),
-    ("Report interval", "/report_interval_ms", Kind::Span),
-    ("Silent after", "/silent_after_ms", Kind::Span),
-    ("Squash threshold", "/squash_threshold", Kind::Plain),
-    ("Lock-out after failures", "/lockout_failures", Kind::Plain),
-    ("Lock-out", "/lockout_ms", Kind::Span),
-    ("Session", "/session_ms", Kind::Span),
-    ("Backup every", "/backup_every_ms", Kind::Span),
-    ("Backups kept", "/backup_keep", Kind::Plain),
-    ("Elastic signed basic", "/policies/elastic_signed_basic", Kind::Plain),
-    ("Nuix workers beyond free", "/policies/nuix_workers_beyond_free", Kind::Plain),
+    ("Zone", pointer!(Settings.zone), Kind::Plain),
+    ("Open day ends", pointer!(Settings.day_ends), Kind::Plain),
+    ("Retention in days", pointer!(Settings.retention_days), Kind::Plain),
+    ("Retention in bytes", pointer!(Settings.retention_bytes), Kind::Bytes),
+    ("Report interval", pointer!(Settings.report_interval_ms), Kind::Span),
+    ("Silent after", pointer!(Settings.silent_after_ms), Kind::Span),
+    ("Squash threshold", pointer!(Settings.squash_threshold), Kind::Plain),
+    ("Lock-out after failures", pointer!(Settings.lockout_failures), Kind::Plain),
+    ("Lock-out", pointer!(Settings.lockout_ms), Kind::Span),
+    ("Session", pointer!(Settings.session_ms), Kind::Span),
+    ("Backup every", pointer!(Settings.backup_every_ms), Kind::Span),
+    ("Backups kept", pointer!(Settings.backup_keep), Kind::Plain),
+    ("Elastic signed basic", pointer!(Settings.policies; "elastic_signed_basic"), Kind::Plain),
+    ("Nuix workers beyond free", pointer!(Settings.policies; "nuix_workers_beyond_free"), Kind::Plain),
 ];
 
 impl SettingsCommand {
@@ -106,7 +107,7 @@ impl Set {
     }
 
     fn body(self) -> Map<String, Value> {
-        let ms = |span: Option<Duration>| span.map(|span| Value::from(span::millis(span)));
+        let ms = |span: Option<Duration>| span.map(|span| Value::from(duration::millis(span)));
         let given = [
             ("zone", self.zone.map(Value::from)),
             ("retention_days", self.retention_days.map(Value::from)),
@@ -125,8 +126,8 @@ impl Set {
 }
 
 /// A duration, or 0.
-fn interval(text: &str) -> Result<Duration, String> {
-    if text.trim() == "0" { Ok(Duration::ZERO) } else { span::duration(text) }
+fn interval(text: &str) -> Result<Duration, duration::DurationError> {
+    if text.trim() == "0" { Ok(Duration::ZERO) } else { duration::parse(text) }
 }
 
 /// Parses `NAME=CHOICE`, with a known policy and one of its choices.

@@ -3,16 +3,15 @@
 use std::time::Duration;
 
 use clap::Subcommand;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::print::{Field, Kind};
 use super::search::Search;
 use super::{Context, Exit, Failure, now};
+use crate::client::types::Slave;
 use crate::client::{Client, Request};
-use crate::span;
-
-/// How many slaves are read at a time: the list of all may be too large for one response.
-const PAGE: usize = 1_000;
+use crate::duration;
+use crate::fields::pointer;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum SlaveCommand {
@@ -48,7 +47,7 @@ pub(super) enum SlaveCommand {
         #[arg(required_unless_present = "silent_for")]
         guid: Option<String>,
         /// All slaves that have not reported for this long, such as 7d
-        #[arg(long, value_name = "TIME", value_parser = span::duration, conflicts_with = "guid")]
+        #[arg(long, value_name = "TIME", value_parser = duration::parse, conflicts_with = "guid")]
         silent_for: Option<Duration>,
         /// Do not ask for confirmation
         #[arg(short, long, requires = "silent_for")]
@@ -57,28 +56,28 @@ pub(super) enum SlaveCommand {
 }
 
 const COLUMNS: [Field; 7] = [
-    ("GUID", "/slave", Kind::Plain),
-    ("LABEL", "/label", Kind::Plain),
-    ("POOL", "/pool", Kind::Plain),
-    ("USED TODAY", "/used_bytes", Kind::Bytes),
-    ("WARNINGS", "/warning_count", Kind::Plain),
-    ("SILENT", "/silent", Kind::Plain),
-    ("LAST REPORT", "/last_report", Kind::Plain),
+    ("GUID", pointer!(Slave.slave), Kind::Plain),
+    ("LABEL", pointer!(Slave.label), Kind::Plain),
+    ("POOL", pointer!(Slave.pool), Kind::Plain),
+    ("USED TODAY", pointer!(Slave.used_bytes), Kind::Bytes),
+    ("WARNINGS", pointer!(Slave.warning_count), Kind::Plain),
+    ("SILENT", pointer!(Slave.silent), Kind::Plain),
+    ("LAST REPORT", pointer!(Slave.last_report), Kind::Plain),
 ];
 
 const FIELDS: [Field; 12] = [
-    ("GUID", "/slave", Kind::Plain),
-    ("Label", "/label", Kind::Plain),
-    ("Pools", "/pools", Kind::Plain),
-    ("Counted in", "/pool", Kind::Plain),
-    ("Used today", "/used_bytes", Kind::Bytes),
-    ("Not allowed", "/disallowed_bytes", Kind::Bytes),
-    ("Warnings", "/warning_count", Kind::Plain),
-    ("In violation", "/in_violation", Kind::Plain),
-    ("Silent", "/silent", Kind::Plain),
-    ("First report", "/first_report", Kind::Plain),
-    ("Last report", "/last_report", Kind::Plain),
-    ("Levels", "/levels", Kind::Plain),
+    ("GUID", pointer!(Slave.slave), Kind::Plain),
+    ("Label", pointer!(Slave.label), Kind::Plain),
+    ("Pools", pointer!(Slave.pools), Kind::Plain),
+    ("Counted in", pointer!(Slave.pool), Kind::Plain),
+    ("Used today", pointer!(Slave.used_bytes), Kind::Bytes),
+    ("Not allowed", pointer!(Slave.disallowed_bytes), Kind::Bytes),
+    ("Warnings", pointer!(Slave.warning_count), Kind::Plain),
+    ("In violation", pointer!(Slave.in_violation), Kind::Plain),
+    ("Silent", pointer!(Slave.silent), Kind::Plain),
+    ("First report", pointer!(Slave.first_report), Kind::Plain),
+    ("Last report", pointer!(Slave.last_report), Kind::Plain),
+    ("Levels", pointer!(Slave.levels), Kind::Plain),
 ];
 
 impl SlaveCommand {
@@ -91,7 +90,10 @@ impl SlaveCommand {
                     Some(limit) => request.query("limit", limit),
                     None => request.query("all", true),
                 };
-                context.out.list(&search.list(&client, request, &["slave", "label"]).await?, &COLUMNS)
+                context.out.list(
+                    &search.list(&client, request, |slave: &Slave| vec![&slave.slave, &slave.label]).await?,
+                    &COLUMNS,
+                )
             }
             SlaveCommand::Show { guid } => {
                 context.out.one(&client.send(Request::get(["slaves", &guid])).await?.json()?, &FIELDS)
@@ -116,59 +118,26 @@ async fn forget(context: &Context, client: &Client, guid: &str) -> Result<(), Fa
 
 /// Forgets all slaves that have not reported for `span`.
 async fn forget_silent(context: &Context, client: &Client, span: Duration, yes: bool) -> Result<(), Failure> {
-    let since_ms = now().0.saturating_sub(span::millis(span));
-    let (mut silent, mut after) = (Vec::new(), None);
-    loop {
-        let page: Value =
-            client.send(Request::get(["slaves"]).query("limit", PAGE).maybe("after", after)).await?.json()?;
-        silent.extend(silent_for(&page, since_ms).into_iter().map(str::to_owned));
-        let Some(next) = page["next"].as_str() else { break };
-        after = Some(next.to_owned());
-    }
+    let since_ms = now().0.saturating_sub(duration::millis(span));
+    let mut silent = client.slaves().await?;
+    silent.retain(|slave| slave.last_report.millis() < since_ms);
     if silent.is_empty() {
         context.out.say("no slave has been silent for so long");
         return Ok(());
     }
-    let question =
-        format!("forget {} slaves that have not reported for {}?", silent.len(), span::span(span::millis(span)));
+    let question = format!(
+        "forget {} slaves that have not reported for {}?",
+        silent.len(),
+        duration::format(duration::millis(span))
+    );
     context.client.confirm(&question, yes)?;
     let mut refused = None;
-    for guid in &silent {
-        match forget(context, client, guid).await {
+    for slave in &silent {
+        match forget(context, client, &slave.slave).await {
             // it reported today, so that it stays; the others may still go
             Err(failure) if matches!(failure.exit, Exit::Refused | Exit::NotFound) => refused = Some(failure),
             other => other?,
         }
     }
     refused.map_or(Ok(()), Err)
-}
-
-/// The GUIDs of the slaves whose last report is older than this moment.
-fn silent_for(slaves: &Value, since_ms: u64) -> Vec<&str> {
-    let is_silent = |slave: &&Value| {
-        let last = slave["last_report"].as_str().and_then(|time| chrono::DateTime::parse_from_rfc3339(time).ok());
-        last.is_some_and(|last| u64::try_from(last.timestamp_millis()).is_ok_and(|last| last < since_ms))
-    };
-    slaves["items"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter(is_silent)
-        .filter_map(|slave| slave["slave"].as_str())
-        .collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_slaves_that_were_silent_for_so_long_are_forgotten() {
-        let slave = |id: &str, last: &str| json!({"slave": id, "last_report": last});
-        let slaves = json!({"items": [
-            slave("old", "1970-01-01T00:00:01.000Z"), slave("new", "1970-01-01T00:00:05.000Z"), slave("odd", "never"),
-        ]});
-        assert_eq!(silent_for(&slaves, 5_000), ["old"]);
-        assert_eq!(silent_for(&slaves, 5_001), ["old", "new"]);
-    }
 }

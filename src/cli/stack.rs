@@ -5,6 +5,7 @@ use clap::Subcommand;
 use super::print::{Field, Kind};
 use super::{Context, Failure};
 use crate::client::Request;
+use crate::fields::pointer;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum StackCommand {
@@ -19,28 +20,28 @@ pub(super) enum StackCommand {
 }
 
 const COLUMNS: [Field; 6] = [
-    ("ID", "/id", Kind::Plain),
-    ("GROUP", "/group", Kind::Plain),
-    ("ACTIVE", "/active", Kind::Plain),
-    ("QUOTA", "/quota_bytes", Kind::Bytes),
-    ("USED TODAY", "/used_bytes", Kind::Bytes),
-    ("POOLS", "/pools", Kind::Plain),
+    ("ID", pointer!(Stack.id), Kind::Plain),
+    ("GROUP", pointer!(Stack.group), Kind::Plain),
+    ("ACTIVE", pointer!(Stack.active), Kind::Plain),
+    ("QUOTA", pointer!(Stack.quota_bytes), Kind::Bytes),
+    ("USED TODAY", pointer!(Stack.used_bytes), Kind::Bytes),
+    ("POOLS", pointer!(Stack.pools), Kind::Plain),
 ];
 
 const FIELDS: [Field; 13] = [
-    ("Id", "/id", Kind::Plain),
-    ("Label", "/label", Kind::Plain),
-    ("Kind", "/kind", Kind::Plain),
-    ("Group", "/group", Kind::Plain),
-    ("Active", "/active", Kind::Plain),
-    ("Quota a day", "/quota_bytes", Kind::Bytes),
-    ("Used today", "/used_bytes", Kind::Bytes),
-    ("Max violations", "/max_violations", Kind::Plain),
-    ("Window in days", "/window_days", Kind::Plain),
-    ("Features", "/features", Kind::Plain),
-    ("Sourcetypes", "/sourcetypes", Kind::Plain),
-    ("Pools", "/pools", Kind::Plain),
-    ("Licenses", "/licenses", Kind::Plain),
+    ("Id", pointer!(Stack.id), Kind::Plain),
+    ("Label", pointer!(Stack.label), Kind::Plain),
+    ("Kind", pointer!(Stack.kind), Kind::Plain),
+    ("Group", pointer!(Stack.group), Kind::Plain),
+    ("Active", pointer!(Stack.active), Kind::Plain),
+    ("Quota a day", pointer!(Stack.quota_bytes), Kind::Bytes),
+    ("Used today", pointer!(Stack.used_bytes), Kind::Bytes),
+    ("Max violations", pointer!(Stack.max_violations), Kind::Plain),
+    ("Window in days", pointer!(Stack.window_days), Kind::Plain),
+    ("Features", pointer!(Stack.features), Kind::Plain),
+    ("Sourcetypes", pointer!(Stack.sourcetypes), Kind::Plain),
+    ("Pools", pointer!(Stack.pools), Kind::Plain),
+    ("Licenses", pointer!(Stack.licenses), Kind::Plain),
 ];
 
 impl StackCommand {

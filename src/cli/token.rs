@@ -7,9 +7,12 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 
 use super::print::{Field, Kind};
-use super::{Context, Failure, files};
+use super::{Answer, Context, Failure, files};
 use crate::client::Request;
-use crate::span;
+use crate::client::types::TokenAnswer;
+use crate::duration;
+use crate::fields::name;
+use crate::fields::pointer;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -44,7 +47,7 @@ pub(super) struct Create {
     #[arg(long, default_value = "")]
     label: String,
     /// How long it is valid, such as 12h or 90d
-    #[arg(long, value_name = "TIME", value_parser = span::duration)]
+    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     ttl: Option<Duration>,
     /// Whose it is [default: yours]
     #[arg(long = "of", value_name = "NAME")]
@@ -55,12 +58,12 @@ pub(super) struct Create {
 }
 
 const COLUMNS: [Field; 6] = [
-    ("ID", "/id", Kind::Plain),
-    ("USER", "/user", Kind::Plain),
-    ("KIND", "/kind", Kind::Plain),
-    ("LABEL", "/label", Kind::Plain),
-    ("CREATED", "/created", Kind::Plain),
-    ("EXPIRES", "/expires", Kind::Plain),
+    ("ID", pointer!(Token.id), Kind::Plain),
+    ("USER", pointer!(Token.user), Kind::Plain),
+    ("KIND", pointer!(Token.kind), Kind::Plain),
+    ("LABEL", pointer!(Token.label), Kind::Plain),
+    ("CREATED", pointer!(Token.created), Kind::Plain),
+    ("EXPIRES", pointer!(Token.expires), Kind::Plain),
 ];
 
 impl TokenCommand {
@@ -84,17 +87,15 @@ impl TokenCommand {
 impl Create {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let Create { label, ttl, owner, out } = self;
-        let body = json!({ "label": label, "ttl_ms": ttl.map(span::millis), "user": owner });
-        let mut token_info = context.client.connect()?.send(Request::post(["tokens"]).json(&body)).await?.json()?;
-        let token = token_info["token"].as_str().unwrap_or_default().to_owned();
-        context.out.say(&format!("token {}; it is shown only once", token_info["id"]));
-        let Some(path) = out else { return context.out.either(&token_info, || format!("{token}\n")) };
+        let body = json!({ "label": label, "ttl_ms": ttl.map(duration::millis), "user": owner });
+        let request = Request::post(["tokens"]).json(&body);
+        let made = Answer::<TokenAnswer>::to(request, &context.client.connect()?).await?;
+        let line = format!("{}\n", made.token);
+        context.out.say(&format!("token {}; it is shown only once", made.facts.id));
+        let Some(path) = out else { return context.out.either(&made.json, || line) };
         if !context.client.is_dry_run() {
-            files::write_new(&path, format!("{token}\n").as_bytes(), true)?;
+            files::write_new(&path, line.as_bytes(), true)?;
         }
-        if let Some(members) = token_info.as_object_mut() {
-            members.remove("token");
-        }
-        context.out.one(&token_info, &COLUMNS)
+        context.out.one(&made.without(name!(TokenAnswer.token)), &COLUMNS)
     }
 }

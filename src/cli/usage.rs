@@ -4,12 +4,15 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
 use serde::Deserialize as _;
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::print::{self, Field, Kind};
-use super::{Context, Failure, csv, files};
+use super::print::{self, Field, Kind, shown};
+use super::{Answer, Context, Failure, csv, files};
+use crate::client::types::{Date, UsageChanges, UsageDay, UsageHistory, UsageHours};
 use crate::client::{Report, Request, Row};
-use crate::signing::quantity;
+use crate::fields::name;
+use crate::fields::pointer;
+use crate::quantity;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -122,12 +125,13 @@ const RESULT: [Field; 5] = [
     ("REASON", "/reason", Kind::Plain),
 ];
 
-const HOUR: [Field; 2] = [("START", "/start", Kind::Plain), ("USED", "/bytes", Kind::Bytes)];
+const HOUR: [Field; 2] =
+    [("START", pointer!(UsageHour.start), Kind::Plain), ("USED", pointer!(UsageHour.bytes), Kind::Bytes)];
 
 const CHANGE: [Field; 3] = [
-    ("NAME", "/name", Kind::Plain),
-    ("A WEEK BEFORE", "/before_bytes", Kind::Bytes),
-    ("USED", "/used_bytes", Kind::Bytes),
+    ("NAME", pointer!(UsageChange.name), Kind::Plain),
+    ("A WEEK BEFORE", pointer!(UsageChange.before_bytes), Kind::Bytes),
+    ("USED", pointer!(UsageChange.used_bytes), Kind::Bytes),
 ];
 
 impl UsageCommand {
@@ -137,25 +141,29 @@ impl UsageCommand {
             UsageCommand::History { from, to, by } => {
                 let request =
                     Request::get(["usage", "days"]).maybe("from", from.as_ref()).maybe("to", to).maybe("by", by.name());
-                let history = context.client.connect()?.send(request).await?.json()?;
-                if from.is_some() {
-                    say_if_not_kept(&history, "from");
-                }
-                context.out.either(&history, || {
-                    if context.out.is_csv() { csv::csv(&day_rows(&history), &DAY) } else { history_table(&history) }
+                let history = Answer::<UsageHistory>::to(request, &context.client.connect()?).await?;
+                say_if_not_kept(history.from, history.kept_from.filter(|_| from.is_some()));
+                context.out.either(&history.json, || {
+                    if context.out.is_csv() {
+                        csv::csv(&day_rows(&history.days), &DAY)
+                    } else {
+                        history_table(&history)
+                    }
                 })
             }
             UsageCommand::Hours => {
-                let hours = context.client.connect()?.send(Request::get(["usage", "hours"])).await?.json()?;
-                context.out.either(&hours, || context.out.table(rows(&hours["hours"]), &HOUR))
+                let hours =
+                    Answer::<UsageHours>::to(Request::get(["usage", "hours"]), &context.client.connect()?).await?;
+                context.out.either(&hours.json, || context.out.table(hours.rows(pointer!(UsageHours.hours)), &HOUR))
             }
             UsageCommand::Changes { day, by, limit } => {
                 let request = Request::get(["usage", "changes"]).maybe("day", day).maybe("by", by.name());
-                let changes = context.client.connect()?.send(request.query("limit", limit)).await?.json()?;
-                let [day, against] = ["day", "against"].map(|field| print::cell(changes.get(field), Kind::Plain));
-                context.out.say(&format!("{day} against {against}"));
-                say_if_not_kept(&changes, "against");
-                context.out.either(&changes, || context.out.table(rows(&changes["rows"]), &CHANGE))
+                let changes =
+                    Answer::<UsageChanges>::to(request.query("limit", limit), &context.client.connect()?).await?;
+                context.out.say(&format!("{} against {}", changes.day, changes.against));
+                say_if_not_kept(changes.against, Some(changes.kept_from));
+                let rows = changes.rows(pointer!(UsageChanges.rows));
+                context.out.either(&changes.json, || context.out.table(rows, &CHANGE))
             }
         }
     }
@@ -167,13 +175,9 @@ impl Dimension {
     }
 }
 
-fn rows(list: &Value) -> &[Value] {
-    list.as_array().map(Vec::as_slice).unwrap_or_default()
-}
-
-/// Says so if the day in this field of an answer is earlier than what the cluster keeps.
-fn say_if_not_kept(answer: &Value, field: &str) {
-    if let Some(first) = answer["kept_from"].as_str().filter(|first| answer[field].as_str() < Some(first)) {
+/// Says so if a day is earlier than what the cluster keeps.
+fn say_if_not_kept(day: Date, kept_from: Option<Date>) {
+    if let Some(first) = kept_from.filter(|first| day < *first) {
         print::say(&format!("this usage is known from {first} on"));
     }
 }
@@ -197,11 +201,9 @@ impl ReportArgs {
         bar.finish_and_clear();
         let refused = results.iter().filter(|result| !result.is_counted()).count();
         let count = results.len();
-        let output = serde_json::json!({ "results": results, "next_report_in_ms": next });
-        context.out.either(&output, || {
-            let rows = output["results"].as_array().map(Vec::as_slice).unwrap_or_default();
-            context.out.table(rows, &RESULT)
-        })?;
+        let output = json!({ "results": results, "next_report_in_ms": next });
+        let rows: Vec<Value> = results.iter().map(|result| json!(result)).collect();
+        context.out.either(&output, || context.out.table(&rows, &RESULT))?;
         if refused > 0 {
             return Err(Failure::refused(format!("{refused} of {count} reports were refused")));
         }
@@ -251,22 +253,21 @@ fn parse(text: &str) -> Result<Vec<Report>, String> {
 }
 
 const DAY: [Field; 6] = [
-    ("DAY", "/day", Kind::Plain),
-    ("NAME", "/name", Kind::Plain),
-    ("USED", "/used_bytes", Kind::Bytes),
-    ("QUOTA", "/quota_bytes", Kind::Bytes),
-    ("OVER", "/over", Kind::Plain),
-    ("CLOSED", "/closed", Kind::Plain),
+    ("DAY", pointer!(UsageDay.day), Kind::Plain),
+    ("NAME", pointer!(UsageRow.name), Kind::Plain),
+    ("USED", pointer!(UsageRow.used_bytes), Kind::Bytes),
+    ("QUOTA", pointer!(UsageRow.quota_bytes), Kind::Bytes),
+    ("OVER", pointer!(UsageRow.over), Kind::Plain),
+    ("CLOSED", pointer!(UsageDay.closed), Kind::Plain),
 ];
 
 /// The rows of all days, each with its day. Totals are left out, so that a spreadsheet does not count bytes twice.
-fn day_rows(history: &Value) -> Vec<Value> {
-    let days = history["days"].as_array().into_iter().flatten();
-    let rows = days.flat_map(|day| {
-        day["rows"].as_array().into_iter().flatten().map(|row| {
-            let mut row = row.clone();
-            row["day"] = day["day"].clone();
-            row["closed"] = day["closed"].clone();
+fn day_rows(days: &[UsageDay]) -> Vec<Value> {
+    let rows = days.iter().flat_map(|day| {
+        day.rows.iter().map(|row| {
+            let mut row = json!(row);
+            row[name!(UsageDay.day)] = json!(day.day);
+            row[name!(UsageDay.closed)] = json!(day.closed);
             row
         })
     });
@@ -274,30 +275,22 @@ fn day_rows(history: &Value) -> Vec<Value> {
 }
 
 /// A table with a line for each day and name.
-fn history_table(history: &Value) -> String {
+fn history_table(history: &UsageHistory) -> String {
     let mut rows = Vec::new();
-    for day in history["days"].as_array().map(Vec::as_slice).unwrap_or_default() {
-        let date = print::cell(day.get("day"), Kind::Plain);
-        let total = print::cell(day.get("bytes"), Kind::Bytes);
-        rows.push(vec![
-            date.clone(),
-            "(all)".to_owned(),
-            total,
-            String::new(),
-            print::cell(day.get("closed"), Kind::Plain),
-        ]);
-        for row in day["rows"].as_array().map(Vec::as_slice).unwrap_or_default() {
-            rows.push(vec![
-                date.clone(),
-                print::cell(row.get("name"), Kind::Plain),
-                print::cell(row.get("used_bytes"), Kind::Bytes),
-                print::cell(row.get("quota_bytes"), Kind::Bytes),
-                print::cell(row.get("over"), Kind::Plain),
-            ]);
-        }
+    for day in &history.days {
+        let (total, closed) = (shown(day.bytes, Kind::Bytes), shown(day.closed, Kind::Plain));
+        rows.push(vec![day.day.to_string(), "(all)".to_owned(), total, String::new(), closed]);
+        rows.extend(day.rows.iter().map(|row| {
+            vec![
+                day.day.to_string(),
+                shown(&row.name, Kind::Plain),
+                shown(row.used_bytes, Kind::Bytes),
+                shown(row.quota_bytes, Kind::Bytes),
+                shown(row.over, Kind::Plain),
+            ]
+        }));
     }
-    let name = history["by"].as_str().unwrap_or("name").to_uppercase();
-    print::grid(&["DAY", &name, "USED", "QUOTA", "CLOSED/OVER"], rows, &[2, 3])
+    print::grid(&["DAY", &history.by.to_uppercase(), "USED", "QUOTA", "CLOSED/OVER"], rows, &[2, 3])
 }
 
 #[cfg(test)]

@@ -7,10 +7,12 @@ use clap::Subcommand;
 use serde_json::{Map, Value, json};
 
 use super::list::{self, Names};
-use super::print::{Field, Kind, cell, grid, lines};
+use super::print::{Field, Kind, grid, lines, shown};
 use super::search::Search;
-use super::{Context, Failure, ask};
+use super::{Answer, Context, Failure, ask};
 use crate::client::Request;
+use crate::client::types::{KnownRight, LockOut, Page, Rights, User};
+use crate::fields::pointer;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -99,22 +101,22 @@ pub(super) enum UserCommand {
 }
 
 const COLUMNS: [Field; 6] = [
-    ("NAME", "/name", Kind::Plain),
-    ("ROLES", "/roles", Kind::Plain),
-    ("GROUPS", "/groups", Kind::Plain),
-    ("DISABLED", "/disabled", Kind::Plain),
-    ("SLAVE", "/slave", Kind::Plain),
-    ("CREATED", "/created", Kind::Plain),
+    ("NAME", pointer!(User.name), Kind::Plain),
+    ("ROLES", pointer!(User.roles), Kind::Plain),
+    ("GROUPS", pointer!(User.groups), Kind::Plain),
+    ("DISABLED", pointer!(User.disabled), Kind::Plain),
+    ("SLAVE", pointer!(User.slave), Kind::Plain),
+    ("CREATED", pointer!(User.created), Kind::Plain),
 ];
 
 const WHOAMI: [Field; 7] = [
-    ("Name", "/username", Kind::Plain),
-    ("Signed in by", "/credential", Kind::Plain),
-    ("Roles", "/roles", Kind::Plain),
-    ("Groups", "/groups", Kind::Plain),
-    ("Rights", "/rights", Kind::Plain),
-    ("Slave", "/slave", Kind::Plain),
-    ("Notices", "/notices", Kind::Plain),
+    ("Name", pointer!(Identity.username), Kind::Plain),
+    ("Signed in by", pointer!(Identity.credential), Kind::Plain),
+    ("Roles", pointer!(Identity.roles), Kind::Plain),
+    ("Groups", pointer!(Identity.groups), Kind::Plain),
+    ("Rights", pointer!(Identity.rights), Kind::Plain),
+    ("Slave", pointer!(Identity.slave), Kind::Plain),
+    ("Notices", pointer!(Identity.notices), Kind::Plain),
 ];
 
 impl UserCommand {
@@ -122,15 +124,20 @@ impl UserCommand {
         let client = context.client.connect()?;
         let out = context.out;
         match self {
-            UserCommand::List { search } => {
-                out.list(&search.list(&client, Request::get(["users"]).query("all", true), &["name"]).await?, &COLUMNS)
-            }
+            UserCommand::List { search } => out.list(
+                &search
+                    .list(&client, Request::get(["users"]).query("all", true), |user: &User| vec![&user.name])
+                    .await?,
+                &COLUMNS,
+            ),
             UserCommand::Show { name } => {
-                let user = client.send(Request::get(["users", &name])).await?.json()?;
+                let user = Answer::<User>::to(Request::get(["users", &name]), &client).await?;
                 if out.is_csv() {
-                    return out.one(&user, &COLUMNS);
+                    return out.one(&user.json, &COLUMNS);
                 }
-                out.either(&user, || lines(&user, &COLUMNS) + &lock_outs(&user))
+                out.either(&user.json, || {
+                    lines(&user.json, &COLUMNS) + &user.lock_outs.iter().map(lock_out).collect::<String>()
+                })
             }
             UserCommand::Create { name, roles, slave, new_password_file } => {
                 let password = ask::new_secret(new_password_file.as_deref(), "password", "--new-password-file FILE")?;
@@ -172,51 +179,42 @@ impl UserCommand {
                 Ok(())
             }
             UserCommand::Rights { name: None } => {
-                let reply = client.send(Request::get(["rights"])).await?.json()?;
-                out.either(&reply, || rights_table(&reply))
+                let reply = Answer::<Page<KnownRight>>::to(Request::get(["rights"]), &client).await?;
+                out.either(&reply.json, || rights_table(&reply.items))
             }
             UserCommand::Rights { name: Some(name) } => {
-                let reply = client.send(Request::get(["users", &name, "rights"])).await?.json()?;
-                out.either(&reply, || rights(&reply))
+                let reply = Answer::<Rights>::to(Request::get(["users", &name, "rights"]), &client).await?;
+                out.either(&reply.json, || rights(&reply))
             }
             UserCommand::Whoami => out.one(&client.send(Request::get(["whoami"])).await?.json()?, &WHOAMI),
         }
     }
 }
 
-/// From where a user is locked out, one address per line.
-fn lock_outs(user: &Value) -> String {
-    let text = |lock: &Value, field: &str| cell(lock.get(field), Kind::Plain);
-    let locks = user["lock_outs"].as_array().into_iter().flatten();
-    let line = |lock| {
-        let (address, since, until) = (text(lock, "address"), text(lock, "since"), text(lock, "until"));
-        format!("locked out from {address} since {since} until {until}\n")
-    };
-    locks.map(line).collect()
+fn lock_out(lock: &LockOut) -> String {
+    let (address, since) = (shown(&lock.address, Kind::Plain), shown(lock.since, Kind::Plain));
+    format!("locked out from {address} since {since} until {}\n", lock.until)
 }
 
 /// A user's rights, one per line, followed by each product's names for them.
-fn rights(reply: &Value) -> String {
-    let ours = reply["rights"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let ours: String = ours.iter().filter_map(Value::as_str).map(|right| format!("{right}\n")).collect();
-    let products = reply["dialects"].as_object().into_iter().flatten().map(|(product, names)| {
-        ["privileges", "roles"]
-            .map(|what| format!("{product:<8} {what:<10}  {}\n", cell(names.get(what), Kind::Plain)))
+fn rights(all: &Rights) -> String {
+    let ours: String = all.rights.iter().map(|right| format!("{right}\n")).collect();
+    let products = all.dialects.iter().map(|(product, its)| {
+        [("privileges", &its.privileges), ("roles", &its.roles)]
+            .map(|(what, names)| format!("{product:<8} {what:<10}  {}\n", shown(names, Kind::Plain)))
             .concat()
     });
     format!("{ours}\n{}", products.collect::<String>())
 }
 
 /// All rights, with a column for each product's names.
-fn rights_table(reply: &Value) -> String {
-    let items = reply["items"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let products: BTreeSet<&str> =
-        items.iter().filter_map(|item| item["dialects"].as_object()).flatten().map(|(name, _)| name.as_str()).collect();
+fn rights_table(rights: &[KnownRight]) -> String {
+    let products: BTreeSet<&String> = rights.iter().flat_map(|right| right.dialects.keys()).collect();
     let heads: Vec<String> = products.iter().map(|product| product.to_uppercase()).collect();
     let heads: Vec<&str> = std::iter::once("RIGHT").chain(heads.iter().map(String::as_str)).collect();
-    let row = |item: &Value| -> Vec<String> {
-        let names = products.iter().map(|product| cell(item["dialects"].get(product), Kind::Plain));
-        std::iter::once(cell(item.get("name"), Kind::Plain)).chain(names).collect()
+    let row = |right: &KnownRight| -> Vec<String> {
+        let names = products.iter().map(|product| shown(right.dialects.get(*product), Kind::Plain));
+        std::iter::once(right.name.clone()).chain(names).collect()
     };
-    grid(&heads, items.iter().map(row).collect(), &[])
+    grid(&heads, rights.iter().map(row).collect(), &[])
 }

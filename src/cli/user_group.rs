@@ -7,6 +7,7 @@ use super::list::{self, Names};
 use super::print::{Field, Kind};
 use super::{Context, Failure};
 use crate::client::Request;
+use crate::fields::pointer;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -54,11 +55,17 @@ pub(super) enum UserGroupCommand {
     },
 }
 
-const COLUMNS: [Field; 3] =
-    [("NAME", "/name", Kind::Plain), ("ROLES", "/roles", Kind::Plain), ("MEMBERS", "/member_count", Kind::Count)];
+const COLUMNS: [Field; 3] = [
+    ("NAME", pointer!(UserGroup.name), Kind::Plain),
+    ("ROLES", pointer!(UserGroup.roles), Kind::Plain),
+    ("MEMBERS", pointer!(UserGroup.member_count), Kind::Count),
+];
 
-const FIELDS: [Field; 3] =
-    [("Name", "/name", Kind::Plain), ("Roles", "/roles", Kind::Plain), ("Members", "/members", Kind::Plain)];
+const FIELDS: [Field; 3] = [
+    ("Name", pointer!(UserGroup.name), Kind::Plain),
+    ("Roles", pointer!(UserGroup.roles), Kind::Plain),
+    ("Members", pointer!(UserGroup.members), Kind::Plain),
+];
 
 impl UserGroupCommand {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {

@@ -3,67 +3,45 @@
 use std::net::IpAddr;
 use std::str::FromStr;
 
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-/// All addresses that begin with the same bits.
+/// All addresses that begin with the same bits. An IPv4 address in IPv6 form is the IPv4 address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
-pub struct Network {
-    address: IpAddr,
-    /// How many bits are the same.
-    prefix: u32,
-}
+#[serde(try_from = "String")]
+pub struct Network(IpNet);
+
+/// A text that is no network.
+#[derive(Debug, thiserror::Error)]
+#[error("{0:?} is neither an address nor a network such as 10.0.0.0/8")]
+pub struct NetworkError(String);
 
 impl Network {
     /// Whether an address belongs to the network.
     #[must_use]
     pub fn contains(&self, address: IpAddr) -> bool {
-        match (self.address, address.to_canonical()) {
-            (IpAddr::V4(own), IpAddr::V4(other)) => {
-                (own.to_bits() ^ other.to_bits()).checked_shr(32 - self.prefix).unwrap_or(0) == 0
-            }
-            (IpAddr::V6(own), IpAddr::V6(other)) => {
-                (own.to_bits() ^ other.to_bits()).checked_shr(128 - self.prefix).unwrap_or(0) == 0
-            }
-            (IpAddr::V4(_), IpAddr::V6(_)) | (IpAddr::V6(_), IpAddr::V4(_)) => false,
-        }
+        self.0.contains(&address.to_canonical())
     }
 }
 
 impl FromStr for Network {
-    type Err = String;
+    type Err = NetworkError;
 
-    fn from_str(text: &str) -> Result<Network, String> {
-        let wrong = || format!("{text:?} is neither an address nor a network such as 10.0.0.0/8");
-        let (address, prefix) = text.split_once('/').map_or((text, None), |(address, prefix)| (address, Some(prefix)));
-        let address: IpAddr = address.parse().map_err(|_no_address| wrong())?;
-        let bits: u32 = if address.is_ipv4() { 32 } else { 128 };
-        let prefix: u32 = match prefix {
-            None => bits,
-            Some(prefix) => prefix.parse().ok().filter(|prefix| *prefix <= bits).ok_or_else(wrong)?,
-        };
-        // An IPv4 address in IPv6 form is the IPv4 address.
-        match address.to_canonical() {
-            IpAddr::V4(address) if bits == 128 => {
-                let prefix = prefix.checked_sub(96).ok_or_else(wrong)?;
-                Ok(Network { address: address.into(), prefix })
-            }
-            address => Ok(Network { address, prefix }),
-        }
+    fn from_str(text: &str) -> Result<Network, NetworkError> {
+        let written = text.parse::<IpNet>().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from));
+        let network = written.and_then(|network| match network.addr().to_canonical() {
+            address if address == network.addr() => Some(network),
+            address => IpNet::new(address, network.prefix_len().checked_sub(96)?).ok(),
+        });
+        network.map(Network).ok_or_else(|| NetworkError(text.to_owned()))
     }
 }
 
 impl TryFrom<String> for Network {
-    type Error = String;
+    type Error = NetworkError;
 
-    fn try_from(text: String) -> Result<Network, String> {
+    fn try_from(text: String) -> Result<Network, NetworkError> {
         text.parse()
-    }
-}
-
-impl From<Network> for String {
-    fn from(network: Network) -> String {
-        format!("{}/{}", network.address, network.prefix)
     }
 }
 
@@ -88,7 +66,7 @@ mod tests {
     fn what_is_no_network_is_named() {
         for text in ["", "n1", "10.0.0.0/33", "::1/129", "10.0.0.0/", "10.0.0.0/-1", "::ffff:10.0.0.0/8", "10.0.0.1:80"]
         {
-            let error = text.parse::<Network>().expect_err(text);
+            let error = text.parse::<Network>().expect_err(text).to_string();
             assert!(error.contains("10.0.0.0/8"), "{error}");
         }
     }

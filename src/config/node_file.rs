@@ -1,11 +1,11 @@
 //! `node.toml`: the identity of the node that a data directory belongs to.
 
-use std::fs;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
 use super::{ConfigError, read_bounded, refused};
+use crate::durable;
 
 /// A node's identity. Written by `cluster init` and `cluster join`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,14 +73,8 @@ impl NodeFile {
     /// # Errors
     /// If it cannot be written.
     pub fn replace(&self, data_dir: &Path) -> Result<(), ConfigError> {
-        let (path, new) = (data_dir.join(NodeFile::NAME), data_dir.join("node.toml.new"));
-        let text = self.render()?;
-        let written = fs::File::create(&new).and_then(|mut file| {
-            std::io::Write::write_all(&mut file, text.as_bytes())?;
-            file.sync_all()?;
-            fs::rename(&new, &path)?;
-            fs::File::open(data_dir)?.sync_all()
-        });
+        let path = data_dir.join(NodeFile::NAME);
+        let written = durable::replace(&path, self.render()?.as_bytes(), durable::PUBLIC);
         written.map_err(|error| ConfigError::File { path, why: error.to_string() })
     }
 
@@ -109,7 +103,7 @@ mod tests {
         };
         let dir = tempfile::tempdir().expect("a directory");
         assert!(NodeFile::read(dir.path()).expect_err("empty").to_string().contains("cluster init"));
-        fs::write(dir.path().join(NodeFile::NAME), file.render().expect("text")).expect("written");
+        std::fs::write(dir.path().join(NodeFile::NAME), file.render().expect("text")).expect("written");
         assert_eq!(NodeFile::read(dir.path()), Ok(file.clone()));
         assert!(!file.render().expect("text").contains("rules"), "the first release reads it");
         for rules in [6, 7, 6] {

@@ -7,6 +7,8 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use hyper::header::{HeaderValue, USER_AGENT};
 use hyper::{HeaderMap, Method, StatusCode};
+use quartermaster_types::api::{Done, ErrorDetail, ErrorResponse};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::Instant;
 
@@ -14,11 +16,11 @@ use super::url::Url;
 use crate::api::error::ApiError;
 use crate::api::reply::{Content, Reply};
 use crate::api::request::{Head, Raw, Request};
-use crate::api::{Context, Language};
+use crate::api::{Context, DialectId};
 use crate::auth::Credentials;
 
 /// How long one call may take.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) type Result<T> = std::result::Result<T, Problem>;
 
@@ -28,7 +30,7 @@ pub(crate) struct Problem {
     pub(super) status: StatusCode,
     pub(super) message: String,
     /// The API's `error` object, if it was the API that refused.
-    pub(super) error: Box<Value>,
+    pub(super) error: Box<ErrorDetail>,
     /// The journal record of a rule's refusal.
     pub(super) record: Option<String>,
 }
@@ -47,17 +49,17 @@ impl Problem {
     }
 
     pub(super) fn of(head: &Head, error: impl Into<ApiError>) -> Problem {
-        Problem::in_reply(&Language::Native.error(head, &error.into()))
+        Problem::in_reply(&DialectId::Native.error(head, &error.into()))
     }
 
     fn in_reply(reply: &Reply) -> Problem {
-        let error = Box::new(json(reply)["error"].take());
+        let error = Box::new(body::<ErrorResponse>(reply).unwrap_or_default().error);
         let record = header(reply, "quartermaster-record").map(str::to_owned);
-        Problem { status: reply.status, message: error.text("message").to_owned(), error, record }
+        Problem { status: reply.status, message: error.message.clone(), error, record }
     }
 
     pub(super) fn may_have_been_done(&self) -> bool {
-        self.error["done"] == "unknown"
+        self.error.done == Done::Unknown
     }
 }
 
@@ -100,8 +102,8 @@ impl Api {
         self.send(&Call::new(Method::GET, url.with("consistency", "stale").with("at", &self.at), ""))
     }
 
-    pub(super) async fn get(&self, url: Url) -> Result<Value> {
-        self.read(url).await.map(|reply| json(&reply))
+    pub(super) async fn get<T: DeserializeOwned>(&self, url: Url) -> Result<T> {
+        body(&self.read(url).await?)
     }
 
     /// Sends a write, and once more if a failover got in its way. Its key keeps it from being done twice.
@@ -123,7 +125,7 @@ impl Api {
     pub(super) fn send(&self, call: &Call) -> BoxFuture<'static, Result<Reply>> {
         let (cx, request) = (Arc::clone(&self.cx), self.request(call));
         Box::pin(async move {
-            let reply = Language::Native.serve(cx, request?).await;
+            let reply = DialectId::Native.serve(cx, request?).await;
             if reply.status.is_success() { Ok(reply) } else { Err(Problem::in_reply(&reply)) }
         })
     }
@@ -138,43 +140,26 @@ impl Api {
             }
         }
         let raw = Raw { method: call.method.clone(), path: call.url.path.clone(), query: call.url.query(), headers };
-        let (mut head, _always_utf8) = Head::of(raw, self.head.peer, Instant::now() + PATIENCE);
+        let (mut head, _always_utf8) = Head::of(raw, self.head.peer, Instant::now() + TIMEOUT);
         head.credentials = self.credential.clone().map(Box::new);
         Ok(Request { head: Arc::new(head), body: call.body.clone().into() })
     }
 }
 
-/// A reply's JSON; null if it has none.
-pub(super) fn json(reply: &Reply) -> Value {
-    match &reply.body {
-        Content::Whole(bytes) => serde_json::from_slice(bytes).unwrap_or_default(),
-        Content::Pieces(_) => Value::Null,
-    }
+/// A reply's JSON as a type.
+pub(super) fn body<T: DeserializeOwned>(reply: &Reply) -> Result<T> {
+    let bytes = match &reply.body {
+        Content::Whole(bytes) => &bytes[..],
+        Content::Stream(_) => &[],
+    };
+    let unreadable = |error| {
+        Problem::new(StatusCode::INTERNAL_SERVER_ERROR, format!("the API's answer is not as expected: {error}"))
+    };
+    serde_json::from_slice(bytes).map_err(unreadable)
 }
 
 pub(super) fn header<'a>(reply: &'a Reply, name: &str) -> Option<&'a str> {
     reply.headers.iter().find(|(other, _)| other == name)?.1.to_str().ok()
-}
-
-/// Reads the fields of an answer. One that is absent or null is empty.
-pub(super) trait Fields {
-    fn text(&self, name: &str) -> &str;
-    fn number(&self, name: &str) -> u64;
-    fn list(&self, name: &str) -> &[Value];
-}
-
-impl Fields for Value {
-    fn text(&self, name: &str) -> &str {
-        self[name].as_str().unwrap_or_default()
-    }
-
-    fn number(&self, name: &str) -> u64 {
-        self[name].as_u64().unwrap_or_default()
-    }
-
-    fn list(&self, name: &str) -> &[Value] {
-        self[name].as_array().map_or(&[], Vec::as_slice)
-    }
 }
 
 /// A value as text, without JSON's quotes.

@@ -2,15 +2,16 @@
 
 use bytes::Bytes;
 use futures_util::stream;
-use jiff::civil::Date;
+use quartermaster_types::api::{JournalPage, Page, UsageHistory, UsageRow};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
-use super::api::{Api, Fields as _, Problem, Result, plain};
+use super::api::{Api, Problem, Result, plain};
 use super::url::Url;
 use super::visit::Visit;
 use crate::api::reply::Reply;
 use crate::csv;
+use crate::fields::{name, names};
 
 /// Rows that are asked for at a time.
 const PIECE: usize = 1_000;
@@ -21,36 +22,58 @@ const FILTERS: [&str; 14] = [
 ];
 
 /// The lists by their path in the API, and their columns.
-const LISTS: [(&str, &str); 13] = [
-    ("licenses", "id label owner format kind state issue key created starts expires installed terms"),
-    ("keys", "id label algorithm trusted_since distrusted_since public_key"),
+const LISTS: [(&str, &[&str]); 13] = [
+    ("licenses", names!(License: id label owner format kind state issue key created starts expires installed terms)),
+    ("keys", names!(Key: id label algorithm trusted_since distrusted_since public_key)),
     (
         "pools",
-        "name stack active used_bytes quota_bytes effective_quota_bytes warning_count warning_days in_violation \
-         slave_count violating_slaves fixed created description slaves",
+        names!(Pool:
+            name stack active used_bytes quota_bytes effective_quota_bytes warning_count warning_days in_violation
+            slave_count violating_slaves fixed created description slaves
+        ),
     ),
     (
         "slaves",
-        "slave label state pool pools used_bytes used_bytes_by_pool disallowed_bytes warning_count warning_days \
-         in_violation silent first_report last_report features levels",
+        names!(Slave:
+            slave label state pool pools used_bytes used_bytes_by_pool disallowed_bytes warning_count warning_days
+            in_violation silent first_report last_report features levels
+        ),
     ),
-    ("messages", "id severity category created text stack pool slave license"),
+    ("messages", names!(Message: id severity category created text stack pool slave license)),
     (
         "seats",
-        "type description count used free kept borrowed waiting estimate_ms workers used_workers free_workers \
-         can_choose_workers fixed_workers audited audit_threshold_bytes expires",
+        names!(SeatType:
+            product description count used free kept borrowed waiting estimate_ms workers used_workers free_workers
+            can_choose_workers fixed_workers audited audit_threshold_bytes expires
+        ),
     ),
     (
         "sessions",
-        "seat type state user address client workers reservation since waited_ms last_beat ends next_beat_in_ms \
-         position estimate_ms",
+        names!(Seat:
+            seat product state user address client workers reservation since waited_ms last_beat ends next_beat_in_ms
+            position estimate_ms
+        ),
     ),
-    ("users", "name roles groups disabled slave created lock_outs"),
-    ("user-groups", "name roles member_count"),
-    ("roles", "name builtin rights"),
-    ("tokens", "id user kind label created expires"),
-    ("journal", "seq time actor credential token_id command outcome class origin asked refusal repeats events digest"),
-    ("usage", "day name used_bytes quota_bytes over"),
+    ("users", names!(User: name roles groups disabled slave created lock_outs)),
+    ("user-groups", names!(UserGroup: name roles member_count)),
+    ("roles", names!(Role: name builtin rights)),
+    ("tokens", names!(Token: id user kind label created expires)),
+    (
+        "journal",
+        names!(JournalRecord:
+            seq time actor credential token_id command outcome class origin asked refusal repeats events digest
+        ),
+    ),
+    (
+        "usage",
+        &[
+            name!(UsageDay.day),
+            name!(UsageRow.name),
+            name!(UsageRow.used_bytes),
+            name!(UsageRow.quota_bytes),
+            name!(UsageRow.over),
+        ],
+    ),
 ];
 
 /// Reads a list piece by piece.
@@ -66,17 +89,17 @@ struct Reader {
 pub(super) async fn serve(visit: &Visit, file: &str) -> Result<Reply> {
     let (name, ending) = file.split_once('.').ok_or_else(Problem::no_page)?;
     let (list, columns) = LISTS.into_iter().find(|(list, _)| *list == name).ok_or_else(Problem::no_page)?;
-    let (kind, mut text, line): (_, _, fn(&Value, &str) -> String) = match ending {
-        "csv" => ("text/csv; charset=utf-8", csv::BOM.to_owned() + &csv::line(columns.split(' ')), |row, columns| {
-            csv::line(columns.split(' ').map(|column| plain(&row[column])))
+    let (kind, mut text, line): (_, _, fn(&Value, &[&str]) -> String) = match ending {
+        "csv" => ("text/csv; charset=utf-8", csv::BOM.to_owned() + &csv::line(columns), |row, columns| {
+            csv::line(columns.iter().map(|column| plain(&row[column])))
         }),
         "jsonl" => ("application/x-ndjson", String::new(), |row, _| format!("{row}\n")),
         _ => return Err(Problem::no_page()),
     };
     let first = if list == "usage" {
         let days = Url::api("usage/days").with("from", visit.param("from")).with("to", visit.param("to"));
-        let period = visit.api.get(days.clone().with("by", "stack").with("limit", 1)).await?;
-        days.with("by", visit.param("by")).with("from", period.text("from")).with("to", period.text("to"))
+        let period: UsageHistory = visit.api.get(days.clone().with("by", "stack").with("limit", 1)).await?;
+        days.with("by", visit.param("by")).with("from", period.from).with("to", period.to)
     } else {
         FILTERS.iter().fold(Url::api(list), |url, name| url.with(name, visit.param(name))).with("limit", PIECE)
     };
@@ -88,11 +111,11 @@ pub(super) async fn serve(visit: &Visit, file: &str) -> Result<Reply> {
     tokio::spawn(async move {
         let mut piece = Ok(text);
         while sender.send(piece.map(Bytes::from)).await.is_ok() && reader.next.is_some() {
-            let rows = reader.piece().await.map_err(|problem| problem.message);
+            let rows = reader.piece().await.map_err(|problem| std::io::Error::other(problem.message));
             piece = rows.map(|rows| rows.iter().map(|row| line(row, columns)).collect());
         }
     });
-    Ok(attachment(Reply::pieces(kind, Box::pin(stream::poll_fn(move |cx| receiver.poll_recv(cx)))), file))
+    Ok(attachment(Reply::stream(kind, Box::pin(stream::poll_fn(move |cx| receiver.poll_recv(cx)))), file))
 }
 
 /// Has the browser save a reply under this name, which must not be a user's text.
@@ -104,29 +127,35 @@ pub(super) fn attachment(mut reply: Reply, name: &str) -> Reply {
 impl Reader {
     async fn piece(&mut self) -> Result<Vec<Value>> {
         let Some(url) = self.next.take() else { return Ok(Vec::new()) };
-        if self.list == "usage" {
-            return self.day(url).await;
-        }
-        let page = self.api.get(url.clone()).await?;
-        let next = plain(&page["next"]);
-        let is_journal = self.list == "journal";
-        let is_last =
-            next.is_empty() || next == url.param("after") || (is_journal && page.number("next") >= self.last_record);
-        self.next = (!is_last).then(|| url.with("after", next));
-        Ok(page.list(if is_journal { "records" } else { "items" }).to_vec())
+        let (rows, next) = match self.list {
+            "usage" => return self.day(url).await,
+            "journal" => {
+                let page: JournalPage = self.api.get(url.clone()).await?;
+                let next = (page.next < self.last_record).then(|| page.next.to_string());
+                (page.records.iter().map(|record| json!(record)).collect(), next)
+            }
+            _ => self.api.get(url.clone()).await.map(|page: Page<Value>| (page.items, page.next))?,
+        };
+        self.next = next.filter(|next| next != url.param("after")).map(|next| url.with("after", next));
+        Ok(rows)
     }
 
     /// The rows of the period's first day. What the API gives no name is one more row, so that they add up.
     async fn day(&mut self, period: Url) -> Result<Vec<Value>> {
         let date = period.param("from");
-        let history = self.api.get(period.clone().with("to", date)).await?;
-        let next = date.parse().and_then(Date::tomorrow).ok().filter(|_| date < period.param("to"));
+        let mut history: UsageHistory = self.api.get(period.clone().with("to", date)).await?;
+        let next = history.from.0.succ_opt().filter(|_| date < period.param("to"));
         self.next = next.map(|next| period.clone().with("from", next));
-        let day = &history["days"][0];
-        let mut rows = day.list("rows").to_vec();
-        let rest = rows.iter().fold(day.number("bytes"), |rest, row| rest.saturating_sub(row.number("used_bytes")));
-        rows.extend((rest > 0).then(|| json!({"name": "(rest)", "used_bytes": rest})));
-        rows.iter_mut().for_each(|row| row["day"] = date.into());
+        let Some(mut day) = history.days.pop() else { return Ok(Vec::new()) };
+        let rest = day.rows.iter().fold(day.bytes, |rest, row| rest.saturating_sub(row.used_bytes));
+        day.rows.extend((rest > 0).then(|| UsageRow {
+            name: "(rest)".into(),
+            used_bytes: rest,
+            quota_bytes: None,
+            over: None,
+        }));
+        let mut rows: Vec<Value> = day.rows.iter().map(|row| json!(row)).collect();
+        rows.iter_mut().for_each(|row| row[name!(UsageDay.day)] = date.into());
         Ok(rows)
     }
 }

@@ -2,9 +2,9 @@
 //!
 //! A page may have several lists, so their parameters begin with the list's name: `slaves.search`, `slaves.after`.
 
-use serde_json::Value;
+use quartermaster_types::api::Page;
+use serde::de::DeserializeOwned;
 
-use super::api::Fields as _;
 use super::url::Url;
 use super::view::{Block, Cell, Control, Form, Input, Link, Section, Table, grouped};
 use super::visit::Visit;
@@ -37,15 +37,15 @@ pub(super) struct List<'a> {
 }
 
 impl List<'_> {
-    pub(super) async fn section(self, visit: &Visit, row: impl Fn(&Value) -> Vec<Cell>) -> Section {
+    pub(super) async fn section<T: DeserializeOwned>(self, visit: &Visit, row: impl Fn(&T) -> Vec<Cell>) -> Section {
         let url =
             self.filtered(visit, Url::api(self.name)).with("limit", ROWS).with("after", self.param(visit, "after"));
-        let page = match visit.api.get(url).await {
+        let page: Page<T> = match visit.api.get(url).await {
             Ok(page) => page,
             Err(problem) => return Section::new(self.title).blocks(self.form(visit)).block(problem),
         };
-        let mut section = self.with_rows(visit, page.list("items").iter().map(row).collect(), page.text("next"));
-        section.note = page["total"].as_u64().map(grouped).unwrap_or_default();
+        let mut section = self.with_rows(visit, page.items.iter().map(row).collect(), &page.next.unwrap_or_default());
+        section.note = page.total.map(|total| grouped(total as u64)).unwrap_or_default();
         section
     }
 

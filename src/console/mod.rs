@@ -17,21 +17,21 @@ mod visit;
 
 use std::sync::Arc;
 
-use hyper::header::{ACCEPT, CACHE_CONTROL};
-use hyper::{Method, StatusCode};
+use api::{Api, Problem, Result};
+use forms::Values;
+use hyper::StatusCode;
+use hyper::header::CACHE_CONTROL;
+use session::Sessions;
 use tokio::time::Instant;
+use url::Url;
+use view::{Page, bare_page};
+use visit::Visit;
 
 use crate::api::Context;
 use crate::api::error::BadRequest;
 use crate::api::reply::Reply;
 use crate::api::request::{Head, Request};
 use crate::api::request_metrics::Kind;
-use api::{Api, Problem, Result};
-use forms::Values;
-use session::Sessions;
-use url::Url;
-use view::{Page, bare_page};
-use visit::Visit;
 
 /// Pages load nothing but the console's own files, and have no inline script or style.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
@@ -49,15 +49,6 @@ impl Console {
     #[must_use]
     pub fn new(cx: Arc<Context>) -> Console {
         Console { cx, sessions: Arc::default() }
-    }
-
-    /// Whether a request is for the console: below `/ui`, or a browser's for the root.
-    #[must_use]
-    pub fn owns(head: &Head) -> bool {
-        match head.path.first() {
-            Some(first) => first == "ui",
-            None => head.method == Method::GET && head.header(ACCEPT).is_some_and(prefers_html),
-        }
     }
 
     /// Answers a request.
@@ -150,6 +141,6 @@ async fn route(visit: &mut Visit, posted: Option<Values>) -> Result<Reply> {
 
 /// Whether an `Accept` header puts HTML first. Java's `HttpURLConnection` does so by default, with `image/gif` next, and
 /// is no browser.
-fn prefers_html(accept: &str) -> bool {
+pub(crate) fn prefers_html(accept: &str) -> bool {
     accept.split(',').next().is_some_and(|first| first.trim() == "text/html") && !accept.contains("image/gif")
 }

@@ -8,10 +8,11 @@ use std::time::Duration;
 use hyper::header::{COOKIE, HOST, ORIGIN};
 use hyper::http::uri::Authority;
 use hyper::{Method, StatusCode};
+use quartermaster_types::api::LoginAnswer;
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::api::{self, Api, Call, Fields as _, Problem, Result};
+use super::api::{self, Api, Call, Problem, Result};
 use super::forms::Values;
 use super::url::Url;
 use super::view::{Control, Form, Input, Notice, Page, Section, Tone, bare_page};
@@ -19,7 +20,7 @@ use crate::api::reply::Reply;
 use crate::api::request::Head;
 use crate::auth::{Credentials, token};
 use crate::domain::name::{Hash, sha256};
-use crate::replica::{Consistency, Unavailable};
+use crate::replica::Consistency;
 
 /// The cookie with the token. Browsers take a name like this only over HTTPS, and only from this very host.
 const SECURE_COOKIE: &str = "__Host-qm";
@@ -70,9 +71,9 @@ impl Sessions {
             let body = json!({"username": user, "password": password, "label": "console"});
             match api.write(&Call::new(Method::POST, Url::api("login"), body.to_string())).await {
                 Ok(reply) => {
-                    let login = api::json(&reply);
-                    api.credential = Some(Credentials::Token(login.text("token").to_owned()));
-                    return Ok(set_cookie(&api.head, login.text("token")));
+                    let login: LoginAnswer = api::body(&reply)?;
+                    api.credential = Some(Credentials::Token(login.token.clone()));
+                    return Ok(set_cookie(&api.head, &login.token));
                 }
                 Err(problem) if api.has_majority() => return Err(problem),
                 Err(_majority_lost) => {}
@@ -87,7 +88,7 @@ impl Sessions {
         let state = view.map_err(|error| Problem::of(head, error))?.state;
         let caller = api.cx.access.authenticate(&password, &state, head.peer).await;
         let credential = Credentials::Verified(caller.map_err(|error| Problem::of(head, error))?.actor);
-        let (token, hash) = token::fresh().map_err(|why| Problem::of(head, Unavailable::NotServing(why)))?;
+        let (token, hash) = token::fresh().map_err(|why| Problem::of(head, why))?;
         let mut sessions = self.local();
         sessions.truncate(LOCAL_SESSIONS - 1);
         sessions.push_front(LocalSession { hash, credential: credential.clone(), ends: Instant::now() + LOCAL_TIME });

@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use hyper::{Method, StatusCode};
-use jiff::Timestamp;
-use serde_json::Value;
+use quartermaster_types::api::{Identity, Timestamp};
 use tokio::time::Instant;
 
-use super::api::{Api, Fields as _, Problem, Result, header};
+use super::api::{Api, Problem, Result, header};
 use super::screens::SCREENS;
 use super::url::Url;
 use super::view::{Cell, Clock, Frame, Link, Notice, Page, Tone, framed_page};
@@ -15,8 +14,8 @@ use super::{forms, list};
 use crate::api::reply::Reply;
 use crate::auth::Credentials;
 use crate::domain::account::user::Right;
-use crate::replica::{Consistency, zone_or_utc};
-use crate::span::rough_span;
+use crate::duration;
+use crate::replica::{Consistency, Zone};
 
 /// How long a page waits for a leader before it shows what this node has. A failover takes a quarter of it.
 const FAILOVER: Duration = Duration::from_secs(2);
@@ -24,7 +23,7 @@ const FAILOVER: Duration = Duration::from_secs(2);
 pub(super) struct Visit {
     pub(super) api: Api,
     /// The API's answer to `whoami`.
-    pub(super) identity: Value,
+    pub(super) identity: Identity,
     /// The moment that is shown, in the cluster's zone.
     pub(super) clock: Clock,
     /// How old this node's state is, if no leader has confirmed it.
@@ -48,8 +47,11 @@ impl Visit {
         }
         let identity = api.get(Url::api("whoami")).await?;
         let view = replica.view(Consistency::Stale, deadline).await.map_err(|error| Problem::of(&api.head, error))?;
-        let now = Timestamp::from_millisecond(view.state.now.0.cast_signed()).unwrap_or_default();
-        let clock = Clock { now, zone: zone_or_utc(&view.state.settings.zone), calendar: view.state.calendar };
+        let clock = Clock {
+            now: view.state.now.into(),
+            zone: Zone::named(&view.state.settings.zone),
+            calendar: view.state.calendar,
+        };
         let cluster = view.state.cluster_name.to_string();
         Ok(Visit { identity, clock, age: (!is_fresh).then_some(view.age), record: None, cluster, api })
     }
@@ -86,7 +88,7 @@ impl Visit {
     }
 
     pub(super) fn may(&self, right: Right) -> bool {
-        self.identity.list("rights").iter().any(|name| name == right.name())
+        self.identity.rights.iter().any(|name| name == right.name())
     }
 
     /// A parameter of the page's address; empty if it is absent.
@@ -134,14 +136,14 @@ impl Visit {
         let others = status.members.iter().filter(|member| member.id != status.node);
         let frame = Frame {
             cluster: &self.cluster,
-            user: self.named("user", self.identity.text("username")),
+            user: self.named("user", &self.identity.username),
             node: own.map_or("this node", |own| &own.member.name),
             others: others.map(|other| (&*other.member.name, other.member.api.trim_end_matches('/'))).collect(),
             takes_writes: self.age.is_none(),
             shown: self.shown(),
             screens: SCREENS.iter().map(|(name, title)| (*name, *title, self.page(name))).collect(),
             here: list::first_pages(self.here()).with("at", ""),
-            at: if self.is_past() { self.clock.format(self.clock.now, "%Y-%m-%dT%H:%M:%S") } else { String::new() },
+            at: if self.is_past() { self.clock.zone.format(self.clock.now, "%FT%T") } else { String::new() },
         };
         framed_page(&page, frame)
     }
@@ -149,12 +151,13 @@ impl Visit {
     /// The moment that the page's data are of.
     fn shown(&self) -> String {
         let age = self.age.filter(|_| !self.is_past()).unwrap_or_default();
-        self.clock.format(self.clock.now.checked_sub(age).unwrap_or(self.clock.now), "%Y-%m-%d %H:%M:%S %Z")
+        let at = Timestamp::from_millis(self.clock.now.millis().saturating_sub(duration::millis(age)));
+        format!("{} {}", self.clock.zone.format(at, "%F %T"), self.clock.zone.abbreviation(at))
     }
 
     fn banners(&self) -> impl Iterator<Item = Notice> {
         let stale = self.age.map(|age| {
-            let age = rough_span(age.as_secs());
+            let age = duration::rough(age.as_secs());
             Notice::new(Tone::Bad, "Nothing can be changed now.")
                 .more(format!("This node has no leader. It shows what it has, which is {age} old."))
                 .link("See the cluster", Url::page("cluster"))

@@ -15,7 +15,7 @@ use crate::api::request::Head;
 use crate::replica::{Consistency, Replica, Status};
 
 /// How long a check may wait for the replica's local state, which is available at once unless something is stuck.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The kind of health check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,7 +81,7 @@ impl Health {
         if !local {
             checks.push(leader(&status));
         }
-        let view = self.replica.view(Consistency::Stale, Instant::now() + PATIENCE).await;
+        let view = self.replica.view(Consistency::Stale, Instant::now() + TIMEOUT).await;
         let (ok, detail) = match &view {
             Ok(view) => (!view.state.cluster_id.is_empty(), format!("license day {}", view.state.calendar.today)),
             Err(error) => (false, error.to_string()),

@@ -1,16 +1,17 @@
 //! The accept loop, with connection limits, TLS, timeouts and graceful shutdown, which `warp::serve` does not provide.
 
+use std::convert::Infallible;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use ::metrics::{counter, gauge};
-use futures_util::future::Either;
+use futures_util::future::{Either, ready};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
-use http_body_util::BodyExt as _;
-use hyper::body::Incoming;
+use hyper::body::{Body as _, Incoming};
+use hyper::header::CONTENT_LENGTH;
 use hyper::service::service_fn;
 use hyper::{Method, Version};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -25,9 +26,9 @@ use tokio_util::task::AbortOnDropHandle;
 use tower_service::Service as _;
 
 use super::connection::{Idle, StallLimited};
+use super::filters::{Arrival, no_path, routes};
 use super::limits::{ConnectionLimiter, Limits};
-use super::response_body::{BodyError, ResponseBody};
-use super::service::{NativeRequest, Never, Peer, is_ours, warp_filters, without_body};
+use super::response_body::ResponseBody;
 use super::tls::Tls;
 use super::write_batching::{Socket, WriteBatcher};
 use super::{ServerState, Serves};
@@ -235,31 +236,24 @@ where
 {
     let Accepting { state, serves, mut stopping, .. } = accepting;
     let idle = Arc::new(Idle::new());
-    let (filters, requests) = (warp::service(warp_filters(Arc::clone(&state), serves)), Arc::clone(&idle));
+    let (filters, requests) = (warp::service(routes(serves)), Arc::clone(&idle));
     let head = limits.head;
     let service = service_fn(move |mut request: hyper::Request<Incoming>| {
         // On HTTP/1 the wait for a head counts into its timeout; an HTTP/2 connection may be idle for longer.
         let patience = if request.version() == Version::HTTP_2 { head * IDLE_FACTOR } else { head };
         let running = requests.begin(patience);
         let is_head = request.method() == Method::HEAD;
-        let handler = if is_ours(&request) {
-            Either::Left(NativeRequest::new(Arc::clone(&state), peer, request))
+        let response = if request.uri().path_and_query().is_some() && request.method() != Method::CONNECT {
+            let has_body = !request.body().is_end_stream();
+            request.extensions_mut().insert(Arrival { state: Arc::clone(&state), peer, has_body });
+            Either::Left(filters.clone().call(request))
         } else {
-            request.extensions_mut().insert(Peer(peer));
-            let mut filters = filters.clone();
-            // Boxed, so that this rare case does not enlarge the future of the usual one.
-            Either::Right(Box::pin(async move { filters.call(request).await }))
+            Either::Right(ready(Ok::<_, Infallible>(no_path(request.method().clone(), peer))))
         };
-        async move {
-            let response = match handler {
-                Either::Left(ours) => ours.handle(serves).await,
-                Either::Right(filtered) => {
-                    filtered.await?.map(|body| ResponseBody::filtered(body.map_err(BodyError::from).boxed_unsync()))
-                }
-            };
+        response.map(move |Ok(response)| {
             let response = if is_head { without_body(response) } else { response };
-            Ok::<_, Never>(response.map(|body| body.with_request(running)))
-        }
+            Ok::<_, Infallible>(response.map(|body| ResponseBody::new(body, running)))
+        })
     });
     let protocol = protocol(limits);
     let connection =
@@ -286,6 +280,14 @@ where
             },
         }
     }
+}
+
+/// The response to HEAD: as long as it says, and without a body, which hyper would send over HTTP/2.
+fn without_body(mut response: warp::reply::Response) -> warp::reply::Response {
+    if let Some(length) = std::mem::take(response.body_mut()).size_hint().exact() {
+        response.headers_mut().entry(CONTENT_LENGTH).or_insert(length.into());
+    }
+    response
 }
 
 /// Why the server ends a connection.

@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 
 use ::metrics::counter;
 use hyper::{Method, StatusCode};
+use quartermaster_types::api::MemberRole;
 
 use super::ServerState;
 use super::health::Probe;
 use super::seat_releases::SeatReleases;
-use crate::api::Language;
+use crate::api::DialectId;
 use crate::api::error::{ApiError, BadRequest};
 use crate::api::reply::Reply;
 use crate::api::request::Head;
@@ -40,11 +41,11 @@ const MESSAGES: usize = 10_000;
 pub async fn serve(state: &ServerState, head: &Head) -> Reply {
     if head.method != Method::GET && head.method != Method::HEAD {
         let wrong = BadRequest::WrongMethod { allow: "GET, HEAD".to_owned() };
-        return Language::Native.error(head, &ApiError::BadRequest(wrong));
+        return DialectId::Native.error(head, &ApiError::BadRequest(wrong));
     }
     match render(state, head).await {
         Ok(text) => Reply::of(StatusCode::OK, TEXT, text),
-        Err(error) => Language::Native.error(head, &error),
+        Err(error) => DialectId::Native.error(head, &error),
     }
 }
 
@@ -52,7 +53,7 @@ pub async fn serve(state: &ServerState, head: &Head) -> Reply {
 pub(super) async fn serve_authorized(state: &ServerState, head: &Head) -> Reply {
     match authorize(state, head).await {
         Ok(()) => serve(state, head).await,
-        Err(error) => Language::Native.error(head, &error),
+        Err(error) => DialectId::Native.error(head, &error),
     }
 }
 
@@ -113,7 +114,7 @@ fn yes(yes: bool) -> f64 {
 }
 
 fn raft(text: &mut Exposition, status: &Status) {
-    let role = status.members.iter().find(|member| member.id == status.node).map_or("", |member| member.role);
+    let role = status.members.iter().find(|member| member.id == status.node).map_or("", |member| member.role.as_str());
     text.one(metrics::RAFT_HAS_LEADER, yes(status.quorum_lost.is_none()));
     text.one(metrics::RAFT_QUORUM_LOST, status.quorum_lost.map_or(0.0, |lost| lost.as_secs_f64()));
     text.one(metrics::RAFT_IS_LEADER, yes(status.leader == Some(status.node)));
@@ -121,7 +122,7 @@ fn raft(text: &mut Exposition, status: &Status) {
     text.gauge(metrics::RAFT_STATE, states.map(|state| (vec![state], yes(state == role))));
     text.one(metrics::CLOCKS_AGREE, yes(status.clocks_ahead_ms.is_some()));
     text.one(metrics::RAFT_TERM, value(status.term));
-    let learners = status.members.iter().filter(|member| member.role == "learner").count() as u64;
+    let learners = status.members.iter().filter(|member| member.role == MemberRole::Learner).count() as u64;
     text.one(metrics::RAFT_VOTERS, value(status.members.len() as u64 - learners));
     text.one(metrics::RAFT_LEARNERS, value(learners));
     text.one(metrics::JOURNAL_SEQ, value(status.applied_seq));

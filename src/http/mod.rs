@@ -5,13 +5,13 @@
 
 mod client_address;
 mod connection;
+mod filters;
 pub mod health;
 pub mod limits;
 pub mod listener;
 pub mod metrics_endpoint;
 mod response_body;
 mod seat_releases;
-mod service;
 pub mod tls;
 mod write_batching;
 
@@ -19,14 +19,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use ::metrics::{Gauge, gauge};
+use health::Health;
+use limits::{ConnectionLimiter, Limits};
+use seat_releases::SeatReleases;
 
 use crate::api::Context;
 use crate::config::Network;
 use crate::console::Console;
 use crate::metrics::{self, Recorder};
-use health::Health;
-use limits::{ConnectionLimiter, Limits};
-use seat_releases::SeatReleases;
 
 /// What a listener serves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -15,11 +15,10 @@ use crate::{metrics, text};
 
 /// Why TLS cannot be set up.
 #[derive(Debug, thiserror::Error)]
-pub enum TlsProblem {
+pub enum TlsError {
     /// A file cannot be read or is not valid PEM.
     #[error("{file}: {what}")]
     File {
-        /// The file.
         file: String,
         /// What is wrong.
         what: String,
@@ -40,7 +39,7 @@ impl Tls {
     ///
     /// # Errors
     /// If a file is missing or invalid.
-    pub fn load(certificate: &Path, key: &Path) -> Result<Tls, TlsProblem> {
+    pub fn load(certificate: &Path, key: &Path) -> Result<Tls, TlsError> {
         Ok(Tls { config: Arc::new(RwLock::new(config(certificate, key)?)) })
     }
 
@@ -48,7 +47,7 @@ impl Tls {
     ///
     /// # Errors
     /// If a file is missing or invalid; the old certificate then stays in use.
-    pub fn reload(&self, certificate: &Path, key: &Path) -> Result<(), TlsProblem> {
+    pub fn reload(&self, certificate: &Path, key: &Path) -> Result<(), TlsError> {
         let fresh = config(certificate, key)?;
         *self.config.write().unwrap_or_else(PoisonError::into_inner) = fresh;
         Ok(())
@@ -60,11 +59,11 @@ impl Tls {
     }
 }
 
-fn config(certificate: &Path, key: &Path) -> Result<Arc<rustls::ServerConfig>, TlsProblem> {
-    let problem = |path: &Path, what: String| TlsProblem::File { file: path.display().to_string(), what };
+fn config(certificate: &Path, key: &Path) -> Result<Arc<rustls::ServerConfig>, TlsError> {
+    let problem = |path: &Path, what: String| TlsError::File { file: path.display().to_string(), what };
     let read = |path: &Path| {
         let bytes = std::fs::read(path).map_err(|error| problem(path, error.to_string()))?;
-        Ok::<_, TlsProblem>(text::unmarked(&bytes).map_or(bytes, String::into_bytes))
+        Ok::<_, TlsError>(text::unmarked(&bytes).map_or(bytes, String::into_bytes))
     };
     let chain = CertificateDer::pem_slice_iter(&read(certificate)?)
         .collect::<Result<Vec<_>, _>>()

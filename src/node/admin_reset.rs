@@ -8,9 +8,10 @@ use tokio::time::{Instant, sleep};
 use crate::domain::account::user::{Actor, Credential, UserCommand};
 use crate::domain::command::{Command, IdempotencyKey};
 use crate::domain::name::Hash;
-use crate::domain::origin::{ORIGINS, Origin};
+use crate::domain::origin::Origin;
 use crate::domain::record::Outcome;
 use crate::domain::refusal::Refusal;
+use crate::domain::state::RULES_6;
 use crate::identity::{AdminReset, IdentityError, NodeIdentity};
 use crate::replica::{Consistency, MemberStatus, Phase, Replica, Unavailable};
 
@@ -96,12 +97,12 @@ async fn propose(
     let origin = Origin { client: CLIENT.into(), ..Origin::default() };
     let deadline = Instant::now() + ATTEMPT;
     let current = replica.view(Consistency::Linearizable, deadline).await?.state.rules;
-    if current < ORIGINS {
+    if current < RULES_6 {
         let mut status = replica.status();
         if without_absent {
             status.members.retain(MemberStatus::is_recent);
         }
-        let rules = status.newest_common_rules(current).map_err(Unavailable::Membership)?;
+        let rules = status.newest_common_rules(current)?;
         replica.submit_from(Some(&origin), &actor, None, &Command::UpgradeRules { rules }, deadline).await?;
     }
     let (name, password) = (request.admin.as_str().into(), request.password.reveal().into());

@@ -12,16 +12,17 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 use tokio::time::{Instant, sleep};
 
-use crate::api::borrow_proof::Prover;
 use crate::backup::{self, Head, write};
 use crate::domain::account::user::{Actor, Credential};
 use crate::domain::cluster::backup::{Backup, BackupCommand, BackupEvent};
 use crate::domain::command::Command;
 use crate::domain::event::Event;
-use crate::domain::origin::ORIGINS;
 use crate::domain::record::Outcome;
+use crate::domain::state::RULES_6;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
+use crate::durable;
+use crate::identity::CurrentSigner;
 use crate::replica::{Consistency, Phase, Replica, Unavailable};
 
 /// How often a node looks whether a backup is due.
@@ -42,7 +43,7 @@ pub(super) struct Backups {
     pub(super) folder: PathBuf,
     /// The CA's certificate, to check the node's own signature with.
     pub(super) ca: PathBuf,
-    pub(super) sign: Arc<Prover>,
+    pub(super) signer: CurrentSigner,
 }
 
 impl Backups {
@@ -72,7 +73,7 @@ impl Backups {
         let running = view.state.backups.running;
         drop(view);
         if let Some((_, began)) = running.filter(|(node, _)| *node == self.node) {
-            self.end(began, Err("the node went down".to_owned())).await;
+            self.end(began, Err(io::Error::other("the node went down"))).await;
         }
     }
 
@@ -90,7 +91,7 @@ impl Backups {
     async fn make(self: &Arc<Self>) {
         let view = match self.replica.view(Consistency::Stale, Instant::now() + ATTEMPT).await {
             Ok(view) => view,
-            Err(error) => return self.end(Moment(0), Err(error.to_string())).await,
+            Err(error) => return self.end(Moment(0), Err(io::Error::other(error))).await,
         };
         let (head, began, keep) = (Head::new(&view.state, self.node), view.state.now, view.state.backups.keep as usize);
         // not held meanwhile: state that changes would have to be copied
@@ -100,12 +101,12 @@ impl Backups {
     }
 
     /// Records what became of a backup: its last record and its size, or why it failed.
-    async fn end(&self, began: Moment, made: Result<(u64, u64), String>) {
+    async fn end(&self, began: Moment, made: io::Result<(u64, u64)>) {
         let (seq, bytes, error) = match made {
             Ok((seq, bytes)) => (seq, bytes, String::new()),
             Err(error) => {
-                tracing::error!(folder = %self.folder.display(), error, "the scheduled backup failed");
-                (0, 0, error)
+                tracing::error!(folder = %self.folder.display(), %error, "the scheduled backup failed");
+                (0, 0, error.to_string())
             }
         };
         let end = Backup { node: self.node, began, ended: began, seq, bytes, error: error.into(), scheduled: true };
@@ -118,9 +119,9 @@ impl Backups {
     }
 
     /// Saves a backup, checks it and removes old ones. Returns its last record and its size.
-    async fn save(self: &Arc<Self>, head: Head, keep: usize) -> Result<(u64, u64), String> {
-        let sign = (self.sign)(head.made)?;
-        let files = self.replica.backup().await.map_err(|error| error.to_string())?;
+    async fn save(self: &Arc<Self>, head: Head, keep: usize) -> io::Result<(u64, u64)> {
+        let signer = self.signer.at(head.made).map_err(io::Error::other)?;
+        let files = self.replica.backup().await.map_err(io::Error::other)?;
         let head = head.at(files.seq, &files.digest);
         let this = Arc::clone(self);
         let work = move || {
@@ -134,21 +135,20 @@ impl Backups {
             let part = path.with_extension("part");
             let save = || {
                 let mut to = BufWriter::new(OpenOptions::new().write(true).create_new(true).mode(0o600).open(&part)?);
-                write(&head, files.dir(), &*sign, &mut to)?;
+                write(&head, files.dir(), &signer, &mut to)?;
                 to.get_ref().sync_all()?;
                 drop(files);
                 check(&part, &this.ca)?;
-                fs::rename(&part, &path)
+                durable::rename(&part, &path)
             };
             save().and(clear_parts(&this.folder, &prefix))?;
-            File::open(&this.folder)?.sync_all()?;
             let bytes = fs::metadata(&path)?.len();
             tracing::info!(path = %path.display(), record = head.seq, bytes, "saved and verified a backup");
             remove_old(&this.folder, &prefix, keep)?;
             Ok::<_, io::Error>((head.seq, bytes))
         };
-        let done = tokio::task::spawn_blocking(work).await.map_err(|error| error.to_string())?;
-        done.map_err(|error| format!("{}: {error}", self.folder.display()))
+        let done = tokio::task::spawn_blocking(work).await?;
+        done.map_err(|error| io::Error::other(format!("{}: {error}", self.folder.display())))
     }
 
     async fn propose(&self, command: BackupCommand) -> Result<Outcome, Unavailable> {
@@ -161,7 +161,7 @@ impl Backups {
 /// When it is this node's turn to make the next backup; `None` if none is scheduled, or one is being made.
 fn due(state: &State, node: u64, members: &[u64]) -> Option<Moment> {
     let backups = &state.backups;
-    if backups.every_ms == 0 || state.rules < ORIGINS || backups.running(state.now).is_some() {
+    if backups.every_ms == 0 || state.rules < RULES_6 || backups.running(state.now).is_some() {
         return None;
     }
     // one of a later date is from before cluster time was set back
@@ -214,7 +214,7 @@ fn clear_parts(folder: &Path, prefix: &str) -> io::Result<()> {
 fn remove_old(folder: &Path, prefix: &str, keep: usize) -> io::Result<()> {
     let mut files = Vec::new();
     for path in own_files(folder, prefix, ".backup")? {
-        match File::open(&path).map_err(backup::Invalid::Read).and_then(backup::head) {
+        match File::open(&path).map_err(backup::BackupError::Read).and_then(backup::head) {
             Ok(head) => files.push((head.seq, path)),
             Err(error) => tracing::warn!(path = %path.display(), %error, "a backup cannot be read; it is left alone"),
         }
@@ -241,7 +241,7 @@ mod tests {
         };
         let with = |last: Backup| {
             let backups = Backups { every_ms: 3_600_000, last_scheduled: Some(last), ..Backups::default() };
-            State { rules: ORIGINS, backups: Arc::new(backups), now: Moment(2_000_000), ..State::default() }
+            State { rules: RULES_6, backups: Arc::new(backups), now: Moment(2_000_000), ..State::default() }
         };
         let state = with(last.clone());
         let turns = [3, 1, 2].map(|node| due(&state, node, &[1, 2, 3]).expect("scheduled").0 - 4_600_000);
@@ -258,9 +258,10 @@ mod tests {
     fn the_backups_with_the_newest_records_are_kept() {
         let [folder, empty] = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
         let path = |date: &str| folder.path().join(format!("c-{date}.backup"));
+        let signer = crate::backup::tests::signer(&crate::identity::ClusterCa::create("c").expect("an authority"));
         for (date, seq) in [("0402", 5), ("0303", 6), ("0304", 7)] {
             let (head, file) = (Head::new(&State::default(), 1).at(seq, &[0; 32]), File::create(path(date)));
-            write(&head, empty.path(), &|_| Ok(Default::default()), file.expect("created")).expect("written");
+            write(&head, empty.path(), &signer, file.expect("created")).expect("written");
         }
         fs::write(path("0305"), "damaged").expect("written");
         remove_old(folder.path(), "c-", 2).expect("removed");

@@ -8,11 +8,10 @@ use std::time::Duration;
 use ::metrics::gauge;
 
 use super::NodeError;
-use crate::api::borrow_proof::Prover;
 use crate::config::NodeConfig;
 use crate::http::tls::Tls;
 use crate::identity::{
-    NodeIdentity, Signer, check_dates, days_left, expires, is_older_authority, peer_client, peer_server,
+    CurrentSigner, NodeIdentity, Signer, days_left, expires, is_older_authority, peer_client, peer_server,
 };
 use crate::metrics;
 use crate::replica::peers::Security;
@@ -35,7 +34,7 @@ pub(super) struct Certificates {
     pub(super) peers: Security,
     /// For clients; `None` without TLS.
     pub(super) clients: Option<Tls>,
-    signer: Arc<Mutex<Arc<Signer>>>,
+    pub(super) signer: CurrentSigner,
     /// What the node trusts: `ca.pem` as it was loaded last.
     authority: Mutex<String>,
     /// When the first certificate of the identity ends, in seconds since 1970.
@@ -60,25 +59,11 @@ impl Certificates {
         let (certificate, key) = api_files(&dir, own_api.as_ref());
         let clients =
             if config.plain_http { None } else { Some(Tls::load(&certificate, &key).map_err(NodeError::new)?) };
-        let signer = Arc::new(Mutex::new(Arc::new(Signer::new(&identity).map_err(NodeError::new)?)));
+        let signer = CurrentSigner::new(Arc::new(Signer::new(&identity).map_err(NodeError::new)?));
         let authority = Mutex::new(identity.ca.clone());
         let certificates = Certificates { node, dir, own_api, peers, clients, signer, authority, end: Arc::default() };
         certificates.note_end(&identity)?;
         Ok(certificates)
-    }
-
-    /// Signs statements with the node's key.
-    pub(super) fn prover(&self) -> Box<Prover> {
-        let signer = Arc::clone(&self.signer);
-        Box::new(move |at| {
-            let signer = Arc::clone(&signer.lock().unwrap_or_else(PoisonError::into_inner));
-            check_dates(signer.certificate(), at)
-                .map_err(|why| format!("{why}, so it cannot sign: if the time is right, renew it by {RENEW}"))?;
-            Ok(Box::new(move |bytes| {
-                let signature = signer.sign(bytes).map_err(|error| error.to_string())?;
-                Ok((signature, signer.certificate().to_owned()))
-            }))
-        })
     }
 
     /// Takes the certificates that are in the files now, for new connections. What is not usable changes nothing.
@@ -119,7 +104,7 @@ impl Certificates {
             server.set(new_server.map_err(NodeError::new)?);
             client.set(new_client.map_err(NodeError::new)?);
         }
-        *self.signer.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(signer);
+        self.signer.replace(signer);
         authority.clone_from(&identity.ca);
         self.note_end(&identity)
     }

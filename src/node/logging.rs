@@ -22,8 +22,40 @@ const SYNONYMS: [(&str, &str); 10] = [
     ("none", "off"),
 ];
 
-/// The crates whose own log lines a filter may choose by their name alone.
-const CRATES: [&str; 8] = ["quartermaster", "openraft", "h2", "hyper", "hyper_util", "reqwest", "rustls", "warp"];
+/// The crates whose own log lines a filter may choose by their name alone. A name chooses every target that begins with
+/// it, so `quartermaster` chooses all of ours.
+const CRATES: [&str; 11] = [
+    "quartermaster",
+    "quartermaster_agent",
+    "quartermaster_client",
+    "quartermaster_replica",
+    "openraft",
+    "h2",
+    "hyper",
+    "hyper_util",
+    "reqwest",
+    "rustls",
+    "warp",
+];
+
+/// Modules as the filters of 0.1 and 0.2 name them, and the targets of their log lines. The first that fits is used.
+const ALIASES: [(&str, &str); 15] = [
+    ("quartermaster::agent::connection", "quartermaster_agent::send"),
+    ("quartermaster::agent::contents", "quartermaster_agent::scan::contents"),
+    ("quartermaster::agent::kept", "quartermaster_agent::spool::kept"),
+    ("quartermaster::agent::known_cluster", "quartermaster_agent::spool::known_cluster"),
+    ("quartermaster::agent::login", "quartermaster_agent::send::login"),
+    ("quartermaster::agent::resending", "quartermaster_agent::meter::resending"),
+    ("quartermaster::agent::scan_result", "quartermaster_agent::scan::result"),
+    ("quartermaster::agent::sending", "quartermaster_agent::meter::sending"),
+    ("quartermaster::agent::tailer", "quartermaster_agent::scan::notices"),
+    ("quartermaster::agent::usage_log", "quartermaster_agent::scan::usage_log"),
+    ("quartermaster::agent", "quartermaster_agent"),
+    ("quartermaster::client", "quartermaster_client"),
+    ("quartermaster::identity", "quartermaster_replica::identity"),
+    ("quartermaster::replica", "quartermaster_replica"),
+    ("quartermaster::store", "quartermaster_replica::store"),
+];
 
 /// Starts logging with this filter and format.
 ///
@@ -69,8 +101,13 @@ fn directives(filter: &str) -> (String, Vec<String>) {
         None if CRATES.contains(&part.trim()) || part.contains("::") || part.contains('[') => part.trim().to_owned(),
         None => level(part),
     });
-    let parts: Vec<String> = parts.collect();
+    let parts: Vec<String> = parts.map(resolve_alias).collect();
     (if parts.is_empty() { "info".to_owned() } else { parts.join(",") }, unknown)
+}
+
+fn resolve_alias(directive: String) -> String {
+    let resolved = |(alias, target): &(&str, &str)| Some(format!("{target}{}", directive.strip_prefix(alias)?));
+    ALIASES.iter().find_map(resolved).unwrap_or(directive)
 }
 
 #[cfg(test)]
@@ -86,6 +123,9 @@ mod tests {
             (" Warning , quartermaster = Err", "warn,quartermaster=error"),
             ("quartermaster", "quartermaster"),
             ("quartermaster::http=debug,2", "quartermaster::http=debug,2"),
+            ("quartermaster::replica::peers=debug", "quartermaster_replica::peers=debug"),
+            ("error,quartermaster::agent::login", "error,quartermaster_agent::send::login"),
+            ("quartermaster_replica", "quartermaster_replica"),
             ("openraft[append]", "openraft[append]"),
             ("[request{id=7}]=trace", "[request{id=7}]=trace"),
             ("", "info"),
@@ -99,11 +139,5 @@ mod tests {
     fn an_unknown_level_is_info_and_silences_nothing() {
         assert_eq!(directives("loud"), ("info".to_owned(), vec!["loud".to_owned()]));
         assert_eq!(directives("quartermaster=loud"), ("quartermaster=info".to_owned(), vec!["loud".to_owned()]));
-    }
-
-    #[test]
-    fn debug_lines_are_compiled_into_every_build() {
-        let manifest = include_str!("../../Cargo.toml");
-        assert!(manifest.contains("release_max_level_debug"), "release builds have a limit of their own");
     }
 }

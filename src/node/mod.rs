@@ -18,7 +18,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ::metrics::histogram;
+use certificates::Certificates;
+pub use join::join;
+pub use logging::start as start_logging;
+pub use peers_left::answering;
 use rustix::fs::{FlockOperation, flock};
+use signals::Signal;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
@@ -34,15 +39,9 @@ use crate::http::tls::Tls;
 use crate::http::{ServerState, Serves};
 use crate::metrics::{self, Recorder};
 use crate::replica::apply::verify::Verified;
-use crate::replica::{Cluster, Options, Pace, Phase, Readers, Replica, Timing};
-
 pub use crate::replica::is_zone;
 pub use crate::replica::types::Member;
-use certificates::Certificates;
-pub use join::join;
-pub use logging::start as start_logging;
-pub use peers_left::answering;
-use signals::Signal;
+use crate::replica::{Cluster, FlushPolicy, Options, Phase, Readers, Replica, Timing};
 
 /// The file that a node locks while it uses the data directory.
 pub(crate) const LOCK_FILE: &str = "lock";
@@ -156,7 +155,7 @@ async fn serve(
     promotes_itself: bool,
 ) -> Result<(), NodeError> {
     let together = readers == Readers::SameThread;
-    let recorder = Recorder::install().map_err(NodeError)?;
+    let recorder = Recorder::install().map_err(NodeError::new)?;
     let file = NodeFile::read(&config.data_dir).map_err(NodeError::new)?;
     known_rules(file.needs_a_quartermaster_that_knows_rules.unwrap_or_default()).map_err(NodeError::new)?;
     let certificates = Arc::new(Certificates::load(config, file.node)?);
@@ -168,7 +167,7 @@ async fn serve(
 
     let mut context = Context::new(replica.clone(), api::Limits::default());
     context.offload = together.then(|| Offload::new(Handle::current()));
-    context.prover = Some(certificates.prover());
+    context.signer = Some(certificates.signer.clone());
     let context = Arc::new(context.with_license_folder(config.license_folder.clone()));
     let state = ServerState::behind(config.trusted_proxy.clone(), context, Some(recorder.clone()), limits(config));
     let listeners = match listen(config, &state, certificates.clients.as_ref(), &api_runtime).await {
@@ -192,8 +191,8 @@ async fn serve(
     let reset = tokio::spawn(admin_reset::run(replica.clone(), config.data_dir.clone()));
     let backups = config.backup_folder.clone().map(|folder| {
         let (replica, ca) = (replica.clone(), config.data_dir.join("identity/ca.pem"));
-        let sign = Arc::from(certificates.prover());
-        tokio::spawn(backups::Backups { replica, node: file.node, folder, ca, sign }.run())
+        let signer = certificates.signer.clone();
+        tokio::spawn(backups::Backups { replica, node: file.node, folder, ca, signer }.run())
     });
     let promotion = promotes_itself.then(|| tokio::spawn(promotion::run(replica.clone(), file.clone())));
     let warned = Arc::clone(&certificates);
@@ -261,7 +260,7 @@ fn options(config: &NodeConfig, file: &NodeFile, certificates: &Certificates, re
             election_min_ms: ms(config.election.0),
             election_max_ms: ms(config.election.1),
         },
-        pace: Pace::default(),
+        flush_policy: FlushPolicy::default(),
         readers,
         is_upgraded: file.needs_a_quartermaster_that_knows_rules.is_some_and(|rules| rules > FIRST_RULES),
         on_sync: Some(Arc::new(move |took: Duration| synced.record(took))),
@@ -273,12 +272,12 @@ fn options(config: &NodeConfig, file: &NodeFile, certificates: &Certificates, re
 
 /// Records the rules version in `node.toml` if it is newer than the first release's, so that the first release does not
 /// start in this directory.
-fn need_rules(data_dir: std::path::PathBuf) -> impl Fn(u32) -> Result<(), String> {
+fn need_rules(data_dir: std::path::PathBuf) -> impl Fn(u32) -> std::io::Result<()> {
     move |rules| {
         if rules <= FIRST_RULES {
             return Ok(());
         }
-        NodeFile::need_rules(&data_dir, rules).map_err(|error| error.to_string())
+        NodeFile::need_rules(&data_dir, rules).map_err(std::io::Error::other)
     }
 }
 

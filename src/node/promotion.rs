@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quartermaster_types::api::MemberRole;
 use tokio::time::{Instant, sleep};
 
 use crate::config::NodeFile;
@@ -29,7 +30,7 @@ async fn promote(replica: &Replica, file: &NodeFile) -> Result<(), Unavailable> 
     replica.view(Consistency::Linearizable, deadline).await?;
     for member in replica.status().members {
         // A join that was interrupted has left a learner without a disk.
-        if member.role == "learner" && member.id < file.node && member.member.peer == file.peer {
+        if member.role == MemberRole::Learner && member.id < file.node && member.member.peer == file.peer {
             replica.remove(member.id, deadline).await?;
         }
     }

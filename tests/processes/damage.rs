@@ -221,7 +221,7 @@ fn a_disk_put_back_to_an_older_copy_is_refused_by_the_leader() {
     // it is no part of a quorum: with the other follower gone, the leader acknowledges nothing
     let other = (0..3).find(|index| *index != leader && *index != victim).expect("three nodes");
     cluster.nodes[other].kill();
-    let body = json!({"slave": "NOBODY", "sequence": 1, "rows": [{"bytes": 1}]}).to_string();
+    let body = json!({"slave": "PUBLIC", "sequence": 1, "rows": [{"bytes": 1}]}).to_string();
     let answer = cluster.ask(leader, "POST", "/api/v1/usage", body.as_bytes()).expect("an answer in time");
     assert!(matches!(answer.status, 503 | 504), "{answer:?}");
     cluster.nodes[other].start();

@@ -9,15 +9,15 @@ mod true_up;
 use std::fs;
 use std::time::Instant;
 
+use reference::{DAY, HOUR, License, Model, SEATS, timestamp, written};
 use serde_json::{Value, json};
+use true_up::rows;
 
 use super::audit::says;
 use super::harness::{ADMIN, Cluster, offline};
 use super::node::{Node, wait_for};
 use super::outages::{time, token};
 use super::wire::exchange;
-use reference::{DAY, HOUR, License, Model, SEATS, timestamp, written};
-use true_up::rows;
 
 /// Three nodes with one clock that the test moves, and the model.
 struct Pair {

@@ -48,7 +48,7 @@ fn wait_for_majority_warnings(node: &Node, count: usize) {
 }
 
 #[test]
-fn without_a_majority_every_answer_says_so_and_with_one_again_none_does() {
+fn every_health_response_shows_a_lost_majority_until_it_is_back() {
     let mut cluster = Cluster::start(3);
     let last = cluster.follower();
     assert_eq!(metric(&cluster.nodes[last], "quartermaster_raft_has_leader"), 1.0);
@@ -129,7 +129,7 @@ fn expect_writes(cluster: &Cluster, nodes: &[usize], works: bool) {
 }
 
 #[test]
-fn a_node_says_of_itself_what_a_write_gets_whatever_happens_to_the_others() {
+fn readiness_matches_the_result_of_a_write_under_every_fault() {
     let mut cluster = Cluster::start(3);
     let (frozen, killed) = (cluster.leader(), cluster.follower());
     let last = 3 - frozen - killed;

@@ -1,7 +1,6 @@
-//! Tests that start no process: the rules, the APIs in-process, and the architecture.
+//! Tests that start no process: the APIs in-process, audits, the model and the architecture.
 
 mod api;
 mod architecture;
 mod audit;
-mod domain;
 mod model;

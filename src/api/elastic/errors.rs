@@ -19,7 +19,7 @@ use crate::api::{refusal_messages, shown};
 use crate::auth::AuthError;
 use crate::domain::refusal::Refusal;
 use crate::replica::Unavailable;
-use crate::signing::LicenseProblem;
+use crate::signing::LicenseError;
 
 const ILLEGAL: &str = "illegal_argument_exception";
 const PARSE: &str = "parse_exception";
@@ -248,18 +248,18 @@ fn refused(head: &Head, refusal: &Refusal) -> ErrorReply {
     }
     match texts.status {
         StatusCode::UNAUTHORIZED => unauthenticated(reason),
-        StatusCode::FORBIDDEN => forbidden(head, texts.code),
+        StatusCode::FORBIDDEN => forbidden(head, texts.numbers.code()),
         StatusCode::NOT_FOUND => error(texts.status, "resource_not_found_exception", reason),
         StatusCode::CONFLICT => error(texts.status, "illegal_state_exception", reason),
         status => error(status, ILLEGAL, reason),
     }
 }
 
-fn license(problem: &LicenseProblem) -> ErrorReply {
+fn license(problem: &LicenseError) -> ErrorReply {
     let bad = StatusCode::BAD_REQUEST;
     match problem {
-        LicenseProblem::Unreadable(why) => error(bad, PARSE, why.clone()),
-        LicenseProblem::BadClaims { field, why } => {
+        LicenseError::Unreadable(why) => error(bad, PARSE, why.clone()),
+        LicenseError::BadClaims { field, why } => {
             let kind = match field.as_str() {
                 "type" => ILLEGAL,
                 "issue_date" | "expiry_date" | "start_date" | "signature" => PARSE,
@@ -267,9 +267,9 @@ fn license(problem: &LicenseProblem) -> ErrorReply {
             };
             error(bad, kind, why.clone())
         }
-        LicenseProblem::UnknownKey { .. }
-        | LicenseProblem::DistrustedKey { .. }
-        | LicenseProblem::BadSignature { .. } => error(bad, PARSE, format!("{problem}; {}", problem.hint())),
+        LicenseError::UnknownKey { .. } | LicenseError::DistrustedKey { .. } | LicenseError::BadSignature { .. } => {
+            error(bad, PARSE, format!("{problem}; {}", problem.hint()))
+        }
     }
 }
 

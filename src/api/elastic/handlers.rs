@@ -21,7 +21,7 @@ use crate::domain::state::State;
 use crate::metrics;
 use crate::replica::Consistency;
 use crate::signing::elastic::{self, Envelope};
-use crate::signing::{Document, LicenseProblem};
+use crate::signing::{Document, LicenseError};
 use crate::text;
 
 /// Largest body that is read on endpoints that take none, so that a client that sends one by mistake gets the reply.
@@ -224,7 +224,7 @@ pub(super) async fn put(call: &mut Call) -> Result {
 
 async fn install(call: &mut Call, body: &[u8], acknowledged: bool) -> Result<UploadOutcome> {
     let text = &text::decode(body)
-        .map_err(|error| LicenseProblem::Unreadable(format!("a license is text, and this is {error}")))?;
+        .map_err(|error| LicenseError::Unreadable(format!("a license is text, and this is {error}")))?;
     check_depth(body)?;
     let state = &call.view().state;
     let Some(envelope) = choose(elastic::parse_all(text)?, state) else {
@@ -266,7 +266,7 @@ fn choose(mut all: Vec<Envelope>, state: &State) -> Option<Envelope> {
 /// is looked up again in the latest state.
 async fn verify(call: &Call, document: Document) -> Result<Option<License>> {
     let read = match document.read(&call.view().state.licensing.keys) {
-        Err(LicenseProblem::UnknownKey { .. }) => {
+        Err(LicenseError::UnknownKey { .. }) => {
             let view = call.cx.replica.view(Consistency::Linearizable, call.head.deadline).await?;
             document.read(&view.state.licensing.keys)
         }
@@ -275,9 +275,7 @@ async fn verify(call: &Call, document: Document) -> Result<Option<License>> {
     match read {
         Ok(license) => Ok(Some(license)),
         Err(
-            LicenseProblem::UnknownKey { .. }
-            | LicenseProblem::DistrustedKey { .. }
-            | LicenseProblem::BadSignature { .. },
+            LicenseError::UnknownKey { .. } | LicenseError::DistrustedKey { .. } | LicenseError::BadSignature { .. },
         ) => Ok(None),
         Err(problem) => Err(problem.into()),
     }

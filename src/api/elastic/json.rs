@@ -2,6 +2,8 @@
 
 use serde_json::Value;
 
+use crate::api::wildcard;
+
 /// Most patterns in a `filter_path`, and most segments in a pattern. Both limit the cost of matching.
 const PATTERNS: usize = 64;
 const SEGMENTS: usize = 16;
@@ -165,27 +167,8 @@ fn matches(pattern: &[String], path: &[String]) -> bool {
         (None, Some(_)) => false,
         (Some((first, rest)), _) if first == "**" => (0..=path.len()).any(|skipped| matches(rest, &path[skipped..])),
         (Some(_), None) => false,
-        (Some((first, rest)), Some((name, below))) => glob(first.as_bytes(), name.as_bytes()) && matches(rest, below),
+        (Some((first, rest)), Some((name, below))) => wildcard::matches(first, name) && matches(rest, below),
     }
-}
-
-/// Whether a segment with `*` matches a name. Visits each position at most once for each star.
-pub(super) fn glob(pattern: &[u8], name: &[u8]) -> bool {
-    let (mut at, mut seen, mut back) = (0, 0, None);
-    while seen < name.len() {
-        if pattern.get(at) == Some(&b'*') {
-            back = Some((at + 1, seen));
-            at += 1;
-        } else if pattern.get(at) == Some(&name[seen]) {
-            (at, seen) = (at + 1, seen + 1);
-        } else if let Some((after, from)) = back {
-            back = Some((after, from + 1));
-            (at, seen) = (after, from + 1);
-        } else {
-            return false;
-        }
-    }
-    pattern[at..].iter().all(|letter| *letter == b'*')
 }
 
 #[cfg(test)]
@@ -230,7 +213,7 @@ mod tests {
     fn a_pattern_costs_no_more_than_it_is_long() {
         assert_eq!(Filter::parse(&"a,".repeat(PATTERNS + 1)), None);
         assert_eq!(Filter::parse(&"a.".repeat(SEGMENTS)), None);
-        assert!(!glob(b"*a*a*a*a*a*a*b", &b"a".repeat(5_000)));
+        assert!(!wildcard::matches("*a*a*a*a*a*a*b", &"a".repeat(5_000)));
         assert_eq!(filtered(&"**.".repeat(500)), "{}");
     }
 }

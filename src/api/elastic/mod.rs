@@ -17,6 +17,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hyper::header::AUTHORIZATION;
 use hyper::{Method, StatusCode};
+pub use params::COMMON;
 
 use super::error::ApiError;
 use super::reply::Reply;
@@ -25,7 +26,6 @@ use super::router::{self, Result, Route, Router, Template};
 use super::{Call, Context, Dialect};
 use crate::auth::{AuthError, Credentials, token};
 use crate::replica::Unavailable;
-pub use params::COMMON;
 
 /// The server version that clients see. Clients of versions 8 and 9 both work with a version 9 server.
 pub(super) const VERSION: &str = "9.1.0";

@@ -2,11 +2,12 @@
 
 use super::VERSION;
 use super::handlers::{build_hash, common, render};
-use super::json::{Node, glob, list, object};
+use super::json::{Node, list, object};
 use super::params;
 use crate::api::Call;
 use crate::api::error::BadRequest;
 use crate::api::router::Result;
+use crate::api::wildcard;
 use crate::replica::{MemberStatus, Status};
 
 /// What the product tells of a node. A path with one list names these or else nodes. Of these, `http` and `settings`
@@ -110,7 +111,7 @@ fn is_named(member: &MemberStatus, word: &str) -> bool {
     let host = address.rsplit_once(':').map_or(&*address, |(host, _)| host);
     let id = member.id.to_string();
     let names = [id.as_str(), member.member.name.as_str(), host, address.as_str()];
-    names.iter().any(|name| glob(word.as_bytes(), name.as_bytes()))
+    names.iter().any(|name| wildcard::matches(word, name))
 }
 
 /// The host and port of a node's URL. Clients need both.

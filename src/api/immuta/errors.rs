@@ -14,7 +14,7 @@ use crate::api::shown;
 use crate::auth::AuthError;
 use crate::domain::refusal::Refusal;
 use crate::replica::Unavailable;
-use crate::signing::LicenseProblem;
+use crate::signing::LicenseError;
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -120,7 +120,7 @@ fn auth_error(auth_error: AuthError) -> Reply {
     }
 }
 
-fn license(problem: &LicenseProblem) -> Reply {
+fn license(problem: &LicenseError) -> Reply {
     boom(StatusCode::UNPROCESSABLE_ENTITY, format!("Invalid license key: {problem}; {}", problem.hint()))
 }
 

@@ -16,7 +16,7 @@ use crate::domain::license::{Format, LicenseId};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
 use crate::replica::Consistency;
-use crate::signing::LicenseProblem;
+use crate::signing::LicenseError;
 
 /// The identity provider of built-in accounts, which is the only one.
 pub(super) const BUILT_IN: &str = "bim";
@@ -104,7 +104,7 @@ pub(super) async fn add(call: &mut Call) -> Result {
     let text = key_of(&members)?;
     // a key that cannot be read is refused, and counted, by `install_license`
     if call.read_license(&text).await.is_ok_and(|license| license.format != Format::Immuta) {
-        return Err(LicenseProblem::Unreadable("it is no license key of this product".to_owned()).into());
+        return Err(LicenseError::Unreadable("it is no license key of this product".to_owned()).into());
     }
     let bound = if in_query { text.as_bytes() } else { &body[..] };
     let (view, id) = match call.install_license(Immuta::NAME, &text, bound).await {

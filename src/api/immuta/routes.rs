@@ -18,9 +18,9 @@ pub static ROUTES: [Route; 9] = [
     now("GET", "/admin/license/usage", INSTALL, usage::usage),
     now("GET", "/admin/license/{licenseId}", VIEW, handlers::get),
     later("DELETE", "/admin/license/{licenseId}", INSTALL, |call| Box::pin(handlers::delete(call))),
-    later("POST", "/bim/apikey/authenticate", Needs::Nobody, |call| Box::pin(handlers::by_api_key(call))),
-    later("POST", "/bim/iam/{iamid}/user/authenticate", Needs::Nobody, |call| Box::pin(handlers::by_password(call))),
-    now("GET", "/bim/rpc/user/current", Needs::Somebody, handlers::current_user),
+    later("POST", "/bim/apikey/authenticate", Needs::Public, |call| Box::pin(handlers::by_api_key(call))),
+    later("POST", "/bim/iam/{iamid}/user/authenticate", Needs::Public, |call| Box::pin(handlers::by_password(call))),
+    now("GET", "/bim/rpc/user/current", Needs::Authenticated, handlers::current_user),
 ];
 
 pub(super) static ROUTER: LazyLock<Router> = LazyLock::new(|| Router::new(&ROUTES, 0));

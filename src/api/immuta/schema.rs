@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use quartermaster_types::api::Timestamp;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -29,7 +30,7 @@ pub(super) struct Whole {
     license_key: String,
     seats: u64,
     soft_seats: u64,
-    expires: Option<String>,
+    expires: Option<Timestamp>,
     uuid: String,
     deleted: bool,
     invalidated: bool,
@@ -41,8 +42,8 @@ pub(super) struct Whole {
     notice_on_expire: Option<String>,
     classify_username: Value,
     classify_token: Value,
-    created_at: Option<String>,
-    updated_at: Option<String>,
+    created_at: Option<Timestamp>,
+    updated_at: Option<Timestamp>,
     expired: bool,
 }
 
@@ -54,9 +55,9 @@ pub(super) struct Listed {
     uuid: String,
     features: Switches,
     handlers: Switches,
-    expires: Option<String>,
+    expires: Option<Timestamp>,
     seats: u64,
-    created_at: Option<String>,
+    created_at: Option<Timestamp>,
     notice: Option<String>,
     notice_on_expire: Option<String>,
 }
@@ -69,7 +70,7 @@ pub(super) struct Deleted {
     license_key: String,
     seats: u64,
     soft_seats: u64,
-    expires: Option<String>,
+    expires: Option<Timestamp>,
     uuid: String,
     deleted: bool,
     invalidated: bool,
@@ -78,8 +79,8 @@ pub(super) struct Deleted {
     hard_expiration: bool,
     notice: Option<String>,
     notice_on_expire: Option<String>,
-    created_at: Option<String>,
-    updated_at: Option<String>,
+    created_at: Option<Timestamp>,
+    updated_at: Option<Timestamp>,
     hard_delete: bool,
     expired: bool,
 }
@@ -100,7 +101,7 @@ pub(super) struct Status {
 pub(super) struct Authenticated {
     pub(super) authenticated: bool,
     pub(super) token: String,
-    pub(super) token_expiration: Option<String>,
+    pub(super) token_expiration: Option<Timestamp>,
     /// Our addition: the notices that the login page would show.
     pub(super) notices: Vec<String>,
 }

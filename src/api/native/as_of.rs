@@ -12,8 +12,8 @@ use crate::api::router::{Result, Route};
 use crate::api::{Call, Dialect as _};
 use crate::auth::rights_of;
 use crate::domain::state::State;
-use crate::replica::past::{NoPast, Question, Scope, When};
-use crate::replica::{View, zone_or_utc};
+use crate::replica::past::{HistoryError, Query, Scope, When};
+use crate::replica::{View, Zone};
 
 /// The query parameter.
 const AT: &str = "at";
@@ -53,10 +53,10 @@ pub(super) async fn answer(call: &mut Call) -> Result {
     let when = parse(call.head.param(AT).unwrap_or_default(), &today.state)?;
     let collection = call.head.path.get(2).map_or("", String::as_str);
     let scope = if WITHOUT_USAGE.contains(&collection) { Scope::WithoutUsage } else { Scope::Everything };
-    let (question, age) = (Question::new(&today.state, when, scope), today.age);
+    let (query, age) = (Query::new(&today.state, when, scope), today.age);
     // While today's state is held, whatever changes in it must be copied.
     call.view = None;
-    let then = match call.cx.replica.past(question).await {
+    let then = match call.cx.replica.past(query).await {
         Ok(then) => View { age, ..then },
         Err(why) => return gone(why),
     };
@@ -79,16 +79,16 @@ pub(super) fn is_later(call: &Call, seq: u64) -> bool {
     is_asked(&call.head) && seq > call.view().state.heads.seq
 }
 
-fn gone(why: NoPast) -> Result {
+fn gone(why: HistoryError) -> Result {
     let (code, what, kept_from) = match why {
-        NoPast::Forgotten { kept_from } if kept_from.seq == 1 => {
+        HistoryError::Forgotten { kept_from } if kept_from.seq == 1 => {
             ("forgotten", "the cluster did not exist then".to_owned(), kept_from)
         }
-        NoPast::Forgotten { kept_from } => ("forgotten", "that moment is no longer kept".to_owned(), kept_from),
-        NoPast::Lost { last_saved, kept_from } => {
+        HistoryError::Forgotten { kept_from } => ("forgotten", "that moment is no longer kept".to_owned(), kept_from),
+        HistoryError::Lost { last_saved, kept_from } => {
             ("lost_by_restore", format!("a restore lost what happened after record {last_saved}"), kept_from)
         }
-        NoPast::Unavailable(unavailable) => return Err(unavailable.into()),
+        HistoryError::Unavailable(unavailable) => return Err(unavailable.into()),
     };
     let message = format!("{what}; the past is known from record {} of {}", kept_from.seq, kept_from.time);
     let numbers = json!({"kept_from": kept_from.seq, "kept_from_time": kept_from.time.to_string()});
@@ -107,7 +107,7 @@ fn parse(text: &str, today: &State) -> Result<When> {
         let seq = text.parse().ok().filter(|seq| (1..=last).contains(seq));
         return seq.map(When::Record).ok_or_else(|| bad(format!("the journal has the records 1 to {last}")));
     }
-    let (first, last) = times::span(text, &zone_or_utc(&today.settings.zone))
+    let (first, last) = times::span(text, &Zone::named(&today.settings.zone))
         .ok_or_else(|| bad("write a record's number, a time such as 2026-11-30T23:59, or a date"))?;
     if first > now.plus_ms(AHEAD_MS) {
         return Err(bad(format!("{first} is in the future; cluster time is {now}")));
@@ -120,7 +120,7 @@ pub(super) fn cluster(live: schema::Cluster, then: &State) -> schema::Cluster {
     let members = then.nodes.by_id.iter().filter(|(_, node)| node.removed.is_none()).map(|(id, node)| schema::Member {
         id: *id,
         name: node.address.name.to_string(),
-        role: "unknown",
+        role: schema::MemberRole::Unknown,
         peer: node.address.peer.to_string(),
         api: node.address.api.to_string(),
         ..schema::Member::default()

@@ -4,9 +4,9 @@
 
 use hyper::StatusCode;
 use hyper::header::{ALLOW, CONNECTION, HeaderName, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
-use serde::Serialize;
 use serde_json::{Value, json};
 
+use super::schema::{Done, ErrorDetail, ErrorResponse};
 use crate::api::error::{ApiError, BadRequest, complete_reply};
 use crate::api::refusal_messages;
 use crate::api::reply::Reply;
@@ -15,28 +15,13 @@ use crate::api::shown;
 use crate::auth::AuthError;
 use crate::replica::Unavailable;
 
-/// The body of every error.
-#[derive(Debug, Serialize)]
-pub(super) struct Body {
-    error: Error,
-}
-
-#[derive(Debug, Serialize)]
-struct Error {
-    code: &'static str,
-    message: String,
-    numbers: Value,
-    hint: String,
-    done: &'static str,
-}
-
 struct ErrorMessage {
     status: StatusCode,
     code: &'static str,
     message: String,
     numbers: Value,
     hint: String,
-    done: &'static str,
+    done: Done,
     headers: Vec<(HeaderName, HeaderValue)>,
 }
 
@@ -52,7 +37,7 @@ fn describe(
         message: message.into(),
         numbers: json!({}),
         hint: hint.into(),
-        done: "no",
+        done: Done::No,
         headers: Vec::new(),
     }
 }
@@ -73,15 +58,16 @@ impl ErrorMessage {
 /// The reply to an error. A 503 or 504 also has a header that says whether a write certainly did not happen.
 pub(super) fn reply(head: &Head, error: &ApiError) -> Reply {
     let ErrorMessage { status, code, message, numbers, hint, done, headers } = error_message(head, error);
-    let mut reply = Reply::json(status, &Body { error: Error { code, message, numbers, hint, done } });
+    let mut reply =
+        Reply::json(status, &ErrorResponse { error: ErrorDetail { code: code.into(), message, numbers, hint, done } });
     reply.headers.extend(headers);
     complete_reply(head, error, reply)
 }
 
 /// The reply to a read that this node refuses in its present state. No rule decided it, so there is no record.
 pub(super) fn conflict(code: &'static str, message: String, numbers: Value, hint: &str) -> Reply {
-    let error = Error { code, message, numbers, hint: hint.to_owned(), done: "no" };
-    Reply::json(StatusCode::CONFLICT, &Body { error })
+    let error = ErrorDetail { code: code.into(), message, numbers, hint: hint.to_owned(), done: Done::No };
+    Reply::json(StatusCode::CONFLICT, &ErrorResponse { error })
 }
 
 fn error_message(head: &Head, error: &ApiError) -> ErrorMessage {
@@ -89,9 +75,9 @@ fn error_message(head: &Head, error: &ApiError) -> ErrorMessage {
         ApiError::BadRequest(bad_request) => self::bad_request(head, bad_request),
         ApiError::AuthError(auth_error) => self::auth_error(*auth_error),
         ApiError::Refused(refusal) => {
-            let refusal_messages::RefusalMessage { status, code, message, numbers, hint } =
+            let refusal_messages::RefusalMessage { status, message, numbers, hint } =
                 refusal_messages::refusal(refusal);
-            let message = describe(status, code, message, hint).numbers(numbers);
+            let message = describe(status, numbers.code(), message, hint).numbers(numbers.numbers());
             if status == StatusCode::UNAUTHORIZED { challenge(message) } else { message }
         }
         ApiError::Unavailable(unavailable) => self::unavailable(unavailable),
@@ -109,7 +95,7 @@ fn error_message(head: &Head, error: &ApiError) -> ErrorMessage {
             let hint = if *write { "read before you send it again, or use an idempotency key" } else { "try again" };
             let message =
                 describe(StatusCode::GATEWAY_TIMEOUT, "too_late", "there was no answer before the deadline", hint);
-            ErrorMessage { done: if *write { "unknown" } else { "no" }, ..message }
+            ErrorMessage { done: if *write { Done::Unknown } else { Done::No }, ..message }
         }
     }
 }
@@ -249,7 +235,7 @@ fn unavailable(unavailable: &Unavailable) -> ErrorMessage {
         Unavailable::NoLeader => retry(describe(busy, "no_leader", message, "try again, here or at another node")),
         Unavailable::Unknown => {
             let hint = "read before you send it again, or send it again with the same idempotency key";
-            ErrorMessage { done: "unknown", ..describe(StatusCode::GATEWAY_TIMEOUT, "unknown", message, hint) }
+            ErrorMessage { done: Done::Unknown, ..describe(StatusCode::GATEWAY_TIMEOUT, "unknown", message, hint) }
         }
         Unavailable::Busy => retry(describe(busy, "busy", message, "try again in a moment")),
         Unavailable::TooLarge { bytes, most } => {

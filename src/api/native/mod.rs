@@ -12,6 +12,8 @@ pub mod routes;
 pub mod schema;
 mod times;
 
+pub(crate) use handlers::license::term;
+pub(crate) use handlers::settings::default_settings;
 use hyper::StatusCode;
 
 use super::error::ApiError;
@@ -19,7 +21,6 @@ use super::reply::Reply;
 use super::request::Head;
 use super::router::{self, Result, Route, Router, Template};
 use super::{Call, Context, Dialect};
-pub(crate) use handlers::settings::default_settings;
 
 /// The path segment after `/api/v1` that requests a preview. The first release replies to such a path with 404, so a
 /// client that uses it never changes anything there. `dry_run=true` would.

@@ -1,9 +1,10 @@
 //! The OpenAPI 3.1 document. It is generated from the route table, so it lists exactly the routes that exist.
 
 use serde_json::{Map, Value, json};
+use utoipa::{PartialSchema as _, ToSchema as _};
 
 use super::routes::ROUTES;
-use super::schema::{DryRunChanges, DryRunReplay};
+use super::schema::{DryRunChanges, DryRunReplay, Refusal};
 use crate::api::KEY_BYTES;
 use crate::api::Needs;
 use crate::api::router::{Route, Schema, Shape, one};
@@ -19,11 +20,11 @@ const REPLAY: Shape = one::<DryRunReplay>();
 /// Never: schemas are plain JSON.
 #[must_use]
 pub fn document() -> Value {
-    let mut schemas = Vec::new();
+    let mut schemas = vec![(Refusal::name().into_owned(), Refusal::schema())];
     let mut paths = Map::new();
     for route in ROUTES {
         let replay = route.query.contains(&"replay").then_some(REPLAY);
-        for shape in [route.docs.takes, route.docs.gives.or(Some(CHANGES)), replay].into_iter().flatten() {
+        for shape in [route.docs.request, route.docs.response.or(Some(CHANGES)), replay].into_iter().flatten() {
             if let Shape::One(schema) | Shape::Page(schema) | Shape::OneOrLines(schema) = shape {
                 (schema.collect)(&mut schemas);
             }
@@ -36,7 +37,14 @@ pub fn document() -> Value {
         .map(|(name, schema)| (name, serde_json::to_value(schema).expect("a schema is plain JSON")))
         .collect();
     components.insert("Error".to_owned(), error_schema());
-    components.values_mut().for_each(any_of);
+    // The last form of each is what clients read from a newer node. No node sends it.
+    for name in ["Event", "EventTerm", "Term"] {
+        components[name]["oneOf"].as_array_mut().map(Vec::pop);
+    }
+    let is_word = |schema: &Value| schema["enum"].is_array() || schema["format"].is_string();
+    let (words, mut components): (Map<_, _>, Map<_, _>) =
+        components.into_iter().partition(|(_, schema)| is_word(schema));
+    components.values_mut().for_each(|schema| simplify(schema, &words));
     json!({
         "openapi": "3.1.0",
         "info": {
@@ -58,19 +66,35 @@ pub fn document() -> Value {
     })
 }
 
-/// Replaces `oneOf` by `anyOf`: a term of a license may match more than one of the schemas, because all of them have
-/// optional members.
-fn any_of(schema: &mut Value) {
+/// Writes times, dates and states where they are used, so that they stay strings in generated clients. Also replaces
+/// `oneOf` by `anyOf`: a term of a license may match more than one of its forms.
+fn simplify(schema: &mut Value, words: &Map<String, Value>) {
     match schema {
         Value::Object(members) => {
-            if let Some(one_of) = members.remove("oneOf") {
-                members.insert("anyOf".to_owned(), one_of);
+            members.values_mut().for_each(|member| simplify(member, words));
+            let name = members.get("$ref").and_then(Value::as_str).and_then(|path| path.rsplit('/').next());
+            if let Some(Value::Object(word)) = name.and_then(|name| words.get(name)) {
+                members.remove("$ref");
+                members.extend(word.clone());
             }
-            members.values_mut().for_each(any_of);
+            let Some(forms) = members.remove("oneOf") else { return };
+            match nullable_string(&forms) {
+                Some(string) => members.extend(string),
+                None => drop(members.insert("anyOf".to_owned(), forms)),
+            }
         }
-        Value::Array(items) => items.iter_mut().for_each(any_of),
+        Value::Array(items) => items.iter_mut().for_each(|item| simplify(item, words)),
         _scalar => {}
     }
+}
+
+/// One schema for two forms that are null and a string.
+fn nullable_string(forms: &Value) -> Option<Map<String, Value>> {
+    let forms = forms.as_array().filter(|forms| forms.len() == 2)?;
+    let form = |kind: &str| forms.iter().find(|form| form["type"] == kind)?.as_object();
+    let mut string = form("null").and(form("string"))?.clone();
+    string.insert("type".to_owned(), json!(["string", "null"]));
+    Some(string)
 }
 
 fn operation(route: &Route) -> Value {
@@ -80,12 +104,12 @@ fn operation(route: &Route) -> Value {
         "parameters": parameters(route),
         "responses": responses(route),
     });
-    if let Some(takes) = route.docs.takes {
+    if let Some(takes) = route.docs.request {
         operation["requestBody"] = json!({"required": true, "content": content(takes)});
     }
     match route.needs {
-        Needs::Nobody => operation["security"] = json!([]),
-        Needs::Somebody | Needs::Job => {}
+        Needs::Public => operation["security"] = json!([]),
+        Needs::Authenticated | Needs::Job => {}
         Needs::Right(right) => operation["x-needs-right"] = json!(right.name()),
     }
     operation
@@ -138,6 +162,7 @@ fn describe(name: &str) -> &'static str {
     match name {
         "at" => "answer as of this record, time or end of a day; see Quartermaster-At-Record and Quartermaster-At-Time",
         "explain" => "add the rule, its numbers, who held what, and what would have made the request pass",
+        "plain" => "word texts for people: they name what they are about, with rounded volumes and local times",
         "limit" => "at most so many; 0 means all, streamed",
         "after" => "begin after this: the last page's `next`",
         "all" => "everything, streamed",
@@ -161,7 +186,7 @@ fn describe(name: &str) -> &'static str {
 fn kind(name: &str) -> Value {
     match name {
         "limit" | "wait_ms" | "seq" | "before" => json!({"type": "integer", "minimum": 0}),
-        "all" | "explain" => json!({"type": "boolean"}),
+        "all" | "explain" | "plain" => json!({"type": "boolean"}),
         "series" => json!({"type": "string", "enum": ["true", "false"]}),
         "anonymous" | "short_excerpt" => json!({"type": "boolean"}),
         "consistency" => json!({"type": "string", "enum": ["linearizable", "stale"]}),
@@ -207,7 +232,7 @@ fn responses(route: &Route) -> Value {
         "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Error"}}},
     });
     let mut responses = Map::from_iter([("default".to_owned(), error)]);
-    match route.docs.gives {
+    match route.docs.response {
         Some(shape) => {
             let good = |says: &str| json!({"description": says, "content": content(shape)});
             if !route.reads() {
@@ -239,7 +264,7 @@ fn error_schema() -> Value {
             "properties": {
                 "code": {"type": "string", "description": "for programs"},
                 "message": {"type": "string", "description": "for people"},
-                "numbers": {"type": "object", "description": "the numbers and names in the message"},
+                "numbers": {"type": "object", "description": "the numbers and names in the message; see Refusal"},
                 "hint": {"type": "string", "description": "what helps"},
                 "done": {
                     "type": "string",

@@ -156,7 +156,7 @@ fn refused(refusal: &Refusal) -> Reply {
         StatusCode::NOT_FOUND => "RESOURCE_NOT_FOUND",
         _other => "INVALID_ARGUMENT",
     };
-    with_more(status, code, message, numbers)
+    with_more(status, code, message, numbers.numbers())
 }
 
 /// The additional information of a license exception; `None` for other refusals.

@@ -9,18 +9,18 @@ use crate::api::router::{Route, Router, later, now};
 /// Every route, under each of [`BASES`]. The route that starts a function is our addition: the product's own functions
 /// work on cases, which a license master does not have.
 pub static ROUTES: [Route; 11] = [
-    later("GET", "/svc/licenses", Needs::Nobody, |call| Box::pin(handlers::licenses(call))),
-    later("PUT", "/svc/authenticatedUsers/login", Needs::Nobody, |call| Box::pin(session::login(call))),
+    later("GET", "/svc/licenses", Needs::Public, |call| Box::pin(handlers::licenses(call))),
+    later("PUT", "/svc/authenticatedUsers/login", Needs::Public, |call| Box::pin(session::login(call))),
     // a forced logout waits for the session's jobs
-    later("DELETE", "/svc/authenticatedUsers/{username}", Needs::Somebody, |call| Box::pin(session::logout(call)))
+    later("DELETE", "/svc/authenticatedUsers/{username}", Needs::Authenticated, |call| Box::pin(session::logout(call)))
         .long(),
-    later("GET", "/svc/about", Needs::Nobody, |call| Box::pin(handlers::about(call))),
-    now("GET", "/svc/system/health", Needs::Nobody, handlers::health),
-    later("POST", "/svc/functions", Needs::Somebody, |call| Box::pin(jobs::start(call))),
+    later("GET", "/svc/about", Needs::Public, |call| Box::pin(handlers::about(call))),
+    now("GET", "/svc/system/health", Needs::Public, handlers::health),
+    later("POST", "/svc/functions", Needs::Authenticated, |call| Box::pin(jobs::start(call))),
     now("GET", "/svc/asyncFunctions", Needs::Job, jobs::list),
     now("GET", "/svc/asyncFunctions/{key}", Needs::Job, jobs::get),
-    later("DELETE", "/svc/asyncFunctions/{key}", Needs::Somebody, |call| Box::pin(jobs::stop(call))),
-    later("PUT", "/svc/asyncFunctions/{key}/status", Needs::Somebody, |call| Box::pin(jobs::set_status(call))),
+    later("DELETE", "/svc/asyncFunctions/{key}", Needs::Authenticated, |call| Box::pin(jobs::stop(call))),
+    later("PUT", "/svc/asyncFunctions/{key}/status", Needs::Authenticated, |call| Box::pin(jobs::set_status(call))),
     now("GET", "/svc/asyncFunctionsQueue", Needs::Job, jobs::queue),
 ];
 

@@ -66,7 +66,7 @@ pub(super) async fn login(call: &mut Call) -> Result {
     let LoginRequest { username, password, product, workers } =
         LoginRequest::from_members(&Members::parse(&call.head, &body)?)?;
     let (caller, _) = login::check_password(&call.cx, &call.head, username, password).await?;
-    let (token, hash) = token::fresh().map_err(Unavailable::NotServing)?;
+    let (token, hash) = token::fresh()?;
     let (choice, address) = {
         let state = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?.state;
         (current_choice(&state, Policy::WorkersBeyondFree), client_address(state.rules, call.head.peer))

@@ -143,7 +143,7 @@ fn refused(refusal: &Refusal) -> ErrorReply {
         Refusal::NoSuchKey { .. } | Refusal::KeyDistrusted { .. } => {
             return error(StatusCode::BAD_REQUEST, "invalid_license", description);
         }
-        _other => return error(texts.status, texts.code, description),
+        _other => return error(texts.status, texts.numbers.code(), description),
     };
     let reply = error(StatusCode::NOT_ACCEPTABLE, "license_violation", description);
     ErrorReply { violation: Some(violation), ..reply }

@@ -23,7 +23,7 @@ use crate::domain::time::Moment;
 use crate::domain::usage;
 use crate::metrics;
 use crate::replica::{Unavailable, View};
-use crate::signing::{LicenseProblem, json};
+use crate::signing::{LicenseError, json};
 
 /// The largest number that clients can read.
 const MAX_NUMBER: u64 = u32::MAX as u64;
@@ -35,7 +35,7 @@ pub(super) async fn put(call: &mut Call) -> Result {
     let result = replace(call).await;
     let outcome = match &result {
         Ok(_) => "installed",
-        Err(ApiError::License(LicenseProblem::BadSignature { .. })) => "bad_signature",
+        Err(ApiError::License(LicenseError::BadSignature { .. })) => "bad_signature",
         Err(ApiError::License(_) | ApiError::BadRequest(_)) => "malformed",
         Err(_) => "refused",
     };
@@ -133,7 +133,7 @@ async fn replace(call: &mut Call) -> Result {
     let body = call.body.read(&call.head, call.cx.limits.license_bytes).await?;
     let license = call.read_license(&text(&body)?).await?;
     if license.format != Format::Redis {
-        return Err(LicenseProblem::Unreadable("it is a license of another product".to_owned()).into());
+        return Err(LicenseError::Unreadable("it is a license of another product".to_owned()).into());
     }
     let in_use = in_use(call.view()).await?.levels(&license);
     let request = ReplaceLicense { license: Box::new(license), acknowledged: true, in_use };

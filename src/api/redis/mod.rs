@@ -5,10 +5,9 @@ mod errors;
 mod gauges;
 mod handlers;
 
-pub use gauges::gauges;
-
 use std::sync::LazyLock;
 
+pub use gauges::gauges;
 use hyper::StatusCode;
 
 use super::error::ApiError;

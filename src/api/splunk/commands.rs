@@ -5,7 +5,7 @@ use super::params::{Args, shown, wrong};
 use crate::api::error::ApiError;
 use crate::domain::name::SlaveId;
 use crate::domain::pool::{CreatePool, EditPool, Members, Quota};
-use crate::signing::quantity;
+use crate::quantity;
 
 /// The command that creates a pool (`POST licenser/pools`). Without `slaves`, the pool has no members yet.
 pub(super) fn new_pool(args: &Args) -> Result<CreatePool, ApiError> {
@@ -57,6 +57,32 @@ fn members(text: &str) -> Members {
     }
 }
 
+/// What the idempotency key of a new pool is bound to. Its hash is stored, so this text must never change.
+pub(super) fn creation_text(CreatePool { pool, stack, quota, members, description }: &CreatePool) -> String {
+    let (quota, members) = (quota_text(*quota), members_text(members));
+    format!(
+        "CreatePool {{ pool: {pool:?}, stack: {stack:?}, quota: {quota}, members: {members}, description: {description:?} }}"
+    )
+}
+
+/// The same for changes to a pool.
+pub(super) fn edit_text(EditPool { pool, quota, members, append, description }: &EditPool) -> String {
+    let [quota, members] = [quota.map(quota_text), members.as_ref().map(members_text)]
+        .map(|text| text.map_or("None".to_owned(), |text| format!("Some({text})")));
+    format!(
+        "EditPool {{ pool: {pool:?}, quota: {quota}, members: {members}, append: {append}, description: {description:?} }}"
+    )
+}
+
+fn quota_text(quota: Quota) -> String {
+    if let Quota::Bytes(bytes) = quota { format!("Bytes({bytes})") } else { "Max".to_owned() }
+}
+
+fn members_text(Members { all, named }: &Members) -> String {
+    let named: Vec<String> = named.iter().map(|slave| format!("{slave:?}")).collect();
+    format!("Members {{ all: {all}, named: {{{}}} }}", named.join(", "))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -77,5 +103,22 @@ mod tests {
         assert_eq!(members(""), Members::default());
         assert_eq!(members("*"), Members { all: true, ..Members::default() });
         assert_eq!(members(" a , b,,a").named.iter().map(|id| &**id).collect::<Vec<_>>(), ["a", "b"]);
+    }
+
+    #[test]
+    fn idempotency_keys_are_bound_to_the_texts_of_the_releases() {
+        let members = Members { all: true, named: ["B", "A\"1"].into_iter().map(SlaveId::from).collect() };
+        let (pool, stack, description) = ("web".into(), "enterprise".into(), "".into());
+        let create = CreatePool { pool, stack, quota: Quota::Bytes(5), members, description };
+        assert_eq!(
+            creation_text(&create),
+            r#"CreatePool { pool: "web", stack: "enterprise", quota: Bytes(5), members: Members { all: true, named: {"A\"1", "B"} }, description: "" }"#
+        );
+        let description = Some("ours".into());
+        let edit = EditPool { pool: create.pool, quota: Some(Quota::Max), members: None, append: false, description };
+        assert_eq!(
+            edit_text(&edit),
+            r#"EditPool { pool: "web", quota: Some(Max), members: None, append: false, description: Some("ours") }"#
+        );
     }
 }

@@ -16,7 +16,7 @@ use crate::api::request::Head;
 use crate::auth::AuthError;
 use crate::domain::account::user::Right;
 use crate::replica::Unavailable;
-use crate::signing::LicenseProblem;
+use crate::signing::LicenseError;
 
 /// An error message, with its status and headers.
 pub(super) struct ErrorReply {
@@ -102,12 +102,12 @@ pub(super) fn no_license_folder(name: &str) -> String {
 }
 
 /// The message for a license that cannot be read.
-pub(super) fn bad_license(problem: &LicenseProblem) -> String {
+pub(super) fn bad_license(problem: &LicenseError) -> String {
     format!("failed to add because: {problem}; {}", problem.hint())
 }
 
 /// The same for one that was put into a form without encoding, which damages it.
-pub(super) fn damaged_license(problem: &LicenseProblem) -> String {
+pub(super) fn damaged_license(problem: &LicenseError) -> String {
     format!("{}. The form is not encoded: with curl, use --data-urlencode payload@FILE.", bad_license(problem))
 }
 

@@ -19,7 +19,7 @@ use crate::domain::command::Command;
 use crate::domain::license::LicenseId;
 use crate::domain::state::State;
 use crate::replica::{Answer, Consistency, View};
-use crate::signing::LicenseProblem;
+use crate::signing::LicenseError;
 
 /// How many bytes percent-encoding makes of one at most: a form may be that many times as long as the license in it.
 const ENCODED_BYTES: usize = 3;
@@ -116,14 +116,14 @@ async fn write(call: &mut Call, args: &Args, mode: Mode) -> Result {
             check(takes)?;
             let command = commands::new_pool(args)?;
             let pool = command.pool.clone();
-            let body = format!("{command:?}");
+            let body = commands::creation_text(&command);
             let answer = call.submit(Command::CreatePool(command), body.as_bytes()).await?;
             respond(call, &answer.view, mode, ResponseEntry::Created(&pool)).await
         }
         Action::EditPool => {
             check(takes)?;
             let command = commands::pool_changes(name, args)?;
-            let body = format!("{command:?}");
+            let body = commands::edit_text(&command);
             let answer = call.submit(Command::EditPool(command), body.as_bytes()).await?;
             respond(call, &answer.view, mode, ResponseEntry::Changed(name)).await
         }
@@ -221,8 +221,8 @@ async fn add_license(call: &mut Call, args: &Args, mode: Mode) -> Result {
 }
 
 /// Whether a problem can come from a text that was changed on its way.
-fn is_damaged(problem: &LicenseProblem) -> bool {
-    matches!(problem, LicenseProblem::Unreadable(_) | LicenseProblem::BadSignature { .. })
+fn is_damaged(problem: &LicenseError) -> bool {
+    matches!(problem, LicenseError::Unreadable(_) | LicenseError::BadSignature { .. })
 }
 
 fn without_padding(license: &str) -> &str {

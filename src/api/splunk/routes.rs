@@ -137,7 +137,6 @@ pub(super) fn licenser_endpoints() -> impl Iterator<Item = &'static str> {
 /// An argument of an endpoint, beside those that every endpoint takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Arg {
-    /// Its name.
     pub name: &'static str,
     /// Whether the request is refused without it.
     pub required: bool,
@@ -226,7 +225,6 @@ pub enum Shape {
 /// One endpoint: its route, and what only this dialect needs to know about it.
 #[derive(Debug)]
 pub struct Endpoint {
-    /// Its route.
     pub route: Route,
     /// The collection; `None` for the login.
     pub collection: Option<&'static Collection>,
@@ -365,7 +363,7 @@ const fn row(method: &'static str, path: &'static str, needs: Needs) -> Route {
 
 fn all() -> Vec<Endpoint> {
     let mut endpoints = vec![Endpoint {
-        route: row("POST", "/services/auth/login", Needs::Nobody),
+        route: row("POST", "/services/auth/login", Needs::Public),
         collection: None,
         shape: Shape::Collection,
         action: Action::Login,
@@ -449,7 +447,7 @@ fn endpoint_of(
     // leaked on purpose: it is made once, and needed until the process ends
     let path = format!("/services/{}{tail}", collection.path).leak();
     let own = matches!(collection.kind, Kind::CurrentUser | Kind::Users);
-    let needs = if own { Needs::Somebody } else { Needs::Right(right.unwrap_or(Right::View)) };
+    let needs = if own { Needs::Authenticated } else { Needs::Right(right.unwrap_or(Right::View)) };
     let mut route = row(method, path, needs);
     // these go through all slaves
     route.is_long = action == Action::List && matches!(collection.kind, Kind::Slaves | Kind::Pools);

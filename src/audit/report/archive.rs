@@ -9,11 +9,12 @@ use tar::{EntryType, Header};
 
 use super::lines::Lines;
 use crate::audit::note::Note;
-use crate::audit::{Invalid, Position, Sign, invalid};
+use crate::audit::{Position, VerifyError, invalid};
 use crate::codec::archive::{END, Entry, Reader, padding};
 use crate::codec::sha256::Hashing;
 use crate::domain::name::{Hash, hex, sha256};
 use crate::domain::time::Moment;
+use crate::identity::Signer;
 
 const TITLE: &str = "quartermaster true-up report 1";
 /// The name of the first entry, and so the first bytes of every report.
@@ -61,10 +62,10 @@ pub(super) fn write(
     mut fields: Vec<(&str, String)>,
     files: Vec<File>,
     made: Moment,
-    sign: &Sign,
-) -> Result<Signed, Invalid> {
+    signer: &Signer,
+) -> Result<Signed, VerifyError> {
     fields.extend(files.iter().map(|file| (FILE, listed(file.name, &file.hash))));
-    let note = File::of(SIGNED, Note::sign(TITLE, &fields, sign)?.text());
+    let note = File::of(SIGNED, Note::sign(TITLE, &fields, signer)?.text());
     let (mut bytes, mut parts) = (END.len() as u64, Vec::new());
     for file in [note].into_iter().chain(files) {
         let (header, padding) = (header(file.name, file.bytes, made).map_err(invalid)?, padding(file.bytes));
@@ -105,7 +106,7 @@ pub(super) struct Opened<R> {
 }
 
 /// Reads an archive once, and checks each byte against the signature.
-pub(super) fn open<R: Read + Seek>(mut source: R, authority: &str) -> Result<Opened<R>, Invalid> {
+pub(super) fn open<R: Read + Seek>(mut source: R, authority: &str) -> Result<Opened<R>, VerifyError> {
     source.rewind().map_err(unreadable)?;
     let mut whole = Hashing::new(BufReader::with_capacity(PIECE_BYTES, &mut source));
     let mut archive = Reader::new(&mut whole);
@@ -134,7 +135,7 @@ pub(super) fn open<R: Read + Seek>(mut source: R, authority: &str) -> Result<Ope
     Ok(Opened { note, position, node, sha256, source: RefCell::new(source), files })
 }
 
-fn unreadable(error: io::Error) -> Invalid {
+fn unreadable(error: io::Error) -> VerifyError {
     match error.kind() {
         ErrorKind::InvalidData | ErrorKind::UnexpectedEof => invalid("it is no true-up report, or it is damaged"),
         _other => invalid(format!("it cannot be read: {error}")),
@@ -143,7 +144,7 @@ fn unreadable(error: io::Error) -> Invalid {
 
 impl<R: Read + Seek> Opened<R> {
     /// The lines of a file, without their ends. Several files can be read side by side.
-    pub(super) fn lines(&self, name: &str) -> Result<impl Iterator<Item = Result<String, Invalid>>, Invalid> {
+    pub(super) fn lines(&self, name: &str) -> Result<impl Iterator<Item = Result<String, VerifyError>>, VerifyError> {
         let file = self.files.iter().find(|file| file.name == name);
         let file = file.ok_or_else(|| invalid(format!("it has no {name}")))?;
         let mut text =

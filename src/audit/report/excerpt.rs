@@ -10,10 +10,10 @@ use base64::engine::general_purpose::STANDARD;
 
 use super::archive::File;
 use super::lines::{Draft, Kind};
-use crate::audit::{Chain, Invalid, Position, chain, invalid};
+use crate::audit::{Chain, Position, VerifyError, chain, invalid};
 use crate::domain::name::{Hash, blake3, from_hex, hex};
-use crate::domain::origin::ORIGINS;
 use crate::domain::record::{Record, Stored};
+use crate::domain::state::RULES_6;
 
 pub(super) const FILE: &str = "journal.txt";
 
@@ -33,7 +33,7 @@ impl Excerpt {
         if self.end.is_some() || (self.draft.is_none() && !has_begun) {
             return;
         }
-        if after.rules < ORIGINS {
+        if after.rules < RULES_6 {
             // Every cluster begins under older rules, but no row cites those first records.
             self.too_old = is_shown.then_some(after.seq).or(self.too_old);
             return;
@@ -78,9 +78,9 @@ fn line(word: &str, seq: u64, hash: &Hash) -> String {
 /// Computes the chain of an excerpt. `each` gets the position of every line, the chain's head there, and the record if it
 /// is shown. Returns the last position and head.
 pub(super) fn read(
-    lines: impl Iterator<Item = Result<String, Invalid>>,
-    mut each: impl FnMut(u64, &Hash, Option<Record>) -> Result<(), Invalid>,
-) -> Result<(u64, Hash), Invalid> {
+    lines: impl Iterator<Item = Result<String, VerifyError>>,
+    mut each: impl FnMut(u64, &Hash, Option<Record>) -> Result<(), VerifyError>,
+) -> Result<(u64, Hash), VerifyError> {
     let (mut lines, mut before) = (lines.zip(1_u64..).peekable(), None::<(u64, Hash)>);
     while let Some((line, number)) = lines.next() {
         let (line, broken) = (line?, || invalid(format!("the chain in {FILE} breaks at line {number}")));

@@ -98,7 +98,11 @@ impl Licenses {
             let names = [hex(&license.id), license.label.to_string(), license.owner.to_string()];
             let rest = [
                 from.1.to_string(),
-                until.map_or(license.expires, |(_, at, _)| at).unless_never().unwrap_or_default(),
+                until
+                    .map_or(license.expires, |(_, at, _)| at)
+                    .unless_never()
+                    .map(|end| end.to_string())
+                    .unwrap_or_default(),
                 until.map_or("", |(.., why)| why).to_owned(),
                 license.key.as_deref().unwrap_or_default().to_owned(),
             ];

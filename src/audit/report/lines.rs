@@ -3,7 +3,7 @@
 
 use super::archive::{File, Part};
 use super::{Describe, excerpt, refusal_row};
-use crate::audit::{Invalid, chain, invalid};
+use crate::audit::{VerifyError, chain, invalid};
 use crate::codec::sha256::Hasher;
 use crate::csv;
 use crate::domain::record::Stored;
@@ -40,7 +40,7 @@ impl Lines {
     ///
     /// # Errors
     /// When a record is missing or cannot be read.
-    pub fn write(&mut self, records: &[Stored]) -> Result<String, Invalid> {
+    pub fn write(&mut self, records: &[Stored]) -> Result<String, VerifyError> {
         let records = &records[..records.partition_point(|stored| stored.seq <= self.last)];
         self.after = records.last().ok_or_else(|| invalid(format!("record {} is missing", self.last)))?.seq;
         let mut text = String::new();

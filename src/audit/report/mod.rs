@@ -15,11 +15,18 @@ mod verify;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use archive::File;
 pub use archive::{Part, SIGNED, Signed};
+use corrections::Corrections;
+use days::Days;
+use excerpt::Excerpt;
+use licenses::Licenses;
 pub use lines::Lines;
+use lines::{Draft, Kind};
+use table::Table;
 pub use verify::{Verified, verify, verify_stream};
 
-use super::{Chain, Invalid, Position, Sign, invalid};
+use super::{Chain, Position, VerifyError, invalid};
 use crate::csv;
 use crate::domain::command::CommandKind;
 use crate::domain::event::Event;
@@ -28,14 +35,8 @@ use crate::domain::record::{Outcome, Record, Stored};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::{RULES_7, State};
 use crate::domain::time::{Day, Moment};
+use crate::identity::Signer;
 use crate::projection::trail::Trail;
-use archive::File;
-use corrections::Corrections;
-use days::Days;
-use excerpt::Excerpt;
-use licenses::Licenses;
-use lines::{Draft, Kind};
-use table::Table;
 
 /// Most days in a report: three years, a usual term of a contract.
 pub const DAYS: u32 = 1_100;
@@ -117,7 +118,7 @@ impl Report {
     ///
     /// # Errors
     /// When it cannot be read.
-    pub fn add(&mut self, stored: &Stored) -> Result<(), Invalid> {
+    pub fn add(&mut self, stored: &Stored) -> Result<(), VerifyError> {
         let before = self.chain;
         if self.has_short_excerpt && self.trail.state.calendar.oldest() > self.scope.to {
             self.excerpt.end_at(before);
@@ -169,7 +170,7 @@ impl Report {
     ///
     /// # Errors
     /// When the records do not lead to the report's position, or the node cannot sign.
-    pub fn finish(self, sign: &Sign) -> Result<Signed, Invalid> {
+    pub fn finish(self, signer: &Signer) -> Result<Signed, VerifyError> {
         let Report {
             scope, position, chain, trail, days, licenses, excerpt, refusals, refused_by_code, mut notes, ..
         } = self;
@@ -204,7 +205,7 @@ impl Report {
         let mut fields = position.fields();
         fields.extend([("from", scope.from.to_string()), ("to", scope.to.to_string())]);
         fields.extend(notes.into_iter().map(|note| ("note", note)));
-        archive::write(fields, files, position.time, sign)
+        archive::write(fields, files, position.time, signer)
     }
 }
 

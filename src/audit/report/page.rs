@@ -10,7 +10,7 @@ use crate::domain::event::DayUse;
 use crate::domain::name::hex;
 use crate::domain::state::State;
 use crate::domain::time::Day;
-use crate::signing::quantity::human;
+use crate::quantity::human;
 
 /// Most stacks that get a chart.
 const CHARTS: usize = 8;

@@ -8,7 +8,7 @@ use super::columns::{DAYS, POOL_DAYS, REFUSALS, STACK_DAYS};
 use super::days::{total_cells, totals_in, use_cells};
 use super::table::{Layout, ROWS, TABLE_BYTES};
 use super::{archive, excerpt, refusal_cells};
-use crate::audit::{Found, Invalid, Position, invalid};
+use crate::audit::{Found, Position, VerifyError, invalid};
 use crate::csv;
 use crate::domain::name::Hash;
 use crate::domain::record::{Outcome, Record};
@@ -47,7 +47,7 @@ impl Verified {
     ///
     /// # Errors
     /// When they are not, or the position is outside of the report's excerpt.
-    pub fn compare(&self, position: &Position) -> Result<(), Invalid> {
+    pub fn compare(&self, position: &Position) -> Result<(), VerifyError> {
         let (start, end) = self.covers;
         let seq = position.seq;
         if !(start..=end).contains(&seq) {
@@ -61,7 +61,7 @@ impl Verified {
 ///
 /// # Errors
 /// As [`verify_stream`].
-pub fn verify(bytes: &[u8], authority: &str) -> Result<Verified, Invalid> {
+pub fn verify(bytes: &[u8], authority: &str) -> Result<Verified, VerifyError> {
     verify_stream(Cursor::new(bytes), authority, &[])
 }
 
@@ -70,7 +70,11 @@ pub fn verify(bytes: &[u8], authority: &str) -> Result<Verified, Invalid> {
 ///
 /// # Errors
 /// When it is no report, was changed, or contradicts its own records.
-pub fn verify_stream(source: impl Read + Seek, authority: &str, positions: &[Position]) -> Result<Verified, Invalid> {
+pub fn verify_stream(
+    source: impl Read + Seek,
+    authority: &str,
+    positions: &[Position],
+) -> Result<Verified, VerifyError> {
     let report = archive::open(source, authority)?;
     let mut tables = BTreeMap::new();
     for layout in [&STACK_DAYS, &POOL_DAYS, &DAYS, &REFUSALS] {
@@ -108,7 +112,7 @@ pub fn verify_stream(source: impl Read + Seek, authority: &str, positions: &[Pos
 }
 
 /// A row, after the record that it cites; 0 if it cites none.
-type Row = Result<(u64, String), Invalid>;
+type Row = Result<(u64, String), VerifyError>;
 
 /// The rows of a table in the order of their records, so that they can be read along with the excerpt.
 struct Rows<'a> {
@@ -119,7 +123,10 @@ struct Rows<'a> {
 }
 
 impl<'a> Rows<'a> {
-    fn new(layout: &Layout, mut lines: impl Iterator<Item = Result<String, Invalid>> + 'a) -> Result<Self, Invalid> {
+    fn new(
+        layout: &Layout,
+        mut lines: impl Iterator<Item = Result<String, VerifyError>> + 'a,
+    ) -> Result<Self, VerifyError> {
         let file = layout.file;
         if lines.next().transpose()?.unwrap_or_default() + "\n" != layout.head() {
             return Err(invalid(format!("{file} has other columns")));
@@ -142,7 +149,7 @@ impl<'a> Rows<'a> {
     }
 
     /// Checks the rows up to those of record `seq`, which proves the rows that begin with the cells in `proved`.
-    fn check(&mut self, start: u64, seq: u64, proved: &[(&str, Vec<String>)]) -> Result<(), Invalid> {
+    fn check(&mut self, start: u64, seq: u64, proved: &[(&str, Vec<String>)]) -> Result<(), VerifyError> {
         let own = proved.iter().filter(|(file, _)| *file == self.file);
         let mut beginnings: BTreeSet<String> = own.map(|(_, cells)| csv::line(cells).replace('\n', ",")).collect();
         while let Some(row) = self.rest.next_if(|row| !matches!(row, Ok((cited, _)) if *cited > seq)) {
@@ -161,7 +168,7 @@ impl<'a> Rows<'a> {
     }
 
     /// Checks that the remaining rows cite no record of the excerpt.
-    fn finish(&mut self, start: u64, end: u64) -> Result<(), Invalid> {
+    fn finish(&mut self, start: u64, end: u64) -> Result<(), VerifyError> {
         while let Some((cited, _)) = self.rest.next().transpose()? {
             if start < cited && cited <= end {
                 return Err(self.disagrees(cited));
@@ -171,7 +178,7 @@ impl<'a> Rows<'a> {
         Ok(())
     }
 
-    fn disagrees(&self, seq: u64) -> Invalid {
+    fn disagrees(&self, seq: u64) -> VerifyError {
         invalid(format!("a row of {} does not agree with record {seq}", self.file))
     }
 }

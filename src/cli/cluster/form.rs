@@ -15,6 +15,7 @@ use super::found::{Init, hash};
 use super::setup_dir::{SetupDir, entries, make_dir, mark, remove};
 use super::{hosts, is_authority_of, ticket};
 use crate::cli::{Exit, Failure, status};
+use crate::client::types::{Cluster, MemberRole};
 use crate::client::{Client, ClientConfig, Credential, host_of};
 use crate::config::{NodeConfig, NodeFile};
 use crate::domain::cluster::node::NodeAddress;
@@ -248,7 +249,7 @@ impl Plan {
         };
         let authority = self.authority()?;
         let client = self.client(&authority)?;
-        if self.own_roles(&status::cluster(&client).await.map_err(halt)?).any(|role| role != "learner") {
+        if self.own_roles(&*status::cluster(&client).await.map_err(halt)?).any(|role| role != MemberRole::Learner) {
             return Err(self.lost_disk().into());
         }
         let Init { data_dir, node_name, peer, api, hosts, .. } = &self.own;
@@ -288,9 +289,8 @@ impl Plan {
     }
 
     /// The roles of the members that have this node's name.
-    fn own_roles<'a>(&'a self, cluster: &'a serde_json::Value) -> impl Iterator<Item = &'a serde_json::Value> {
-        let members = cluster["members"].as_array().into_iter().flatten();
-        members.filter(|member| member["name"] == self.own.node_name).map(|member| &member["role"])
+    fn own_roles(&self, cluster: &Cluster) -> impl Iterator<Item = MemberRole> {
+        cluster.members.iter().filter(|member| member.name == self.own.node_name).map(|member| member.role)
     }
 
     fn lost_disk(&self) -> Failure {

@@ -2,13 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use argon2::password_hash::PasswordHasher as _;
-use argon2::{Algorithm, Argon2, Params, Version};
 use clap::Args;
 use serde_json::json;
 
 use super::next_step::NewNode;
 use super::{check_admin, check_peer, hosts};
+use crate::auth::password;
 use crate::cli::print::{Field, Kind};
 use crate::cli::{Context, Failure, ask, files};
 use crate::config::NodeFile;
@@ -20,8 +19,6 @@ use crate::node;
 
 /// The first node's id.
 const FIRST: u64 = 1;
-/// Shortest and longest password that a node takes, in bytes.
-const PASSWORD_BYTES: std::ops::RangeInclusive<usize> = 8..=1024;
 
 /// Creates a cluster.
 #[derive(Debug, Args)]
@@ -159,15 +156,8 @@ pub(super) fn write_node(data_dir: &Path, identity: &NodeIdentity, file: &NodeFi
     files::sync_dir(data_dir)
 }
 
-/// argon2id as OWASP recommends it (19 MiB, two passes): the only form in which a password is ever written.
-pub(super) fn hash(password: &str) -> Result<Name, Failure> {
-    if !PASSWORD_BYTES.contains(&password.len()) {
-        let (least, most) = (PASSWORD_BYTES.start(), PASSWORD_BYTES.end());
-        return Err(Failure::usage(format!("a password has {least} to {most} bytes, this one has {}", password.len())));
-    }
-    let failed = |error: String| Failure::failed(format!("the password could not be hashed: {error}"));
-    let params = Params::new(19_456, 2, 1, None).map_err(|error| failed(error.to_string()))?;
-    let argon2 = Argon2::new(Algorithm::Argon2id, Version::V0x13, params);
-    let hash = argon2.hash_password(password.as_bytes()).map_err(|error| failed(error.to_string()))?;
-    Ok(hash.to_string().into())
+/// The only form in which a password is ever written.
+pub(super) fn hash(text: &str) -> Result<Name, Failure> {
+    password::check(text).map_err(|error| Failure::usage(error.to_string()))?;
+    Ok(password::hash(text).map_err(|error| Failure::failed(error.to_string()))?.into())
 }

@@ -16,18 +16,20 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::Subcommand;
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::print::{self, Field, Kind};
-use super::{Context, Failure, status};
+use super::{Answer, Context, Failure, status};
+use crate::client::types::{Cluster, MemberRole};
 use crate::client::{Client, ClientError, Request, host_of};
 use crate::config::NodeFile;
 use crate::domain::name::check_new_name;
 use crate::domain::state::NEWEST_RULES;
+use crate::duration;
+use crate::fields::pointer;
 use crate::health;
 use crate::identity::{ClusterCa, NodeIdentity};
-use crate::span;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -67,7 +69,7 @@ pub(super) enum ClusterCommand {
         /// The node's id or name
         node: String,
         /// How long to wait until it has caught up
-        #[arg(long, value_name = "TIME", value_parser = span::duration, default_value = "60s")]
+        #[arg(long, value_name = "TIME", value_parser = duration::parse, default_value = "60s")]
         wait: Duration,
     },
     /// Remove a member for good; its id is never used again
@@ -102,19 +104,19 @@ pub(super) enum ClusterCommand {
 }
 
 const MEMBERS: [Field; 13] = [
-    ("ID", "/id", Kind::Plain),
-    ("NAME", "/name", Kind::Plain),
-    ("ROLE", "/role", Kind::Plain),
-    ("PEER", "/peer", Kind::Plain),
-    ("API", "/api", Kind::Plain),
-    ("APPLIED", "/applied_seq", Kind::Plain),
-    ("LAST CONTACT MS", "/last_contact_ms", Kind::Plain),
-    ("DOWN SINCE", "/down_since", Kind::Plain),
-    ("BEHIND", "/behind_records", Kind::Plain),
-    ("VERSION", "/version", Kind::Plain),
-    ("DISK FREE", "/disk_free_bytes", Kind::Bytes),
-    ("ROUND TRIP", "/round_trip_us", Kind::Micros),
-    ("SYNC", "/sync_us", Kind::Micros),
+    ("ID", pointer!(Member.id), Kind::Plain),
+    ("NAME", pointer!(Member.name), Kind::Plain),
+    ("ROLE", pointer!(Member.role), Kind::Plain),
+    ("PEER", pointer!(Member.peer), Kind::Plain),
+    ("API", pointer!(Member.api), Kind::Plain),
+    ("APPLIED", pointer!(Member.applied_seq), Kind::Plain),
+    ("LAST CONTACT MS", pointer!(Member.last_contact_ms), Kind::Plain),
+    ("DOWN SINCE", pointer!(Member.down_since), Kind::Plain),
+    ("BEHIND", pointer!(Member.behind_records), Kind::Plain),
+    ("VERSION", pointer!(Member.version), Kind::Plain),
+    ("DISK FREE", pointer!(Member.disk_free_bytes), Kind::Bytes),
+    ("ROUND TRIP", pointer!(Member.round_trip_us), Kind::Micros),
+    ("SYNC", pointer!(Member.sync_us), Kind::Micros),
 ];
 
 /// How often a learner's progress is checked.
@@ -133,7 +135,7 @@ impl ClusterCommand {
             ClusterCommand::Status => show(context).await,
             ClusterCommand::Members => {
                 let cluster = status::cluster(&context.client.connect()?).await?;
-                context.out.list(&json!({ "items": cluster["members"] }), &MEMBERS)
+                list_members(context, &cluster)
             }
             ClusterCommand::Promote { node, wait } => promote(context, &node, wait).await,
             ClusterCommand::Remove { node, yes } => {
@@ -153,8 +155,7 @@ impl ClusterCommand {
                 let client = context.client.connect()?;
                 let path = ["cluster".to_owned(), "members".to_owned(), node_id(&client, &node).await?.to_string()];
                 let request = Request::patch(path).json(&json!({ "peer": peer, "api": api }));
-                let cluster = client.send(request).await?.json()?;
-                context.out.list(&json!({ "items": cluster["members"] }), &MEMBERS)
+                list_members(context, &Answer::to(request, &client).await?)
             }
             ClusterCommand::Transfer { node } => {
                 let client = context.client.connect()?;
@@ -167,25 +168,29 @@ impl ClusterCommand {
     }
 }
 
+fn list_members(context: &Context, cluster: &Answer<Cluster>) -> Result<(), Failure> {
+    context.out.list(&json!({ "items": cluster.part(pointer!(Cluster.members)) }), &MEMBERS)
+}
+
 async fn show(context: &Context) -> Result<(), Failure> {
     let cluster = status::cluster(&context.client.connect()?).await?;
-    let members = cluster["members"].as_array().cloned().unwrap_or_default();
+    let members = cluster.rows(pointer!(Cluster.members));
     const HEAD: [Field; 6] = [
-        ("Cluster", "/name", Kind::Plain),
-        ("Id", "/cluster_id", Kind::Plain),
-        ("Leader", "/leader", Kind::Plain),
-        ("Term", "/term", Kind::Plain),
-        ("Applied", "/applied_seq", Kind::Plain),
-        ("Digest", "/digest", Kind::Plain),
+        ("Cluster", pointer!(Cluster.name), Kind::Plain),
+        ("Id", pointer!(Cluster.cluster_id), Kind::Plain),
+        ("Leader", pointer!(Cluster.leader), Kind::Plain),
+        ("Term", pointer!(Cluster.term), Kind::Plain),
+        ("Applied", pointer!(Cluster.applied_seq), Kind::Plain),
+        ("Digest", pointer!(Cluster.digest), Kind::Plain),
     ];
-    context.out.either(&cluster, || {
+    context.out.either(&cluster.json, || {
         if context.out.is_csv() {
-            context.out.table(&members, &MEMBERS)
+            context.out.table(members, &MEMBERS)
         } else {
-            format!("{}\n{}", print::lines(&cluster, &HEAD), print::table(&members, &MEMBERS))
+            format!("{}\n{}", print::lines(&cluster.json, &HEAD), print::table(members, &MEMBERS))
         }
     })?;
-    match health::problems(&cluster).first() {
+    match health::problems(&cluster, |time| time.to_string()).first() {
         None => Ok(()),
         Some(problem) => Err(Failure::unhealthy(problem.clone())),
     }
@@ -197,9 +202,8 @@ async fn node_id(client: &Client, node: &str) -> Result<u64, Failure> {
         return Ok(id);
     }
     let cluster = status::cluster(client).await?;
-    let members = cluster["members"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let found = members.iter().find(|member| member["name"] == node).and_then(|member| member["id"].as_u64());
-    let names = || members.iter().filter_map(|member| member["name"].as_str()).collect::<Vec<_>>().join(", ");
+    let found = cluster.members.iter().find(|member| member.name == node).map(|member| member.id);
+    let names = || cluster.members.iter().map(|member| member.name.as_str()).collect::<Vec<_>>().join(", ");
     found.ok_or_else(|| Failure::not_found(format!("no node is called {node}; there are {}", names())))
 }
 
@@ -228,22 +232,15 @@ async fn promote(context: &Context, node: &str, wait: Duration) -> Result<(), Fa
 
 /// Whether a node is still a learner, so that a refused promotion may succeed once it has caught up.
 async fn is_learner(client: &Client, node: u64) -> bool {
-    let cluster = status::cluster(client).await.unwrap_or_default();
-    let mut members = cluster["members"].as_array().into_iter().flatten();
-    members.any(|member| member["id"] == node && member["role"] == "learner")
+    let Ok(cluster) = status::cluster(client).await else { return false };
+    cluster.members.iter().any(|member| member.id == node && member.role == MemberRole::Learner)
 }
 
 /// How many records a member is behind the most advanced member.
 async fn lag(client: &Client, node: u64) -> Option<u64> {
     let cluster = status::cluster(client).await.ok()?;
-    let members = cluster["members"].as_array()?;
-    let first = members.iter().filter_map(|member| member["applied_seq"].as_u64()).max()?;
-    let mine = members.iter().find(|member| member["id"] == node).map_or(0, applied);
-    Some(first.saturating_sub(mine))
-}
-
-fn applied(member: &Value) -> u64 {
-    member["applied_seq"].as_u64().unwrap_or_default()
+    let own = cluster.members.iter().find(|member| member.id == node).and_then(|member| member.applied_seq);
+    Some(health::furthest(&cluster) - own.unwrap_or(0))
 }
 
 /// The host names for the certificate of a node's API: those given, or else the host in `api`, and loopback.

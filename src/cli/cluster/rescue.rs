@@ -9,7 +9,7 @@ use tokio::runtime::Handle;
 
 use super::is_authority_of;
 use super::restore::warn_of_lost_usage;
-use crate::backup::{CannotStart, load_survivor, write_first_command};
+use crate::backup::{StartError, load_survivor, write_first_command};
 use crate::cli::print::{Field, Kind};
 use crate::cli::{Context, Failure, blocking, files};
 use crate::config::NodeFile;
@@ -56,7 +56,7 @@ impl Rescue {
         if !is_authority_of(&authority, &self.data_dir, &file) {
             return Err(Failure::usage("that node belongs to another cluster than the CA"));
         }
-        let failed = |error: CannotStart| Failure::failed(error.to_string());
+        let failed = |error: StartError| Failure::failed(error.to_string());
         let (dir, runtime) = (self.data_dir.clone(), Handle::current());
         let survivor = blocking(move || runtime.block_on(load_survivor(&dir)).map_err(failed)).await;
         // root has opened the log, which makes files: give them back, whatever came of it

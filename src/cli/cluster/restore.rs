@@ -10,7 +10,7 @@ use tokio::runtime::Handle;
 use super::found::{certify, write_node};
 use super::next_step::NewNode;
 use super::{check_peer, hosts};
-use crate::backup::{CannotStart, Contents, make_log, write_first_command};
+use crate::backup::{Contents, StartError, make_log, write_first_command};
 use crate::cli::print::{self, Field, Kind};
 use crate::cli::{Context, Failure, backup, blocking, files};
 use crate::config::NodeFile;
@@ -124,7 +124,7 @@ impl Restore {
             end_tokens: self.end_tokens,
             now: Moment(0),
         };
-        let failed = |error: CannotStart| Failure::failed(error.to_string());
+        let failed = |error: StartError| Failure::failed(error.to_string());
         Handle::current().block_on(make_log(dir, id)).map_err(failed)?;
         write_first_command(dir, &first).map_err(failed)?;
         let members = state.nodes.by_id.iter().filter(|(_, known)| known.removed.is_none());

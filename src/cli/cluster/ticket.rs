@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use serde::Deserialize;
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -13,13 +12,13 @@ use super::next_step::NewNode;
 use super::{check_peer, host, with_loopback};
 use crate::cli::print::{self, Field, Kind};
 use crate::cli::{Context, Failure, files};
-use crate::client::{Client, Request};
+use crate::client::{Client, Request, types};
 use crate::config::NodeFile;
 use crate::domain::cluster::node::NodeAddress;
 use crate::domain::name::{hex, is_name, sha256};
+use crate::duration;
 use crate::identity::{ClusterCa, Secret, Ticket, TicketMember};
 use crate::node;
-use crate::span;
 
 /// Random bytes of a ticket's secret.
 const SECRET_BYTES: usize = 32;
@@ -34,23 +33,11 @@ pub(crate) struct TicketArgs {
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
     /// How long it is valid
-    #[arg(long, value_name = "TIME", value_parser = span::duration, default_value = "24h")]
+    #[arg(long, value_name = "TIME", value_parser = duration::parse, default_value = "24h")]
     ttl: Duration,
     /// A name or address in the API's certificate, besides loopback's; may be given several times
     #[arg(long = "host", value_name = "HOST", value_delimiter = ',')]
     hosts: Vec<String>,
-}
-
-/// The API's response to a ticket request.
-#[derive(Deserialize)]
-struct TicketResponse {
-    node: u64,
-    cluster_id: String,
-    /// Older nodes do not name it.
-    #[serde(default)]
-    authority: Option<String>,
-    expires: String,
-    members: Vec<TicketMember>,
 }
 
 impl TicketArgs {
@@ -146,22 +133,23 @@ pub(super) async fn request(
     authority: &ClusterCa,
     ttl: Duration,
     hosts: &[String],
-) -> Result<(Ticket, String), Failure> {
+) -> Result<(Ticket, types::Timestamp), Failure> {
     let secret = random_hex(SECRET_BYTES)?;
     let body = json!({
         "secret_hash": hex(&sha256(&[secret.as_bytes()])),
-        "ttl_ms": span::millis(ttl),
+        "ttl_ms": duration::millis(ttl),
     });
-    let granted: TicketResponse = client.send(Request::post(["cluster", "tickets"]).json(&body)).await?.read()?;
+    let granted: types::Ticket = client.send(Request::post(["cluster", "tickets"]).json(&body)).await?.read()?;
     if !authority.is_of(granted.authority.as_deref().unwrap_or(&granted.cluster_id)) {
         let cluster = granted.cluster_id;
         return Err(Failure::usage(format!("the CA in --operator-dir is not that of cluster {cluster}")));
     }
+    let member = |types::Member { id, name, peer, api, .. }| TicketMember { id, name, peer, api };
     let ticket = Ticket {
         cluster: granted.cluster_id,
         node: granted.node,
         secret: Secret::new(secret),
-        members: granted.members,
+        members: granted.members.into_iter().map(member).collect(),
         identity: certify(authority, granted.node, hosts)?,
     };
     Ok((ticket, granted.expires))

@@ -5,8 +5,10 @@ use clap::Args;
 use serde_json::json;
 
 use crate::cli::print::{self, Field, Kind};
-use crate::cli::{Context, Failure, status};
+use crate::cli::{Answer, Context, Failure, status};
 use crate::client::Request;
+use crate::client::types::Cluster;
+use crate::fields::pointer;
 use crate::health::next_upgrade_step;
 
 /// Shows the progress of an upgrade, or finalizes it.
@@ -21,11 +23,11 @@ pub(in crate::cli) struct Upgrade {
 }
 
 const NODES: [Field; 5] = [
-    ("ID", "/id", Kind::Plain),
-    ("NAME", "/name", Kind::Plain),
-    ("ROLE", "/role", Kind::Plain),
-    ("VERSION", "/version", Kind::Plain),
-    ("KNOWS RULES", "/newest_rules", Kind::Plain),
+    ("ID", pointer!(Member.id), Kind::Plain),
+    ("NAME", pointer!(Member.name), Kind::Plain),
+    ("ROLE", pointer!(Member.role), Kind::Plain),
+    ("VERSION", pointer!(Member.version), Kind::Plain),
+    ("KNOWS RULES", pointer!(Member.newest_rules), Kind::Plain),
 ];
 
 impl Upgrade {
@@ -34,19 +36,19 @@ impl Upgrade {
         if self.finalize {
             let question = "activate the newest rules? Older builds cannot use this cluster's data afterwards";
             context.client.confirm(question, self.yes)?;
-            let cluster = client.send(Request::post(["cluster", "upgrade"])).await?.json()?;
-            return context.out.either(&cluster, || format!("rules {} decide now\n", cluster["rules"]));
+            let cluster = Answer::<Cluster>::to(Request::post(["cluster", "upgrade"]), &client).await?;
+            return context.out.either(&cluster.json, || format!("rules {} decide now\n", cluster.rules));
         }
         let cluster = status::cluster(&client).await?;
         let next_step = next_upgrade_step(&cluster);
-        let output = json!({ "rules": cluster["rules"], "open": next_step, "members": cluster["members"] });
-        let members = cluster["members"].as_array().cloned().unwrap_or_default();
+        let members = cluster.rows(pointer!(Cluster.members));
+        let output = json!({ "rules": cluster.rules, "open": next_step, "members": members });
         if context.out.is_csv() {
-            return context.out.text(&context.out.table(&members, &NODES));
+            return context.out.text(&context.out.table(members, &NODES));
         }
         context.out.either(&output, || {
             let next = next_step.unwrap_or_else(|| "nothing is left to do".to_owned());
-            format!("{}rules {} decide; {next}\n", print::table(&members, &NODES), cluster["rules"])
+            format!("{}rules {} decide; {next}\n", print::table(members, &NODES), cluster.rules)
         })
     }
 }

@@ -9,7 +9,7 @@ use super::TYPE;
 use crate::cli::list::{Names, all, names};
 use crate::cli::{Context, Failure};
 use crate::client::Request;
-use crate::span::{duration, millis};
+use crate::duration::{self, millis};
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Rules {
@@ -37,16 +37,16 @@ pub(in crate::cli) struct Rules {
     #[arg(long = "priority", value_name = "FOR=N", value_parser = priorities)]
     priorities: Vec<Vec<(String, u8)>>,
     /// How long a session lives without a heartbeat
-    #[arg(long, value_name = "TIME", value_parser = duration)]
+    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     lease: Option<Duration>,
     /// How long a queue entry lives without a heartbeat or a new request
-    #[arg(long = "place", value_name = "TIME", value_parser = duration)]
+    #[arg(long = "place", value_name = "TIME", value_parser = duration::parse)]
     queue_lease: Option<Duration>,
     /// Most seats that are borrowed at a time; 0: none
     #[arg(long, value_name = "N")]
     borrow_seats: Option<u64>,
     /// Longest time that a seat may be borrowed
-    #[arg(long, value_name = "TIME", value_parser = duration)]
+    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     borrow_for: Option<Duration>,
 }
 

@@ -11,9 +11,10 @@ use clap::Subcommand;
 use serde_json::{Value, json};
 
 use super::print::{Field, Kind};
-use super::{Context, Failure};
+use super::{Answer, Context, Failure};
 use crate::client::Request;
-use crate::span::{duration, millis};
+use crate::duration::{self, millis};
+use crate::fields::pointer;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -93,7 +94,7 @@ pub(super) enum SeatCommand {
         /// The session's id
         id: u64,
         /// For how long, such as 12h or 7d
-        #[arg(long = "for", value_name = "TIME", value_parser = duration)]
+        #[arg(long = "for", value_name = "TIME", value_parser = duration::parse)]
         span: Duration,
         /// File for the signed proof
         #[arg(long, value_name = "FILE")]
@@ -115,87 +116,87 @@ pub(super) enum SeatCommand {
 }
 
 const TYPES: [Field; 9] = [
-    ("TYPE", "/type", Kind::Plain),
-    ("SEATS", "/count", Kind::Plain),
-    ("USED", "/used", Kind::Plain),
-    ("FREE", "/free", Kind::Plain),
-    ("KEPT", "/kept", Kind::Plain),
-    ("BORROWED", "/borrowed", Kind::Plain),
-    ("WAITING", "/waiting", Kind::Plain),
-    ("WORKERS", "/workers", Kind::Plain),
-    ("FREE WORKERS", "/free_workers", Kind::Plain),
+    ("TYPE", pointer!(SeatType.product), Kind::Plain),
+    ("SEATS", pointer!(SeatType.count), Kind::Plain),
+    ("USED", pointer!(SeatType.used), Kind::Plain),
+    ("FREE", pointer!(SeatType.free), Kind::Plain),
+    ("KEPT", pointer!(SeatType.kept), Kind::Plain),
+    ("BORROWED", pointer!(SeatType.borrowed), Kind::Plain),
+    ("WAITING", pointer!(SeatType.waiting), Kind::Plain),
+    ("WORKERS", pointer!(SeatType.workers), Kind::Plain),
+    ("FREE WORKERS", pointer!(SeatType.free_workers), Kind::Plain),
 ];
 
 const TYPE: [Field; 21] = [
-    ("Type", "/type", Kind::Plain),
-    ("Description", "/description", Kind::Plain),
-    ("Seats", "/count", Kind::Plain),
-    ("Used", "/used", Kind::Plain),
-    ("Free", "/free", Kind::Plain),
-    ("Kept for somebody", "/kept", Kind::Plain),
-    ("Borrowed", "/borrowed", Kind::Plain),
-    ("Waiting", "/waiting", Kind::Plain),
-    ("Workers", "/workers", Kind::Plain),
-    ("Free workers", "/free_workers", Kind::Plain),
-    ("Workers can be chosen", "/can_choose_workers", Kind::Plain),
-    ("Expires", "/expires", Kind::Plain),
-    ("Allowed", "/rules/allow", Kind::Plain),
-    ("Denied", "/rules/deny", Kind::Plain),
-    ("Most of one user", "/rules/per_user", Kind::Plain),
-    ("Most of one address", "/rules/per_address", Kind::Plain),
-    ("Priorities", "/rules/priorities", Kind::Plain),
-    ("Lease", "/rules/lease_ms", Kind::Span),
-    ("Queue entry", "/rules/place_ms", Kind::Span),
-    ("Most borrowed", "/rules/borrow_seats", Kind::Plain),
-    ("Reservations", "/reservations", Kind::Plain),
+    ("Type", pointer!(SeatType.product), Kind::Plain),
+    ("Description", pointer!(SeatType.description), Kind::Plain),
+    ("Seats", pointer!(SeatType.count), Kind::Plain),
+    ("Used", pointer!(SeatType.used), Kind::Plain),
+    ("Free", pointer!(SeatType.free), Kind::Plain),
+    ("Kept for somebody", pointer!(SeatType.kept), Kind::Plain),
+    ("Borrowed", pointer!(SeatType.borrowed), Kind::Plain),
+    ("Waiting", pointer!(SeatType.waiting), Kind::Plain),
+    ("Workers", pointer!(SeatType.workers), Kind::Plain),
+    ("Free workers", pointer!(SeatType.free_workers), Kind::Plain),
+    ("Workers can be chosen", pointer!(SeatType.can_choose_workers), Kind::Plain),
+    ("Expires", pointer!(SeatType.expires), Kind::Plain),
+    ("Allowed", pointer!(SeatType.rules, SeatRules.allow), Kind::Plain),
+    ("Denied", pointer!(SeatType.rules, SeatRules.deny), Kind::Plain),
+    ("Most of one user", pointer!(SeatType.rules, SeatRules.per_user), Kind::Plain),
+    ("Most of one address", pointer!(SeatType.rules, SeatRules.per_address), Kind::Plain),
+    ("Priorities", pointer!(SeatType.rules, SeatRules.priorities), Kind::Plain),
+    ("Lease", pointer!(SeatType.rules, SeatRules.lease_ms), Kind::Span),
+    ("Queue entry", pointer!(SeatType.rules, SeatRules.place_ms), Kind::Span),
+    ("Most borrowed", pointer!(SeatType.rules, SeatRules.borrow_seats), Kind::Plain),
+    ("Reservations", pointer!(SeatType.reservations), Kind::Plain),
 ];
 
 const SESSIONS: [Field; 9] = [
-    ("SEAT", "/seat", Kind::Plain),
-    ("TYPE", "/type", Kind::Plain),
-    ("STATE", "/state", Kind::Plain),
-    ("USER", "/user", Kind::Plain),
-    ("ADDRESS", "/address", Kind::Plain),
-    ("CLIENT", "/client", Kind::Plain),
-    ("WORKERS", "/workers", Kind::Plain),
-    ("SINCE", "/since", Kind::Plain),
-    ("ENDS", "/ends", Kind::Plain),
+    ("SEAT", pointer!(Seat.seat), Kind::Plain),
+    ("TYPE", pointer!(Seat.product), Kind::Plain),
+    ("STATE", pointer!(Seat.state), Kind::Plain),
+    ("USER", pointer!(Seat.user), Kind::Plain),
+    ("ADDRESS", pointer!(Seat.address), Kind::Plain),
+    ("CLIENT", pointer!(Seat.client), Kind::Plain),
+    ("WORKERS", pointer!(Seat.workers), Kind::Plain),
+    ("SINCE", pointer!(Seat.since), Kind::Plain),
+    ("ENDS", pointer!(Seat.ends), Kind::Plain),
 ];
 
 const SESSION: [Field; 12] = [
-    ("Seat", "/seat", Kind::Plain),
-    ("State", "/state", Kind::Plain),
-    ("Type", "/type", Kind::Plain),
-    ("User", "/user", Kind::Plain),
-    ("Workers", "/workers", Kind::Plain),
-    ("Reservation", "/reservation", Kind::Plain),
-    ("Since", "/since", Kind::Plain),
-    ("Ends", "/ends", Kind::Plain),
-    ("Next beat in ms", "/next_beat_in_ms", Kind::Plain),
-    ("Position", "/position", Kind::Plain),
-    ("Estimated wait in ms", "/estimate_ms", Kind::Plain),
-    ("Waited in ms", "/waited_ms", Kind::Plain),
+    ("Seat", pointer!(Seat.seat), Kind::Plain),
+    ("State", pointer!(Seat.state), Kind::Plain),
+    ("Type", pointer!(Seat.product), Kind::Plain),
+    ("User", pointer!(Seat.user), Kind::Plain),
+    ("Workers", pointer!(Seat.workers), Kind::Plain),
+    ("Reservation", pointer!(Seat.reservation), Kind::Plain),
+    ("Since", pointer!(Seat.since), Kind::Plain),
+    ("Ends", pointer!(Seat.ends), Kind::Plain),
+    ("Next beat in ms", pointer!(Seat.next_beat_in_ms), Kind::Plain),
+    ("Position", pointer!(Seat.position), Kind::Plain),
+    ("Estimated wait in ms", pointer!(Seat.estimate_ms), Kind::Plain),
+    ("Waited in ms", pointer!(Seat.waited_ms), Kind::Plain),
 ];
 
 const QUEUE: [Field; 6] = [
-    ("POSITION", "/position", Kind::Plain),
-    ("SEAT", "/seat", Kind::Plain),
-    ("USER", "/user", Kind::Plain),
-    ("CLIENT", "/client", Kind::Plain),
-    ("SINCE", "/since", Kind::Plain),
-    ("ESTIMATE IN MS", "/estimate_ms", Kind::Plain),
+    ("POSITION", pointer!(Seat.position), Kind::Plain),
+    ("SEAT", pointer!(Seat.seat), Kind::Plain),
+    ("USER", pointer!(Seat.user), Kind::Plain),
+    ("CLIENT", pointer!(Seat.client), Kind::Plain),
+    ("SINCE", pointer!(Seat.since), Kind::Plain),
+    ("ESTIMATE IN MS", pointer!(Seat.estimate_ms), Kind::Plain),
 ];
 
 const DAYS: [Field; 9] = [
-    ("DAY", "/day", Kind::Plain),
-    ("SEATS", "/count", Kind::Plain),
-    ("PEAK", "/peak_used", Kind::Plain),
-    ("PEAK WAITING", "/peak_waiting", Kind::Plain),
-    ("GRANTED", "/granted", Kind::Plain),
-    ("SERVED FROM QUEUE", "/served", Kind::Plain),
-    ("TRUE DENIALS", "/true_denials", Kind::Plain),
-    ("NO SEAT", "/denied/no_seats", Kind::Plain),
-    ("LEASES ENDED", "/ended/lease_ended", Kind::Plain),
+    ("DAY", pointer!(SeatDay.day), Kind::Plain),
+    ("SEATS", pointer!(SeatDay.count), Kind::Plain),
+    ("PEAK", pointer!(SeatDay.peak_used), Kind::Plain),
+    ("PEAK WAITING", pointer!(SeatDay.peak_waiting), Kind::Plain),
+    ("GRANTED", pointer!(SeatDay.granted), Kind::Plain),
+    ("SERVED FROM QUEUE", pointer!(SeatDay.served), Kind::Plain),
+    ("TRUE DENIALS", pointer!(SeatDay.true_denials), Kind::Plain),
+    ("NO SEAT", pointer!(SeatDay.denied; "no_seats"), Kind::Plain),
+    ("LEASES ENDED", pointer!(SeatDay.ended; "lease_ended"), Kind::Plain),
 ];
 
 impl SeatCommand {
@@ -235,8 +236,8 @@ impl SeatCommand {
             }
             SeatCommand::Borrow { id, span, out: file } => {
                 let request = Request::post(["sessions", &id.to_string(), "borrow"]);
-                let response = ask(context, request.json(&json!({ "for_ms": millis(span) }))).await?;
-                proof::save(context, response, file.as_deref())
+                let request = request.json(&json!({ "for_ms": millis(span) }));
+                proof::save(context, Answer::to(request, &context.client.connect()?).await?, file.as_deref())
             }
             SeatCommand::History { name, from, to } => {
                 let request = Request::get(["seats", &name, "history"]).maybe("from", from).maybe("to", to);

@@ -6,6 +6,7 @@ use super::action::{Action, Confirm, Then, action};
 use super::field::{Field, Kind, field};
 use super::subject::Subject;
 use crate::console::api::plain;
+use crate::fields::name;
 
 /// An action and its screen.
 pub(super) fn find(id: &str) -> Option<(&'static str, &'static Action)> {
@@ -21,43 +22,59 @@ pub(super) fn find(id: &str) -> Option<(&'static str, &'static Action)> {
     screens.into_iter().find_map(|(screen, actions)| Some((screen, actions.iter().find(|action| action.id == id)?)))
 }
 
-const LICENSE: Subject = Subject::Item("licenses", "label");
-const SLAVE: Subject = Subject::Item("slaves", "label");
-const USER: Subject = Subject::Item("users", "name");
+const LICENSE: Subject = Subject::Item("licenses", name!(License.label));
+const SLAVE: Subject = Subject::Item("slaves", name!(Slave.label));
+const USER: Subject = Subject::Item("users", name!(User.name));
 
 const NAME: Field = field("name", "Name", Kind::Name, "");
 const QUOTA: Field = field("quota", "Quota", Kind::Name, "A day, such as 500GB. MAX is what the other pools leave.");
 const SLAVES: Field = field("slaves", "Slaves", Kind::Names, "A GUID on each line. * takes all that no pool names.");
 const DESCRIPTION: Field = field("description", "Description", Kind::Text, "");
 const PASSWORD: Field = field("password", "Password", Kind::Password, "At least 8 characters.");
-const ROLES: Field = field("roles", "Roles", Kind::AnyOf("roles"), "");
-const RIGHTS: Field = field("rights", "Rights", Kind::AnyOf("rights"), "");
-const MEMBERS: Field = field("members", "Members", Kind::Names, "A user on each line.");
-const ONLY_SLAVE: Field = field("slave", "Reports only for", Kind::NameOrNull, "A slave's GUID. Empty: any slave.");
+const ROLES: Field = field(name!(User.roles), "Roles", Kind::Roles, "");
+const RIGHTS: Field = field(name!(Role.rights), "Rights", Kind::Rights, "");
+const MEMBERS: Field = field(name!(UserGroup.members), "Members", Kind::Names, "A user on each line.");
+const ONLY_SLAVE: Field =
+    field(name!(User.slave), "Reports only for", Kind::NameOrNull, "A slave's GUID. Empty: any slave.");
 
 pub(in crate::console) const SEAT_RULES: &[Field] = &[
-    field("allow", "Allowed", Kind::NamesOrNull, "user:NAME or group:NAME on each line. Empty: everybody."),
-    field("deny", "Denied", Kind::Names, "user:NAME or group:NAME on each line."),
-    field("per_user", "Seats per user", Kind::NumberOrNull, "Empty: no limit."),
-    field("per_address", "Seats per address", Kind::NumberOrNull, "Empty: no limit."),
-    field("lease_ms", "Lease", Kind::Span, "How long a session lives without a heartbeat, such as 5m."),
-    field("place_ms", "Place in the queue", Kind::Span, "How long it is kept without a heartbeat."),
-    field("borrow_seats", "Seats to borrow", Kind::Number, ""),
-    field("borrow_ms", "Longest borrow", Kind::Span, ""),
+    field(
+        name!(SeatRules.allow),
+        "Allowed",
+        Kind::NamesOrNull,
+        "user:NAME or group:NAME on each line. Empty: everybody.",
+    ),
+    field(name!(SeatRules.deny), "Denied", Kind::Names, "user:NAME or group:NAME on each line."),
+    field(name!(SeatRules.per_user), "Seats per user", Kind::NumberOrNull, "Empty: no limit."),
+    field(name!(SeatRules.per_address), "Seats per address", Kind::NumberOrNull, "Empty: no limit."),
+    field(name!(SeatRules.lease_ms), "Lease", Kind::Span, "How long a session lives without a heartbeat, such as 5m."),
+    field(name!(SeatRules.place_ms), "Place in the queue", Kind::Span, "How long it is kept without a heartbeat."),
+    field(name!(SeatRules.borrow_seats), "Seats to borrow", Kind::Number, ""),
+    field(name!(SeatRules.borrow_ms), "Longest borrow", Kind::Span, ""),
 ];
 
 pub(in crate::console) const SETTINGS: &[Field] = &[
-    field("zone", "Time zone", Kind::Name, "Such as Europe/Berlin. Its midnight ends the license day."),
-    field("retention_days", "Days of usage records", Kind::Number, "Older records are dropped for good."),
-    field("retention_bytes", "Room for usage records", Kind::Bytes, "Above this, the oldest day is dropped for good."),
-    field("report_interval_ms", "Slaves report every", Kind::Span, ""),
-    field("silent_after_ms", "A slave is silent after", Kind::Span, ""),
-    field("squash_threshold", "Squash threshold", Kind::Number, "A report with more rows loses its hosts and sources."),
-    field("lockout_failures", "Wrong passwords until a lock-out", Kind::Number, ""),
-    field("lockout_ms", "A lock-out lasts", Kind::Span, ""),
-    field("session_ms", "A login lasts", Kind::Span, ""),
-    field("backup_every_ms", "Back up every", Kind::Span, "0: no scheduled backups."),
-    field("backup_keep", "Backups kept by each node", Kind::Number, ""),
+    field(name!(Settings.zone), "Time zone", Kind::Name, "Such as Europe/Berlin. Its midnight ends the license day."),
+    field(name!(Settings.retention_days), "Days of usage records", Kind::Number, "Older records are dropped for good."),
+    field(
+        name!(Settings.retention_bytes),
+        "Room for usage records",
+        Kind::Bytes,
+        "Above this, the oldest day is dropped for good.",
+    ),
+    field(name!(Settings.report_interval_ms), "Slaves report every", Kind::Span, ""),
+    field(name!(Settings.silent_after_ms), "A slave is silent after", Kind::Span, ""),
+    field(
+        name!(Settings.squash_threshold),
+        "Squash threshold",
+        Kind::Number,
+        "A report with more rows loses its hosts and sources.",
+    ),
+    field(name!(Settings.lockout_failures), "Wrong passwords until a lock-out", Kind::Number, ""),
+    field(name!(Settings.lockout_ms), "A lock-out lasts", Kind::Span, ""),
+    field(name!(Settings.session_ms), "A login lasts", Kind::Span, ""),
+    field(name!(Settings.backup_every_ms), "Back up every", Kind::Span, "0: no scheduled backups."),
+    field(name!(Settings.backup_keep), "Backups kept by each node", Kind::Number, ""),
 ];
 
 const LICENSES: &[Action] = &[
@@ -91,7 +108,7 @@ const LICENSES: &[Action] = &[
         ..action("license-text", "Download license", "Download", "getLicenseText")
     },
     Action {
-        subject: Subject::Item("groups", "name"),
+        subject: Subject::Item("groups", name!(Group.name)),
         effect: "From now on, usage counts against the stacks and pools of this group alone.",
         confirm: Confirm::Preview,
         ..action("activate-group", "Activate group", "Activate", "activateGroup")
@@ -102,7 +119,7 @@ const LICENSES: &[Action] = &[
         ..action("trust-key", "Trust key", "Trust a key", "trustKey")
     },
     Action {
-        subject: Subject::Item("keys", "label"),
+        subject: Subject::Item("keys", name!(Key.label)),
         effect: "Every license that this key has signed stops counting at once.",
         confirm: Confirm::Name,
         ..action("distrust-key", "Distrust key", "Distrust", "distrustKey")
@@ -141,7 +158,7 @@ const POOLS: &[Action] = &[
     },
     Action {
         subject: SLAVE,
-        fields: &[field("label", "Label", Kind::Name, "")],
+        fields: &[field(name!(Slave.label), "Label", Kind::Name, "")],
         effect: "Lists and messages call the slave by its label.",
         then: Then::Page("slave"),
         ..action("label-slave", "Label slave", "Label", "editSlave")
@@ -175,14 +192,14 @@ const USAGE: &[Action] = &[Action {
 
 const SEATS: &[Action] = &[
     Action {
-        subject: Subject::Item("sessions", "user"),
+        subject: Subject::Item("sessions", name!(Seat.user)),
         fields: &[field("even_borrowed", "Even if it is borrowed", Kind::Flag, "Its proof stays good until it ends.")],
         effect: "The session ends at once, and its seat goes to the next in the queue.",
         confirm: Confirm::Name,
         ..action("release-seat", "Release seat", "Release", "releaseSession")
     },
     Action {
-        subject: Subject::Item("seats", "type"),
+        subject: Subject::Item("seats", name!(SeatType.product)),
         fields: &[
             field("for", "For", Kind::Name, "user:NAME or group:NAME"),
             field("seats", "Seats", Kind::Number, "0 ends the reservation."),
@@ -248,7 +265,7 @@ const PEOPLE: &[Action] = &[
     },
     Action {
         subject: USER,
-        fields: &[ROLES, ONLY_SLAVE, field("disabled", "Disabled", Kind::Flag, "")],
+        fields: &[ROLES, ONLY_SLAVE, field(name!(User.disabled), "Disabled", Kind::Flag, "")],
         effect: "The change holds at once, also for tokens.",
         then: Then::Page("user"),
         ..action("edit-user", "Edit user", "Edit", "editUser")
@@ -294,13 +311,13 @@ const PEOPLE: &[Action] = &[
         ..action("create-role", "Create role", "New role", "putRole")
     },
     Action {
-        subject: Subject::Item("roles", "name"),
+        subject: Subject::Item("roles", name!(Role.name)),
         fields: &[RIGHTS],
         effect: "The change holds at once for everybody with this role.",
         ..action("edit-role", "Edit role", "Edit", "putRole")
     },
     Action {
-        subject: Subject::Item("roles", "name"),
+        subject: Subject::Item("roles", name!(Role.name)),
         effect: "Only a role that nobody has can be deleted.",
         confirm: Confirm::Name,
         ..action("delete-role", "Delete role", "Delete", "deleteRole")
@@ -311,13 +328,13 @@ const PEOPLE: &[Action] = &[
         ..action("create-user-group", "Create group", "New group", "putUserGroup")
     },
     Action {
-        subject: Subject::Item("user-groups", "name"),
+        subject: Subject::Item("user-groups", name!(UserGroup.name)),
         fields: &[ROLES, MEMBERS],
         effect: "Members have the group's roles besides their own.",
         ..action("edit-user-group", "Edit group", "Edit", "putUserGroup")
     },
     Action {
-        subject: Subject::Item("user-groups", "name"),
+        subject: Subject::Item("user-groups", name!(UserGroup.name)),
         effect: "Its members stay, and lose the group's roles.",
         confirm: Confirm::Name,
         ..action("delete-user-group", "Delete group", "Delete", "deleteUserGroup")

@@ -1,16 +1,18 @@
 //! A field of a form: from the API's JSON to a text that people edit, and back.
 
+use quartermaster_types::api::{KnownRight, Page, Role, Stack};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::Values;
 use crate::api::shown;
-use crate::console::api::{Fields as _, Problem, Result, plain};
+use crate::console::api::{Problem, Result, plain};
 use crate::console::url::Url;
 use crate::console::view::{Control, Input};
 use crate::console::visit::Visit;
 use crate::domain::cluster::policy::Policy;
-use crate::signing::quantity;
-use crate::span::{duration, millis, span};
+use crate::duration::{self, millis};
+use crate::quantity;
 
 /// Most choices that a field offers.
 const CHOICES: usize = 1_000;
@@ -50,8 +52,10 @@ pub(super) enum Kind {
     Stack,
     /// One of the choices of the policy that the form is about.
     Choice,
-    /// Any of the names in this list of the API.
-    AnyOf(&'static str),
+    /// Any of the roles.
+    Roles,
+    /// Any of the rights.
+    Rights,
 }
 
 pub(super) const fn field(name: &'static str, label: &'static str, kind: Kind, hint: &'static str) -> Field {
@@ -67,7 +71,7 @@ impl Field {
     pub(super) fn text(&self, value: &Value) -> String {
         match (self.kind, value.as_u64(), value.as_array()) {
             (Kind::Bytes, Some(bytes), _) => exact_bytes(bytes),
-            (Kind::Span, Some(ms @ 1..), _) => span(ms),
+            (Kind::Span, Some(ms @ 1..), _) => duration::format(ms),
             (Kind::Flag, ..) if *value == false => String::new(),
             (_, _, Some(names)) => names.iter().map(plain).collect::<Vec<_>>().join("\n"),
             _ => plain(value),
@@ -89,14 +93,14 @@ impl Field {
             Kind::Names | Kind::NamesOrNull => {
                 Ok(text.lines().map(str::trim).filter(|name| !name.is_empty()).collect())
             }
-            Kind::AnyOf(_) => Ok(typed.lines().filter(|name| !name.is_empty()).collect()),
+            Kind::Roles | Kind::Rights => Ok(typed.lines().filter(|name| !name.is_empty()).collect()),
             Kind::Number | Kind::NumberOrNull => text
                 .parse::<u32>()
                 .map(Value::from)
                 .map_err(|_invalid| format!("`{}` is not a whole number", shown(text))),
-            Kind::Bytes => quantity::bytes(text).map(Value::from),
+            Kind::Bytes => quantity::bytes(text).map(Value::from).map_err(|error| error.to_string()),
             Kind::Span if text == "0" => Ok(0.into()),
-            Kind::Span => duration(text).map(|span| millis(span).into()),
+            Kind::Span => duration::parse(text).map(|span| millis(span).into()).map_err(|error| error.to_string()),
             Kind::Flag => Ok((text == "true").into()),
         };
         parsed.map_err(|why| Problem::bad_input(format!("{}: {why}", self.label)))
@@ -128,8 +132,12 @@ impl Field {
             Kind::Date => Control::Line("date"),
             Kind::Flag => Control::Checkbox,
             Kind::Document => Control::Document,
-            Kind::Stack => choices(visit, "stacks", "id").await.map_or(Control::Line("text"), Control::Select),
-            Kind::AnyOf(list) => choices(visit, list, "name").await.map_or(Control::Lines, Control::Checkboxes),
+            Kind::Stack => choices::<Stack>(visit, "stacks").await.map_or(Control::Line("text"), |mut stacks| {
+                stacks.sort_by_key(|stack| !stack.active);
+                Control::select(stacks.iter().map(|stack| &stack.id))
+            }),
+            Kind::Roles => checkboxes(choices(visit, "roles").await, |role: Role| role.name),
+            Kind::Rights => checkboxes(choices(visit, "rights").await, |right: KnownRight| right.name),
             Kind::Choice => {
                 let choices = Policy::named(visit.param("name")).into_iter().flat_map(Policy::choices);
                 Control::select(choices.map(|choice| choice.name()))
@@ -140,12 +148,14 @@ impl Field {
     }
 }
 
-/// The names in a list of the API, active ones first. `None` if they cannot all be offered, and must be typed.
-async fn choices(visit: &Visit, list: &'static str, name: &str) -> Option<Vec<String>> {
-    let page = visit.api.get(Url::api(list).with("limit", CHOICES)).await.ok().filter(|page| page["next"].is_null())?;
-    let mut items: Vec<&Value> = page.list("items").iter().collect();
-    items.sort_by_key(|item| item["active"] == false);
-    Some(items.iter().map(|item| item.text(name).to_owned()).collect())
+/// A list of the API; `None` if it is too long to be offered, so that names must be typed.
+async fn choices<T: DeserializeOwned>(visit: &Visit, list: &'static str) -> Option<Vec<T>> {
+    let page: Page<T> = visit.api.get(Url::api(list).with("limit", CHOICES)).await.ok()?;
+    page.next.is_none().then_some(page.items)
+}
+
+fn checkboxes<T>(choices: Option<Vec<T>>, name: fn(T) -> String) -> Control {
+    choices.map_or(Control::Lines, |choices| Control::Checkboxes(choices.into_iter().map(name).collect()))
 }
 
 /// Bytes with a unit, unless that would round them.

@@ -7,10 +7,16 @@ mod preview;
 mod subject;
 mod values;
 
+use action::{Action, Confirm, Then, fingerprint};
+pub(super) use actions::{SEAT_RULES, SETTINGS};
+use field::{Field, Kind};
 use hyper::{Method, StatusCode};
-use serde_json::{Value, json};
+use quartermaster_types::api::{Pool, Refusal, SignedPosition, TokenAnswer};
+use serde_json::json;
+use subject::{Current, Subject};
+pub(super) use values::Values;
 
-use super::api::{self, Call, Fields as _, Problem, Result, header};
+use super::api::{self, Call, Problem, Result, header};
 use super::export::attachment;
 use super::url::Url;
 use super::view::{Block, Control, Form, Input, Link, Notice, Page, Section, Tone, readable, sentence};
@@ -19,11 +25,6 @@ use crate::api::reply::Reply;
 use crate::api::request::Head;
 use crate::auth::AuthError;
 use crate::domain::account::user::Right;
-use action::{Action, Confirm, Then, fingerprint};
-pub(super) use actions::{SEAT_RULES, SETTINGS};
-use field::{Field, Kind};
-use subject::{Current, Subject};
-pub(super) use values::Values;
 
 /// The idempotency key: a form that is sent twice is done once.
 const KEY: &str = "_key";
@@ -145,46 +146,51 @@ impl<'a> Draft<'a> {
         }
         let api = &self.visit.api;
         let answer = if self.action.writes() { api.write(&call).await? } else { api.read(call.url).await? };
-        Ok(Some(self.after(answer)))
+        self.after(answer).map(Some)
     }
 
     /// Takes a slave out of the pool that keeps it from joining another one: the API has no move.
     async fn leave_pool(&self, join: &Call) -> Result<()> {
         let api = &self.visit.api;
-        let refusal = match api.write(&Call { url: join.url.clone().with("dry_run", true), ..join.clone() }).await {
-            Err(problem) if problem.error["code"] == "slave_in_other_pool" => problem.error,
-            other => return other.map(drop),
+        let Err(problem) = api.write(&Call { url: join.url.clone().with("dry_run", true), ..join.clone() }).await
+        else {
+            return Ok(());
         };
-        let url = Url::api("pools").join(refusal["numbers"].text("pool"));
-        let pool = api.get(url.clone()).await?;
-        let is_other =
-            |slave: &&Value| slave.as_str().is_none_or(|id| !id.eq_ignore_ascii_case(refusal["numbers"].text("slave")));
-        let body = json!({"slaves": pool.list("slaves").iter().filter(is_other).collect::<Vec<_>>()});
+        let Some(Refusal::SlaveInOtherPool { slave, pool }) =
+            Refusal::from_parts(&problem.error.code, &problem.error.numbers)
+        else {
+            return Err(problem);
+        };
+        let url = Url::api("pools").join(&pool);
+        let mut slaves = api.get::<Pool>(url.clone()).await?.slaves;
+        slaves.retain(|other| !other.eq_ignore_ascii_case(&slave));
+        let body = json!({"slaves": slaves});
         api.write(&Call { reason: join.reason.clone(), ..Call::new(Method::PATCH, url, body.to_string()) })
             .await
             .map(drop)
     }
 
-    fn after(&self, answer: Reply) -> Reply {
-        match self.action.then {
+    fn after(&self, answer: Reply) -> Result<Reply> {
+        Ok(match self.action.then {
             Then::Screen | Then::Page(_) => {
                 let record = header(&answer, "quartermaster-record").unwrap_or_default();
                 self.back().with("done", self.action.id).with("record", record).redirect()
             }
             Then::Token => {
-                let token = Block::Secret(api::json(&answer).text("token").to_owned());
+                let token = Block::Secret(api::body::<TokenAnswer>(&answer)?.token);
                 let section = Section::new("").block(token).block(Block::Links(vec![Link::new("Done", self.back())]));
                 let page = Page::form(self.screen, "Your new token").lead("Copy it now. It is not shown again.");
                 self.visit.show(Ok(page.section(section)))
             }
             Then::Download(ending) => {
                 // a signed position comes inside of JSON
-                let text = (ending == "position").then(|| api::json(&answer).text("text").to_owned());
-                let file = text.map_or(answer, |text| Reply::of(StatusCode::OK, "text/plain; charset=utf-8", text));
+                let position = (ending == "position").then(|| api::body::<SignedPosition>(&answer)).transpose()?;
+                let file = position
+                    .map_or(answer, |position| Reply::of(StatusCode::OK, "text/plain; charset=utf-8", position.text));
                 let clock = &self.visit.clock;
-                attachment(file, &format!("quartermaster-{}.{ending}", clock.format(clock.now, "%Y%m%d-%H%M%S")))
+                attachment(file, &format!("quartermaster-{}.{ending}", clock.zone.format(clock.now, "%Y%m%d-%H%M%S")))
             }
-        }
+        })
     }
 
     fn back(&self) -> Url {

@@ -1,12 +1,15 @@
 //! What a form is about.
 
+use chrono::Datelike as _;
 use hyper::StatusCode;
+use quartermaster_types::api::{Cluster, Pool, SeatType, Settings};
 use serde_json::{Value, json};
 
 use super::field::exact_bytes;
-use crate::console::api::{Fields as _, Problem, Result, plain};
+use crate::console::api::{Problem, Result};
 use crate::console::url::Url;
 use crate::console::visit::Visit;
+use crate::fields::name;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Subject {
@@ -38,32 +41,42 @@ pub(super) struct Current {
 
 impl Subject {
     pub(super) async fn load(self, visit: &Visit) -> Result<Current> {
-        let get = |path| visit.api.get(Url::api(path));
-        let item = |list, name| visit.api.get(Url::api(list).join(name));
+        let item = |list| Ok::<_, Problem>(Url::api(list).join(visit.name()?));
+        let api = &visit.api;
         let (values, label) = match self {
             Subject::None => return Ok(Current::default()),
-            Subject::Item(list, label) => (item(list, visit.name()?).await?, label),
+            Subject::Item(list, label) => (api.get(item(list)?).await?, label),
             Subject::Named => (json!({"name": visit.name()?}), "name"),
             Subject::Pool => {
-                let mut pool = item("pools", visit.name()?).await?;
-                pool["quota"] = pool["quota_bytes"].as_u64().map_or_else(|| "MAX".to_owned(), exact_bytes).into();
-                (pool, "name")
+                let pool: Pool = api.get(item("pools")?).await?;
+                let quota = pool.quota_bytes.map_or_else(|| "MAX".to_owned(), exact_bytes);
+                (
+                    json!({"name": pool.name, "quota": quota, "slaves": pool.slaves, "description": pool.description}),
+                    "name",
+                )
             }
-            Subject::SeatRules => (item("seats", visit.name()?).await?["rules"].take(), ""),
+            Subject::SeatRules => (json!(api.get::<SeatType>(item("seats")?).await?.rules), ""),
             Subject::Member => {
-                let cluster = get("cluster").await?;
-                let member = cluster.list("members").iter().find(|member| plain(&member["id"]) == visit.param("name"));
-                (member.cloned().ok_or_else(|| Problem::new(StatusCode::NOT_FOUND, "this node is no member"))?, "name")
+                let cluster: Cluster = api.get(Url::api("cluster")).await?;
+                let member = cluster.members.iter().find(|member| member.id.to_string() == visit.param("name"));
+                (
+                    json!(member.ok_or_else(|| Problem::new(StatusCode::NOT_FOUND, "this node is no member"))?),
+                    name!(Member.name),
+                )
             }
-            Subject::Cluster => (get("cluster").await?, "name"),
-            Subject::Settings => (get("settings").await?, ""),
-            Subject::Policy => (json!({"choice": get("settings").await?["policies"][visit.name()?]}), ""),
+            Subject::Cluster => (api.get(Url::api("cluster")).await?, name!(Cluster.name)),
+            Subject::Settings => (api.get(Url::api("settings")).await?, ""),
+            Subject::Policy => {
+                let settings: Settings = api.get(Url::api("settings")).await?;
+                (json!({"choice": settings.policies.get(visit.name()?)}), "")
+            }
             Subject::Year => {
                 let today = visit.clock.days_ago(0);
-                (json!({"from": today.first_of_year().to_string(), "to": today.to_string()}), "")
+                (json!({"from": format!("{}-01-01", today.0.year()), "to": today}), "")
             }
         };
-        let label = Some(values.text(label).trim()).filter(|label| !label.is_empty()).unwrap_or(visit.param("name"));
+        let label =
+            values[label].as_str().map(str::trim).filter(|label| !label.is_empty()).unwrap_or(visit.param("name"));
         Ok(Current { label: label.to_owned(), values })
     }
 }

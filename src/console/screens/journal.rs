@@ -1,8 +1,10 @@
 //! Journal: what happened, who did it, and why not?
 
-use serde_json::Value;
+use quartermaster_types::api::{Event, Explanation, JournalPage, JournalRecord, Origin};
+use serde_json::{Value, json};
 
-use crate::console::api::{Fields as _, Result, plain};
+use crate::console::api::Problem;
+use crate::console::api::{Result, plain};
 use crate::console::list::{Filter, List, ROWS};
 use crate::console::url::Url;
 use crate::console::view::{Block, Cell, Link, Page, Section, Table, Tone, sentence, words};
@@ -11,21 +13,8 @@ use crate::console::visit::Visit;
 pub(super) const HEADS: [&str; 6] = ["Record", "Time", "Who", "What", "Outcome", "Explanation"];
 /// Most events of one record that are shown.
 const EVENTS: usize = 20;
-/// Where an event names what it is about, the best first.
-const ABOUT: [&str; 12] = [
-    "/license/label",
-    "/key/label",
-    "/token/user",
-    "/type",
-    "/slave",
-    "/pool",
-    "/user",
-    "/role",
-    "/group",
-    "/name",
-    "/day",
-    "/license",
-];
+/// The field that says what kind of event it is.
+const TAG: &str = "event";
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let has_bulk = visit.param("bulk") == "true";
@@ -52,9 +41,9 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         .links(visit.actions(&["signed-position"], ""));
     let before = list.param(visit, "after").parse().unwrap_or(u64::MAX);
     let url = Url::api("journal").with("brief", true).with("before", before).with("limit", ROWS);
-    Ok(match visit.api.get(list.filtered(visit, url)).await {
+    Ok(match visit.api.get::<JournalPage>(list.filtered(visit, url)).await {
         Ok(found) => {
-            let next = if found.number("previous") > 1 { plain(&found["previous"]) } else { String::new() };
+            let next = found.previous.filter(|seq| *seq > 1).map(|seq| seq.to_string()).unwrap_or_default();
             page.section(list.with_rows(visit, rows(visit, &found), &next).links([list.export(
                 visit,
                 "JSON lines",
@@ -66,92 +55,139 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
 }
 
 /// The records of a page of the journal, newest first.
-pub(super) fn rows(visit: &Visit, page: &Value) -> Vec<Vec<Cell>> {
-    let row = |record: &Value| {
-        let seq = plain(&record["seq"]);
+pub(super) fn rows(visit: &Visit, page: &JournalPage) -> Vec<Vec<Cell>> {
+    let row = |record: &JournalRecord| {
+        let seq = record.seq.to_string();
         let mut why = Link::new("Why?", visit.page("record").with("name", &seq));
         why.about = format!("record {seq}");
         vec![
             visit.named("record", &seq),
-            visit.clock.time(record.text("time")),
-            Cell::text(record.text("actor")).note(record["origin"].text("address")),
-            Cell::text(words(record.text("command"))).note(about(record)),
+            visit.clock.time(record.time),
+            Cell::text(&record.actor).note(origin(record).address),
+            Cell::text(words(&record.command)).note(about(record)),
             outcome(record),
-            Cell::links(record["refusal"].is_object().then_some(why).into_iter().collect()),
+            Cell::links(record.refusal.is_some().then_some(why).into_iter().collect()),
         ]
     };
-    page.list("records").iter().rev().map(row).collect()
+    page.records.iter().rev().map(row).collect()
 }
 
-fn about(record: &Value) -> &str {
-    let named = ABOUT.iter().find_map(|path| record["events"][0].pointer(path)?.as_str());
-    named.unwrap_or(record["asked"].text("object"))
+/// Where a record's request came from; empty if the record does not say.
+fn origin(record: &JournalRecord) -> Origin {
+    record.origin.clone().unwrap_or_default()
 }
 
-fn outcome(record: &Value) -> Cell {
-    match record.text("outcome") {
-        "refused" => Cell::badge(Tone::Bad, "refused").note(sentence(record["refusal"].text("message"))),
-        "repeated" => Cell::badge(Tone::Info, "repeated").note(format!("Answered by record {}", record["repeats"])),
-        other => Cell::badge(Tone::Good, other).note(record["origin"].text("reason")),
+/// The name of what a record is about.
+fn about(record: &JournalRecord) -> String {
+    match record.events.first() {
+        Some(Event::LicenseInstalled { license }) => license.label.clone(),
+        Some(Event::KeyTrusted { key }) => key.label.clone(),
+        Some(Event::TokenPut { token }) => token.user.clone(),
+        Some(
+            Event::SeatTaken { r#type: name, .. }
+            | Event::SeatQueued { r#type: name, .. }
+            | Event::SeatsReserved { r#type: name, .. }
+            | Event::SeatRulesSet { r#type: name, .. }
+            | Event::WorkAsked { r#type: name, .. }
+            | Event::ReportJudged { slave: name, .. }
+            | Event::GapClosed { slave: name, .. }
+            | Event::EpochClosed { slave: name, .. }
+            | Event::SlaveEdited { slave: name, .. }
+            | Event::SlaveForgotten { slave: name }
+            | Event::PoolCreated { pool: name, .. }
+            | Event::PoolEdited { pool: name, .. }
+            | Event::PoolDeleted { pool: name }
+            | Event::UserPut { user: name, .. }
+            | Event::UserDeleted { user: name }
+            | Event::UserUnlocked { user: name }
+            | Event::LockedOut { user: name, .. }
+            | Event::RolePut { role: name, .. }
+            | Event::RoleDeleted { role: name }
+            | Event::GroupActivated { group: name }
+            | Event::UserGroupPut { group: name, .. }
+            | Event::UserGroupMembers { group: name, .. }
+            | Event::UserGroupDeleted { group: name }
+            | Event::ClusterInitialized { name, .. }
+            | Event::ClusterRestored { name, .. }
+            | Event::NodeJoined { name, .. }
+            | Event::LicenseRemoved { license: name }
+            | Event::LicenseStarted { license: name }
+            | Event::LicenseExpired { license: name }
+            | Event::LicenseRevoked { license: name, .. },
+        ) => name.clone(),
+        Some(
+            Event::DayClosed { day, .. }
+            | Event::DaySettled { day, .. }
+            | Event::CalendarChanged { day, .. }
+            | Event::TimeSet { day, .. },
+        ) => day.to_string(),
+        _ => record.asked.as_ref().map(|asked| asked.object.clone()).unwrap_or_default(),
+    }
+}
+
+fn outcome(record: &JournalRecord) -> Cell {
+    let badge = |tone| Cell::badge(tone, record.outcome.as_str());
+    match (&record.refusal, record.repeats) {
+        (Some(refusal), _) => badge(Tone::Bad).note(sentence(&refusal.message)),
+        (None, Some(first)) => badge(Tone::Info).note(format!("Answered by record {first}")),
+        (None, None) => badge(Tone::Good).note(origin(record).reason),
     }
 }
 
 pub(super) async fn record(visit: &Visit) -> Result<Page> {
-    let url = Url::api("journal").join(visit.name()?);
+    // A word could be another route of the journal, such as `digest`.
+    let seq: u64 = visit.name()?.parse().map_err(|_no_number| Problem::no_page())?;
+    let url = Url::api("journal").join(&seq.to_string());
     // a record stays longer than the state that explains it
-    let (record, why) = match visit.api.get(url.clone().with("explain", true)).await {
-        Ok(mut record) => {
-            let why = explanation(visit, &record["explanation"].take());
-            (record, why)
-        }
-        Err(problem) => (visit.api.get(url).await?, vec![Section::new("Why").half().block(problem)]),
-    };
-    let (seq, origin) = (record.number("seq"), &record["origin"]);
+    let (record, why) =
+        match visit.api.get::<JournalRecord>(url.clone().with("explain", true).with("plain", true)).await {
+            Ok(mut record) => {
+                let why = explanation(visit, &record.explanation.take().unwrap_or_default());
+                (record, why)
+            }
+            Err(problem) => (visit.api.get(url).await?, vec![Section::new("Why").half().block(problem)]),
+        };
+    let (seq, origin) = (record.seq, origin(&record));
+    let token = record.token_id.map(|id| id.to_string()).unwrap_or_default();
     let facts = [
         ("Outcome", outcome(&record)),
-        ("Time", visit.clock.time(record.text("time"))),
-        (
-            "Who",
-            Cell::text(record.text("actor")).note(format!(
-                "{} {}",
-                record.text("credential"),
-                plain(&record["token_id"])
-            )),
-        ),
-        ("From", Cell::text(origin.text("address")).note(origin.text("client"))),
-        ("Reason", Cell::text(origin.text("reason"))),
-        ("Request", Cell::code(origin.text("request_id"))),
-        ("Digest", Cell::code(record.text("digest"))),
+        ("Time", visit.clock.time(record.time)),
+        ("Who", Cell::text(&record.actor).note(format!("{} {token}", record.credential))),
+        ("From", Cell::text(&origin.address).note(&origin.client)),
+        ("Reason", Cell::text(&origin.reason)),
+        ("Request", Cell::code(&origin.request_id)),
+        ("Digest", Cell::code(&record.digest)),
     ];
     let neighbor = |label, seq: u64| Link::new(label, Url::page("record").with("name", seq));
-    let mut page = Page::new("journal", &format!("Record {seq}: {}", words(record.text("command")).to_lowercase()))
-        .lead(about(&record))
+    let mut page = Page::new("journal", &format!("Record {seq}: {}", words(&record.command).to_lowercase()))
+        .lead(&about(&record))
         .links((seq > 1).then(|| neighbor("Previous", seq - 1)))
         .links((seq < visit.api.cx.replica.status().applied_seq).then(|| neighbor("Next", seq + 1)))
         .links([Link::new("Everything as of then", Url::page("").with("at", seq))])
         .section(Section::new("Request").half().block(Block::facts(facts)));
     page.is_live = false;
-    let events = record.list("events");
+    let events = &record.events;
     let effects = events
         .iter()
         .take(EVENTS)
-        .map(|event| Section::new(&words(event.text("event"))).half().block(fields(visit, event)));
+        .map(|event| json!(event))
+        .map(|event| Section::new(&words(&plain(&event[TAG]))).half().block(fields(visit, &event)));
     let more = (events.len() > EVENTS)
         .then(|| Block::text(format!("{} more events are in the export.", events.len() - EVENTS)));
     Ok(why.into_iter().chain(effects).chain(more.map(|more| Section::new("").block(more))).fold(page, Page::section))
 }
 
-fn explanation(visit: &Visit, why: &Value) -> Vec<Section> {
-    let rule = Section::new("Why").half().block(Block::text(sentence(why.text("rule"))));
-    let note = why["note"].as_str().map(|note| Block::text(sentence(note)));
-    let mut sections = vec![rule.block(fields(visit, &why["numbers"])).blocks(note)];
-    for (title, name) in [("It would have passed if", "would_pass_if"), ("Since then", "since")] {
+fn explanation(visit: &Visit, why: &Explanation) -> Vec<Section> {
+    let rule = Section::new("Why").half().block(Block::text(sentence(&why.rule)));
+    let note = why.note.as_ref().map(|note| Block::text(sentence(note)));
+    let mut sections = vec![rule.block(fields(visit, &json!(why.numbers))).blocks(note)];
+    for (title, lines) in [("It would have passed if", &why.would_pass_if), ("Since then", &why.since)] {
         // each line continues the title, and may begin with a name
-        let lines = why.list(name).iter().map(|line| Block::text(visit.clock.retell(&format!("… {}", plain(line)))));
+        let lines = lines.iter().map(|line| Block::text(format!("… {line}")));
         sections.extend((lines.len() > 0).then(|| Section::new(title).half().blocks(lines)));
     }
-    for name in why["then"].as_object().into_iter().flat_map(|tables| tables.keys()) {
-        let table = Table::of_objects(&visit.clock, why["then"].list(name));
+    for (name, rows) in &why.then {
+        let table = Table::of_objects(&visit.clock, rows);
         sections.push(Section::new(&format!("{} at that moment", words(name))).block(table.or("None.")));
     }
     sections
@@ -159,7 +195,7 @@ fn explanation(visit: &Visit, why: &Value) -> Vec<Section> {
 
 /// An object's fields, and those of the objects in it.
 fn fields(visit: &Visit, object: &Value) -> Block {
-    let outer = object.as_object().into_iter().flatten().filter(|(name, _)| *name != "event");
+    let outer = object.as_object().into_iter().flatten().filter(|(name, _)| *name != TAG);
     let all = outer
         .flat_map(|field| field.1.as_object().map_or_else(|| vec![field], |inner| inner.iter().take(ROWS).collect()));
     Block::facts(all.map(|(name, value)| (words(name), Cell::field(&visit.clock, name, value))))

@@ -1,9 +1,10 @@
 //! People and settings: who may do what?
 
+use quartermaster_types::api::{Rights, Role, Settings, Token, User, UserGroup};
 use serde_json::{Value, json};
 
 use crate::api::native::default_settings;
-use crate::console::api::{Fields as _, Result, plain};
+use crate::console::api::Result;
 use crate::console::forms::SETTINGS;
 use crate::console::list::{List, SEARCH};
 use crate::console::url::Url;
@@ -28,10 +29,16 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
 async fn users(visit: &Visit) -> Section {
     let heads = &["User", "State", "Roles", "Groups", "Actions"];
     let list = List { title: "Users", name: "users", filters: &[SEARCH], heads, ..List::default() };
-    let row = |user: &Value| {
-        let name = user.text("name");
+    let row = |user: &User| {
+        let name = &user.name;
         let actions = visit.actions(if is_locked(user) { &["unlock-user", "edit-user"] } else { &["edit-user"] }, name);
-        vec![visit.named("user", name), state(user), names(user, "roles"), names(user, "groups"), Cell::links(actions)]
+        vec![
+            visit.named("user", name),
+            state(user),
+            Cell::names(&user.roles),
+            Cell::names(&user.groups),
+            Cell::links(actions),
+        ]
     };
     list.section(visit, row).await.links(visit.actions(&["create-user"], ""))
 }
@@ -40,12 +47,12 @@ async fn groups(visit: &Visit) -> Section {
     let heads = &["Group", "Roles", "Members", "Actions"];
     let empty = "A group gives roles and reserved seats to many users at once.";
     let list = List { title: "Groups", name: "user-groups", filters: &[SEARCH], heads, empty, ..List::default() };
-    let row = |group: &Value| {
-        let actions = visit.actions(&["edit-user-group", "delete-user-group"], group.text("name"));
+    let row = |group: &UserGroup| {
+        let actions = visit.actions(&["edit-user-group", "delete-user-group"], &group.name);
         vec![
-            names(group, "name"),
-            names(group, "roles"),
-            Cell::number(group.number("member_count")),
+            Cell::text(&group.name),
+            Cell::names(&group.roles),
+            Cell::number(group.member_count as u64),
             Cell::links(actions),
         ]
     };
@@ -54,10 +61,9 @@ async fn groups(visit: &Visit) -> Section {
 
 async fn roles(visit: &Visit) -> Section {
     let list = List { title: "Roles", name: "roles", heads: &["Role", "Rights", "Actions"], ..List::default() };
-    let row = |role: &Value| {
-        let actions =
-            visit.actions(if role["builtin"] == true { &[] } else { &["edit-role", "delete-role"] }, role.text("name"));
-        vec![names(role, "name"), names(role, "rights"), Cell::links(actions)]
+    let row = |role: &Role| {
+        let actions = visit.actions(if role.builtin { &[] } else { &["edit-role", "delete-role"] }, &role.name);
+        vec![Cell::text(&role.name), Cell::names(&role.rights), Cell::links(actions)]
     };
     list.section(visit, row).await.links(visit.actions(&["create-role"], ""))
 }
@@ -72,33 +78,37 @@ async fn tokens(visit: &Visit, user: &str) -> Section {
         heads: &["Token", "User", "Label", "Kind", "Made", "Ends", "Actions"],
         empty: "No tokens.",
     };
-    let row = |token: &Value| {
+    let row = |token: &Token| {
         vec![
-            names(token, "id").note(if token["id"] == visit.identity["token_id"] { "This session" } else { "" }),
-            visit.named("user", token.text("user")),
-            names(token, "label"),
-            names(token, "kind"),
-            visit.clock.relative(token.text("created")),
-            visit.clock.relative(token.text("expires")),
-            Cell::links(visit.actions(&["revoke-token"], &plain(&token["id"]))),
+            Cell::text(token.id.to_string()).note(if Some(token.id) == visit.identity.token_id {
+                "This session"
+            } else {
+                ""
+            }),
+            visit.named("user", &token.user),
+            Cell::text(&token.label),
+            Cell::text(token.kind.as_str()),
+            visit.clock.relative(token.created),
+            visit.clock.relative(token.expires),
+            Cell::links(visit.actions(&["revoke-token"], &token.id.to_string())),
         ]
     };
     list.section(visit, row).await.links(visit.actions(&["create-token"], ""))
 }
 
-fn settings(visit: &Visit, settings: &Value) -> Section {
-    let defaults = json!(default_settings());
+fn settings(visit: &Visit, settings: &Settings) -> Section {
+    let [settings, defaults] = [settings, &default_settings()].map(|all| json!(all));
     let rows = SETTINGS.iter().map(|setting| {
         let value = |of: &Value| Cell::field(&visit.clock, setting.name, &of[setting.name]);
-        vec![Cell::text(setting.label), value(settings), value(&defaults)]
+        vec![Cell::text(setting.label), value(&settings), value(&defaults)]
     });
     let table = Table::new(&["Setting", "Value", "Default"], rows);
     Section::new("Settings").half().links(visit.actions(&["edit-settings"], "")).block(Block::Table(table))
 }
 
-fn policies(visit: &Visit, settings: &Value) -> Section {
-    let rows = settings["policies"].as_object().into_iter().flatten().map(|(name, choice)| {
-        vec![Cell::text(words(name)), Cell::text(plain(choice)), Cell::links(visit.actions(&["set-policy"], name))]
+fn policies(visit: &Visit, settings: &Settings) -> Section {
+    let rows = settings.policies.iter().map(|(name, choice)| {
+        vec![Cell::text(words(name)), Cell::text(choice), Cell::links(visit.actions(&["set-policy"], name))]
     });
     Section::new("Policies").half().block(Block::Table(Table::new(&["Policy", "Choice", "Actions"], rows)))
 }
@@ -106,21 +116,22 @@ fn policies(visit: &Visit, settings: &Value) -> Section {
 pub(super) async fn user(visit: &Visit) -> Result<Page> {
     let name = visit.name()?;
     let url = Url::api("users").join(name);
-    let (user, rights) = (visit.api.get(url.clone()).await?, visit.api.get(url.join("rights")).await?);
+    let (user, rights): (User, Rights) = (visit.api.get(url.clone()).await?, visit.api.get(url.join("rights")).await?);
     let facts = [
         ("State", state(&user)),
-        ("Roles", names(&user, "roles")),
-        ("Groups", names(&user, "groups")),
-        ("Rights", names(&rights, "rights")),
-        ("Reports only for", names(&user, "slave")),
-        ("Created", visit.clock.time(user.text("created"))),
+        ("Roles", Cell::names(&user.roles)),
+        ("Groups", Cell::names(&user.groups)),
+        ("Rights", Cell::names(&rights.rights)),
+        ("Reports only for", Cell::names(&user.slave)),
+        ("Created", visit.clock.time(user.created)),
     ];
-    let products = rights["dialects"].as_object().into_iter().flatten();
-    let products =
-        products.map(|(product, its)| vec![Cell::text(words(product)), names(its, "roles"), names(its, "privileges")]);
+    let products = rights
+        .dialects
+        .iter()
+        .map(|(product, its)| vec![Cell::text(words(product)), Cell::names(&its.roles), Cell::names(&its.privileges)]);
     let products = Block::Table(Table::new(&["Product", "Roles", "Privileges"], products));
     let lock_outs = is_locked(&user).then(|| {
-        let table = Block::Table(Table::of_objects(&visit.clock, user.list("lock_outs")));
+        let table = Block::Table(Table::of_objects(&visit.clock, &user.lock_outs));
         Section::new("Locked out").links(visit.actions(&["unlock-user"], name)).block(table)
     });
     Ok(Page::new("people", name)
@@ -132,16 +143,12 @@ pub(super) async fn user(visit: &Visit) -> Result<Page> {
         .section(tokens(visit, name).await))
 }
 
-fn names(of: &Value, field: &str) -> Cell {
-    Cell::text(plain(&of[field]))
+const fn is_locked(user: &User) -> bool {
+    !user.lock_outs.is_empty()
 }
 
-fn is_locked(user: &Value) -> bool {
-    !user.list("lock_outs").is_empty()
-}
-
-fn state(user: &Value) -> Cell {
-    if user["disabled"] == true {
+fn state(user: &User) -> Cell {
+    if user.disabled {
         Cell::badge(Tone::Info, "disabled")
     } else if is_locked(user) {
         Cell::badge(Tone::Warning, "locked out")

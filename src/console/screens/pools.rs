@@ -1,12 +1,12 @@
 //! Pools and slaves: who is over, and who belongs where?
 
-use serde_json::Value;
+use quartermaster_types::api::{self as api, Pool, Slave, SlaveState, Stack};
 
 use super::usage;
-use crate::console::api::{Fields as _, Result, plain};
+use crate::console::api::Result;
 use crate::console::list::{Filter, List, SEARCH};
 use crate::console::url::Url;
-use crate::console::view::{Block, Cell, Page, Section, Table, Tone};
+use crate::console::view::{Block, Cell, Page, Section, Table, Tone, joined};
 use crate::console::visit::Visit;
 
 /// Most stacks on a page.
@@ -16,13 +16,13 @@ const BOXES: u16 = 60;
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let stacks = stacks(visit).await?;
-    let rows = stacks.list("items").iter().filter(|stack| stack["active"] == true).map(|stack| {
-        let pools = visit.page("pools").with("pools.stack", stack.text("id"));
+    let rows = stacks.iter().filter(|stack| stack.active).map(|stack| {
+        let pools = visit.page("pools").with("pools.stack", &stack.id);
         vec![
-            Cell::text(stack.text("id")).note(stack.text("group")),
-            used(stack),
-            Cell::text(format!("{} warnings in {} days", stack.number("max_violations"), stack.number("window_days"))),
-            Cell::number(stack.list("pools").len() as u64).link(pools),
+            Cell::text(&stack.id).note(&stack.group),
+            Cell::volume(stack.used_bytes, stack.quota_bytes),
+            Cell::text(format!("{} warnings in {} days", stack.max_violations, stack.window_days)),
+            Cell::number(stack.pools.len() as u64).link(pools),
         ]
     });
     let table =
@@ -35,16 +35,10 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         empty: "The first license brings one pool that takes everybody.",
         ..List::default()
     };
-    let pools = pools.section(visit, |pool| {
-        let name = pool.text("name");
-        let slaves = Cell::number(pool.number("slave_count")).link(visit.page("pool").with("name", name));
-        vec![
-            visit.named("pool", name).note(pool.text("stack")),
-            state(pool),
-            used(pool),
-            window(visit, &stacks, pool),
-            slaves,
-        ]
+    let pools = pools.section(visit, |pool: &Pool| {
+        let name = &pool.name;
+        let slaves = Cell::number(pool.slave_count).link(visit.page("pool").with("name", name));
+        vec![visit.named("pool", name).note(&pool.stack), state(pool), used(pool), window(visit, &stacks, pool), slaves]
     });
     Ok(Page::new("pools", "Pools and slaves")
         .links(visit.actions(&["create-pool"], ""))
@@ -54,43 +48,39 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
 }
 
 pub(super) async fn pool(visit: &Visit) -> Result<Page> {
-    let pool = visit.api.get(Url::api("pools").join(visit.name()?)).await?;
-    let name = pool.text("name");
+    let pool: Pool = visit.api.get(Url::api("pools").join(visit.name()?)).await?;
+    let name = &pool.name;
     let tiles = [
-        ("State", state(&pool).note(format!("Stack {}", pool.text("stack")))),
+        ("State", state(&pool).note(format!("Stack {}", pool.stack))),
         ("Used today", used(&pool)),
         ("Days over", window(visit, &stacks(visit).await?, &pool)),
-        (
-            "Slaves",
-            Cell::number(pool.number("slave_count")).note(format!("{} in violation", pool.number("violating_slaves"))),
-        ),
+        ("Slaves", Cell::number(pool.slave_count).note(format!("{} in violation", pool.violating_slaves))),
     ];
     Ok(Page::new("pools", name)
-        .lead(pool.text("description"))
+        .lead(&pool.description)
         .links(visit.history(name))
-        .links(visit.actions(if pool["fixed"] == true { &[] } else { &["edit-pool", "delete-pool"] }, name))
+        .links(visit.actions(if pool.fixed { &[] } else { &["edit-pool", "delete-pool"] }, name))
         .section(Section::new("").block(Block::tiles(tiles)))
         .section(Section::new("Last 30 days").block(usage::of_one(visit, "pool", name).await))
         .section(slaves(visit, name).await))
 }
 
 pub(super) async fn slave(visit: &Visit) -> Result<Page> {
-    let slave = visit.api.get(Url::api("slaves").join(visit.name()?)).await?;
-    let id = slave.text("slave");
-    let features = slave["features"].as_object().into_iter().flatten();
-    let off: Vec<&str> = features.filter(|(_, is_on)| **is_on == false).map(|(name, _)| name.as_str()).collect();
+    let slave: Slave = visit.api.get(Url::api("slaves").join(visit.name()?)).await?;
+    let id = &slave.slave;
+    let off = slave.features.iter().filter(|(_, is_on)| !**is_on).map(|(name, _)| name);
     let facts = [
         ("GUID", Cell::code(id)),
         ("State", slave_state(&slave)),
-        ("Pool", visit.named("pool", slave.text("pool"))),
-        ("Used today", Cell::bytes(slave.number("used_bytes"))),
-        ("Not allowed today", Cell::bytes(slave.number("disallowed_bytes"))),
-        ("Warnings", Cell::number(slave.number("warning_count")).note(plain(&slave["warning_days"]))),
-        ("First report", visit.clock.time(slave.text("first_report"))),
-        ("Last report", visit.clock.relative(slave.text("last_report"))),
-        ("Features that are off", Cell::text(off.join(", "))),
+        ("Pool", visit.named("pool", slave.pool.as_deref().unwrap_or_default())),
+        ("Used today", Cell::bytes(slave.used_bytes)),
+        ("Not allowed today", Cell::bytes(slave.disallowed_bytes)),
+        ("Warnings", Cell::number(slave.warning_count).note(joined(&slave.warning_days))),
+        ("First report", visit.clock.time(slave.first_report)),
+        ("Last report", visit.clock.relative(slave.last_report)),
+        ("Features that are off", Cell::names(off)),
     ];
-    Ok(Page::new("pools", slave.text("label"))
+    Ok(Page::new("pools", &slave.label)
         .links(visit.history(id))
         .links(visit.actions(&["move-slave", "label-slave", "forget-slave"], id))
         .section(Section::new("Slave").half().block(Block::facts(facts)))
@@ -103,62 +93,60 @@ async fn slaves(visit: &Visit, pool: &str) -> Section {
         title: "Slaves",
         name: "slaves",
         only: &[("pool", pool)],
-        filters: &[SEARCH, Filter::Choice("state", "State", &["active", "silent", "orphan", "violating"])],
+        filters: &[SEARCH, Filter::Choice("state", "State", SlaveState::WORDS)],
         heads: &["Slave", "State", "Pool", "Used today", "Warnings", "Last report"],
         empty: "Slaves appear with their first report.",
     };
-    let row = |slave: &Value| {
-        let (id, label) = (slave.text("slave"), slave.text("label"));
+    let row = |slave: &Slave| {
+        let (id, label) = (&slave.slave, &slave.label);
         vec![
             Cell::text(label).link(visit.page("slave").with("name", id)).note(id),
             slave_state(slave),
-            visit.named("pool", slave.text("pool")),
-            Cell::bytes(slave.number("used_bytes")),
-            Cell::number(slave.number("warning_count")),
-            visit.clock.relative(slave.text("last_report")),
+            visit.named("pool", slave.pool.as_deref().unwrap_or_default()),
+            Cell::bytes(slave.used_bytes),
+            Cell::number(slave.warning_count),
+            visit.clock.relative(slave.last_report),
         ]
     };
     list.section(visit, row).await
 }
 
-pub(super) async fn stacks(visit: &Visit) -> Result<Value> {
-    visit.api.get(Url::api("stacks").with("limit", STACKS)).await
+pub(super) async fn stacks(visit: &Visit) -> Result<Vec<Stack>> {
+    Ok(visit.api.get::<api::Page<Stack>>(Url::api("stacks").with("limit", STACKS)).await?.items)
 }
 
-/// What a pool or a stack has used of its quota.
-pub(super) fn used(of: &Value) -> Cell {
-    Cell::volume(of.number("used_bytes"), of["effective_quota_bytes"].as_u64().unwrap_or(of.number("quota_bytes")))
+/// What a pool has used of its quota.
+pub(super) fn used(pool: &Pool) -> Cell {
+    Cell::volume(pool.used_bytes, pool.effective_quota_bytes)
 }
 
-fn state(pool: &Value) -> Cell {
-    if pool["active"] == false {
+fn state(pool: &Pool) -> Cell {
+    if !pool.active {
         Cell::badge(Tone::Info, "not active")
-    } else if pool["in_violation"] == true {
+    } else if pool.in_violation {
         Cell::badge(Tone::Bad, "in violation")
-    } else if pool.number("used_bytes") > pool.number("effective_quota_bytes") {
+    } else if pool.used_bytes > pool.effective_quota_bytes {
         Cell::badge(Tone::Warning, "over quota")
     } else {
         Cell::badge(Tone::Good, "within quota")
     }
 }
 
-fn slave_state(slave: &Value) -> Cell {
-    match slave.text("state") {
-        "active" => Cell::badge(Tone::Good, "active"),
-        "violating" => Cell::badge(Tone::Bad, "violating"),
-        "orphan" => Cell::badge(Tone::Warning, "orphan").note("In no pool"),
-        other => Cell::badge(Tone::Warning, other),
+fn slave_state(slave: &Slave) -> Cell {
+    match slave.state {
+        SlaveState::Active => Cell::badge(Tone::Good, "active"),
+        SlaveState::Violating => Cell::badge(Tone::Bad, "violating"),
+        SlaveState::Orphan => Cell::badge(Tone::Warning, "orphan").note("In no pool"),
+        other => Cell::badge(Tone::Warning, other.as_str()),
     }
 }
 
 /// A box for each day of the window in which a pool's warnings count.
-fn window(visit: &Visit, stacks: &Value, pool: &Value) -> Cell {
-    let stack = stacks.list("items").iter().find(|stack| stack["id"] == pool["stack"]).unwrap_or(&Value::Null);
-    let days = stack.number("window_days");
+fn window(visit: &Visit, stacks: &[Stack], pool: &Pool) -> Cell {
+    let days = stacks.iter().find(|stack| stack.id == pool.stack).map_or(0, |stack| stack.window_days);
     let boxes = (1..=u16::try_from(days).unwrap_or(BOXES).min(BOXES)).rev().map(|ago| {
-        let day = visit.clock.days_ago(ago).to_string();
-        let is_over = pool.list("warning_days").iter().any(|over| *over == day);
-        (day, is_over)
+        let day = visit.clock.days_ago(ago);
+        (day.to_string(), pool.warning_days.contains(&day))
     });
-    Cell::days(&format!("{} in {days} days", pool.number("warning_count")), boxes.collect())
+    Cell::days(&format!("{} in {days} days", pool.warning_count), boxes.collect())
 }

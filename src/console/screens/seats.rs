@@ -1,9 +1,10 @@
 //! Seats: who has them, who waits, and are there enough?
 
-use serde_json::{Value, json};
+use quartermaster_types::api::{self as api, JournalPage, Seat, SeatDay, SeatState, SeatType};
+use serde_json::json;
 
 use super::{journal, usage};
-use crate::console::api::{Fields as _, Result};
+use crate::console::api::Result;
 use crate::console::forms::SEAT_RULES;
 use crate::console::list::{Filter, List, SEARCH};
 use crate::console::url::Url;
@@ -26,45 +27,44 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         .section(refusals(visit, "").await))
 }
 
-pub(super) fn type_row(visit: &Visit, seats: &Value) -> Vec<Cell> {
-    let page = visit.page("seat-type").with("name", seats.text("type"));
-    let count = |state| Cell::number(seats.number(state)).link(page.clone().with("sessions.state", state));
+pub(super) fn type_row(visit: &Visit, seats: &SeatType) -> Vec<Cell> {
+    let page = visit.page("seat-type").with("name", &seats.product);
+    let count = |count, state: SeatState| Cell::number(count).link(page.clone().with("sessions.state", state));
     vec![
-        visit.named("seat-type", seats.text("type")).note(seats.text("description")),
-        Cell::share(seats.number("used"), seats.number("count")),
-        count("waiting"),
-        Cell::number(seats.number("free")),
-        Cell::number(seats.number("kept")),
-        count("borrowed"),
-        Cell::share(seats.number("used_workers"), seats.number("workers")),
+        visit.named("seat-type", &seats.product).note(&seats.description),
+        Cell::share(seats.used, seats.count),
+        count(seats.waiting, SeatState::Waiting),
+        Cell::number(seats.free),
+        Cell::number(seats.kept),
+        count(seats.borrowed, SeatState::Borrowed),
+        Cell::share(seats.used_workers, seats.workers),
     ]
 }
 
 pub(super) async fn seat_type(visit: &Visit) -> Result<Page> {
     let url = Url::api("seats").join(visit.name()?);
-    let seats = visit.api.get(url.clone()).await?;
-    let name = seats.text("type");
-    let period =
-        json!({"from": visit.clock.days_ago(usage::MONTH).to_string(), "to": visit.clock.days_ago(0).to_string()});
-    let history = visit.api.get(url.join("history").with("from", period.text("from"))).await?;
-    let chart = |title, series, field: &str, limit: &str| {
-        let bars =
-            usage::daily_bars(&period, history.list("items"), |day| (vec![day.number(field)], day[limit].as_u64()));
+    let seats: SeatType = visit.api.get(url.clone()).await?;
+    let name = &seats.product;
+    let (from, to) = (visit.clock.days_ago(usage::MONTH), visit.clock.days_ago(0));
+    let history: api::Page<SeatDay> = visit.api.get(url.join("history").with("from", from)).await?;
+    let chart = |title, series, values: fn(&SeatDay) -> (Vec<u64>, Option<u64>)| {
+        let bars = usage::daily_bars(from, to, |date| history.items.iter().find(|day| day.day == date).map(values));
         Section::new(title).half().block(Block::Chart(Chart::new(title, Unit::Seats, &[series], &bars)))
     };
-    let rules =
-        SEAT_RULES.iter().map(|rule| (rule.label, Cell::field(&visit.clock, rule.name, &seats["rules"][rule.name])));
-    let reservations = seats.list("reservations").iter().map(|reservation| {
-        vec![Cell::text(reservation.text("for")), Cell::share(reservation.number("used"), reservation.number("seats"))]
-    });
+    let all = json!(seats.rules);
+    let rules = SEAT_RULES.iter().map(|rule| (rule.label, Cell::field(&visit.clock, rule.name, &all[rule.name])));
+    let reservations =
+        seats.reservations.iter().flatten().map(|reservation| {
+            vec![Cell::text(&reservation.principal), Cell::share(reservation.used, reservation.seats)]
+        });
     let reservations = Table::new(&["For", "In use"], reservations).or("No seats are reserved.");
     Ok(Page::new("seats", name)
-        .lead(seats.text("description"))
+        .lead(&seats.description)
         .links(visit.history(name))
         .links(visit.actions(&["reserve-seats", "limit-seats"], name))
         .section(Section::new("").block(Block::tiles(TYPE_HEADS.into_iter().zip(type_row(visit, &seats)).skip(1))))
-        .section(chart("Peak by day", "Peak", "peak_used", "count"))
-        .section(chart("True denials by day", "True denials", "true_denials", ""))
+        .section(chart("Peak by day", "Peak", |day| (vec![day.peak_used], Some(day.count))))
+        .section(chart("True denials by day", "True denials", |day| (vec![day.true_denials], None)))
         .section(sessions(visit, name).await)
         .section(refusals(visit, name).await)
         .section(Section::new("Limits").half().block(Block::facts(rules)))
@@ -77,25 +77,27 @@ async fn sessions(visit: &Visit, seat_type: &str) -> Section {
         title: "Holders and queue",
         name: "sessions",
         only: &[("type", seat_type)],
-        filters: &[SEARCH, Filter::Choice("state", "State", &["held", "borrowed", "waiting"])],
+        filters: &[SEARCH, Filter::Choice("state", "State", SeatState::WORDS)],
         heads: &["User", "Type", "State", "From", "Since", "Last heard", "Ends", "Actions"],
         empty: "Nobody holds a seat or waits for one.",
     };
-    let row = |seat: &Value| {
-        let state = match seat.text("state") {
-            "waiting" => Cell::badge(Tone::Warning, "waiting").note(format!("Place {}", seat.number("position"))),
-            "borrowed" => Cell::badge(Tone::Info, "borrowed").note("Its proof is good until it ends"),
-            other => Cell::badge(Tone::Good, other),
+    let row = |seat: &Seat| {
+        let state = match seat.state {
+            SeatState::Waiting => {
+                Cell::badge(Tone::Warning, "waiting").note(format!("Place {}", seat.position.unwrap_or(0)))
+            }
+            SeatState::Borrowed => Cell::badge(Tone::Info, "borrowed").note("Its proof is good until it ends"),
+            other => Cell::badge(Tone::Good, other.as_str()),
         };
         vec![
-            Cell::text(seat.text("user")),
-            visit.named("seat-type", seat.text("type")),
+            Cell::text(&seat.user),
+            visit.named("seat-type", &seat.product),
             state,
-            Cell::text(seat.text("address")).note(seat.text("client")),
-            visit.clock.relative(seat.text("since")),
-            visit.clock.relative(seat.text("last_beat")),
-            visit.clock.relative(seat.text("ends")),
-            Cell::links(visit.actions(&["release-seat"], &seat["seat"].to_string())),
+            Cell::text(&seat.address).note(&seat.client),
+            visit.clock.relative(seat.since),
+            visit.clock.relative(seat.last_beat),
+            visit.clock.relative(seat.ends),
+            Cell::links(visit.actions(&["release-seat"], &seat.seat.to_string())),
         ]
     };
     list.section(visit, row).await
@@ -107,6 +109,7 @@ async fn refusals(visit: &Visit, seat_type: &str) -> Option<Section> {
     }
     let url = Url::api("journal").with("kind", "take_seat").with("outcome", "refused").with("object", seat_type);
     let url = url.with("from", visit.clock.days_ago(usage::MONTH)).with("before", u64::MAX).with("limit", REFUSALS);
-    let table = |page: Value| Table::new(&journal::HEADS, journal::rows(visit, &page)).or("Nobody was refused lately.");
+    let table =
+        |page: JournalPage| Table::new(&journal::HEADS, journal::rows(visit, &page)).or("Nobody was refused lately.");
     Some(Section::new("Last refusals").block(visit.api.get(url).await.map(table)))
 }

@@ -2,13 +2,15 @@
 
 use std::cmp::Reverse;
 
-use serde_json::Value;
+use quartermaster_types::api::{
+    self as api, Cluster, Forecast, ForecastKind, Message, Pool, SeatType, Severity, Slave,
+};
 
 use super::{cluster, licenses, pools, seats, usage};
-use crate::console::api::{Fields as _, Result, plain};
+use crate::console::api::Result;
 use crate::console::list::{Filter, List};
 use crate::console::url::Url;
-use crate::console::view::{Block, Cell, Link, Notice, Page, Section, Table, Tone, grouped, sentence, words};
+use crate::console::view::{Block, Cell, Link, Notice, Page, Section, Table, Tone, grouped, sentence};
 use crate::console::visit::Visit;
 
 /// Rows of each short list.
@@ -24,33 +26,35 @@ const FIRST_STEPS: &[(&str, &str)] = &[
 ];
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
-    let few = |list, sort: &str| visit.api.get(Url::api(list).with("sort", sort).with("limit", FEW));
-    let cluster = visit.api.get(Url::api("cluster")).await?;
+    let few = |list, sort: &str| Url::api(list).with("sort", sort).with("limit", FEW);
+    let cluster: Cluster = visit.api.get(Url::api("cluster")).await?;
     let stacks = pools::stacks(visit).await?;
-    let slaves = few("slaves", "").await?.number("total");
-    let mut seats = visit.api.get(Url::api("seats").with("limit", SEAT_TYPES)).await?.list("items").to_vec();
-    seats.sort_by_key(|seats| (Reverse(seats.number("waiting")), seats.number("free")));
+    let slaves = visit.api.get::<api::Page<Slave>>(few("slaves", "")).await?.total.unwrap_or(0) as u64;
+    let mut seats = visit.api.get::<api::Page<SeatType>>(Url::api("seats").with("limit", SEAT_TYPES)).await?.items;
+    seats.sort_by_key(|seats| (Reverse(seats.waiting), seats.free));
     seats.truncate(FEW);
     let first_steps = (slaves == 0 && seats.is_empty()).then(|| {
         Section::new("First steps")
             .links(visit.actions(&["trust-key", "install-license"], ""))
             .block(Block::Steps(FIRST_STEPS))
     });
-    let active = stacks.list("items").iter().filter(|stack| stack["active"] == true);
-    let tiles =
-        active.take(FEW).map(|stack| ("Used today", pools::used(stack).note(format!("Stack {}", stack.text("id")))));
+    let active = stacks.iter().filter(|stack| stack.active);
+    let tiles = active.take(FEW).map(|stack| {
+        ("Used today", Cell::volume(stack.used_bytes, stack.quota_bytes).note(format!("Stack {}", stack.id)))
+    });
     let tiles = tiles.chain([
-        ("Day ends", visit.clock.end(cluster.text("day_ends"))),
+        ("Day ends", visit.clock.end(Some(cluster.day_ends))),
         ("Known slaves", Cell::number(slaves).link(visit.page("pools"))),
     ]);
-    let fullest = few("pools", "fullest").await?;
-    let fullest = fullest.list("items").iter().filter(|pool| pool["active"] == true);
-    let fullest = fullest.map(|pool| vec![visit.named("pool", pool.text("name")), pools::used(pool)]);
+    let messages = visit.api.get(few("messages", "severity").with("plain", true)).await?;
+    let fullest: api::Page<Pool> = visit.api.get(few("pools", "fullest")).await?;
+    let fullest = fullest.items.iter().filter(|pool| pool.active);
+    let fullest = fullest.map(|pool| vec![visit.named("pool", &pool.name), pools::used(pool)]);
     let held = Table::new(&seats::TYPE_HEADS[..3], seats.iter().map(|seats| seats::type_row(visit, seats)));
     Ok(Page::new("", "Today")
-        .lead(&format!("License day {}", cluster.text("day")))
+        .lead(&format!("License day {}", cluster.day))
         .section(first_steps)
-        .section(attention(visit, &cluster, &few("messages", "severity").await?, &seats))
+        .section(attention(visit, &cluster, &messages, &seats))
         .section(Section::new("").block(Block::tiles(tiles)))
         .section(
             Section::new("Fullest pools")
@@ -63,68 +67,61 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
 }
 
 /// The cluster's problems, then the worst messages, seats that are waited for, and what licenses have to say.
-fn attention(visit: &Visit, cluster: &Value, messages: &Value, seats: &[Value]) -> Section {
+fn attention(visit: &Visit, cluster: &Cluster, messages: &api::Page<Message>, seats: &[SeatType]) -> Section {
     let row = |tone, level, text: &str, link| vec![Cell::badge(tone, level), Cell::text(sentence(text)), link];
     let mut rows = Vec::new();
     for problem in cluster::problems(visit, cluster) {
         rows.push(row(Tone::Bad, "error", &problem, Cell::text("Cluster").link(visit.page("cluster"))));
     }
-    rows.extend(messages.list("items").iter().map(|message| message_row(visit, message)));
-    for seats in seats.iter().filter(|seats| seats.number("waiting") > 0) {
-        let text = format!("{} in the queue for a seat", seats.number("waiting"));
-        rows.push(row(Tone::Warning, "warning", &text, visit.named("seat-type", seats.text("type"))));
+    rows.extend(messages.items.iter().map(|message| message_row(visit, message)));
+    for seats in seats.iter().filter(|seats| seats.waiting > 0) {
+        let text = format!("{} in the queue for a seat", seats.waiting);
+        rows.push(row(Tone::Warning, "warning", &text, visit.named("seat-type", &seats.product)));
     }
-    for notice in visit.identity.list("notices").iter().filter(|_| !visit.is_past()) {
-        rows.push(row(Tone::Info, "notice", &plain(notice), Cell::text("Licenses").link(visit.page("licenses"))));
+    for notice in visit.identity.notices.iter().filter(|_| !visit.is_past()) {
+        rows.push(row(Tone::Info, "notice", notice, Cell::text("Licenses").link(visit.page("licenses"))));
     }
     if rows.is_empty() {
         return Section::new("").block(Block::Notice(Notice::new(Tone::Good, "Nothing needs attention.")));
     }
     let mut section = Section::new("Needs attention").block(Block::Table(Table::new(&MESSAGE_HEADS, rows)));
-    if messages.number("total") > FEW as u64 {
-        section.note = format!("the worst of {} messages", grouped(messages.number("total")));
+    if let Some(total) = messages.total.filter(|total| *total > FEW) {
+        section.note = format!("the worst of {} messages", grouped(total as u64));
         section = section.links([Link::new("All messages", visit.page("messages"))]);
     }
     section
 }
 
-fn message_row(visit: &Visit, message: &Value) -> Vec<Cell> {
-    let level = match message.text("severity") {
-        "ERROR" => Cell::badge(Tone::Bad, "error"),
-        "WARN" => Cell::badge(Tone::Warning, "warning"),
+fn message_row(visit: &Visit, message: &Message) -> Vec<Cell> {
+    let level = match message.severity {
+        Severity::Error => Cell::badge(Tone::Bad, "error"),
+        Severity::Warn => Cell::badge(Tone::Warning, "warning"),
         _ => Cell::badge(Tone::Warning, "over quota"),
     };
-    let about = match ["license", "slave", "pool"].into_iter().find(|kind| message[kind].is_string()) {
-        Some("license") => licenses::link(visit, "License", message.text("license")),
-        Some(kind) => visit.named(kind, message.text(kind)),
-        None if message["stack"].is_null() => Cell::text("Licenses").link(visit.page("licenses")),
-        None => Cell::text(message.text("stack")).link(visit.page("pools")),
+    let about = match message {
+        Message { license: Some(id), .. } => licenses::link(visit, "License", id),
+        Message { slave: Some(slave), .. } => visit.named("slave", slave),
+        Message { pool: Some(pool), .. } => visit.named("pool", pool),
+        Message { stack: Some(stack), .. } => Cell::text(stack).link(visit.page("pools")),
+        Message { .. } => Cell::text("Licenses").link(visit.page("licenses")),
     };
-    // some messages are worded for a vendor's page, on which they stand beside their pool or stack
-    let text = visit.clock.retell(message.text("text"));
-    let text = match text.splitn(3, ' ').collect::<Vec<_>>()[..] {
-        ["This", kind, rest] => {
-            format!("{} {} {}", words(kind), message.text(kind), rest.replace("configured poolsize=", "quota of "))
-        }
-        _ => text,
-    };
-    vec![level, Cell::text(text), about]
+    vec![level, Cell::text(sentence(&message.text)), about]
 }
 
 async fn forecast(visit: &Visit) -> Result<Block> {
     if visit.age.is_some() && !visit.is_past() {
         return Ok(Block::Empty("There is no forecast while no reports come in."));
     }
-    let forecast = visit.api.get(Url::api("forecast")).await?;
-    let rows = forecast.list("items").iter().take(2 * FEW).map(|item| {
-        let name = item.text("name");
-        let about = match item.text("kind") {
-            "license" => licenses::link(visit, name, item.text("license")),
-            "seats" => visit.named("seat-type", name),
-            "stack" => Cell::text(name).link(visit.page("pools")),
+    let forecast: Forecast = visit.api.get(Url::api("forecast")).await?;
+    let rows = forecast.items.iter().take(2 * FEW).map(|item| {
+        let name = &item.name;
+        let about = match item.kind {
+            ForecastKind::License => licenses::link(visit, name, item.license.as_deref().unwrap_or_default()),
+            ForecastKind::Seats => visit.named("seat-type", name),
+            ForecastKind::Stack => Cell::text(name).link(visit.page("pools")),
             _ => visit.named("pool", name),
         };
-        vec![visit.clock.end(item.text("runs_out_at")), Cell::text(visit.clock.retell(item.text("text"))), about]
+        vec![visit.clock.end(Some(item.runs_out_at)), Cell::text(&item.text), about]
     });
     Ok(Table::new(&["Runs out", "What", "Look at"], rows).or("At the present pace, nothing runs out."))
 }
@@ -133,10 +130,10 @@ pub(super) async fn messages(visit: &Visit) -> Result<Page> {
     let list = List {
         title: "Messages",
         name: "messages",
+        only: &[("plain", "true")],
         filters: &[Filter::Choice("severity", "Level", &["ERROR", "WARN", "INFO"])],
         heads: &MESSAGE_HEADS,
         empty: "Nothing needs attention.",
-        ..List::default()
     };
     let section = list.section(visit, |message| message_row(visit, message)).await;
     Ok(Page::new("", "All messages").lead("A message goes when its cause goes.").section(section))

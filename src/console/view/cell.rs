@@ -1,13 +1,14 @@
 //! One value on a page: a text, a number, a state, a meter or some buttons.
 
 use askama::Template;
+use quartermaster_types::api::Timestamp;
 use serde_json::Value;
 
 use super::Clock;
 use crate::console::api::plain;
 use crate::console::url::Url;
-use crate::signing::quantity;
-use crate::span::span;
+use crate::duration;
+use crate::quantity;
 
 /// Most characters of one text on a page. Exports have all.
 const TEXT_CHARS: usize = 1_000;
@@ -87,6 +88,10 @@ impl Cell {
         Cell { text: if text.is_empty() { "–".to_owned() } else { readable(text) }, ..Cell::default() }
     }
 
+    pub(crate) fn names(names: impl IntoIterator<Item = impl ToString>) -> Cell {
+        Cell::text(joined(names))
+    }
+
     pub(crate) fn code(text: &str) -> Cell {
         Cell { look: Look::Code, ..Cell::text(text) }
     }
@@ -105,8 +110,8 @@ impl Cell {
     }
 
     /// A moment in some words, and in RFC 3339.
-    pub(super) fn time(text: &str, exact: &str) -> Cell {
-        Cell { look: Look::Time, exact: exact.to_owned(), ..Cell::text(text) }
+    pub(super) fn time(text: &str, exact: Timestamp) -> Cell {
+        Cell { look: Look::Time, exact: exact.to_string(), ..Cell::text(text) }
     }
 
     pub(crate) fn badge(tone: Tone, text: &str) -> Cell {
@@ -148,10 +153,10 @@ impl Cell {
     pub(crate) fn field(clock: &Clock, name: &str, value: &Value) -> Cell {
         match (value, value.as_u64()) {
             (_, Some(bytes)) if name.ends_with("bytes") => Cell::bytes(bytes),
-            (_, Some(ms @ 1..)) if name.ends_with("_ms") => Cell::figure(span(ms)),
+            (_, Some(ms @ 1..)) if name.ends_with("_ms") => Cell::figure(duration::format(ms)),
             (_, Some(number)) => Cell::figure(number.to_string()),
             (Value::Bool(yes), _) => Cell::text(if *yes { "yes" } else { "no" }),
-            (Value::String(text), _) => clock.time(text),
+            (Value::String(text), _) => text.parse().map_or_else(|_| Cell::text(text), |time| clock.time(time)),
             (other, _) => Cell::text(plain(other)),
         }
     }
@@ -189,6 +194,11 @@ pub(crate) fn readable(text: &str) -> String {
     let mut shown: String = letters.by_ref().take(TEXT_CHARS).collect();
     shown.extend(letters.next().map(|_| '…'));
     shown
+}
+
+/// Names with commas between them.
+pub(crate) fn joined(names: impl IntoIterator<Item = impl ToString>) -> String {
+    names.into_iter().map(|name| name.to_string()).collect::<Vec<_>>().join(", ")
 }
 
 /// A number with commas between its thousands.

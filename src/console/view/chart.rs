@@ -5,7 +5,7 @@ use askama::Template;
 
 use super::cell::readable;
 use super::{Cell, Table, grouped};
-use crate::signing::quantity;
+use crate::quantity;
 
 /// About how many bars have a label.
 const LABELS: usize = 5;

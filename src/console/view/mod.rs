@@ -10,8 +10,7 @@ mod page;
 mod table;
 
 use askama::filters::HtmlSafe;
-
-pub(super) use cell::{Cell, Link, Tone, grouped, readable, sentence, words};
+pub(super) use cell::{Cell, Link, Tone, grouped, joined, readable, sentence, words};
 pub(super) use chart::{Bar, Chart, Unit};
 pub(super) use clock::Clock;
 pub(super) use form::{Control, Form, Input};

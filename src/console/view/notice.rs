@@ -4,9 +4,12 @@ use askama::Template;
 
 use super::cell::readable;
 use super::{Link, Tone, sentence, words};
-use crate::console::api::{Fields as _, Problem};
+use crate::console::api::Problem;
 use crate::console::url::Url;
-use crate::signing::quantity;
+use crate::quantity;
+
+/// The errors whose hints name a route of the API.
+const FOR_PROGRAMMERS: [&str; 4] = ["bad_body", "membership", "unauthenticated", "unknown_path"];
 
 #[derive(Template)]
 #[template(path = "console/notice.html")]
@@ -39,15 +42,13 @@ impl From<Problem> for Notice {
                 .more("The cluster did not answer in time. Send the form again as it is: it is not done twice.");
         }
         let mut notice = Notice::new(Tone::Bad, sentence(&problem.message));
-        for (name, number) in problem.error["numbers"].as_object().into_iter().flatten() {
+        for (name, number) in problem.error.numbers.as_object().into_iter().flatten() {
             if let Some(bytes) = number.as_u64().filter(|_| name.ends_with("_bytes")) {
                 notice = notice.more(format!("{}: {}.", words(name), quantity::human(bytes)));
             }
         }
-        // hints that name a path are for programmers
-        let hint = problem.error.text("hint");
-        if !hint.contains("/api/v1") {
-            notice = notice.more(sentence(hint));
+        if !FOR_PROGRAMMERS.contains(&problem.error.code.as_str()) {
+            notice = notice.more(sentence(&problem.error.hint));
         }
         match problem.record {
             Some(record) => notice.link("Why?", Url::page("record").with("name", record)),

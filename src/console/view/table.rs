@@ -1,7 +1,8 @@
 //! A table. On a narrow screen, the style sheet makes a card of each row.
 
 use askama::Template;
-use serde_json::Value;
+use serde::Serialize;
+use serde_json::{Value, json};
 
 use super::glossary::Term;
 use super::{Block, Cell, Clock, words};
@@ -28,7 +29,8 @@ impl Table {
     }
 
     /// Objects of any kind, with a column for each field.
-    pub(crate) fn of_objects(clock: &Clock, objects: &[Value]) -> Table {
+    pub(crate) fn of_objects(clock: &Clock, objects: &[impl Serialize]) -> Table {
+        let objects: Vec<Value> = objects.iter().map(|object| json!(object)).collect();
         let mut names: Vec<&String> = objects.iter().filter_map(Value::as_object).flat_map(|row| row.keys()).collect();
         names.sort_by_key(|name| (NAMES.iter().position(|first| first == name).unwrap_or(NAMES.len()), *name));
         names.dedup();

@@ -1,16 +1,16 @@
 //! Before and after of a dry run.
 
 use quartermaster::domain::name::hex;
+use quartermaster_testkit::world::{issuer, license, seats};
 use serde_json::{Value, json};
 
 use super::estate::{DAY, Estate, REST, lines};
 use super::fixture::PASSWORD;
-use crate::domain::world::{issuer, license, seats};
 
 async fn changes(estate: &Estate, request: &str, body: Value) -> Vec<String> {
-    let before = estate.cluster.solo.view().state.heads;
+    let before = estate.cluster.in_memory.view().state.heads;
     let answer = estate.ask(200, &format!("{request}?dry_run=true&changes=true"), body).await;
-    assert_eq!((estate.cluster.solo.view().state.heads, &answer["more_changes"]), (before, &json!(0)));
+    assert_eq!((estate.cluster.in_memory.view().state.heads, &answer["more_changes"]), (before, &json!(0)));
     lines(&answer["changes"], &["kind", "name", "field", "before", "after"])
 }
 

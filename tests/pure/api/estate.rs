@@ -6,10 +6,10 @@ use quartermaster::domain::account::user::{Actor, Credential};
 use quartermaster::domain::command::Command;
 use quartermaster::domain::license::License;
 use quartermaster::domain::record::Outcome;
+use quartermaster_testkit::world::{issuer, license, system};
 use serde_json::{Value, json};
 
 use super::fixture::{BEGIN, Cluster, stamp};
-use crate::domain::world::{issuer, license, system};
 
 pub(super) const HOUR: u64 = 3_600_000;
 pub(super) const DAY: u64 = 24 * HOUR;
@@ -38,7 +38,7 @@ impl Estate {
 
     pub(super) fn run(&self, command: Command) {
         let admin = Actor { user: "admin".into(), credential: Credential::Password { version: 1 } };
-        let outcome = self.cluster.solo.submit(admin, None, command).outcome;
+        let outcome = self.cluster.in_memory.submit(admin, None, command).outcome;
         assert!(!matches!(outcome, Outcome::Refused(_)), "{outcome:?}");
     }
 
@@ -48,14 +48,14 @@ impl Estate {
 
     /// Lets time pass until so long after the beginning.
     pub(super) fn at(&self, ms: u64) {
-        self.cluster.solo.set_time(stamp(BEGIN + ms));
-        self.cluster.solo.submit(system(), None, Command::Mark);
+        self.cluster.in_memory.set_time(stamp(BEGIN + ms));
+        self.cluster.in_memory.submit(system(), None, Command::Mark);
     }
 
     /// Sets cluster time back to so long after the beginning.
     pub(super) fn set_back(&self, ms: u64) {
-        self.cluster.solo.set_time(stamp(BEGIN + ms));
-        self.run(Command::SetTime(self.cluster.solo.right_time()));
+        self.cluster.in_memory.set_time(stamp(BEGIN + ms));
+        self.run(Command::SetTime(self.cluster.in_memory.right_time()));
     }
 
     /// The answer to `METHOD PATH`, which must have this status.

@@ -10,7 +10,7 @@ use futures_util::StreamExt as _;
 use hyper::{HeaderMap, Method};
 use quartermaster::api::reply::{Content, Reply};
 use quartermaster::api::request::{Body, Head, Raw, Request};
-use quartermaster::api::{Context, Language, Limits};
+use quartermaster::api::{Context, DialectId, Limits};
 use quartermaster::domain::account::user::{Actor, Credential};
 use quartermaster::domain::cluster::InitCluster;
 use quartermaster::domain::cluster::node::NodeAddress;
@@ -43,13 +43,13 @@ pub(super) fn stamp(at: u64) -> Stamp {
 
 /// A cluster of one node in memory.
 pub(crate) struct Cluster {
-    pub(crate) solo: Arc<InMemory>,
+    pub(crate) in_memory: Arc<InMemory>,
     pub(crate) context: Arc<Context>,
 }
 
 impl Cluster {
     pub(crate) fn new() -> Cluster {
-        let solo = Arc::new(InMemory::new(stamp(BEGIN)));
+        let in_memory = Arc::new(InMemory::new(stamp(BEGIN)));
         let init = InitCluster {
             cluster_id: "0b7c9a54-3f0e-4b6e-9a51-5a1f6f3c2d10".into(),
             name: "test".into(),
@@ -59,17 +59,17 @@ impl Cluster {
             password: HASH.into(),
         };
         let actor = Actor { user: "system".into(), credential: Credential::System };
-        solo.submit(actor, None, Command::InitCluster(init));
-        let context = Arc::new(Context::new(Replica::InMemory(solo.clone()), Limits::default()));
-        Cluster { solo, context }
+        in_memory.submit(actor, None, Command::InitCluster(init));
+        let context = Arc::new(Context::new(Replica::InMemory(in_memory.clone()), Limits::default()));
+        Cluster { in_memory, context }
     }
 
     /// A cluster whose node has a license folder.
     pub(super) fn with_license_folder(folder: PathBuf) -> Cluster {
-        let Cluster { solo, .. } = Cluster::new();
+        let Cluster { in_memory, .. } = Cluster::new();
         let context =
-            Context::new(Replica::InMemory(solo.clone()), Limits::default()).with_license_folder(Some(folder));
-        Cluster { solo, context: Arc::new(context) }
+            Context::new(Replica::InMemory(in_memory.clone()), Limits::default()).with_license_folder(Some(folder));
+        Cluster { in_memory, context: Arc::new(context) }
     }
 
     /// Grants what a new cluster grants itself.
@@ -77,14 +77,14 @@ impl Cluster {
         let grants = |command: &Command| matches!(command, Command::GrantBuiltin { .. });
         for command in quartermaster::domain::cluster::initial_commands().into_iter().filter(grants) {
             let actor = Actor { user: "system".into(), credential: Credential::System };
-            self.solo.submit(actor, None, command);
+            self.in_memory.submit(actor, None, command);
         }
     }
 
     /// Adopts the newest rules.
     pub(crate) fn upgrade(&self) {
         let actor = Actor { user: "system".into(), credential: Credential::System };
-        self.solo.submit(actor, None, Command::UpgradeRules { rules: NEWEST_RULES });
+        self.in_memory.submit(actor, None, Command::UpgradeRules { rules: NEWEST_RULES });
     }
 
     /// Answers a request and reads the whole reply.
@@ -107,15 +107,15 @@ impl Cluster {
         let mut reply = match Head::of(raw, peer, deadline) {
             (head, None) => {
                 let request = Request { head: Arc::new(head), body: Body::from(Bytes::from(body.to_owned())) };
-                let language = Language::of_path(&request.head.path);
+                let language = DialectId::of_path(&request.head.path);
                 language.serve(self.context.clone(), request).await
             }
-            (head, Some(malformed)) => Language::of_path(&head.path).error(&head, &malformed.into()),
+            (head, Some(malformed)) => DialectId::of_path(&head.path).error(&head, &malformed.into()),
         };
         let content = std::mem::replace(&mut reply.body, Content::Whole(Bytes::new()));
         let bytes = match content {
             Content::Whole(bytes) => bytes.to_vec(),
-            Content::Pieces(pieces) => {
+            Content::Stream(pieces) => {
                 pieces.map(|piece| piece.expect("comes whole")).collect::<Vec<_>>().await.concat()
             }
         };

@@ -25,7 +25,7 @@ async fn the_newest_records_that_fit_are_found_behind_all_others() {
     let system = Actor { user: "system".into(), credential: Credential::System };
     let mut last = 0;
     for _ in 0..2_500 {
-        last = cluster.solo.submit(system.clone(), None, Command::Mark).seq;
+        last = cluster.in_memory.submit(system.clone(), None, Command::Mark).seq;
     }
 
     let (created, page) = search(&cluster, "before=1000000&kind=create_user&limit=2").await;

@@ -1,10 +1,10 @@
 //! The journal by time, object and class.
 
 use quartermaster::domain::name::hex;
+use quartermaster_testkit::world::{license, seats};
 use serde_json::{Value, json};
 
 use super::estate::{DAY, Estate, HOUR, lines};
-use crate::domain::world::{license, seats};
 
 /// All records that fit. They are read in small pages in both directions, which must agree.
 async fn found(estate: &Estate, query: &str) -> Value {

@@ -21,7 +21,7 @@ use tokio::time::{Instant, timeout};
 use super::fixture::{Cluster, PASSWORD, basic};
 
 /// The longest that anything in these tests may take.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 struct Server {
     state: Arc<ServerState>,
@@ -50,7 +50,7 @@ impl Server {
 
 async fn read(stream: &mut TcpStream) -> String {
     let mut bytes = Vec::new();
-    let end = timeout(PATIENCE, stream.read_to_end(&mut bytes)).await.expect("the server closes in time");
+    let end = timeout(TIMEOUT, stream.read_to_end(&mut bytes)).await.expect("the server closes in time");
     if let Err(error) = end {
         assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset, "{error}");
     }
@@ -123,7 +123,7 @@ async fn half_a_head_or_nothing_at_all_is_closed_in_time() {
     for half in [&b"GET /api/v1/pools HTTP/1.1\r\nHos"[..], b"", b"P"] {
         server.send(&[half]).await;
     }
-    assert!(begun.elapsed() < PATIENCE, "{:?}", begun.elapsed());
+    assert!(begun.elapsed() < TIMEOUT, "{:?}", begun.elapsed());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -219,7 +219,7 @@ async fn health_is_open_and_turns_false_before_the_listener_stops() {
     assert!(reply.contains("200 OK"), "{reply}");
     let reply = server.send(&[ask("GET /livez").as_bytes()]).await;
     assert!(reply.contains("200 OK") && reply.ends_with("\r\n\r\nok\n"), "{reply}");
-    timeout(PATIENCE, server.listener.stop()).await.expect("stops in time");
+    timeout(TIMEOUT, server.listener.stop()).await.expect("stops in time");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -262,11 +262,11 @@ fn busy() -> (Runtime, std::sync::mpsc::SyncSender<()>) {
 #[tokio::test]
 async fn slow_requests_are_offloaded_and_a_report_is_not() {
     let (runtime, free) = busy();
-    let Cluster { solo, context } = Cluster::new();
+    let Cluster { in_memory, context } = Cluster::new();
     let mut context = Arc::into_inner(context).expect("nobody else holds it");
     let offload = Offload::new(runtime.handle().clone());
     context.offload = Some(offload.clone());
-    let cluster = Cluster { solo, context: Arc::new(context) };
+    let cluster = Cluster { in_memory, context: Arc::new(context) };
     // as a client sends it: with its length, unless it streams
     let ask = |method: &'static str, path: &'static str, body: String, length: Option<usize>| {
         let mut headers = HeaderMap::new();
@@ -350,4 +350,19 @@ async fn a_scrape_is_what_promtool_wants() {
     promtool.stdin.take().expect("is piped").write_all(text.as_bytes()).expect("is read");
     let output = promtool.wait_with_output().expect("ends");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_browsers_are_led_from_the_root_to_the_console() {
+    let server = Server::start(Serves::Api, Limits::default()).await;
+    let is_led = async |method: &str, accept: &str| {
+        let head = request(&format!("{method} /"), &format!("Accept: {accept}\r\n"));
+        server.send(&[head.as_bytes()]).await.contains("\r\nlocation: /ui")
+    };
+    assert!(is_led("GET", "text/html").await && is_led("GET", "text/html,application/xhtml+xml,*/*;q=0.8").await);
+    let java = "text/html, image/gif, image/jpeg, *; q=.2, */*; q=.2";
+    for accept in ["*/*", "application/json", "application/json, text/html", "text/html;q=0", java] {
+        assert!(!is_led("GET", accept).await, "{accept}");
+    }
+    assert!(!is_led("HEAD", "text/html").await);
 }

@@ -19,15 +19,15 @@ const OTHER_PASSWORD: &str = "a quite different password";
 fn upgraded() -> Cluster {
     let cluster = Cluster::new();
     let actor = Actor { user: "system".into(), credential: Credential::System };
-    cluster.solo.submit(actor, None, Command::UpgradeRules { rules: NEWEST_RULES });
+    cluster.in_memory.submit(actor, None, Command::UpgradeRules { rules: NEWEST_RULES });
     cluster
 }
 
 /// Another node of the same cluster: it counts failed logins for itself.
 fn other_node(cluster: &Cluster) -> Cluster {
-    let solo = cluster.solo.clone();
-    let context = Arc::new(Context::new(Replica::InMemory(solo.clone()), Limits::default()));
-    Cluster { solo, context }
+    let in_memory = cluster.in_memory.clone();
+    let context = Arc::new(Context::new(Replica::InMemory(in_memory.clone()), Limits::default()));
+    Cluster { in_memory, context }
 }
 
 async fn login(node: &Cluster, user: &str, password: &str) -> u16 {
@@ -63,7 +63,7 @@ async fn create(cluster: &Cluster, user: &str) {
 async fn an_administrator_sees_and_ends_a_lock_out_on_every_node() {
     let cluster = upgraded();
     create(&cluster, "ann").await;
-    cluster.solo.set_time(stamp(BEGIN + 60_000));
+    cluster.in_memory.set_time(stamp(BEGIN + 60_000));
     let second = locked_out(&cluster, "ann").await;
 
     let (_, text) = cluster.ask_as("admin", "GET", "/api/v1/users/ann", "").await;
@@ -73,7 +73,7 @@ async fn an_administrator_sees_and_ends_a_lock_out_on_every_node() {
     }]);
     assert_eq!(user["lock_outs"], locks);
 
-    cluster.solo.set_time(stamp(BEGIN + 120_000));
+    cluster.in_memory.set_time(stamp(BEGIN + 120_000));
     let (status, text) = cluster.ask_as("admin", "POST", "/api/v1/users/ann/unlock", "").await;
     assert_eq!(status, 200, "{text}");
     assert!(!text.contains("lock_outs"), "{text}");
@@ -86,14 +86,14 @@ async fn an_administrator_sees_and_ends_a_lock_out_on_every_node() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_password_or_account_ends_a_lock_out() {
     let cluster = upgraded();
-    cluster.solo.set_time(stamp(BEGIN + 60_000));
+    cluster.in_memory.set_time(stamp(BEGIN + 60_000));
     let second = locked_out(&cluster, "ann").await;
-    cluster.solo.set_time(stamp(BEGIN + 120_000));
+    cluster.in_memory.set_time(stamp(BEGIN + 120_000));
     create(&cluster, "ann").await;
     assert_eq!((login(&cluster, "ann", PASSWORD).await, login(&second, "ann", PASSWORD).await), (200, 200));
 
     let second = locked_out(&cluster, "ann").await;
-    cluster.solo.set_time(stamp(BEGIN + 180_000));
+    cluster.in_memory.set_time(stamp(BEGIN + 180_000));
     let body = json!({"password": OTHER_PASSWORD}).to_string();
     assert_eq!(cluster.ask_as("admin", "PUT", "/api/v1/users/ann/password", &body).await.0, 204);
     let codes = (login(&cluster, "ann", OTHER_PASSWORD).await, login(&second, "ann", OTHER_PASSWORD).await);
@@ -121,7 +121,7 @@ async fn only_who_manages_users_ends_lock_outs_and_only_under_newer_rules() {
 async fn an_ipv4_client_of_a_port_for_both_versions_has_one_address_once_all_nodes_know_it() {
     let long = IpAddr::V6(Ipv4Addr::new(192, 0, 2, 7).to_ipv6_mapped());
     let locked = |cluster: &Cluster| {
-        let state = cluster.solo.view().state.clone();
+        let state = cluster.in_memory.view().state.clone();
         state.accounts.locks.of_user(&"ann".into(), state.now).map(|lock| lock.address).collect::<Vec<_>>()
     };
     for (cluster, address) in [(Cluster::new(), "::ffff:192.0.2.7"), (upgraded(), "192.0.2.7")] {

@@ -54,7 +54,7 @@ async fn ten_thousand_logins_of_one_account_are_let_in_and_leave_no_more_than_a_
     let cluster = Arc::new(Cluster::new());
     let found = statuses(&cluster, here(), (0..LOGINS).map(|_| body("admin", PASSWORD))).await;
     assert!(found.iter().all(|status| *status == 200), "{found:?}");
-    let state = cluster.solo.view().state.clone();
+    let state = cluster.in_memory.view().state.clone();
     assert_eq!((state.accounts.tokens.len(), state.accounts.locks.len()), (TOKENS_PER_USER, 0));
 }
 
@@ -65,7 +65,7 @@ async fn logins_make_room_for_an_api_token_since_rules_7() {
     assert_eq!(cluster.ask_as("admin", "POST", "/api/v1/tokens", "{}").await.0, 409);
     cluster.upgrade();
     assert_eq!(cluster.ask_as("admin", "POST", "/api/v1/tokens", "{}").await.0, 201);
-    let tokens = cluster.solo.view().state.accounts.tokens.clone();
+    let tokens = cluster.in_memory.view().state.accounts.tokens.clone();
     assert_eq!((tokens.len(), tokens.get(1)), (TOKENS_PER_USER, None), "the oldest login has ended");
 }
 
@@ -75,11 +75,11 @@ async fn ten_thousand_logins_of_many_accounts_are_let_in() {
     for number in 0..ACCOUNTS {
         let (name, password) = (Name::from(account(number)), Name::from(HASH));
         let command = UserCommand::CreateUser { name, password, roles: Set::new(), slave: None };
-        cluster.solo.submit(admin(), None, Command::User(command));
+        cluster.in_memory.submit(admin(), None, Command::User(command));
     }
     let found = statuses(&cluster, here(), (0..LOGINS).map(|number| body(&account(number), PASSWORD))).await;
     assert!(found.iter().all(|status| *status == 200), "{found:?}");
-    let state = cluster.solo.view().state.clone();
+    let state = cluster.in_memory.view().state.clone();
     assert_eq!((state.accounts.tokens.len(), state.accounts.locks.len()), (LOGINS, 0));
 }
 
@@ -96,7 +96,7 @@ async fn wrong_passwords_from_one_address_lock_out_no_other_address() {
     assert!(guessed.iter().all(|status| matches!(status, 401 | 429 | 503)), "{guessed:?}");
     assert!(guessed.contains(&429), "they are locked out in the end: {guessed:?}");
     assert!(good.iter().all(|status| *status == 200), "{good:?}");
-    assert_eq!(cluster.solo.view().state.accounts.locks.len(), 1, "one lock-out, of that address");
+    assert_eq!(cluster.in_memory.view().state.accounts.locks.len(), 1, "one lock-out, of that address");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -133,5 +133,9 @@ async fn too_many_wrong_passwords_lock_a_user_out_from_that_address() {
     assert!(reply.headers.iter().any(|(name, value)| name == "retry-after" && value == "900"), "{:?}", reply.headers);
     let (status, text) = cluster.ask_as("admin", "GET", "/api/v1/pools", "").await;
     assert_eq!(status, 429, "the right password does not help either: {text}");
-    assert_eq!(cluster.solo.view().state.accounts.locks.len(), 1, "the lock-out is replicated, the failures are not");
+    assert_eq!(
+        cluster.in_memory.view().state.accounts.locks.len(),
+        1,
+        "the lock-out is replicated, the failures are not"
+    );
 }

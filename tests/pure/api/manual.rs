@@ -13,10 +13,10 @@ use quartermaster::domain::license::issuer_key;
 use quartermaster::domain::record::Outcome;
 use quartermaster::domain::{account, license, pool, seat, slave};
 use quartermaster::projection::usage::NAMES_PER_DAY;
+use quartermaster_testkit::world::World;
 use serde_json::Value;
 
 use super::fixture::{Cluster, PASSWORD, basic};
-use crate::domain::world::World;
 
 fn page(name: &str) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(name);

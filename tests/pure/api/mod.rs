@@ -25,5 +25,6 @@ mod signed;
 mod splunk;
 mod transcripts;
 mod trends;
+mod types;
 mod upgrade;
 mod views;

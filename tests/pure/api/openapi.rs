@@ -5,7 +5,7 @@ use std::path::Path;
 
 use quartermaster::api::native::openapi::document;
 use quartermaster::api::native::routes::ROUTES;
-use quartermaster::api::{Language, router};
+use quartermaster::api::{DialectId, router};
 use serde_json::{Value, json};
 
 /// The first six need several nodes; they answer like `GET /cluster`, or without a body. The next two need newer rules than
@@ -60,7 +60,7 @@ fn check(document: &Value, block: &str, good: &mut BTreeSet<&'static str>, breac
     let Some((method, target)) = lines.next().and_then(|line| line.split_once(' ')) else { return };
     let path: Vec<String> =
         target.split('?').next().unwrap_or_default().split('/').skip(1).map(str::to_owned).collect();
-    let Some(route) = Language::Native.router().find(&path, method).and_then(|(template, _)| template.route(method))
+    let Some(route) = DialectId::Native.router().find(&path, method).and_then(|(template, _)| template.route(method))
     else {
         return;
     };

@@ -57,7 +57,7 @@ impl World {
 
     fn submit(&self, command: Command) -> u64 {
         let admin = Actor { user: "admin".into(), credential: Credential::Password { version: 1 } };
-        self.cluster.solo.submit(admin, None, command).seq
+        self.cluster.in_memory.submit(admin, None, command).seq
     }
 
     fn create_user(&self, name: &str, role: &str) -> u64 {
@@ -67,14 +67,14 @@ impl World {
 
     /// Goes on to a later time, or sets cluster time back. Returns the last record.
     fn go_to(&mut self, time: u64) -> u64 {
-        self.cluster.solo.set_time(stamp(time));
+        self.cluster.in_memory.set_time(stamp(time));
         let is_back = time < std::mem::replace(&mut self.now, time);
-        self.submit(if is_back { Command::SetTime(self.cluster.solo.right_time()) } else { Command::Mark });
+        self.submit(if is_back { Command::SetTime(self.cluster.in_memory.right_time()) } else { Command::Mark });
         self.last()
     }
 
     fn last(&self) -> u64 {
-        self.cluster.solo.view().state.heads.seq
+        self.cluster.in_memory.view().state.heads.seq
     }
 
     /// One step of a history. Many are refused, which makes records too.
@@ -123,14 +123,14 @@ impl World {
     }
 
     fn license(&self, number: u64) -> String {
-        let state = self.cluster.solo.view().state;
+        let state = self.cluster.in_memory.view().state;
         let licenses = &state.licensing.licenses;
         hex(licenses.keys().nth(number as usize % licenses.len()).expect("a license"))
     }
 
     /// A request for every route that reads the state, ready for one more parameter.
     fn questions(&self) -> Vec<String> {
-        let key = self.cluster.solo.view().state.licensing.keys.keys().next().expect("a key").to_string();
+        let key = self.cluster.in_memory.view().state.licensing.keys.keys().next().expect("a key").to_string();
         let license = self.license(0);
         let paths = ROUTES.iter().filter(|route| route.method == "GET").map(|route| &route.path["/api/v1/".len()..]);
         let paths = paths.filter(|path| *path != "openapi.json" && !TODAY_ONLY.contains(path)).map(|path| {
@@ -180,7 +180,7 @@ async fn check_history(steps: &[Step]) {
     for (step, has_checkpoint, order) in steps {
         world.step(*step).await;
         if *has_checkpoint {
-            world.cluster.solo.checkpoint();
+            world.cluster.in_memory.checkpoint();
         }
         for (number, question) in questions.iter().enumerate() {
             let (status, answer, _) = world.get(question).await;
@@ -256,9 +256,9 @@ async fn what_was_dropped_is_gone_but_its_refusals_keep_their_rule() {
         assert_eq!(world.write("POST", "sessions", json!({"type": "review"})).await, status);
     }
     let (refused, dropped, kept) = (world.last(), world.go_to(BEGIN + DAY), world.go_to(BEGIN + DAY + MINUTE));
-    world.cluster.solo.checkpoint();
+    world.cluster.in_memory.checkpoint();
     assert_eq!(world.record_at(dropped).await, Some(dropped));
-    world.cluster.solo.drop_bulk(dropped);
+    world.cluster.in_memory.drop_bulk(dropped);
     for at in [dropped.to_string(), Moment(BEGIN + DAY).to_string()] {
         let (status, answer, _) = world.get(&format!("pools?at={at}")).await;
         let numbers = json!({"kept_from": kept, "kept_from_time": Moment(world.now).to_string()});
@@ -274,10 +274,10 @@ async fn what_was_dropped_is_gone_but_its_refusals_keep_their_rule() {
 async fn the_time_between_a_backup_and_its_restore_is_not_known() {
     let mut world = World::new().await;
     let (before, saved) = (world.last(), world.go_to(BEGIN + MINUTE));
-    let (from, now) = (world.cluster.solo.view().state.cluster_id.clone(), Moment(BEGIN + 60 * MINUTE));
-    let restore = RestoreCluster { from, seq: saved, now, ..crate::domain::golden::restore() };
+    let (from, now) = (world.cluster.in_memory.view().state.cluster_id.clone(), Moment(BEGIN + 60 * MINUTE));
+    let restore = RestoreCluster { from, seq: saved, now, ..quartermaster_testkit::world::restore() };
     let system = Actor { user: "system".into(), credential: Credential::System };
-    let restored = world.cluster.solo.submit(system, None, Command::RestoreCluster(Box::new(restore))).seq;
+    let restored = world.cluster.in_memory.submit(system, None, Command::RestoreCluster(Box::new(restore))).seq;
     world.go_to(BEGIN + 90 * MINUTE);
     let (status, answer, _) = world.get("pools?at=2026-11-22T10:30").await;
     assert_eq!((status, &answer["error"]["code"]), (410, &json!("lost_by_restore")));

@@ -16,10 +16,10 @@ use quartermaster::domain::name::Set;
 use quartermaster::domain::record::Outcome;
 use quartermaster::domain::refusal::Refusal;
 use quartermaster::replica::Replica;
+use quartermaster_testkit::world::report;
 use tokio::time::Instant;
 
 use super::fixture::{Cluster, PASSWORD};
-use crate::domain::world::report;
 
 /// The administrator, by a password of this version; the first one is 1.
 fn admin(version: u32) -> Actor {
@@ -29,7 +29,7 @@ fn admin(version: u32) -> Actor {
 #[tokio::test]
 async fn a_submission_returns_its_command() {
     let cluster = Cluster::new();
-    let replica = Replica::InMemory(cluster.solo.clone());
+    let replica = Replica::InMemory(cluster.in_memory.clone());
     let reports = [report("s1", 1, 5), report("s2", 9, 200)].into();
     for command in [Command::Mark, Command::ReportUsage { reports }] {
         let answer = replica.submit(&admin(1), None, &command, Instant::now()).await.expect("it is decided");
@@ -57,7 +57,7 @@ fn stale_call(cluster: &Cluster) -> Call {
 #[tokio::test]
 async fn a_caller_with_an_older_credential_version_is_authenticated_again() {
     let cluster = Cluster::new();
-    let replica = Replica::InMemory(cluster.solo.clone());
+    let replica = Replica::InMemory(cluster.in_memory.clone());
     let refused = replica.submit(&admin(0), None, &Command::Mark, Instant::now()).await;
     assert_eq!(refused.map(|answer| answer.outcome), Ok(Outcome::Refused(Refusal::CredentialStale)));
 

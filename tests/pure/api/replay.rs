@@ -24,7 +24,7 @@ async fn used() -> (Cluster, Vec<String>) {
         ids.push(installed["id"].as_str().expect("an id").to_owned());
     }
     for day in 0..6 {
-        cluster.solo.set_time(stamp(BEGIN + day * 86_400_000));
+        cluster.in_memory.set_time(stamp(BEGIN + day * 86_400_000));
         ask(&cluster, "admin", "POST usage", json!({"slave": "S1", "sequence": day, "rows": [{"bytes": 600}]}), 200)
             .await;
         for _ in 0..2 {
@@ -37,7 +37,7 @@ async fn used() -> (Cluster, Vec<String>) {
 #[tokio::test]
 async fn a_replay_names_days_and_seats_and_changes_nothing() {
     let (cluster, ids) = used().await;
-    let (heads, [volume, seats]) = (cluster.solo.view().state.heads, [&ids[0], &ids[1]]);
+    let (heads, [volume, seats]) = (cluster.in_memory.view().state.heads, [&ids[0], &ids[1]]);
     let smaller = json!({"quota": 500}).to_string();
     let edit = ask(&cluster, "admin", &format!("PATCH dry-run/{POOL}?replay=30d&changes=true"), &smaller, 200).await;
     let first = json!({
@@ -77,7 +77,7 @@ async fn a_replay_names_days_and_seats_and_changes_nothing() {
     ask(&cluster, "admin", "POST sessions?replay=30d", "{}", 400).await;
     ask(&cluster, "admin", &format!("POST licenses?instead_of={volume}"), license("enterprise 512"), 400).await;
     ask(&cluster, "admin", "POST dry-run/licenses?replay=2d&instead_of=7", license("enterprise 512"), 404).await;
-    assert_eq!(cluster.solo.view().state.heads, heads);
+    assert_eq!(cluster.in_memory.view().state.heads, heads);
 }
 
 #[tokio::test]

@@ -5,19 +5,19 @@ use std::collections::BTreeSet;
 
 use hyper::HeaderMap;
 use quartermaster::api::router::Route;
-use quartermaster::api::{Language, Needs};
+use quartermaster::api::{DialectId, Needs};
 use quartermaster::domain::cluster::builtin_roles;
 
 use super::fixture::{Cluster, PASSWORD, basic};
 
 /// Every route, and its path with something in place of each variable.
-fn routes() -> impl Iterator<Item = (Language, &'static Route, String)> {
+fn routes() -> impl Iterator<Item = (DialectId, &'static Route, String)> {
     let filled = |route: &Route| {
         let parts = route.path.split('/').map(|part| if part.starts_with('{') { "7" } else { part });
         parts.collect::<Vec<_>>().join("/")
     };
     let all =
-        Language::ALL.into_iter().flat_map(|language| language.router().routes().map(move |route| (language, route)));
+        DialectId::ALL.into_iter().flat_map(|language| language.router().routes().map(move |route| (language, route)));
     all.map(move |(language, route)| (language, route, filled(route)))
 }
 
@@ -37,7 +37,7 @@ const PUBLIC: [&str; 8] = [
 async fn without_a_credential_only_public_routes_answer() {
     let cluster = Cluster::new();
     let public: BTreeSet<&str> =
-        routes().filter(|(_, route, _)| route.needs == Needs::Nobody).map(|(_, route, _)| route.path).collect();
+        routes().filter(|(_, route, _)| route.needs == Needs::Public).map(|(_, route, _)| route.path).collect();
     assert!(public.iter().eq(&PUBLIC), "{public:?}");
     for (language, route, path) in routes() {
         for credential in [None, Some("Bearer nonsense"), Some("nonsense"), Some("Negotiate a b")] {
@@ -47,14 +47,14 @@ async fn without_a_credential_only_public_routes_answer() {
             }
             let (reply, text) = cluster.ask(route.method, &path, headers, "").await;
             let (status, what) = (reply.status.as_u16(), format!("{} {path} {credential:?}: {text}", route.method));
-            if route.needs == Needs::Nobody {
+            if route.needs == Needs::Public {
                 assert!((200..500).contains(&status), "{what}");
                 continue;
             }
             assert_eq!(status, 401, "{what}");
             let asks = reply.headers.iter().any(|(name, _)| name == "www-authenticate");
             // some products name the ways in only to those who brought no credential
-            assert!(asks || credential.is_some() || matches!(language, Language::Immuta | Language::Nuix), "{what}");
+            assert!(asks || credential.is_some() || matches!(language, DialectId::Immuta | DialectId::Nuix), "{what}");
         }
     }
 }

@@ -1,10 +1,10 @@
 //! Lists that are searched and sorted.
 
+use quartermaster_testkit::world::seats;
 use serde_json::json;
 
 use super::estate::{DAY, Estate, REST, lines};
 use super::fixture::PASSWORD;
-use crate::domain::world::seats;
 
 #[tokio::test]
 async fn every_list_is_searched_by_a_part_in_any_case() {

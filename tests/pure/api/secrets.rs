@@ -1,8 +1,14 @@
 //! No password, token, hash of one, or license text comes back out.
 
+use proptest::collection::vec;
+use proptest::prelude::*;
+use quartermaster::api::native::journal_view;
+use quartermaster::domain::name::{hex, sha256};
+use quartermaster::domain::record::Record;
+use quartermaster_testkit::history;
+
 use super::fixture::{Cluster, PASSWORD};
 use super::transcripts::{license, public_key, signed};
-use quartermaster::domain::name::{hex, sha256};
 
 /// Every answer that a reader without the right to license texts can get.
 const PATHS: [&str; 12] = [
@@ -92,5 +98,19 @@ async fn who_may_view_one_license_of_these_products_gets_its_text() {
         let (status, text) = cluster.ask_as("ann", "GET", path, "").await;
         assert_eq!(status, 200, "{text}");
         assert!(!text.contains(immuta.trim()) && !text.contains("LICENSE START"), "{path}: {text}");
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn no_record_of_any_history_shows_a_password_hash_or_a_license_text(steps in vec(history::step(), 1..60)) {
+        let (world, _) = history::run(&steps);
+        for stored in &world.journal {
+            let record = Record::decode(&stored.bytes).expect("a record");
+            let shown = serde_json::to_string(&journal_view::record(stored, &record, &world.ledger.state)).expect("JSON");
+            prop_assert!(!shown.contains("$argon2id") && !shown.contains("text of"), "{shown}");
+        }
     }
 }

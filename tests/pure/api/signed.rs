@@ -275,7 +275,7 @@ async fn what_has_expired_blocks_neither_renewal_nor_reading() {
         ))
     };
     assert_eq!(ask(&cluster, "PUT", "/_license?acknowledge", &license("one", BEGIN + 1_000)).await.0, 200);
-    cluster.solo.set_time(super::fixture::stamp(BEGIN + 2_000));
+    cluster.in_memory.set_time(super::fixture::stamp(BEGIN + 2_000));
     let report = r#"{"slave": "S", "sequence": 1, "rows": [], "levels": {"nodes": 2}}"#;
     assert_eq!(ask(&cluster, "POST", "/api/v1/usage", report).await.0, 200);
     let (_, shown) = ask(&cluster, "GET", "/_license?filter_path=license.status", "").await;

@@ -138,19 +138,20 @@ async fn every_documented_write_does_what_its_line_says() {
         assert_eq!(ask("POST", "pools", "name=p&quota=1KB&stack_id=Enterprise&slaves=B1&description=d").await.0, 201);
         assert_eq!(ask("POST", "pools/p", "quota=MAX").await.0, 400, "the automatic pool is MAX");
         assert_eq!(ask("POST", "pools/p", "append_slaves=1&slaves=B2&quota=2KB&description=e").await.0, 200);
-        let pool = cluster.solo.view().state.pools.by_name.get("p").cloned().expect("is there");
+        let pool = cluster.in_memory.view().state.pools.by_name.get("p").cloned().expect("is there");
         assert_eq!((pool.members.named.len(), &*pool.description), (2, "e"));
         assert_eq!(ask("DELETE", "pools/p", "").await.0, 200);
         assert_eq!(ask("GET", "pools/p", "").await.0, 404);
         // POST licenser/groups/{name}
         assert_eq!(ask("POST", "groups/Free", "is_active=1").await.0, 200);
-        assert_eq!(&*cluster.solo.view().state.licensing.active_group, "Free");
+        assert_eq!(&*cluster.in_memory.view().state.licensing.active_group, "Free");
         // POST licenser/licenses, DELETE licenser/licenses/{name}
         let payload = format!("name=b.lic&payload={}", form_value(&license("enterprise 2MB")));
         let (status, text) = ask("POST", "licenses", &payload).await;
         assert_eq!(status, 201, "{text}");
         assert!(text.contains("payload"), "the answer shows the document: {text}");
-        let licenses: Vec<String> = cluster.solo.view().state.licensing.licenses.keys().map(|id| hex(id)).collect();
+        let licenses: Vec<String> =
+            cluster.in_memory.view().state.licensing.licenses.keys().map(|id| hex(id)).collect();
         let removed = &mut 0;
         for hash in licenses {
             *removed += u32::from(ask("DELETE", &format!("licenses/{hash}"), "").await.0 == 200);

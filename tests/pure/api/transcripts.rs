@@ -88,7 +88,7 @@ impl Player {
                 self.cluster.upgrade();
             } else if let Some(time) = line.strip_prefix("@ ") {
                 let time = chrono::DateTime::parse_from_rfc3339(time).expect("is a time").timestamp_millis();
-                self.cluster.solo.set_time(stamp(u64::try_from(time).expect("is after 1970")));
+                self.cluster.in_memory.set_time(stamp(u64::try_from(time).expect("is after 1970")));
             }
         }
         let (method, target) = lines.next().and_then(|line| line.split_once(' ')).expect("begins with METHOD TARGET");
@@ -142,13 +142,17 @@ impl Player {
         {
             return None;
         }
-        let before = self.cluster.solo.view().state.heads;
+        let before = self.cluster.in_memory.view().state.heads;
         let by_query = format!("{target}{}dry_run=true", if target.contains('?') { '&' } else { '?' });
         let by_path = target.replacen("/api/v1/", "/api/v1/dry-run/", 1);
         let mut statuses = Vec::new();
         for target in [by_query, by_path] {
             let (reply, text) = self.cluster.ask(method, &target, headers.clone(), body).await;
-            assert_eq!(self.cluster.solo.view().state.heads, before, "{method} {target} changed something: {text}");
+            assert_eq!(
+                self.cluster.in_memory.view().state.heads,
+                before,
+                "{method} {target} changed something: {text}"
+            );
             statuses.push(reply.status.as_u16());
         }
         assert_eq!(statuses[0], statuses[1], "{method} {target}");

@@ -5,11 +5,11 @@ use quartermaster::domain::license::License;
 use quartermaster::domain::time::Moment;
 use quartermaster::projection::slave_usage::SLAVES_PER_DAY;
 use quartermaster::projection::usage::NAMES_PER_DAY;
+use quartermaster_testkit::world::{license, report, seats};
 use serde_json::json;
 
 use super::estate::{DAY, Estate, HOUR, lines};
 use super::fixture::{BEGIN, stamp};
-use crate::domain::world::{license, report, seats};
 
 async fn hours(estate: &Estate) -> Vec<String> {
     lines(&estate.get("usage/hours").await["hours"], &["bytes"])
@@ -39,13 +39,13 @@ async fn an_hour_in_which_the_day_ends_has_the_bytes_of_both_days() {
     let estate = Estate::of_first_release();
     let mut evening = stamp(BEGIN);
     evening.calendar.ends = Moment(BEGIN + HOUR / 2);
-    estate.cluster.solo.set_time(evening);
+    estate.cluster.in_memory.set_time(evening);
     estate.cluster.upgrade();
     estate.report("a", 1).await;
     let mut midnight = stamp(BEGIN + DAY);
     midnight.at = evening.calendar.ends;
     midnight.calendar.starts[0] = midnight.at;
-    estate.cluster.solo.set_time(midnight);
+    estate.cluster.in_memory.set_time(midnight);
     estate.report("a", 2).await;
     assert_eq!(hours(&estate).await, ["3"]);
     assert_eq!(lines(&estate.get("usage/days").await["days"], &["bytes"]), ["1", "2"]);
@@ -141,7 +141,7 @@ async fn each_pool_has_its_own_pace() {
         estate.at(hour * HOUR);
         estate.report("b", bytes).await;
     }
-    estate.cluster.solo.checkpoint();
+    estate.cluster.in_memory.checkpoint();
     estate.at(5 * HOUR + HOUR / 2);
     assert_eq!(forecast(&estate).await, ["pool shop 2026-11-22T16:00:00.000Z"], "18 in 90 minutes, and 6 are left");
     let then = estate.get("forecast").await;

@@ -34,7 +34,7 @@ async fn a_reason_is_refused_until_every_node_can_record_it() {
 }
 
 #[tokio::test]
-async fn an_answer_names_its_record_and_the_record_tells_of_the_request() {
+async fn a_response_names_its_record_and_the_record_holds_the_origin() {
     let cluster = upgraded();
     for (days, status) in [("40", 200), ("5000", 422)] {
         let body = format!("{{\"retention_days\":{days}}}");

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use super::{Breach, File, expect_none, files, line_of, read, root, snippet};
+use super::{Breach, File, expect_none, files, line_of, read, root, snippet, sources};
+
+const METRICS: &str = "crates/replica/src/metrics.rs";
 
 fn pages() -> Vec<File> {
     let mut all: Vec<File> = ["README.md", "CHANGELOG.md"].iter().map(|name| read(&root().join(name))).collect();
@@ -78,9 +80,8 @@ fn scripts_can_be_run() {
 
 #[test]
 fn every_metric_in_the_table_is_used() {
-    let table = read(&root().join("src/metrics.rs")).text;
-    let code: String =
-        files("src", ".rs").into_iter().filter(|file| file.path != "src/metrics.rs").map(|file| file.text).collect();
+    let table = read(&root().join(METRICS)).text;
+    let code: String = sources().into_iter().filter(|file| file.path != METRICS).map(|file| file.text).collect();
     assert_eq!(unused_metrics(&table, &code), Vec::<String>::new());
 }
 
@@ -113,8 +114,10 @@ fn unknown_metrics(file: &File, known: &BTreeSet<String>) -> Vec<Breach> {
     let found = file.text.match_indices("quartermaster_").filter_map(|(at, prefix)| {
         let rest = &file.text[at..];
         let name = &rest[..rest.find(|letter: char| !is_part(letter)).unwrap_or(rest.len())];
-        // Neither the end of a longer word nor a package's file name.
-        let is_metric = !file.text[..at].ends_with(is_part)
+        // Neither a crate, the end of a longer word nor a package's file name.
+        let is_crate = in_tree(&format!("crates/{}", &name[prefix.len()..]));
+        let is_metric = !is_crate
+            && !file.text[..at].ends_with(is_part)
             && name[prefix.len()..].starts_with(|letter: char| letter.is_ascii_lowercase());
         let histogram = ["_bucket", "_sum", "_count"].into_iter().find_map(|end| name.strip_suffix(end));
         let is_known = known.contains(name) || histogram.is_some_and(|name| known.contains(name));
@@ -139,10 +142,10 @@ fn unknown_values(rules: &File, code: &str) -> Vec<Breach> {
 
 #[test]
 fn every_metric_that_rules_and_pages_name_is_in_the_table() {
-    let known = metric_names(&read(&root().join("src/metrics.rs")).text);
+    let known = metric_names(&read(&root().join(METRICS)).text);
     assert!(known.len() > 50, "the table was not found");
     let rules = read(&root().join("prometheus/alerts.rules.yml"));
-    let code: String = files("src", ".rs").into_iter().map(|file| file.text).collect();
+    let code: String = sources().into_iter().map(|file| file.text).collect();
     expect_none(&unknown_values(&rules, &code));
     let all = files("docs", ".md").into_iter().chain([rules]);
     expect_none(&all.flat_map(|file| unknown_metrics(&file, &known)).collect::<Vec<_>>());

@@ -1,9 +1,9 @@
-//! Compares the imports of every module of `src` with the table of modules in docs/architecture.md.
+//! Compares the imports of every module with the table of modules in docs/architecture.md.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::source::{code, places, word_at};
-use super::{Breach, File, expect_none, files, line_of, read, root, snippet};
+use super::{Breach, File, expect_none, files, line_of, read, root, row, snippet, sources};
 
 /// One row of the table.
 #[derive(Debug, Clone, Default)]
@@ -89,12 +89,19 @@ fn forbidden_imports(file: &File, table: &Table) -> Vec<Breach> {
     let Some(module) = table.get(name) else {
         return vec![file.breach(1, format!("the module `{name}` is missing from the table of docs/architecture.md"))];
     };
-    for (at, target) in imports(&code, "crate").into_iter().chain(imports_through_super(file, &code, table)) {
+    let own_crate = file.in_crate().map_or("", |(name, _)| name);
+    let within = imports(&code, "crate").into_iter().chain(imports_through_super(file, &code, table));
+    let mut targets: Vec<_> = within.map(|(at, item)| (at, row(own_crate, &item).to_owned())).collect();
+    for other in ["types", "client", "core", "replica", "agent"] {
+        let items = imports(&code, &format!("quartermaster_{other}"));
+        targets.extend(items.into_iter().map(|(at, item)| (at, row(other, &item).to_owned())));
+    }
+    for (at, target) in targets {
         if target == "*" {
             say(at, "a glob over all modules hides what is imported".to_owned());
         } else if target != name && !module.may_import.contains(&target) {
             say(at, format!("`{name}` may not import `{target}`"));
-        } else if target != name && glob_follows(&code, at) {
+        } else if target != name && target != "types" && glob_follows(&code, at) {
             say(at, format!("a glob import of `{target}`: name what is used"));
         }
     }
@@ -103,7 +110,7 @@ fn forbidden_imports(file: &File, table: &Table) -> Vec<Breach> {
 
 /// Paths that leave their top-level module by `super::super::…`: what they name is a top-level module as well.
 fn imports_through_super(file: &File, code: &str, table: &Table) -> Vec<(usize, String)> {
-    let inner = file.path.trim_start_matches("src/");
+    let inner = file.in_crate().map_or("", |(_, path)| path);
     // a module's own depth below the crate: that many `super` lead to the crate itself
     let depth = inner.split('/').count() - usize::from(inner.ends_with("/mod.rs"));
     let climb = vec!["super"; depth].join("::");
@@ -150,14 +157,14 @@ fn architecture() -> Table {
 #[test]
 fn modules_import_only_what_the_table_allows() {
     let table = architecture();
-    let all: Vec<Breach> = files("src", ".rs").iter().flat_map(|file| forbidden_imports(file, &table)).collect();
+    let all: Vec<Breach> = sources().iter().flat_map(|file| forbidden_imports(file, &table)).collect();
     expect_none(&all);
 }
 
 #[test]
 fn only_async_modules_contain_async_code() {
     let table = architecture();
-    let all: Vec<Breach> = files("src", ".rs").iter().flat_map(|file| async_code(file, &table)).collect();
+    let all: Vec<Breach> = sources().iter().flat_map(|file| async_code(file, &table)).collect();
     expect_none(&all);
 }
 
@@ -242,6 +249,19 @@ fn globs_super_paths_and_unknown_modules_are_found() {
     assert_eq!(messages(&unknown), vec![(1, "the module `cellar` is missing from the table of docs/architecture.md")]);
     let main = forbidden_imports(&snippet("src/main.rs", "use quartermaster::{cli, rules};"), &table);
     assert_eq!(messages(&main), vec![(1, "main imports `rules`, and may import only cli")]);
+}
+
+#[test]
+fn imports_are_found_in_and_between_crates() {
+    let table = architecture();
+    for (path, import, found) in [
+        ("crates/core/src/domain/a.rs", "use crate::signing::A;", "`domain` may not import `signing`"),
+        ("crates/replica/src/store/a.rs", "use crate::log::A;", "`store` may not import `replica`"),
+        ("crates/replica/src/store/a.rs", "use quartermaster_core::domain::A;", "`store` may not import `domain`"),
+        ("src/api/a.rs", "use quartermaster_replica::store::A;", "`api` may not import `store`"),
+    ] {
+        assert_eq!(messages(&forbidden_imports(&snippet(path, import), &table)), vec![(1, found)]);
+    }
 }
 
 #[test]

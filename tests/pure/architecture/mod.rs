@@ -30,11 +30,26 @@ impl File {
         Breach { file: self.path.clone(), line, what: what.into() }
     }
 
-    /// The top-level module of `src` that the file belongs to; `None` for `main.rs`, `lib.rs` and what is not in `src`.
+    /// The file's crate, which is empty for the top one, and its path in that crate's `src`.
+    fn in_crate(&self) -> Option<(&str, &str)> {
+        let top = self.path.strip_prefix("src/").map(|path| ("", path));
+        top.or_else(|| self.path.strip_prefix("crates/")?.split_once("/src/"))
+    }
+
+    /// The file's row in the table of modules; `None` for tests and for files that only list a crate's modules.
     fn module(&self) -> Option<&str> {
-        let first = self.path.strip_prefix("src/")?.split('/').next()?;
-        let module = first.strip_suffix(".rs").unwrap_or(first);
+        let (name, path) = self.in_crate().filter(|(name, _)| *name != "testkit")?;
+        let module = row(name, path.split(['/', '.']).next()?);
         (module != "main" && module != "lib").then_some(module)
+    }
+}
+
+/// The row in the table of modules for an item at the top of a crate.
+fn row<'a>(crate_name: &'a str, item: &'a str) -> &'a str {
+    match (crate_name, item) {
+        ("", "duration" | "quantity" | "text") => "types",
+        ("" | "core", _) | ("replica", "durable" | "identity" | "metrics" | "store") => item,
+        _ => crate_name,
     }
 }
 
@@ -56,8 +71,7 @@ fn files(folder: &str, suffix: &str) -> Vec<File> {
 }
 
 fn collect(folder: &Path, suffix: &str, found: &mut Vec<File>) {
-    let Ok(entries) = fs::read_dir(folder) else { return };
-    for entry in entries {
+    for entry in fs::read_dir(folder).unwrap_or_else(|error| panic!("{}: {error}", folder.display())) {
         let path = entry.expect("a folder of the project is readable").path();
         if path.is_dir() {
             collect(&path, suffix, found);
@@ -74,10 +88,12 @@ fn read(path: &Path) -> File {
 }
 
 fn rust_files() -> Vec<File> {
-    let mut all = files("src", ".rs");
-    all.extend(files("tests", ".rs"));
-    assert!(all.len() > 20, "files are missing: only {} were found", all.len());
-    all
+    ["src", "crates", "tests"].into_iter().flat_map(|folder| files(folder, ".rs")).collect()
+}
+
+/// The files in `src` of every crate that goes into the binary.
+fn sources() -> Vec<File> {
+    rust_files().into_iter().filter(|file| file.in_crate().is_some_and(|(name, _)| name != "testkit")).collect()
 }
 
 /// Fails with one line per breach.

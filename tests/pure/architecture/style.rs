@@ -51,13 +51,14 @@ const VENDOR_NEUTRAL: [&str; 10] =
 
 /// Files of these modules that name a vendor all the same: a built-in grant is made by an event, so its kind must have
 /// a name in the log, and so must the groups that come with it. A setting names the foreign log that the agent reads.
-const VENDOR_EXCEPTIONS: [&str; 6] = [
-    "src/agent/usage_log/mod.rs",
-    "src/domain/cluster/mod.rs",
-    "src/domain/license/in_force.rs",
-    "src/domain/license/mod.rs",
-    "src/domain/license/builtin.rs",
-    "src/domain/cluster/policy.rs",
+const VENDOR_EXCEPTIONS: [&str; 7] = [
+    "crates/agent/src/config/mod.rs",
+    "crates/agent/src/scan/usage_log/mod.rs",
+    "crates/core/src/domain/cluster/mod.rs",
+    "crates/core/src/domain/license/in_force.rs",
+    "crates/core/src/domain/license/mod.rs",
+    "crates/core/src/domain/license/builtin.rs",
+    "crates/core/src/domain/cluster/policy.rs",
 ];
 
 fn impurities(file: &File) -> Vec<Breach> {
@@ -154,8 +155,8 @@ fn unfinished(file: &File) -> Vec<Breach> {
 
 /// In the rules and where an API maps its errors, a new variant must stop the build.
 fn open_matches(file: &File) -> Vec<Breach> {
-    let guarded =
-        ["src/domain/mod.rs", "src/api/error.rs"].contains(&file.path.as_str()) || file.path.ends_with("/errors.rs");
+    let guarded = ["crates/core/src/domain/mod.rs", "src/api/error.rs"].contains(&file.path.as_str())
+        || file.path.ends_with("/errors.rs");
     let named = file.text.contains("clippy::wildcard_enum_match_arm");
     (guarded && !named).then(|| file.breach(1, "without `clippy::wildcard_enum_match_arm`")).into_iter().collect()
 }
@@ -198,29 +199,30 @@ fn a_new_variant_stops_the_build() {
 #[test]
 fn impure_words_are_found_in_code_only() {
     let bad = "use std::collections::HashMap;\nfn f(x: f64) {}\nlet t = std::time::SystemTime::now();";
-    let lines: Vec<usize> = impurities(&snippet("src/domain/pool.rs", bad)).iter().map(|breach| breach.line).collect();
+    let lines: Vec<usize> =
+        impurities(&snippet("crates/core/src/domain/pool.rs", bad)).iter().map(|breach| breach.line).collect();
     assert_eq!(lines, vec![1, 2, 3]);
-    assert_eq!(impurities(&snippet("src/domain/pool.rs", "// HashMap, f64\nlet s = \"async\";")), vec![]);
-    assert_eq!(impurities(&snippet("src/replica/mod.rs", bad)), vec![]);
+    assert_eq!(impurities(&snippet("crates/core/src/domain/pool.rs", "// HashMap, f64\nlet s = \"async\";")), vec![]);
+    assert_eq!(impurities(&snippet("crates/replica/src/lib.rs", bad)), vec![]);
 }
 
 #[test]
 fn a_foreign_crate_in_the_wrong_module_is_found() {
     for bad in ["use openraft::Raft;", "fn f(r: openraft::RaftTypeConfig) {}", "use openraft as raft;"] {
-        assert_eq!(owners(&snippet("src/http/service.rs", bad)).len(), 1, "{bad}");
-        assert_eq!(owners(&snippet("src/replica/mod.rs", bad)), vec![]);
+        assert_eq!(owners(&snippet("src/http/filters.rs", bad)).len(), 1, "{bad}");
+        assert_eq!(owners(&snippet("crates/replica/src/lib.rs", bad)), vec![]);
     }
-    assert_eq!(owners(&snippet("src/metrics.rs", "let labels = [(\"openraft\", openraft)];")), vec![]);
+    assert_eq!(owners(&snippet("crates/replica/src/metrics.rs", "let labels = [(\"openraft\", openraft)];")), vec![]);
 }
 
 #[test]
 fn a_vendor_in_the_wrong_module_is_found() {
     for bad in ["enum Kind { SplunkFree }", "let x = \"redis_shards\";", "fn elastic() {}", "const NUIX: u8 = 1;"] {
-        assert_eq!(vendors(&snippet("src/domain/pool.rs", bad)).len(), 1, "{bad}");
+        assert_eq!(vendors(&snippet("crates/core/src/domain/pool.rs", bad)).len(), 1, "{bad}");
         assert_eq!(vendors(&snippet("src/api/redis/schema.rs", bad)), vec![]);
     }
     for good in ["// Splunk says so", "fn redistribute() {}", "fn elasticity() {}", "const IMMUTABLE: u8 = 1;"] {
-        assert_eq!(vendors(&snippet("src/domain/pool.rs", good)), vec![], "{good}");
+        assert_eq!(vendors(&snippet("crates/core/src/domain/pool.rs", good)), vec![], "{good}");
     }
     assert!(is_word(b'_'));
 }

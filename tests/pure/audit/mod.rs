@@ -5,8 +5,8 @@ mod signatures;
 mod what_if;
 
 use quartermaster::api::refusal_messages;
+use quartermaster::audit::VerifyError;
 use quartermaster::audit::report::{Part, Report, Scope};
-use quartermaster::audit::{Invalid, Sign};
 use quartermaster::domain::account::user::UserCommand;
 use quartermaster::domain::command::{Class, Command};
 use quartermaster::domain::name::Set;
@@ -17,15 +17,15 @@ use quartermaster::domain::state::NEWEST_RULES;
 use quartermaster::domain::time::Moment;
 use quartermaster::domain::usage::batch::ReportBatch;
 use quartermaster::identity::{CertifiedKey, NodeIdentity, Secret, Signer};
+use quartermaster_testkit::world::{DAY_MS, START, World, report, seats, stamp, system};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, date_time_ymd};
 
-use crate::domain::world::{DAY_MS, START, World, report, seats, stamp, system};
 use crate::model::true_up::files;
 
 /// A CA, and a node of it.
 pub(crate) struct Keys {
     pub ca: String,
-    pub sign: Box<Sign>,
+    pub signer: Signer,
 }
 
 impl Keys {
@@ -40,7 +40,7 @@ impl Keys {
         let certificate = node.signed_by(&key, &Issuer::new(authority, ca_key)).expect("a certificate").pem();
         let node = CertifiedKey { certificate, key: Secret::new(key.serialize_pem()) };
         let signer = Signer::new(&NodeIdentity { ca: ca.clone(), api: node.clone(), node }).expect("a signer");
-        Keys { ca, sign: Box::new(move |bytes| Ok((signer.sign(bytes).expect("signed"), signer.certificate().into()))) }
+        Keys { ca, signer }
     }
 
     fn new() -> Keys {
@@ -48,7 +48,21 @@ impl Keys {
     }
 }
 
-impl World {
+/// What these tests do to a world.
+trait Audited {
+    fn must(&mut self, command: Command);
+    fn upgrade(&mut self);
+    fn days_pass(&mut self, days: u64);
+    fn uses(&mut self, slave: &str, bytes: u64, days_ago: u64);
+    fn hires(&mut self, name: &str);
+    fn takes(&mut self, user: &str, workers: Option<u64>);
+    fn audit_records(&self) -> impl Iterator<Item = &Stored>;
+    fn everything(&self) -> Scope;
+    fn true_up(&self, scope: Scope, keys: &Keys) -> Result<Vec<u8>, VerifyError>;
+    fn true_up_with(&self, scope: Scope, keys: &Keys, short_excerpt: bool) -> Result<Vec<u8>, VerifyError>;
+}
+
+impl Audited for World {
     #[track_caller]
     fn must(&mut self, command: Command) {
         let outcome = self.run(self.admin(), command);
@@ -93,18 +107,18 @@ impl World {
         Scope { from: stamp(START).calendar.today, to: self.ledger.state.calendar.today, people: None }
     }
 
-    fn true_up(&self, scope: Scope, keys: &Keys) -> Result<Vec<u8>, Invalid> {
+    fn true_up(&self, scope: Scope, keys: &Keys) -> Result<Vec<u8>, VerifyError> {
         self.true_up_with(scope, keys, false)
     }
 
-    fn true_up_with(&self, scope: Scope, keys: &Keys, short_excerpt: bool) -> Result<Vec<u8>, Invalid> {
+    fn true_up_with(&self, scope: Scope, keys: &Keys, short_excerpt: bool) -> Result<Vec<u8>, VerifyError> {
         let mut report = Report::new(scope, &self.ledger.state, |refusal| {
             let told = refusal_messages::refusal(refusal);
-            (told.code, told.message)
+            (told.numbers.code(), told.message)
         })
         .with_short_excerpt(short_excerpt);
         self.audit_records().try_for_each(|stored| report.add(stored))?;
-        let (signed, mut file) = (report.finish(&keys.sign)?, Vec::new());
+        let (signed, mut file) = (report.finish(&keys.signer)?, Vec::new());
         let records: Vec<Stored> = self.audit_records().cloned().collect();
         for part in signed.parts {
             match part {

@@ -13,11 +13,11 @@ use quartermaster::domain::license::License;
 use quartermaster::domain::state::NEWEST_RULES;
 use quartermaster::domain::time::{Day, Moment};
 use quartermaster::domain::usage::day;
+use quartermaster_testkit::history::seats::history;
+use quartermaster_testkit::history::{Step, Who, run, step};
+use quartermaster_testkit::world::{DAY_MS, START, World, license, stamp, system};
 
-use super::{Keys, dispute, files};
-use crate::domain::properties::{Step, Who, run, step};
-use crate::domain::seat_properties::history;
-use crate::domain::world::{DAY_MS, START, World, license, stamp, system};
+use super::{Audited as _, Keys, dispute, files};
 use crate::model::true_up::rows;
 
 /// The files of a report that verifies.

@@ -10,9 +10,9 @@ use quartermaster::audit::{Chain, Found, Position};
 use quartermaster::domain::name::{hex, sha256};
 use quartermaster::domain::record::Stored;
 use quartermaster::domain::time::Moment;
+use quartermaster_testkit::world::World;
 
-use super::{Keys, dispute, files};
-use crate::domain::world::World;
+use super::{Audited as _, Keys, dispute, files};
 
 /// The bytes with one bit flipped, for every `step`th bit.
 fn flipped(bytes: &[u8], step: usize) -> impl Iterator<Item = (usize, Vec<u8>)> {
@@ -26,7 +26,7 @@ fn flipped(bytes: &[u8], step: usize) -> impl Iterator<Item = (usize, Vec<u8>)> 
 #[test]
 fn any_flipped_bit_in_a_signed_position_is_found() {
     let (keys, position) = (Keys::new(), Position::of(&dispute(1).ledger.state));
-    let text = position.sign(&keys.sign).expect("signed");
+    let text = position.sign(&keys.signer).expect("signed");
     for (bit, changed) in flipped(text.as_bytes(), 1) {
         assert!(Position::verify(&String::from_utf8_lossy(&changed), &keys.ca).is_err(), "bit {bit}");
     }
@@ -99,7 +99,7 @@ fn what_a_node_holds_of_a_report_does_not_grow_with_its_records() {
         (0..refusals).for_each(|_| world.takes("the-claimant", Some(9)));
         let mut report = Report::new(world.everything(), &world.ledger.state, |_| ("code", String::new()));
         world.audit_records().try_for_each(|stored| report.add(stored)).expect("records");
-        let parts = report.finish(&keys.sign).expect("a report").parts;
+        let parts = report.finish(&keys.signer).expect("a report").parts;
         parts.iter().map(|part| if let Part::Bytes(bytes) = part { bytes.len() } else { 0 }).sum::<usize>()
     });
     assert!(many < few + 3_000, "{few} and {many} bytes");
@@ -149,7 +149,7 @@ fn signed_again(world: &World, keys: &Keys, file: &str, (from, to): (&str, &str)
     let [old_hash, new_hash] = [old, &new].map(|text| hex(&sha256(&[text.as_bytes()])));
     let body = note[..=note.find("\n\n").expect("a body")].replace(&old_hash, &new_hash);
     let mut notes = std::iter::repeat_with(|| {
-        let (signature, certificate) = (keys.sign)(body.as_bytes()).expect("signed");
+        let (signature, certificate) = (keys.signer.sign(body.as_bytes()).expect("signed"), keys.signer.certificate());
         let lines: String = signature.chunks(48).map(|line| STANDARD.encode(line) + "\n").collect();
         format!("{body}\n-----BEGIN SIGNATURE-----\n{lines}-----END SIGNATURE-----\n{certificate}")
     });
@@ -177,7 +177,7 @@ fn a_signature_needs_its_own_ca_and_a_certificate_that_was_valid_then() {
     let today = Position::of(&dispute(1).ledger.state);
     let in_2020 = Position { time: Moment(1_600_000_000_000), ..today.clone() };
     let holds = |position: &Position, keys: &Keys, ca: &str| {
-        Position::verify(&position.sign(&keys.sign).expect("signed"), ca).is_ok()
+        Position::verify(&position.sign(&keys.signer).expect("signed"), ca).is_ok()
     };
     assert!(holds(&in_2020, &old, &old.ca), "the certificate has ended since");
     assert!(!holds(&today, &old, &old.ca), "it had ended before");
@@ -193,7 +193,7 @@ fn what_was_signed_once_verifies_for_ever() {
     let paths = ["ca.pem", "position.txt", "report.tar"].map(|name| folder.join(name));
     if std::env::var_os("UPDATE").is_some() && std::fs::create_dir(&folder).is_ok() {
         let (keys, world) = (Keys::new(), dispute(130));
-        let position = Position::of(&world.ledger.state).sign(&keys.sign).expect("signed");
+        let position = Position::of(&world.ledger.state).sign(&keys.signer).expect("signed");
         let report = world.true_up(world.everything(), &keys).expect("a report");
         for (path, bytes) in paths.iter().zip([keys.ca.into_bytes(), position.into_bytes(), report]) {
             std::fs::write(path, bytes).expect("written");

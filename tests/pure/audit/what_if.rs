@@ -13,8 +13,9 @@ use quartermaster::projection::slave_usage::SlaveDays;
 use quartermaster::projection::usage::{UsageHistory, totals_on};
 use quartermaster::projection::what_if::seats::SeatReplay;
 use quartermaster::projection::what_if::volume::{Meter, replay};
+use quartermaster_testkit::world::{World, seats};
 
-use crate::domain::world::{World, seats};
+use super::Audited as _;
 
 fn web(bytes: u64) -> Command {
     let (quota, members) = (Quota::Bytes(bytes), Members { all: false, named: Set::unit("S1".into()) });

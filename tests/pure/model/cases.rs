@@ -8,13 +8,13 @@ use quartermaster::domain::license::{self, Format, Term};
 use quartermaster::domain::name::Map;
 use quartermaster::domain::state::NEWEST_RULES;
 use quartermaster::domain::time::Moment;
+use quartermaster_testkit::world::{issuer, signed};
 
 use super::pair::Pair;
 use super::reference::{DAY, HOUR, License, SEATS};
 use super::true_up::rows;
 use super::views::lines;
 use crate::api::fixture::BEGIN;
-use crate::domain::world::{issuer, signed};
 
 /// The end of the first day, 22 November.
 const MIDNIGHT: u64 = BEGIN + 14 * HOUR;
@@ -133,7 +133,7 @@ async fn removing_or_distrusting_a_license_matters_only_before_its_expiry() {
         let [mut removed, mut distrusted] = [(); 2].map(|()| licensed(NEWEST_RULES, &[(100, 0, NOON), (5, 0, LATER)]));
         removed.pass(at, false, None).await;
         removed.remove(0);
-        removed.cluster.solo.checkpoint();
+        removed.cluster.in_memory.checkpoint();
         removed.pass(NOON + 2 * DAY, true, Some(MIDNIGHT - 1)).await;
         assert_eq!(rows(&agreed(&mut removed).await["stack-days.csv"], "quota_bytes"), [after_removal, "5"]);
         distrusted.pass(at, false, None).await;
@@ -218,7 +218,7 @@ async fn a_deleted_pool_keeps_its_name_as_long_as_its_days() {
         pair.pass(NOON + 35 * DAY, false, None).await;
         pair.compare().await;
         pair.pass(NOON + 37 * DAY, false, None).await;
-        assert_eq!(pair.cluster.solo.view().state.pools.histories.len(), 1);
+        assert_eq!(pair.cluster.in_memory.view().state.pools.histories.len(), 1);
     };
     mended(&[(100, 0, LATER)], history).await;
 }

@@ -62,7 +62,7 @@ pub(super) async fn play(seed: u64, rules: u32, zones: &[&str]) -> Pair {
         }
         if dice.one_in(if is_edge { 10 } else { 100 }) {
             pair.compare().await;
-            pair.cluster.solo.checkpoint();
+            pair.cluster.in_memory.checkpoint();
         }
     }
     pair

@@ -7,9 +7,8 @@ mod reference;
 pub(crate) mod true_up;
 mod views;
 
-use quartermaster::domain::state::NEWEST_RULES;
-
 use history::{ZONES, play};
+use quartermaster::domain::state::NEWEST_RULES;
 use reference::SEATS;
 use true_up::rows;
 

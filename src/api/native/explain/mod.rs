@@ -10,6 +10,7 @@ mod tables;
 
 use std::sync::Arc;
 
+use super::handlers::PLAIN;
 use super::schema::Explanation;
 use crate::api::router::Result;
 use crate::api::{Call, refusal_messages};
@@ -19,12 +20,16 @@ use crate::domain::ledger::Ledger;
 use crate::domain::name::Name;
 use crate::domain::record::{Outcome, Record, Stored};
 use crate::domain::state::State;
-use crate::replica::past::{NoPast, Question, Scope, When};
-use crate::replica::{Unavailable, View};
-use crate::signing::quantity;
+use crate::domain::time::Moment;
+use crate::quantity;
+use crate::replica::past::{HistoryError, Query, Scope, When};
+use crate::replica::{Unavailable, View, Zone};
 
 /// Most rows of a table.
 const ROWS: usize = 50;
+
+/// Writes a time for a sentence.
+type TimeFormat<'a> = dyn Fn(Moment) -> String + Sync + 'a;
 
 /// What a record is about.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -73,21 +78,23 @@ impl Subject {
     }
 }
 
-impl Explanation {
+/// Fills an explanation.
+trait Fill {
+    fn number(&mut self, name: &str, value: u64);
+
+    /// Adds rows to a table, and counts those that do not fit. A table without rows is left out.
+    fn table<T>(&mut self, name: &str, items: impl IntoIterator<Item = T>, row: impl Fn(T) -> serde_json::Value);
+}
+
+impl Fill for Explanation {
     fn number(&mut self, name: &str, value: u64) {
         self.numbers.insert(name.to_owned(), value);
     }
 
-    /// Adds rows to a table, and counts those that do not fit. A table without rows is left out.
-    fn table<T>(
-        &mut self,
-        name: &'static str,
-        items: impl IntoIterator<Item = T>,
-        row: impl Fn(T) -> serde_json::Value,
-    ) {
+    fn table<T>(&mut self, name: &str, items: impl IntoIterator<Item = T>, row: impl Fn(T) -> serde_json::Value) {
         let mut items = items.into_iter();
         let room = ROWS - self.then.get(name).map_or(0, Vec::len);
-        items.by_ref().take(room).for_each(|item| self.then.entry(name).or_default().push(row(item)));
+        items.by_ref().take(room).for_each(|item| self.then.entry(name.to_owned()).or_default().push(row(item)));
         if let rest @ 1.. = items.count() as u64 {
             *self.numbers.entry(format!("{name}_not_shown")).or_default() += rest;
         }
@@ -96,17 +103,19 @@ impl Explanation {
 
 /// Explains a record, up to the end of the journal that the call sees. Empties the call's view.
 pub(super) async fn explain(call: &mut Call, stored: &Stored, record: &Record) -> Result<Explanation> {
-    let (mut explanation, subjects) = of_record(record);
+    let zone = call.head.flag(PLAIN)?.then(|| Zone::named(&call.view().state.settings.zone));
+    let time = |at: Moment| zone.as_ref().map_or_else(|| at.to_string(), |zone| zone.format(at.into(), "%F %R"));
+    let (mut explanation, subjects) = of_record(record, &time);
     let needs_usage = subjects.iter().any(Subject::shows_usage)
         || matches!(record.kind, CommandKind::ReportUsage | CommandKind::CloseDay | CommandKind::SetTime);
     let scope = if needs_usage { Scope::Everything } else { Scope::WithoutUsage };
     let today = &call.view().state;
-    let (question, last) = (Question::new(today, When::Record(record.seq - 1), scope), today.heads.seq);
+    let (query, last) = (Query::new(today, When::Record(record.seq - 1), scope), today.heads.seq);
     // While a state is held, whatever changes in it must be copied. The reply needs only its age.
     call.view = Some(View { state: Arc::default(), usage: Arc::default(), age: call.view().age });
     let before = match record.seq {
         1 => Ok(Arc::default()),
-        _ => call.cx.replica.past(question).await.map(|view| view.state),
+        _ => call.cx.replica.past(query).await.map(|view| view.state),
     };
     let watch = match before {
         Ok(before) => {
@@ -117,26 +126,26 @@ pub(super) async fn explain(call: &mut Call, stored: &Stored, record: &Record) -
             tables::add(&mut explanation, &subjects, &after.state);
             since::Watch::new(record, subjects, &after.state)
         }
-        Err(NoPast::Forgotten { kept_from } | NoPast::Lost { kept_from, .. }) => {
-            let (seq, time) = (kept_from.seq, kept_from.time);
+        Err(HistoryError::Forgotten { kept_from } | HistoryError::Lost { kept_from, .. }) => {
+            let (seq, time) = (kept_from.seq, time(kept_from.time));
             explanation.note = Some(format!("Who held what is known only after record {seq} of {time}."));
             successes::warnings(&mut explanation, record, &State::default());
             since::Watch::new(record, subjects, &State::default())
         }
-        Err(NoPast::Unavailable(unavailable)) => return Err(unavailable.into()),
+        Err(HistoryError::Unavailable(unavailable)) => return Err(unavailable.into()),
     };
-    explanation.since = watch.search(&call.cx.replica, last).await?;
+    explanation.since = watch.search(&call.cx.replica, last, &time).await?;
     Ok(explanation)
 }
 
 /// What the record alone tells.
-fn of_record(record: &Record) -> (Explanation, Vec<Subject>) {
+fn of_record(record: &Record, time: &TimeFormat<'_>) -> (Explanation, Vec<Subject>) {
     let mut explanation = Explanation::default();
     let subjects = match &record.outcome {
         Outcome::Refused(refusal) => {
-            let refusals::Reason { rule, would_pass_if, subjects } = refusals::reason(refusal, record);
+            let refusals::Reason { rule, would_pass_if, subjects } = refusals::reason(refusal, record, time);
             (explanation.rule, explanation.would_pass_if) = (rule.to_owned(), would_pass_if);
-            let numbers = refusal_messages::refusal(refusal).numbers;
+            let numbers = refusal_messages::refusal(refusal).numbers.numbers();
             let unit = refusals::unit(refusal);
             let numbers = numbers.as_object().into_iter().flatten();
             explanation

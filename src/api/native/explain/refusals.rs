@@ -8,6 +8,7 @@ use super::Subject::{
     self, Accounts, Gauge, Jobs, Keys, Licenses, Nodes, Pool, Right, Role, Roles, Seat, SeatTypes, Seats, Slave, Stack,
     Stacks, User, UserGroups,
 };
+use super::TimeFormat;
 use super::{Whose, volume};
 use crate::api::shown;
 use crate::domain::account::user::Right::ManageUsers;
@@ -40,7 +41,7 @@ pub(super) const fn unit(refusal: &Refusal) -> &'static str {
 }
 
 #[expect(clippy::too_many_lines, reason = "one arm for each refusal, and no `_` arm")]
-pub(super) fn reason(refusal: &Refusal, record: &Record) -> Reason {
+pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) -> Reason {
     let actor = &record.actor.user;
     match refusal {
         Refusal::RuleBroken { .. } => because(
@@ -103,12 +104,12 @@ pub(super) fn reason(refusal: &Refusal, record: &Record) -> Reason {
         }
         Refusal::LicenseExpired { expired } => because(
             "A license that has ended cannot be installed.",
-            [format!("It had come before {expired}.")],
+            [format!("It had come before {}.", time(*expired))],
             [Licenses],
         ),
         Refusal::NotYetValid { starts } => because(
             "A license that would be in force at once must have begun.",
-            [format!("It had come at {starts} or later.")],
+            [format!("It had come at {} or later.", time(*starts))],
             [Licenses],
         ),
         Refusal::LastLicenseOfActiveGroup { group } => because(
@@ -243,9 +244,11 @@ pub(super) fn reason(refusal: &Refusal, record: &Record) -> Reason {
             because("A request to reset an administrator is good once.", ["It had been a new request.".to_owned()], [])
         }
         Refusal::NoSuchTicket { node } => missing("matching ticket for node", node, [Nodes]),
-        Refusal::TicketExpired { expired, .. } => {
-            because("A ticket is good for a limited time.", [format!("The node had joined before {expired}.")], [Nodes])
-        }
+        Refusal::TicketExpired { expired, .. } => because(
+            "A ticket is good for a limited time.",
+            [format!("The node had joined before {}.", time(*expired))],
+            [Nodes],
+        ),
         Refusal::NoSuchNode { node } => missing("node", node, [Nodes]),
         Refusal::NodeWasRemoved { node } => because(
             "A removed node's id is never used again.",
@@ -313,7 +316,7 @@ pub(super) fn reason(refusal: &Refusal, record: &Record) -> Reason {
         }
         Refusal::SeatIsBorrowed { id, user, until } => because(
             "A borrowed seat stays with its holder, unless it is released with even_borrowed.",
-            [format!("{user} had not borrowed it until {until}.")],
+            [format!("{user} had not borrowed it until {}.", time(*until))],
             [Seat(*id)],
         ),
         Refusal::BorrowBeyondLimit { product, borrowed, .. } => because(

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::TimeFormat;
 use super::tables::About;
 use super::{Subject, successes, volume};
 use crate::api::router::Result;
@@ -55,7 +56,7 @@ impl Watch<'_> {
     }
 
     /// A sentence for each finding up to the record `last`. If the search ends earlier, the last sentence says so.
-    pub(super) async fn search(mut self, replica: &Replica, last: u64) -> Result<Vec<String>> {
+    pub(super) async fn search(mut self, replica: &Replica, last: u64, time: &TimeFormat<'_>) -> Result<Vec<String>> {
         let (mut sentences, mut after, mut searched) = (Vec::new(), self.record.seq, 0);
         while self.is_open || !self.subjects.is_empty() {
             let (mut page, _) = replica.audit_records(Page { after, limit: PIECE }).await?;
@@ -71,7 +72,7 @@ impl Watch<'_> {
                 let later =
                     Record::decode(&stored.bytes).map_err(|error| Unavailable::NotServing(error.to_string()))?;
                 let findings = self.findings(&later).into_iter();
-                sentences.extend(findings.map(|what| format!("Record {}, {}: {what}.", later.seq, later.at)));
+                sentences.extend(findings.map(|what| format!("Record {}, {}: {what}.", later.seq, time(later.at))));
                 (after, searched) = (stored.seq, searched + 1);
             }
         }

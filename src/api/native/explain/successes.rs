@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use serde_json::json;
 
+use super::Fill as _;
 use super::{Explanation, ROWS, Subject, Whose, rules, tables, volume};
 use crate::api::native::journal_view::{pool_name, report_status};
 use crate::domain::event::{DayClosed, DayUse, Event, ReportCounted};

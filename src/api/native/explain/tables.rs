@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
+use super::Fill as _;
 use super::{Explanation, Subject, Whose};
 use crate::api::native::handlers::license::standing;
 use crate::api::native::journal_view::pool_name;

@@ -5,12 +5,11 @@ use bytes::Bytes;
 use hyper::StatusCode;
 use serde::Serialize;
 
+use super::read::plain_length;
+use crate::api::native::schema::{QuickSlave, ReportResult, UsageAnswer};
 use crate::api::reply::Reply;
 use crate::codec;
 use crate::domain::license::warning::FeatureStatus;
-
-use super::read::plain_length;
-use crate::api::native::schema::{ReportResult, Slave, UsageAnswer};
 
 /// The reply to usage reports.
 pub(in crate::api::native) fn usage_reply(answer: &UsageAnswer<'_>) -> Reply {
@@ -18,7 +17,7 @@ pub(in crate::api::native) fn usage_reply(answer: &UsageAnswer<'_>) -> Reply {
 }
 
 /// The reply with a slave.
-pub(in crate::api::native) fn slave_reply(value: &Slave) -> Reply {
+pub(in crate::api::native) fn slave_reply(value: &QuickSlave) -> Reply {
     reply(|to| slave(to, value), value)
 }
 
@@ -63,10 +62,13 @@ fn usage(to: &mut Json<'_>, answer: &UsageAnswer<'_>) -> Option<()> {
 }
 
 /// `None`: serde must write it.
-fn slave(to: &mut Json<'_>, slave: &Slave) -> Option<()> {
-    let Slave { slave: id, label, state, used_bytes, warning_count, warning_days, in_violation, pools, pool, .. } =
-        slave;
-    let Slave { used_bytes_by_pool, disallowed_bytes, features, first_report, last_report, silent, levels, .. } = slave;
+fn slave(to: &mut Json<'_>, slave: &QuickSlave) -> Option<()> {
+    let QuickSlave {
+        slave: id, label, state, used_bytes, warning_count, warning_days, in_violation, pools, pool, ..
+    } = slave;
+    let QuickSlave {
+        used_bytes_by_pool, disallowed_bytes, features, first_report, last_report, silent, levels, ..
+    } = slave;
     to.text("{\"slave\":", id)?;
     to.text(",\"label\":", label)?;
     to.text(",\"state\":", state)?;
@@ -191,7 +193,7 @@ mod tests {
         }
         assert_eq!(written(&answer), serde_json::to_string(&answer).ok());
         for rare in [
-            ReportResult { day: Some("2026-11-22".to_owned()), ..result(None, None, None, None) },
+            ReportResult { day: "2026-11-22".parse().ok(), ..result(None, None, None, None) },
             ReportResult { disallowed_bytes: Some(1), ..result(None, None, None, None) },
             ReportResult { features: Some(BTreeMap::new()), ..result(None, None, None, None) },
             result(None, Some("a\"b"), None, None),
@@ -208,7 +210,7 @@ mod tests {
         let features = ["Alerting", "Auth"].map(|name| (name.into(), name == "Auth")).into();
         let mut state = State::default();
         state.licensing.features = features;
-        let slave = || Slave {
+        let slave = || QuickSlave {
             slave: "S\u{e9}-1".into(),
             label: "".into(),
             state: "active",
@@ -226,7 +228,7 @@ mod tests {
             silent: true,
             levels: BTreeMap::new(),
         };
-        let full = Slave {
+        let full = QuickSlave {
             warning_count: 2,
             warning_days: vec!["2026-12-16".to_owned(), "2026-12-17".to_owned()],
             in_violation: true,
@@ -240,9 +242,9 @@ mod tests {
         for usual in [slave(), full] {
             assert_eq!(text(|to| super::slave(to, &usual)), serde_json::to_string(&usual).ok());
         }
-        let escaped = Slave { label: "a\"b".into(), ..slave() };
+        let escaped = QuickSlave { label: "a\"b".into(), ..slave() };
         assert_eq!(text(|to| super::slave(to, &escaped)), None);
-        let escaped = Slave { pools: ["a\\b".into()].into_iter().collect(), ..slave() };
+        let escaped = QuickSlave { pools: ["a\\b".into()].into_iter().collect(), ..slave() };
         assert_eq!(text(|to| super::slave(to, &escaped)), None);
     }
 }

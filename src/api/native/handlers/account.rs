@@ -5,7 +5,7 @@ use hyper::StatusCode;
 use super::list::{self, Rows};
 use super::{Call, Result, bad_body, done, missing};
 use crate::api::login::{self, TokenRequest};
-use crate::api::native::journal_view::{name_list, token_kind};
+use crate::api::native::journal_view::{credential, name_list, token_kind};
 use crate::api::native::schema;
 use crate::api::reply::Reply;
 use crate::api::submit::needs_upgrade;
@@ -14,7 +14,7 @@ use crate::domain::account::license;
 use crate::domain::account::user::{Credential, Right, Role, Token, TokenKind, User, UserCommand};
 use crate::domain::command::Command;
 use crate::domain::name::{Name, Set};
-use crate::domain::origin::ORIGINS;
+use crate::domain::state::RULES_6;
 use crate::domain::state::State;
 use crate::replica::Consistency;
 
@@ -113,11 +113,7 @@ pub(in crate::api::native) async fn logout(call: &mut Call) -> Result {
 
 pub(in crate::api::native) fn who_am_i(call: &Call) -> Result {
     let caller = call.caller();
-    let (credential, token_id) = match caller.actor.credential {
-        Credential::System => ("system", None),
-        Credential::Password { .. } => ("password", None),
-        Credential::Token { id, .. } => ("token", Some(id)),
-    };
+    let (credential, token_id) = credential(&caller.actor.credential);
     let roles =
         call.view().state.accounts.users.get(&caller.actor.user).map(|user| name_list(&user.roles)).unwrap_or_default();
     Ok(Reply::ok(&schema::Identity {
@@ -126,7 +122,7 @@ pub(in crate::api::native) fn who_am_i(call: &Call) -> Result {
         token_id,
         roles,
         groups: groups_of(&call.view().state, &caller.actor.user),
-        rights: caller.rights.iter().map(|right| right.name()).collect(),
+        rights: caller.rights.iter().map(|right| right.name().into()).collect(),
         slave: caller.slave.as_ref().map(ToString::to_string),
         notices: login_notices(&call.view().state),
     }))
@@ -139,7 +135,7 @@ pub(in crate::api::native) fn user(state: &State, name: &str, user: &User) -> sc
         groups: groups_of(state, name),
         disabled: user.disabled,
         slave: user.slave.as_ref().map(ToString::to_string),
-        created: user.created.to_string(),
+        created: user.created.into(),
         lock_outs: lock_outs(state, name),
     }
 }
@@ -150,8 +146,8 @@ fn lock_outs(state: &State, name: &str) -> Vec<schema::LockOut> {
     let locks = state.accounts.locks.of_user(&name, state.now).take(LOCK_OUTS);
     let locks = locks.map(|lock| schema::LockOut {
         address: lock.address.to_string(),
-        since: lock.since.map(|since| since.to_string()),
-        until: lock.until.to_string(),
+        since: lock.since.map(Into::into),
+        until: lock.until.into(),
     });
     locks.collect()
 }
@@ -171,7 +167,7 @@ pub(super) fn names(texts: Vec<String>) -> Set<Name> {
 }
 
 fn check_password(password: &str) -> Result<()> {
-    password::check(password).map_err(bad_body)
+    password::check(password).map_err(|error| bad_body(error.to_string()))
 }
 
 pub(in crate::api::native) async fn create_user(call: &mut Call) -> Result {
@@ -216,7 +212,7 @@ pub(in crate::api::native) async fn set_password(call: &mut Call) -> Result {
 pub(in crate::api::native) async fn unlock_user(call: &mut Call) -> Result {
     let name = call.name(0).to_owned();
     call.no_body().await?;
-    if call.view().state.rules < ORIGINS {
+    if call.view().state.rules < RULES_6 {
         return Err(needs_upgrade("ending a lock-out").into());
     }
     let command = UserCommand::UnlockUser { name: name.as_str().into() };
@@ -227,7 +223,7 @@ pub(in crate::api::native) async fn unlock_user(call: &mut Call) -> Result {
 fn role(name: &str, role: &Role) -> schema::Role {
     schema::Role {
         name: name.to_owned(),
-        rights: role.rights.iter().map(|right| right.name()).collect(),
+        rights: role.rights.iter().map(|right| right.name().into()).collect(),
         builtin: role.builtin,
     }
 }
@@ -255,7 +251,7 @@ fn token(token: &Token) -> schema::Token {
         user: token.user.to_string(),
         kind: token_kind(token.kind),
         label: token.label.to_string(),
-        created: token.created.to_string(),
+        created: token.created.into(),
         expires: token.expires.unless_never(),
     }
 }

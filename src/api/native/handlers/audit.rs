@@ -1,6 +1,7 @@
 //! Evidence for others: signed positions of the journal, and true-up reports.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::stream;
@@ -12,8 +13,9 @@ use crate::api::native::schema;
 use crate::api::reply::Reply;
 use crate::api::{Context, refusal_messages};
 use crate::audit::report::{DAYS, Part, Report, Scope};
-use crate::audit::{Chain, Position, Sign};
+use crate::audit::{Chain, Position};
 use crate::domain::name::{Name, hex};
+use crate::identity::Signer;
 use crate::replica::{Page, Replica, Unavailable};
 
 /// How many days before its last one a report begins by default.
@@ -27,7 +29,7 @@ pub(in crate::api::native) fn checkpoint(call: &Call) -> Result {
         text: position.sign(&*signer(&call.cx, position.time.seconds())?).map_err(failed)?,
         cluster_id: position.cluster.to_string(),
         seq: position.seq,
-        time: position.time.to_string(),
+        time: position.time.into(),
         digest: hex(&position.digest),
         audit: hex(&position.audit),
     }))
@@ -52,21 +54,21 @@ pub(in crate::api::native) async fn true_up(call: &mut Call) -> Result {
     let sign = signer(&call.cx, call.view().state.now.seconds())?;
     let report = Report::new(scope, &call.view().state, |refusal| {
         let told = refusal_messages::refusal(refusal);
-        (told.code, told.message)
+        (told.numbers.code(), told.message)
     })
     .with_short_excerpt(is_short);
     call.view = None;
     let _turn = call.cx.audit_turn.lock().await;
     let report = call.cx.replica.fold_audit(last, Box::new(report), |report, stored| report.add(stored)).await?;
-    let signed = tokio::task::spawn_blocking(move || report.finish(&*sign)).await.map_err(failed)?.map_err(failed)?;
+    let signed = tokio::task::spawn_blocking(move || report.finish(&sign)).await.map_err(failed)?.map_err(failed)?;
     let ((sender, mut pieces), replica) = (mpsc::channel(1), call.cx.replica.clone());
     tokio::spawn(async move {
         if let Err(error) = send(&replica, signed.parts, &sender).await {
             tracing::warn!(%error, "a report was not sent completely");
-            drop(sender.send(Err(error.to_string())).await);
+            drop(sender.send(Err(std::io::Error::other(error))).await);
         }
     });
-    let reply = Reply::pieces("application/x-tar", Box::pin(stream::poll_fn(move |cx| pieces.poll_recv(cx))));
+    let reply = Reply::stream("application/x-tar", Box::pin(stream::poll_fn(move |cx| pieces.poll_recv(cx))));
     Ok(reply.with("content-length", &signed.bytes.to_string()).with("content-disposition", &file))
 }
 
@@ -74,7 +76,7 @@ pub(in crate::api::native) async fn true_up(call: &mut Call) -> Result {
 async fn send(
     replica: &Replica,
     parts: Vec<Part>,
-    to: &mpsc::Sender<std::result::Result<Bytes, String>>,
+    to: &mpsc::Sender<std::io::Result<Bytes>>,
 ) -> std::result::Result<(), Unavailable> {
     for part in parts {
         match part {
@@ -114,9 +116,9 @@ fn scope(call: &Call) -> Result<Scope> {
 }
 
 /// The node's key, for a statement of this time in seconds since 1970.
-pub(super) fn signer(context: &Context, at: u64) -> Result<Box<Sign>> {
+pub(super) fn signer(context: &Context, at: u64) -> Result<Arc<Signer>> {
     let keyless = || Unavailable::Membership("this node has no certificate to sign with".to_owned());
-    context.prover.as_deref().ok_or_else(keyless)?(at).map_err(failed)
+    context.signer.as_ref().ok_or_else(keyless)?.at(at).map_err(failed)
 }
 
 pub(super) fn failed(why: impl ToString) -> ApiError {

@@ -17,8 +17,8 @@ use crate::domain::account::right::has_right;
 use crate::domain::account::user::Right;
 use crate::domain::cluster::backup::{Backup, BackupCommand};
 use crate::domain::command::Command;
-use crate::domain::origin::ORIGINS;
 use crate::domain::refusal::Refusal;
+use crate::domain::state::RULES_6;
 
 /// How many bytes are sent at a time.
 const PIECE_BYTES: usize = 256 << 10;
@@ -31,7 +31,7 @@ const BYTES: &str = "quartermaster-backup-bytes";
 
 /// Sends what is written to it as the pieces of a reply.
 struct Sender {
-    pieces: mpsc::Sender<std::result::Result<Bytes, String>>,
+    pieces: mpsc::Sender<std::io::Result<Bytes>>,
     next: BytesMut,
 }
 
@@ -75,15 +75,15 @@ pub(in crate::api::native) async fn get(call: &mut Call) -> Result {
     let (pieces, waiting) = mpsc::channel(PIECES_WAITING);
     tokio::task::spawn_blocking(move || {
         let sender = Sender { pieces: pieces.clone(), next: BytesMut::with_capacity(2 * PIECE_BYTES) };
-        if let Err(error) = write(&head, files.dir(), &*sign, sender) {
+        if let Err(error) = write(&head, files.dir(), &sign, sender) {
             tracing::warn!(%error, "a backup was not sent completely");
             // ends the connection, so that the client knows
-            drop(pieces.blocking_send(Err(error.to_string())));
+            drop(pieces.blocking_send(Err(error)));
         }
     });
     let pieces =
         stream::unfold(waiting, |mut waiting| async move { waiting.recv().await.map(|piece| (piece, waiting)) });
-    Ok(Reply::pieces("application/x-tar", Box::pin(pieces)).with(BYTES, &bytes.to_string()))
+    Ok(Reply::stream("application/x-tar", Box::pin(pieces)).with(BYTES, &bytes.to_string()))
 }
 
 fn size_of(dir: &std::path::Path) -> io::Result<u64> {
@@ -93,11 +93,11 @@ fn size_of(dir: &std::path::Path) -> io::Result<u64> {
 /// Notes a backup that its client has saved and read back.
 pub(in crate::api::native) async fn saved(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::SavedBackup>().await?;
-    if call.view().state.rules < ORIGINS {
+    if call.view().state.rules < RULES_6 {
         return Err(needs_upgrade("noting a backup").into());
     }
     let schema::SavedBackup { node, began, seq, bytes } = request;
-    let began = moment(&began).map_err(super::bad_body)?;
+    let began = moment(&began).map_err(|error| super::bad_body(error.to_string()))?;
     let backup = Backup { node, began, ended: began, seq, bytes, error: "".into(), scheduled: false };
     call.submit(Command::Backup(BackupCommand::End(backup)), &body).await.map(|_| done())
 }

@@ -6,15 +6,18 @@ use hyper::http::uri::Authority;
 use hyper::{StatusCode, Uri};
 
 use super::{Call, Result, bad_body, done};
+use crate::api::native::journal_view::backup;
+use crate::api::native::schema::MemberRole;
 use crate::api::native::{as_of, schema};
 use crate::api::reply::Reply;
 use crate::api::submit::needs_upgrade;
 use crate::domain::cluster::node::{CreateTicket, TicketCommand};
+use crate::domain::cluster::restore::Ancestor;
 use crate::domain::command::Command;
 use crate::domain::event::Event;
 use crate::domain::name::{NAME_CHARS, check_text, from_hex, hex};
-use crate::domain::origin::ORIGINS;
 use crate::domain::record::Outcome;
+use crate::domain::state::RULES_6;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 use crate::replica::{MemberStatus, NodeHealth, Status, Unavailable};
@@ -90,7 +93,7 @@ pub(in crate::api::native) async fn update_member(call: &mut Call) -> Result {
 pub(in crate::api::native) async fn transfer_leader(call: &mut Call) -> Result {
     let (request, _) = call.json::<schema::NewLeader>().await?;
     if call.head.dry_run {
-        check_member(call, request.node, |role| role != "learner", "no voter")?;
+        check_member(call, request.node, |role| role != MemberRole::Learner, "no voter")?;
         check_syncs(call, request.node)?;
     } else {
         call.cx.replica.transfer(request.node, call.head.deadline).await?;
@@ -99,7 +102,7 @@ pub(in crate::api::native) async fn transfer_leader(call: &mut Call) -> Result {
 }
 
 /// Checks a membership change for a preview: whether the node is a member with a suitable role.
-fn check_member(call: &Call, node: u64, fits: fn(&str) -> bool, otherwise: &str) -> Result<()> {
+fn check_member(call: &Call, node: u64, fits: fn(MemberRole) -> bool, otherwise: &str) -> Result<()> {
     let status = call.cx.replica.status();
     let found = status.members.iter().any(|member| member.id == node && fits(member.role));
     if found { Ok(()) } else { Err(Unavailable::Membership(format!("node {node} is {otherwise}")).into()) }
@@ -116,7 +119,7 @@ fn check_syncs(call: &Call, node: u64) -> Result<()> {
 /// Checks, like the leader does before it removes a voter, that a majority of the others is up.
 fn check_rest(members: &[MemberStatus], node: u64) -> Result<()> {
     let (removed, rest): (Vec<_>, Vec<_>) =
-        members.iter().filter(|member| member.role != "learner").partition(|member| member.id == node);
+        members.iter().filter(|member| member.role != MemberRole::Learner).partition(|member| member.id == node);
     let up = rest.iter().filter(|member| member.can_sync()).count();
     if removed.is_empty() || up * 2 > rest.len() {
         return Ok(());
@@ -130,7 +133,7 @@ fn check_rest(members: &[MemberStatus], node: u64) -> Result<()> {
 pub(in crate::api::native) async fn upgrade_rules(call: &mut Call) -> Result {
     call.no_body().await?;
     let current = call.view().state.rules;
-    let newest = call.cx.replica.status().newest_common_rules(current).map_err(Unavailable::Membership)?;
+    let newest = call.cx.replica.status().newest_common_rules(current)?;
     let answer = call.submit(Command::UpgradeRules { rules: newest }, b"").await?;
     Ok(Reply::ok(&cluster(call, &answer.view.state)))
 }
@@ -140,7 +143,7 @@ pub(in crate::api::native) async fn set_time(call: &mut Call) -> Result {
     call.no_body().await?;
     let right = call.cx.replica.status().clocks_ahead_ms.is_some_and(|ahead| ahead.unsigned_abs() <= SLIGHT_MS);
     if !right {
-        if call.view().state.rules < ORIGINS {
+        if call.view().state.rules < RULES_6 {
             return Err(needs_upgrade("setting cluster time").into());
         }
         let set = call.cx.replica.right_time()?;
@@ -161,6 +164,7 @@ async fn after_change(call: &Call) -> Result {
 /// status of the members, which is what this node knows.
 fn cluster(call: &Call, state: &State) -> schema::Cluster {
     let status = call.cx.replica.status();
+    let ancestor = |old: &Ancestor| schema::Ancestor { cluster_id: old.cluster_id.to_string(), seq: old.seq };
     schema::Cluster {
         cluster_id: state.cluster_id.to_string(),
         name: state.cluster_name.to_string(),
@@ -172,11 +176,11 @@ fn cluster(call: &Call, state: &State) -> schema::Cluster {
         members: status.members.iter().map(|member| self::member(member, &status, state)).collect(),
         applied_seq: state.heads.seq,
         digest: hex(&state.journal_digest()),
-        time: state.now.to_string(),
+        time: state.now.into(),
         clocks_ahead_ms: status.clocks_ahead_ms,
         must_set_time: status.must_set_time,
-        day: state.calendar.today.to_string(),
-        day_ends: state.calendar.ends.to_string(),
+        day: state.calendar.today.into(),
+        day_ends: state.calendar.ends.into(),
         rules: state.rules,
         active_group: state.licensing.active_group.to_string(),
         tickets: state
@@ -184,15 +188,15 @@ fn cluster(call: &Call, state: &State) -> schema::Cluster {
             .tickets
             .iter()
             .filter(|(node, _)| !state.nodes.by_id.contains_key(*node))
-            .map(|(_, ticket)| schema::OpenTicket { node: ticket.node, expires: ticket.expires.to_string() })
+            .map(|(_, ticket)| schema::OpenTicket { node: ticket.node, expires: ticket.expires.into() })
             .collect(),
-        backups: schema::Backups {
+        backups: Some(schema::Backups {
             running: state.backups.running(state.now),
-            last: state.backups.last.as_ref().map(schema::Backup::from),
-            last_scheduled: state.backups.last_scheduled.as_ref().map(schema::Backup::from),
-            last_good: state.backups.good.as_ref().map(schema::Backup::from),
-        },
-        restored_from: state.ancestors.iter().map(schema::Ancestor::from).collect(),
+            last: state.backups.last.as_ref().map(backup),
+            last_scheduled: state.backups.last_scheduled.as_ref().map(backup),
+            last_good: state.backups.good.as_ref().map(backup),
+        }),
+        restored_from: state.ancestors.iter().map(ancestor).collect(),
     }
 }
 
@@ -209,14 +213,14 @@ fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Memb
         peer: member.member.peer.clone(),
         api: member.member.api.clone(),
         last_contact_ms: member.last_contact_ms,
-        down_since: member.down_since.map(|since| since.to_string()),
+        down_since: member.down_since.map(Into::into),
         version: member.build.as_ref().map(|build| build.version.clone()),
         newest_rules: member.build.as_ref().map(|build| build.newest_rules),
         certificates_end: member
             .build
             .as_ref()
             .filter(|build| build.certificates_end > 0)
-            .map(|build| Moment(build.certificates_end.saturating_mul(1_000)).to_string()),
+            .map(|build| Moment(build.certificates_end.saturating_mul(1_000)).into()),
         clock_ahead_ms: member.clock_ahead_ms,
         behind_records: member.behind_records,
         disk_free_bytes: disk.map(|disk| disk.free_bytes),
@@ -253,8 +257,8 @@ pub(in crate::api::native) async fn create_ticket(call: &mut Call) -> Result {
     let (status, state) = (call.cx.replica.status(), &answer.view.state);
     let members = status.members.iter().map(|member| self::member(member, &status, state)).collect();
     let cluster_id = state.cluster_id.to_string();
-    let authority = state.authority().to_string();
-    let expires = ticket.expires.to_string();
+    let authority = Some(state.authority().to_string());
+    let expires = ticket.expires.into();
     let answer = schema::Ticket { node: ticket.node, cluster_id, authority, expires, members };
     Ok(Reply::json(StatusCode::CREATED, &answer))
 }
@@ -270,9 +274,13 @@ mod tests {
             let down_since = (!is_up).then_some(Moment(1));
             MemberStatus { id, role, down_since, ..MemberStatus::default() }
         };
-        let two = [member(1, "leader", true), member(2, "learner", true)];
+        let two = [member(1, MemberRole::Leader, true), member(2, MemberRole::Learner, true)];
         assert!(check_rest(&two, 1).is_err() && check_rest(&two, 2).is_ok());
-        let three = [member(1, "leader", true), member(2, "follower", true), member(3, "follower", false)];
+        let three = [
+            member(1, MemberRole::Leader, true),
+            member(2, MemberRole::Follower, true),
+            member(3, MemberRole::Follower, false),
+        ];
         assert!(check_rest(&three, 2).is_err() && check_rest(&three, 3).is_ok());
     }
 }

@@ -71,9 +71,9 @@ fn change(Change { kind, name, license, field, before, after }: Change<'_>, from
         None => Value::Null,
         Some(changes::Value::Number(number)) => number.into(),
         Some(changes::Value::Flag(flag)) => flag.into(),
-        Some(changes::Value::Standing(found)) => standing(found).into(),
+        Some(changes::Value::Standing(found)) => standing(found).as_str().into(),
         Some(changes::Value::Members(slaves)) => members(slaves).into(),
     });
-    let from = from.map(|from| from.to_string());
+    let (kind, field, from) = (kind.into(), field.into(), from.map(Into::into));
     schema::Change { kind, name: name.to_owned(), license: license.map(|id| hex(id)), field, before, after, from }
 }

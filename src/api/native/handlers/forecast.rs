@@ -1,17 +1,17 @@
 //! The forecast, in sentences.
 
 use super::{Call, Result};
-use crate::api::native::schema;
+use crate::api::native::schema::{self, ForecastKind};
 use crate::api::reply::Reply;
 use crate::domain::name::hex;
 use crate::domain::time::Moment;
 use crate::projection::forecast::{Basis, Item, Quota, forecast};
-use crate::signing::quantity::human;
+use crate::quantity::human;
 
 pub(in crate::api::native) fn get(call: &Call) -> Result {
     let (state, usage) = (&call.view().state, &call.view().usage);
     let items = forecast(state, usage).into_iter().map(|found| item(found, state.now)).collect();
-    Ok(Reply::ok(&schema::Forecast { day_ends_at: state.calendar.ends.to_string(), items }))
+    Ok(Reply::ok(&schema::Forecast { day_ends_at: state.calendar.ends.into(), items }))
 }
 
 fn item(Item { at, name, basis }: Item<'_>, now: Moment) -> schema::ForecastItem {
@@ -21,29 +21,29 @@ fn item(Item { at, name, basis }: Item<'_>, now: Moment) -> schema::ForecastItem
         format!("{what} {name} has used {used} of {quota} today, and at {pace} an hour the rest lasts {left}.")
     };
     let (kind, text) = match basis {
-        Basis::Stack(quota) => ("stack", used_up("Stack", quota)),
-        Basis::Pool(quota) => ("pool", used_up("Pool", quota)),
+        Basis::Stack(quota) => (ForecastKind::Stack, used_up("Stack", quota)),
+        Basis::Pool(quota) => (ForecastKind::Pool, used_up("Pool", quota)),
         Basis::Warnings { count, limit, days_over } => (
-            "warnings",
+            ForecastKind::Warnings,
             format!(
                 "Pool {name} has {count} of {limit} warnings, and will be in violation in {left} if it keeps going \
                  over its quota on {days_over} of 7 days."
             ),
         ),
         Basis::NoSeats { count, waiting } => {
-            ("seats", format!("No seat of {name} is free: {count} licensed, {waiting} waiting."))
+            (ForecastKind::Seats, format!("No seat of {name} is free: {count} licensed, {waiting} waiting."))
         }
         Basis::Seats { count, peak, peak_before } => (
-            "seats",
+            ForecastKind::Seats,
             format!(
                 "The weekly peak of {name} rose from {peak_before} to {peak} of {count} seats, and at that rate they \
                  last {left}."
             ),
         ),
-        Basis::License(id) => ("license", format!("License {name} ({}) ends in {left}.", hex(&id[..4]))),
+        Basis::License(id) => (ForecastKind::License, format!("License {name} ({}) ends in {left}.", hex(&id[..4]))),
     };
     let license = if let Basis::License(id) = basis { Some(hex(id)) } else { None };
-    schema::ForecastItem { kind, name: name.to_owned(), license, runs_out_at: at.to_string(), text }
+    schema::ForecastItem { kind, name: name.to_owned(), license, runs_out_at: at.into(), text }
 }
 
 /// A time span in the largest unit of which it has at least two.

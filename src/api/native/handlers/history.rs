@@ -39,10 +39,10 @@ pub(in crate::api::native) fn days(call: &Call) -> Result {
         By::Pool | By::Dimension(_) => name.into(),
     });
     Ok(Reply::ok(&schema::UsageHistory {
-        from: from.to_string(),
-        to: to.to_string(),
-        by: breakdown.by.name(),
-        kept_from: breakdown.kept_from().to_string(),
+        from: from.into(),
+        to: to.into(),
+        by: breakdown.by.name().into(),
+        kept_from: Some(breakdown.kept_from().into()),
         days: (from.0..=to.0).filter_map(|day| one(breakdown, Day(day), name.as_deref(), limit)).collect(),
     }))
 }
@@ -51,7 +51,7 @@ pub(in crate::api::native) fn days(call: &Call) -> Result {
 pub(in crate::api::native) fn hours(call: &Call) -> Result {
     let view = call.view();
     let hours = view.usage.hours.last(HOURS, &view.state).into_iter().map(|(start, volume)| schema::UsageHour {
-        start: start.to_string(),
+        start: start.into(),
         bytes: volume.bytes,
         stacks: volume.stacks.into_iter().map(|(stack, bytes)| (stack.to_string(), bytes)).collect(),
     });
@@ -73,7 +73,7 @@ pub(in crate::api::native) fn changes(call: &Call) -> Result {
         used_bytes,
         before_bytes,
     });
-    let [day, against, kept_from] = [day, against, kept_from].map(|day| day.to_string());
+    let [day, against, kept_from] = [day, against, kept_from].map(Into::into);
     Ok(Reply::ok(&schema::UsageChanges { day, against, kept_from, rows: rows.collect() }))
 }
 
@@ -99,7 +99,7 @@ fn one(breakdown: Breakdown<'_>, day: Day, name: Option<&str>, limit: usize) -> 
     let totals = totals_on(breakdown.state, day)?;
     let rows = breakdown.rows(day, &totals).filter(|row| name.is_none_or(|name| row.name == name));
     Some(schema::UsageDay {
-        day: day.to_string(),
+        day: day.into(),
         closed: day < breakdown.state.calendar.today,
         bytes: totals.bytes,
         unpooled_bytes: totals.unpooled_bytes,

@@ -47,7 +47,7 @@ pub(in crate::api::native) async fn list(call: &mut Call) -> Result {
     let (cluster_id, last) = (call.view().state.cluster_id.to_string(), call.view().state.heads.seq);
     let filter = Filter::of(call).await?;
     let next = after.max(filter.positions.start - 1);
-    let mut page = schema::JournalPage { cluster_id, records: Vec::new(), next, previous: None };
+    let mut page = schema::JournalPage { cluster_id: Some(cluster_id), records: Vec::new(), next, previous: None };
     if let Some(before) = call.head.number("before")? {
         page.next = before.saturating_sub(1).min(last);
         return newest(call, &filter, page, usize::try_from(limit).unwrap_or(usize::MAX)).await;
@@ -167,12 +167,12 @@ fn fitting(stored: &Stored, filter: &Filter, state: &State) -> Result<Option<sch
     let show = |record: &Record| journal_view::record(stored, record, filter.then.as_deref().unwrap_or(state));
     let brief = if stored.bytes.len() > LARGE_BYTES { Record::decode_without_events(&stored.bytes) } else { None };
     match &brief {
-        Some(brief) if !filter.fits_but_for_object(brief) => return Ok(None),
-        Some(brief) if filter.is_brief && filter.fits(brief) => return Ok(Some(show(brief))),
+        Some(brief) if !filter.matches_but_for_object(brief) => return Ok(None),
+        Some(brief) if filter.is_brief && filter.matches(brief) => return Ok(Some(show(brief))),
         Some(_) | None => {}
     }
     let record = decode(stored)?;
-    Ok(filter.fits(&record).then(|| show(&brief.filter(|_| filter.is_brief).unwrap_or(record))))
+    Ok(filter.matches(&record).then(|| show(&brief.filter(|_| filter.is_brief).unwrap_or(record))))
 }
 
 pub(super) fn decode(stored: &Stored) -> Result<Record> {

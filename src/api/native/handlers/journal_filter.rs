@@ -16,7 +16,7 @@ use crate::domain::record::{Outcome, Record};
 use crate::domain::state::State;
 use crate::domain::time::{Moment, NEVER};
 use crate::projection::subject::Subject;
-use crate::replica::{Page, Replica, zone_or_utc};
+use crate::replica::{Page, Replica, Zone};
 
 /// Which records a client requests.
 pub(super) struct Filter {
@@ -64,17 +64,17 @@ impl Filter {
         Ok(Filter { kind, actor, outcome, object, times, is_audit_only, is_brief, positions, then })
     }
 
-    pub(super) fn fits(&self, record: &Record) -> bool {
-        self.fits_but_for_object(record)
+    pub(super) fn matches(&self, record: &Record) -> bool {
+        self.matches_but_for_object(record)
             && self.object.as_ref().is_none_or(|object| object.is_in(record) || is_in_refusal(object, record))
     }
 
     /// What can be told without the record's events.
-    pub(super) fn fits_but_for_object(&self, record: &Record) -> bool {
+    pub(super) fn matches_but_for_object(&self, record: &Record) -> bool {
         let is = |expected: &Option<String>, found: &str| expected.as_deref().is_none_or(|expected| expected == found);
         is(&self.kind, record.kind.name())
             && is(&self.actor, &record.actor.user)
-            && is(&self.outcome, journal_view::outcome(&record.outcome))
+            && is(&self.outcome, journal_view::outcome(&record.outcome).as_str())
             && self.times.contains(&record.at)
     }
 }
@@ -82,7 +82,7 @@ impl Filter {
 /// Whether the reason for a refusal names the object, such as the type of a checkout that asked for any.
 fn is_in_refusal(object: &Subject, record: &Record) -> bool {
     let Outcome::Refused(refusal) = &record.outcome else { return false };
-    let Value::Object(numbers) = refusal_messages::refusal(refusal).numbers else { return false };
+    let Value::Object(numbers) = refusal_messages::refusal(refusal).numbers.numbers() else { return false };
     numbers.values().filter_map(Value::as_str).any(|text| object.is(text))
 }
 
@@ -90,7 +90,7 @@ fn is_in_refusal(object: &Subject, record: &Record) -> bool {
 fn span(call: &Call, name: &'static str) -> Result<Option<(Moment, Moment)>> {
     let Some(text) = call.head.param(name).map(str::trim).filter(|text| !text.is_empty()) else { return Ok(None) };
     let bad = || BadRequest::BadQuery { name, what: "write a time such as 2026-11-30T23:59, or a date".to_owned() };
-    Ok(Some(times::span(text, &zone_or_utc(&call.view().state.settings.zone)).ok_or_else(bad)?))
+    Ok(Some(times::span(text, &Zone::named(&call.view().state.settings.zone)).ok_or_else(bad)?))
 }
 
 /// The positions between which all records of these times are. If time was set back, others may be among them.

@@ -7,7 +7,7 @@ use super::list::{self, Rows};
 use super::{Call, Result, bad_body, done, missing};
 use crate::api::error::ApiError;
 use crate::api::native::journal_view::{algorithm, name_list};
-use crate::api::native::schema;
+use crate::api::native::schema::{self, LicenseState};
 use crate::api::reply::Reply;
 use crate::api::submit::Preview;
 use crate::domain::command::Command;
@@ -57,9 +57,7 @@ pub(in crate::api::native) fn text(call: &Call) -> Result {
 }
 
 pub(in crate::api::native) fn list_groups(call: &Call) -> Result {
-    let items: Vec<schema::Group> = groups::groups(&call.view().state).into_iter().map(group).collect();
-    let total = items.len();
-    Ok(Reply::ok(&serde_json::json!({"items": items, "next": null, "total": total})))
+    Ok(list::whole(groups::groups(&call.view().state).into_iter().map(group).collect()))
 }
 
 pub(in crate::api::native) fn get_group(call: &Call) -> Result {
@@ -91,7 +89,7 @@ fn key(key: &TrustedKey) -> schema::Key {
         algorithm: algorithm(key.algorithm),
         label: key.label.to_string(),
         public_key: PublicKey::from_trusted(key).to_pem(),
-        trusted_since: key.since.to_string(),
+        trusted_since: key.since.into(),
         distrusted_since: key.distrusted.and_then(Moment::unless_never),
     }
 }
@@ -118,35 +116,35 @@ fn find<'a>(state: &'a State, id: &str) -> Result<&'a License> {
     found.map(AsRef::as_ref).ok_or_else(|| missing("license", id))
 }
 
-/// A standing's name.
-pub(in crate::api::native) const fn standing(standing: Standing) -> &'static str {
+pub(in crate::api::native) const fn standing(standing: Standing) -> LicenseState {
     match standing {
-        Standing::Valid => "valid",
-        Standing::Expired => "expired",
-        Standing::NotYetValid => "not_yet_valid",
-        Standing::Untrusted => "untrusted",
+        Standing::Valid => LicenseState::Valid,
+        Standing::Expired => LicenseState::Expired,
+        Standing::NotYetValid => LicenseState::NotYetValid,
+        Standing::Untrusted => LicenseState::Untrusted,
     }
 }
 
 fn license(license: &License, state: &State, installed: bool) -> schema::License {
     schema::License {
         id: hex(&license.id),
-        format: format_name(license.format),
+        format: format_name(license.format).into(),
         state: standing(license.standing(state, state.now)),
         key: license.key.as_ref().map(ToString::to_string),
         label: license.label.to_string(),
         owner: license.owner.to_string(),
         kind: license.kind.to_string(),
         issue: license.issue.to_string(),
-        created: license.created.to_string(),
-        starts: license.starts.to_string(),
+        created: license.created.into(),
+        starts: license.starts.into(),
         expires: license.expires.unless_never(),
-        installed: installed.then(|| license.installed.to_string()),
+        installed: installed.then(|| license.installed.into()),
         terms: license.terms.iter().map(term).collect(),
     }
 }
 
-fn term(term: &Term) -> schema::Term {
+/// A term as responses have it.
+pub(crate) fn term(term: &Term) -> schema::Term {
     match term {
         Term::Meter(meter) => schema::Term::Volume {
             group: meter.group.to_string(),
@@ -199,7 +197,7 @@ pub(in crate::api::native) fn list_licenses(call: &Call) -> Result {
             let (id, state) = (hex(id), standing(found.standing(&view.state, view.state.now)));
             let in_stack = stack.as_deref().is_none_or(|stack| found.meters().any(|meter| *meter.stack == *stack));
             let is_found = [&*found.label, &found.owner, &found.kind, &id].iter().any(|text| search.is_in(text));
-            let fits = in_stack && is_found && expected.as_deref().is_none_or(|expected| expected == state);
+            let fits = in_stack && is_found && expected.as_deref().is_none_or(|expected| expected == state.as_str());
             (id, fits.then(|| license(found, &view.state, true)))
         });
         Rows::collect(walk, limit)

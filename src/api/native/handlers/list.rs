@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::{Call, Result};
 use crate::api::error::BadRequest;
+use crate::api::native::schema::Page;
 use crate::api::reply::Reply;
 use crate::api::request::Head;
 use crate::domain::name::hex;
@@ -88,7 +89,12 @@ pub(super) fn sorted(call: &Call, order: &str) -> Result<Option<usize>> {
 
 /// The reply with the first rows of a sorted list.
 pub(super) fn top<T: Serialize>(items: impl Iterator<Item = T>, total: usize) -> Reply {
-    Reply::ok(&Page { items: &items.collect::<Vec<_>>(), next: None, total: Some(total) })
+    Reply::ok(&Page { items: items.collect(), next: None, total: Some(total) })
+}
+
+/// The reply with a list that is always short. Its items have their fields in alphabetical order.
+pub(super) fn whole<T: Serialize>(items: Vec<T>) -> Reply {
+    Reply::ok(&serde_json::json!(Page { total: Some(items.len()), items, next: None }))
 }
 
 /// How a cursor begins that holds the hex digits of a name.
@@ -115,13 +121,6 @@ pub(super) fn position(cursor: &str) -> String {
     bytes.and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_else(|| cursor.to_owned())
 }
 
-#[derive(Serialize)]
-struct Page<'a, T> {
-    items: &'a [T],
-    next: Option<String>,
-    total: Option<usize>,
-}
-
 /// The reply with a list. `rows` returns the rows after a cursor; `total` is `None` where a filter makes it unknown.
 pub(super) fn reply<T: Serialize + 'static>(
     call: &Call,
@@ -133,7 +132,7 @@ pub(super) fn reply<T: Serialize + 'static>(
     match query.limit {
         Some(limit) => {
             let Rows { items, next } = rows(&view, query.after.as_deref(), limit);
-            Ok(Reply::ok(&Page { items: &items, next: next.as_deref().map(cursor), total }))
+            Ok(Reply::ok(&Page { items, next: next.as_deref().map(cursor), total }))
         }
         None => Ok(stream_list(view, query.after, total, rows)),
     }
@@ -162,17 +161,17 @@ fn stream_list<T: Serialize + 'static>(
         };
         std::future::ready(piece)
     });
-    Reply::pieces("application/json", Box::pin(pieces))
+    Reply::stream("application/json", Box::pin(pieces))
 }
 
-fn piece<T: Serialize>(rows: &Rows<T>, before: &[u8]) -> (std::result::Result<Bytes, String>, Step) {
+fn piece<T: Serialize>(rows: &Rows<T>, before: &[u8]) -> (std::io::Result<Bytes>, Step) {
     let mut piece = before.to_vec();
     for (at, item) in rows.items.iter().enumerate() {
         if at > 0 {
             piece.push(b',');
         }
         if let Err(error) = serde_json::to_writer(&mut piece, item) {
-            return (Err(error.to_string()), Step::Over);
+            return (Err(error.into()), Step::Over);
         }
     }
     let next = rows.next.clone().map_or(Step::End, Step::More);

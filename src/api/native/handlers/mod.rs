@@ -33,6 +33,9 @@ use crate::api::{Call, consistency, shown};
 use crate::domain::time::Day;
 use crate::replica::Consistency;
 
+/// The query parameter that asks for texts that are meant for people alone.
+pub(super) const PLAIN: &str = "plain";
+
 /// The OpenAPI document of this API.
 pub(super) fn openapi(_call: &Call) -> Result {
     Ok(Reply::ok(&super::openapi::document()))

@@ -15,7 +15,7 @@ use crate::domain::name::SlaveId;
 use crate::domain::pool::{CreatePool, EditPool, Members, Pool, Quota};
 use crate::domain::state::State;
 use crate::projection::pools::{self, PoolView};
-use crate::signing::quantity;
+use crate::quantity;
 
 /// Most slaves in the `slaves_used_bytes` of one reply.
 const SLAVES: usize = 10_000;
@@ -131,10 +131,10 @@ fn pool(view: &PoolView<'_>) -> schema::Pool {
         description: pool.description.to_string(),
         fixed: pool.fixed,
         warning_count: view.days_over.len() as u64,
-        warning_days: view.days_over.iter().map(ToString::to_string).collect(),
+        warning_days: view.days_over.iter().map(|&day| day.into()).collect(),
         in_violation: view.in_violation,
         slave_count: view.warnings.slaves,
         violating_slaves: view.warnings.violating,
-        created: pool.created.to_string(),
+        created: pool.created.into(),
     }
 }

@@ -19,8 +19,8 @@ use crate::domain::state::State;
 use crate::domain::time::Day;
 use crate::projection::what_if::seats::{LISTED, SeatReplay, Shrunk};
 use crate::projection::what_if::volume::{self, Meter, OverDay};
+use crate::quantity::human;
 use crate::replica::{Unavailable, View};
-use crate::signing::quantity::human;
 
 const REPLAY: &str = "replay";
 /// The license that a new one would take the place of.
@@ -110,11 +110,11 @@ fn of_volume(before: &View, after: &State, from: Day) -> Replay {
         );
         days.extend(over.iter().map(|&OverDay { day, used, was_over }| {
             let DayUse { used_bytes, quota_bytes } = used;
-            let (day, name) = (day.to_string(), name.to_string());
+            let (day, kind, name) = (day.into(), kind.into(), name.to_string());
             ReplayedDay { day, kind, name, used_bytes, quota_bytes, was_over, over: used.is_over() }
         }));
     }
-    days.sort_by(|one, other| one.day.cmp(&other.day));
+    days.sort_by_key(|one| one.day);
     if replayed.meters.len() > METERS {
         notes.push(format!("The change touches {} pools and stacks; {METERS} are listed.", replayed.meters.len()));
     }
@@ -130,7 +130,7 @@ fn of_volume(before: &View, after: &State, from: Day) -> Replay {
     if known > from && !notes.is_empty() {
         notes.push(format!("Volume is known only from {known} on."));
     }
-    Replay { from: from.to_string(), to: today.to_string(), days, seats: Vec::new(), notes }
+    Replay { from: from.into(), to: today.into(), days, seats: Vec::new(), notes }
 }
 
 fn add_seats(replay: &mut Replay, replayed: &SeatReplay, may_see_who: bool) {
@@ -149,11 +149,11 @@ fn add_seats(replay: &mut Replay, replayed: &SeatReplay, may_see_who: bool) {
         replay.notes.push(format!("The newest {LISTED} are listed."));
     }
     replay.seats.extend(replayed.refused.iter().map(|refused| ReplayedSeat {
-        day: refused.day.to_string(),
-        time: refused.session.since.to_string(),
+        day: refused.day.into(),
+        time: refused.session.since.into(),
         product: refused.session.product.to_string(),
         user: refused.session.user.to_string(),
-        lacking: if refused.lacks_workers { "workers" } else { "seats" },
+        lacking: if refused.lacks_workers { "workers" } else { "seats" }.into(),
         record: refused.seq,
     }));
 }

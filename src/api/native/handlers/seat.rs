@@ -2,12 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use hyper::StatusCode;
-
 use super::account::list_after;
 use super::list::{self, Rows};
 use super::{Call, Result, bad_body, date, missing, session};
-use crate::api::native::journal_view::seat::{names, priorities};
+use crate::api::native::journal_view::seat::rules;
 use crate::api::native::schema;
 use crate::api::reply::Reply;
 use crate::api::shown;
@@ -17,7 +15,7 @@ use crate::domain::command::Command;
 use crate::domain::name::{Map, Name, Set};
 use crate::domain::seat::SeatCommand;
 use crate::domain::seat::history::{self, SeatDay};
-use crate::domain::seat::rules::{ChangeSeatRules, Principal, SeatRules};
+use crate::domain::seat::rules::{ChangeSeatRules, Principal};
 use crate::domain::state::State;
 use crate::domain::time::Day;
 use crate::projection::seats::{self, TypeView};
@@ -88,20 +86,6 @@ fn one(state: &State, name: &str) -> Result {
     });
     answer.reservations = Some(reservations.collect());
     Ok(Reply::ok(&answer))
-}
-
-fn rules(rules: &SeatRules) -> schema::SeatRules {
-    schema::SeatRules {
-        allow: rules.allow.as_ref().map(names),
-        deny: names(&rules.deny),
-        per_user: rules.per_user,
-        per_address: rules.per_address,
-        priorities: priorities(&rules.priorities),
-        lease_ms: rules.lease_ms,
-        place_ms: rules.place_ms,
-        borrow_seats: rules.borrow_seats,
-        borrow_ms: rules.borrow_ms,
-    }
 }
 
 fn principal(text: &str) -> Result<Principal> {
@@ -180,12 +164,12 @@ pub(in crate::api::native) fn days(call: &Call) -> Result {
     if items.is_empty() {
         known(state, name)?;
     }
-    Ok(Reply::json(StatusCode::OK, &serde_json::json!({"items": items, "next": null, "total": items.len()})))
+    Ok(list::whole(items))
 }
 
 fn seat_day(day: Day, stats: &SeatDay) -> schema::SeatDay {
     schema::SeatDay {
-        day: day.to_string(),
+        day: day.into(),
         count: stats.count,
         peak_used: stats.peak_held,
         peak_workers: stats.peak_workers,
@@ -195,16 +179,16 @@ fn seat_day(day: Day, stats: &SeatDay) -> schema::SeatDay {
         served: stats.served,
         unserved: stats.unserved,
         denied: BTreeMap::from([
-            ("no_seats", stats.no_seats),
-            ("no_workers", stats.no_workers),
-            ("expired", stats.expired),
-            ("by_rule", stats.by_rule),
+            ("no_seats".into(), stats.no_seats),
+            ("no_workers".into(), stats.no_workers),
+            ("expired".into(), stats.expired),
+            ("by_rule".into(), stats.by_rule),
         ]),
         true_denials: stats.no_seats + stats.no_workers + stats.expired + stats.unserved,
         ended: BTreeMap::from([
-            ("returned", stats.returned),
-            ("lease_ended", stats.lease_ended),
-            ("taken_away", stats.taken_away),
+            ("returned".into(), stats.returned),
+            ("lease_ended".into(), stats.lease_ended),
+            ("taken_away".into(), stats.taken_away),
         ]),
         borrowed: stats.borrowed,
         held_ms: stats.held_ms,

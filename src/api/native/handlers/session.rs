@@ -8,11 +8,12 @@ use ::metrics::{counter, histogram};
 use hyper::StatusCode;
 use tokio::time::{Instant, sleep};
 
+use super::audit::failed;
 use super::list::{self, Rows};
 use super::seat::{may_see, requested_type};
 use super::{Call, Result, bad_body, done, missing};
 use crate::api::error::ApiError;
-use crate::api::native::schema;
+use crate::api::native::schema::{self, SeatState};
 use crate::api::reply::Reply;
 use crate::api::request::Head;
 use crate::api::{borrow_proof, submit};
@@ -29,7 +30,7 @@ use crate::domain::seat::{Checkout, Overask, QueueEntry, SeatCommand, Session};
 use crate::domain::state::State;
 use crate::metrics;
 use crate::projection::seats::{self, SeatView};
-use crate::replica::{Consistency, Unavailable, View};
+use crate::replica::{Consistency, View};
 
 /// Longest wait for a seat. A long poll may continue after the request's own deadline, which leaves time for the claim.
 const WAIT_MS: u64 = 20_000;
@@ -63,16 +64,16 @@ pub(super) fn seat(state: &State, view: &SeatView<'_>) -> schema::Seat {
     match view {
         SeatView::Session(session) => schema::Seat {
             seat: session.id,
-            state: if session.borrowed { "borrowed" } else { "held" },
+            state: state_of(session),
             product: session.product.to_string(),
             user: session.user.to_string(),
             address: session.address.to_string(),
             client: session.client.to_string(),
             workers: session.workers,
             reservation: session.reservation.as_ref().map(ToString::to_string),
-            since: session.since.to_string(),
+            since: session.since.into(),
             waited_ms: Some(session.waited_ms),
-            last_beat: Some(session.last_heartbeat.to_string()),
+            last_beat: Some(session.last_heartbeat.into()),
             ends: session.ends.unless_never(),
             next_beat_in_ms: (!session.borrowed).then(|| {
                 let next = state.seats.rules_of(&session.product).next_heartbeat_ms(session.id);
@@ -83,14 +84,14 @@ pub(super) fn seat(state: &State, view: &SeatView<'_>) -> schema::Seat {
         },
         SeatView::QueueEntry { entry, position, estimate_ms } => schema::Seat {
             seat: entry.id,
-            state: "waiting",
+            state: SeatState::Waiting,
             product: entry.product.to_string(),
             user: entry.user.to_string(),
             address: entry.address.to_string(),
             client: entry.client.to_string(),
             workers: entry.need.most,
             reservation: None,
-            since: entry.since.to_string(),
+            since: entry.since.into(),
             waited_ms: None,
             last_beat: None,
             ends: entry.ends.unless_never(),
@@ -99,6 +100,10 @@ pub(super) fn seat(state: &State, view: &SeatView<'_>) -> schema::Seat {
             estimate_ms: *estimate_ms,
         },
     }
+}
+
+const fn state_of(session: &Session) -> SeatState {
+    if session.borrowed { SeatState::Borrowed } else { SeatState::Held }
 }
 
 fn one(state: &State, id: u64) -> Result<schema::Seat> {
@@ -123,7 +128,7 @@ pub(in crate::api::native) fn list(call: &Call) -> Result {
         let fits = |expected: &Option<Name>, found: &str| expected.as_ref().is_none_or(|expected| **expected == *found);
         let row = |found: Listed<'_>| {
             let fits = fits(&product, found.product)
-                && fits(&state, found.state)
+                && fits(&state, found.state.as_str())
                 && fits(&address, found.address)
                 && [found.user, found.product, found.address, found.client].iter().any(|text| search.is_in(text));
             (found.id, fits.then(|| one(frozen, found.id).ok()).flatten())
@@ -148,7 +153,7 @@ pub(in crate::api::native) fn list(call: &Call) -> Result {
 /// What the list's filters read of a session or queue entry. Its row costs more: a place in the queue is counted.
 struct Listed<'a> {
     id: u64,
-    state: &'static str,
+    state: SeatState,
     product: &'a str,
     user: &'a str,
     address: &'a str,
@@ -157,13 +162,13 @@ struct Listed<'a> {
 
 impl<'a> Listed<'a> {
     fn held(session: &'a Arc<Session>) -> Listed<'a> {
-        let Session { id, product, user, address, client, borrowed, .. } = &**session;
-        Listed { id: *id, state: if *borrowed { "borrowed" } else { "held" }, product, user, address, client }
+        let Session { id, product, user, address, client, .. } = &**session;
+        Listed { id: *id, state: state_of(session), product, user, address, client }
     }
 
     fn waiting(entry: &'a Arc<QueueEntry>) -> Listed<'a> {
         let QueueEntry { id, product, user, address, client, .. } = &**entry;
-        Listed { id: *id, state: "waiting", product, user, address, client }
+        Listed { id: *id, state: SeatState::Waiting, product, user, address, client }
     }
 }
 
@@ -244,12 +249,12 @@ pub(in crate::api::native) async fn checkout(call: &mut Call) -> Result {
 }
 
 fn new_token() -> Result<(String, Hash)> {
-    Ok(token::fresh().map_err(Unavailable::NotServing)?)
+    Ok(token::fresh()?)
 }
 
 fn seat_reply(state: &State, id: u64, token: Option<String>) -> Result {
     let seat = one(state, id)?;
-    let status = if seat.state == "waiting" { StatusCode::ACCEPTED } else { StatusCode::CREATED };
+    let status = if seat.state == SeatState::Waiting { StatusCode::ACCEPTED } else { StatusCode::CREATED };
     Ok(Reply::json(status, &schema::SeatAnswer { token, seat }).with("cache-control", "no-store"))
 }
 
@@ -333,22 +338,17 @@ pub(in crate::api::native) async fn claim(call: &mut Call) -> Result {
 pub(in crate::api::native) async fn borrow(call: &mut Call) -> Result {
     let id = call.number()?;
     let (request, body) = call.json::<schema::BorrowRequest>().await?;
-    if let Some(prover) = &call.cx.prover {
+    if let Some(signer) = &call.cx.signer {
         // no seat is borrowed that could get no proof
-        prover(call.view().state.now.seconds()).map(drop).map_err(Unavailable::NotServing)?;
+        signer.at(call.view().state.now.seconds()).map_err(failed)?;
     }
     let answer = call.submit(Command::Seat(SeatCommand::Borrow { id, for_ms: request.for_ms }), &body).await?;
     let state = &answer.view.state;
     let session = state.seats.sessions.get(&id).ok_or(ApiError::Refused(Refusal::SeatEnded { id }))?;
-    let prove = || borrow_proof::prove(&call.cx, state, session).map_err(Unavailable::NotServing);
+    let prove = || borrow_proof::prove(&call.cx, state, session).map_err(failed);
     let proof = if call.head.dry_run { None } else { prove()? };
     let shortened = session.ends < answer.at.plus_ms(request.for_ms);
-    Ok(Reply::ok(&schema::BorrowAnswer { seat: one(state, id)?, proof: proof.map(proof_schema), shortened }))
-}
-
-fn proof_schema(proof: borrow_proof::Proof) -> schema::BorrowProof {
-    let borrow_proof::Proof { payload, signature, certificate } = proof;
-    schema::BorrowProof { format: borrow_proof::FORMAT.to_owned(), payload, signature, certificate }
+    Ok(Reply::ok(&schema::BorrowAnswer { seat: one(state, id)?, proof, shortened }))
 }
 
 /// Ends a session or a queue entry.

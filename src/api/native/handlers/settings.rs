@@ -13,7 +13,7 @@ use crate::domain::cluster::backup::ChangeSchedule;
 use crate::domain::cluster::policy::{self, Choice, Policy};
 use crate::domain::cluster::settings::{ChangeSettings, Settings};
 use crate::domain::command::Command;
-use crate::domain::origin::ORIGINS;
+use crate::domain::state::RULES_6;
 use crate::domain::state::{RULES_7, State};
 use crate::replica::{Consistency, is_zone};
 
@@ -58,7 +58,7 @@ pub(in crate::api::native) async fn change(call: &mut Call) -> Result {
     };
     let command = if schedule == ChangeSchedule::default() {
         Command::ChangeSettings(settings)
-    } else if call.view().state.rules < ORIGINS {
+    } else if call.view().state.rules < RULES_6 {
         return Err(needs_upgrade("scheduling backups").into());
     } else {
         Command::ChangeSchedule { settings, schedule }
@@ -85,10 +85,10 @@ pub(crate) fn default_settings() -> schema::Settings {
 
 /// All settings, with the current choice for each policy.
 fn all(state: &State) -> schema::Settings {
-    let current = |policy: Policy| (policy.name(), policy::current_choice(state, policy).name());
+    let current = |policy: Policy| (policy.name().into(), policy::current_choice(state, policy).name().into());
     schema::Settings {
         policies: Policy::ALL.into_iter().map(current).collect(),
-        day_ends: Some(state.calendar.ends.to_string()),
+        day_ends: Some(state.calendar.ends.into()),
         backup_every_ms: Some(state.backups.every_ms),
         backup_keep: Some(state.backups.keep),
         ..settings(&state.settings)

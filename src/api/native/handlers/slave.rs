@@ -1,7 +1,7 @@
 //! Slaves and messages.
 
 use super::list::{self, Rows};
-use super::{Call, Result, done, missing};
+use super::{Call, PLAIN, Result, done, missing};
 use crate::api::native::fast_json::write;
 use crate::api::native::schema;
 use crate::api::reply::Reply;
@@ -32,7 +32,7 @@ pub(in crate::api::native) async fn forget(call: &mut Call) -> Result {
 
 pub(in crate::api::native) fn get_message(call: &Call) -> Result {
     let found = messages::message(&call.view().state, call.name(0)).ok_or_else(|| missing("message", call.name(0)))?;
-    Ok(Reply::ok(&message(&found)))
+    Ok(Reply::ok(&message(&found, call.head.flag(PLAIN)?)))
 }
 
 fn one(state: &State, id: &str) -> Result {
@@ -50,9 +50,9 @@ pub(in crate::api::native) fn list(call: &Call) -> Result {
     })
 }
 
-fn slave(view: SlaveView<'_>) -> schema::Slave {
+fn slave(view: SlaveView<'_>) -> schema::QuickSlave {
     let slave = view.slave;
-    schema::Slave {
+    schema::QuickSlave {
         slave: slave.id.clone(),
         label: slave.label.clone(),
         state: view.status.name(),
@@ -76,24 +76,25 @@ pub(in crate::api::native) fn list_messages(call: &Call) -> Result {
     let is = |name, found: &str| call.head.param(name).is_none_or(|expected| expected == found);
     let fits = |category: &Category| is("category", category.name()) && is("severity", category.severity());
     let categories: Vec<Category> = Category::ALL.into_iter().filter(fits).collect();
+    let is_plain = call.head.flag(PLAIN)?;
     if let Some(limit) = list::sorted(call, "severity")? {
         let (worst, total) = messages::worst(&call.view().state, &categories, limit);
-        return Ok(list::top(worst.iter().map(message), total));
+        return Ok(list::top(worst.iter().map(|found| message(found, is_plain)), total));
     }
     list::reply(call, None, move |view, after, limit| {
         let later = messages::messages_after(&view.state, &categories, after);
-        Rows::collect(later.map(|found| (found.id.clone(), Some(message(&found)))), limit)
+        Rows::collect(later.map(|found| (found.id.clone(), Some(message(&found, is_plain)))), limit)
     })
 }
 
-fn message(view: &MessageView) -> schema::Message {
+fn message(view: &MessageView, is_plain: bool) -> schema::Message {
     let named = |name: &Name| (!name.is_empty()).then(|| name.to_string());
     schema::Message {
         id: view.id.clone(),
-        category: view.category.name(),
-        severity: view.category.severity(),
-        text: view.description.clone(),
-        created: view.created.to_string(),
+        category: view.category.name().into(),
+        severity: view.category.severity().into(),
+        text: if is_plain { &view.plain } else { &view.description }.clone(),
+        created: view.created.into(),
         pool: named(&view.pool),
         slave: named(&view.slave),
         stack: named(&view.stack),

@@ -102,14 +102,14 @@ fn parse_any(body: &[u8]) -> Result<Vec<Report>> {
             "at most {REPORTS_PER_INTENT} reports at once; stream more as application/x-ndjson"
         )));
     }
-    reports.into_iter().map(|report| translate(report).map_err(bad_body)).collect()
+    reports.into_iter().map(translate).collect()
 }
 
-pub(super) fn translate(report: schema::Report) -> std::result::Result<Report, String> {
+pub(super) fn translate(report: schema::Report) -> Result<Report> {
     if report.rows.len() > ROWS_PER_REPORT {
-        return Err(format!("at most {ROWS_PER_REPORT} rows in a report"));
+        return Err(bad_body(format!("at most {ROWS_PER_REPORT} rows in a report")));
     }
-    let time = report.time.as_deref().map(moment).transpose().map_err(|error| format!("time: {error}"))?;
+    let time = report.time.as_deref().map(moment).transpose().map_err(|error| bad_body(format!("time: {error}")))?;
     let text = |text: Option<schema::InternedText>| text.unwrap_or_default().0;
     Ok(Report {
         slave: report.slave.0,
@@ -202,7 +202,7 @@ fn result<'a>(
         pool: pool.map(Name::as_str),
         reason,
         slave: report.slave,
-        day,
+        day: day.map(Into::into),
         disallowed_bytes: (counted.disallowed > 0).then_some(counted.disallowed),
         features: violating.then(|| disabled_features(state)),
         record: None,

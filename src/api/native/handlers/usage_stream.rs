@@ -41,7 +41,7 @@ pub(super) fn start(call: &mut Call) -> Result {
         view: None,
     };
     let next_ms = call.view().state.settings.report_interval_ms;
-    let (results, waiting) = mpsc::channel::<std::result::Result<Bytes, String>>(RESULTS_WAITING);
+    let (results, waiting) = mpsc::channel::<std::io::Result<Bytes>>(RESULTS_WAITING);
     tokio::spawn(async move {
         let mut lines = Lines { call: own, results, number: 0, piece: Vec::new(), next_ms };
         let end = tokio::time::timeout(lines.call.cx.limits.stream, lines.run(body)).await;
@@ -49,7 +49,7 @@ pub(super) fn start(call: &mut Call) -> Result {
     });
     let pieces =
         stream::unfold(waiting, |mut waiting| async move { waiting.recv().await.map(|piece| (piece, waiting)) });
-    Ok(Reply::pieces("application/x-ndjson", Box::pin(pieces)))
+    Ok(Reply::stream("application/x-ndjson", Box::pin(pieces)))
 }
 
 /// A line of a stream: a report, or why it is not valid.
@@ -60,7 +60,7 @@ enum Line {
 
 struct Lines {
     call: Call,
-    results: mpsc::Sender<std::result::Result<Bytes, String>>,
+    results: mpsc::Sender<std::io::Result<Bytes>>,
     number: u64,
     piece: Vec<Line>,
     /// When to report again: after the interval, or before.
@@ -104,7 +104,7 @@ impl Lines {
             }
             let number = self.number;
             let parsed = schema::read::<schema::Report>(line).map_err(ApiError::from);
-            self.piece.push(match parsed.and_then(|report| translate(report).map_err(bad_body)) {
+            self.piece.push(match parsed.and_then(translate) {
                 Ok(report) => Line::Report(Box::new(report)),
                 Err(error) => Line::Bad { number, what: describe(&error) },
             });

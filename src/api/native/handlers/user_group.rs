@@ -40,9 +40,7 @@ pub(in crate::api::native) async fn delete(call: &mut Call) -> Result {
 }
 
 pub(in crate::api::native) fn list_rights(_call: &Call) -> Result {
-    let items: Vec<schema::KnownRight> = Right::ALL.into_iter().map(known_right).collect();
-    let total = items.len();
-    Ok(Reply::ok(&serde_json::json!({"items": items, "next": null, "total": total})))
+    Ok(list::whole(Right::ALL.into_iter().map(known_right).collect()))
 }
 
 fn group(name: &str, group: &UserGroup, whole: bool) -> schema::UserGroup {
@@ -81,11 +79,14 @@ pub(in crate::api::native) async fn edit(call: &mut Call) -> Result {
 }
 
 fn known_right(right: Right) -> schema::KnownRight {
-    let names = |words: &[crate::api::rights::ProductName]| -> Vec<&'static str> {
-        words.iter().filter(|word| word.needs.contains(&right)).map(|word| word.name).collect()
+    let names = |words: &[crate::api::rights::ProductName]| -> Vec<String> {
+        words.iter().filter(|word| word.needs.contains(&right)).map(|word| word.name.to_owned()).collect()
     };
-    let dialects = VOCABULARIES.iter().map(|words| (words.dialect, names(words.privileges)));
-    schema::KnownRight { name: right.name(), dialects: dialects.filter(|(_, names)| !names.is_empty()).collect() }
+    let dialects = VOCABULARIES.iter().map(|words| (words.dialect.to_owned(), names(words.privileges)));
+    schema::KnownRight {
+        name: right.name().into(),
+        dialects: dialects.filter(|(_, names)| !names.is_empty()).collect(),
+    }
 }
 
 pub(in crate::api::native) fn user_rights(call: &Call) -> Result {
@@ -97,14 +98,15 @@ pub(in crate::api::native) fn user_rights(call: &Call) -> Result {
     let dialects: BTreeMap<_, _> = VOCABULARIES
         .iter()
         .map(|words| {
-            let privileges = names_of(words.privileges, &rights);
-            (words.dialect, schema::ProductRights { privileges, roles: names_of(words.roles, &rights) })
+            let [privileges, roles] = [words.privileges, words.roles]
+                .map(|names| names_of(names, &rights).into_iter().map(str::to_owned).collect());
+            (words.dialect.to_owned(), schema::ProductRights { privileges, roles })
         })
         .collect();
     Ok(Reply::ok(&schema::Rights {
         roles: name_list(&user.roles),
         groups: groups_of(state, &name),
-        rights: rights.iter().map(|right| right.name()).collect(),
+        rights: rights.iter().map(|right| right.name().into()).collect(),
         dialects,
         name,
     }))

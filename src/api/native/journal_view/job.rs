@@ -1,23 +1,27 @@
 //! Events about jobs, as the journal API shows them.
 
-use serde_json::{Value, json};
-
+use crate::api::native::schema::Event;
 use crate::domain::job::{JobEvent, Kind};
 use crate::domain::time::Moment;
 
-pub(in crate::api::native) fn event(event: &JobEvent) -> Value {
+pub(super) fn event(event: JobEvent) -> Event {
     match event {
-        JobEvent::Asked { job } => json!({
-            "event": "work_asked", "work": job.id, "key": job.key, "seat": job.session, "user": job.user,
-            "type": job.product, "kind": kind(job.kind), "label": job.label, "bytes": job.bytes,
-            "run_ms": job.run_ms, "ends": job.ends.and_then(Moment::unless_never),
-        }),
-        JobEvent::Begun { id, ends } => json!({"event": "work_begun", "work": id, "ends": ends.to_string()}),
-        JobEvent::Ended { id, cancelled } => json!({"event": "work_ended", "work": id, "cancelled": cancelled}),
-        JobEvent::Forgotten { ids } => json!({"event": "work_forgotten", "works": ids}),
-        JobEvent::Closing { session, ignore_done } => {
-            json!({"event": "session_closing", "seat": session, "ignore_done": ignore_done})
-        }
+        JobEvent::Asked { job } => Event::WorkAsked {
+            work: job.id,
+            key: job.key.to_string(),
+            seat: job.session,
+            user: job.user.to_string(),
+            r#type: job.product.to_string(),
+            kind: kind(job.kind).into(),
+            label: job.label.to_string(),
+            bytes: job.bytes,
+            run_ms: job.run_ms,
+            ends: job.ends.and_then(Moment::unless_never),
+        },
+        JobEvent::Begun { id, ends } => Event::WorkBegun { work: id, ends: ends.into() },
+        JobEvent::Ended { id, cancelled } => Event::WorkEnded { work: id, cancelled },
+        JobEvent::Forgotten { ids } => Event::WorkForgotten { works: ids },
+        JobEvent::Closing { session, ignore_done } => Event::SessionClosing { seat: session, ignore_done },
     }
 }
 

@@ -1,32 +1,22 @@
-//! Request and response bodies of `/api/v1`, as serde types. Integers stay integers, times are RFC 3339, unknown fields
-//! are refused.
+//! The bodies of `/api/v1`: requests, and the responses that are written too often for their public form. The others
+//! are those of `quartermaster_types::api`. Unknown fields of a request are refused.
 
 mod account;
-mod audit;
-mod backup;
 mod cluster;
-mod explanation;
 mod license;
-mod outlook;
 mod pool;
-mod replay;
 mod seat;
 mod usage;
 
 pub use account::*;
-pub use audit::*;
-pub use backup::*;
-pub use cluster::*;
-pub use explanation::*;
-pub use license::*;
-pub use outlook::*;
-pub use pool::*;
-pub use replay::*;
-pub use seat::*;
-pub use usage::*;
-
 use chrono::DateTime;
+pub use cluster::*;
+pub use license::*;
+pub use pool::*;
+pub use quartermaster_types::api::*;
+pub use seat::*;
 use serde::de::DeserializeOwned;
+pub use usage::*;
 
 use crate::api::error::BadRequest;
 use crate::codec;
@@ -53,13 +43,17 @@ pub fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, BadRequest> {
     })
 }
 
+/// A text that is no time.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0:?} is not a time with its zone, such as 2026-11-22T05:00:00Z")]
+pub struct TimeError(String);
+
 /// Parses an RFC 3339 time with any offset. Times before 1970 become 1970.
 ///
 /// # Errors
 /// When it is not an RFC 3339 time.
-pub fn moment(text: &str) -> Result<Moment, String> {
-    let time = DateTime::parse_from_rfc3339(text)
-        .map_err(|_reason| format!("{text:?} is not a time with its zone, such as 2026-11-22T05:00:00Z"))?;
+pub fn moment(text: &str) -> Result<Moment, TimeError> {
+    let time = DateTime::parse_from_rfc3339(text).map_err(|_reason| TimeError(text.to_owned()))?;
     Ok(Moment(u64::try_from(time.timestamp_millis()).unwrap_or(0)))
 }
 
@@ -85,22 +79,12 @@ impl<'de> serde::Deserialize<'de> for InternedText {
     }
 }
 
-/// Reads a field that stays unchanged when it is absent, and is cleared by `null`.
-///
-/// # Errors
-/// When the value itself is invalid.
-pub fn clearable<'de, T: serde::Deserialize<'de>, D: serde::Deserializer<'de>>(
-    from: D,
-) -> Result<Option<Option<T>>, D::Error> {
-    serde::Deserialize::deserialize(from).map(Some)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_body_in_another_encoding_is_told_which() {
+    fn the_error_for_a_body_in_another_encoding_names_the_encoding() {
         let error = read::<GrantRequest>(b"{\"grant\": \"M\xfcller\"}").expect_err("not UTF-8");
         assert!(matches!(error, BadRequest::BadBody { what } if what.contains("Windows-1252")));
     }

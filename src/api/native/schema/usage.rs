@@ -1,4 +1,4 @@
-//! Usage reports and usage history.
+//! Usage reports, and the quick form of their results.
 
 use std::collections::BTreeMap;
 
@@ -99,7 +99,7 @@ pub struct ReportResult<'a> {
     pub slave: &'a str,
     /// For a late report, the license day that it was counted on.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub day: Option<String>,
+    pub day: Option<super::Date>,
     /// Bytes of sourcetypes that no license of the slave's stack allows; they are counted all the same.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disallowed_bytes: Option<u64>,
@@ -109,93 +109,4 @@ pub struct ReportResult<'a> {
     /// In a stream, the record that says so; elsewhere the header `Quartermaster-Record` names it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub record: Option<u64>,
-}
-
-/// Usage by license day.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct UsageHistory {
-    /// The first day.
-    pub from: String,
-    /// The last day.
-    pub to: String,
-    /// The dimension.
-    pub by: &'static str,
-    /// From this day on, all days are kept by this dimension. Before it, a missing day or row does not mean 0.
-    pub kept_from: String,
-    /// Day by day.
-    pub days: Vec<UsageDay>,
-}
-
-/// One license day.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct UsageDay {
-    /// The day.
-    pub day: String,
-    /// Whether it has ended.
-    pub closed: bool,
-    /// All bytes.
-    pub bytes: u64,
-    /// Bytes of slaves that were in no pool.
-    pub unpooled_bytes: u64,
-    /// Reports counted.
-    pub reports: u64,
-    /// By the dimension, the largest first.
-    pub rows: Vec<UsageRow>,
-}
-
-/// One value of the dimension.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct UsageRow {
-    /// The pool, stack, slave, sourcetype, host, source or index; the empty name for what had none.
-    pub name: String,
-    /// Bytes.
-    pub used_bytes: u64,
-    /// What was allowed; for pools and stacks.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub quota_bytes: Option<u64>,
-    /// Whether more was used than allowed; for pools and stacks.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub over: Option<bool>,
-}
-
-/// Usage of the last 48 hours, by when it was reported.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct UsageHours {
-    /// The open hour comes last. Hours before the cluster adopted rules 6 are left out.
-    pub hours: Vec<UsageHour>,
-}
-
-/// One hour.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct UsageHour {
-    /// When it began.
-    pub start: String,
-    /// All bytes, also those of slaves in no pool.
-    pub bytes: u64,
-    /// Bytes by stack, for those that have any.
-    pub stacks: BTreeMap<String, u64>,
-}
-
-/// How a day's usage differs from that of a week before.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct UsageChanges {
-    /// The day.
-    pub day: String,
-    /// The same weekday a week before.
-    pub against: String,
-    /// From this day on, all days are kept by this dimension. If `against` is earlier, there are no rows.
-    pub kept_from: String,
-    /// The largest difference first, up or down.
-    pub rows: Vec<UsageChange>,
-}
-
-/// One value of the dimension on both days.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct UsageChange {
-    /// The pool, stack, slave, sourcetype, host, source or index.
-    pub name: String,
-    /// Bytes on the day.
-    pub used_bytes: u64,
-    /// Bytes a week before.
-    pub before_bytes: u64,
 }

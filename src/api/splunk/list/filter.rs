@@ -6,6 +6,7 @@
 use crate::api::error::ApiError;
 use crate::api::splunk::params::{shown, wrong};
 use crate::api::splunk::render::value::{Content, Value};
+use crate::api::wildcard;
 
 /// Longest search, in characters.
 const SEARCH_CHARS: usize = 1_000;
@@ -71,8 +72,8 @@ impl Search {
     }
 
     /// Whether an entry matches.
-    pub(in crate::api::splunk) fn fits(&self, name: &str, content: &Content) -> bool {
-        self.any.iter().any(|terms| terms.iter().all(|term| term.fits(name, content)))
+    pub(in crate::api::splunk) fn matches(&self, name: &str, content: &Content) -> bool {
+        self.any.iter().any(|terms| terms.iter().all(|term| term.matches(name, content)))
     }
 
     /// Gives a message its category's new name if the search asks for that one.
@@ -81,15 +82,15 @@ impl Search {
         let renamed = RENAMED.into_iter().find(|(old, _)| category.any(&|text: &str| text == *old));
         let Some((old, new)) = renamed else { return };
         let mut terms = self.any.iter().flatten().filter(|term| !term.not && term.may_mean("category"));
-        if terms.any(|term| like(&term.pattern, new) && !like(&term.pattern, old)) {
+        if terms.any(|term| wildcard::matches(&term.pattern, new) && !wildcard::matches(&term.pattern, old)) {
             *category = Value::text(new);
         }
     }
 }
 
 impl Term {
-    fn fits(&self, name: &str, content: &Content) -> bool {
-        let like = |text: &str| like(&self.pattern, &text.to_lowercase());
+    fn matches(&self, name: &str, content: &Content) -> bool {
+        let like = |text: &str| wildcard::matches(&self.pattern, &text.to_lowercase());
         let has = |(key, value): (&&str, &Value)| {
             let is_renamed = |text: &str| RENAMED.iter().any(|(old, new)| text == *old && like(new));
             value.any(&like) || (*key == "category" && value.any(&is_renamed))
@@ -147,29 +148,6 @@ fn words(text: &str) -> Option<Vec<String>> {
     (!quoted).then_some(words)
 }
 
-/// Whether a text matches a pattern with `*`. The time is at most proportional to the product of both lengths.
-pub(in crate::api::splunk) fn like(pattern: &str, text: &str) -> bool {
-    let (pattern, text): (Vec<char>, Vec<char>) = (pattern.chars().collect(), text.chars().collect());
-    let (mut at, mut in_text) = (0, 0);
-    let mut star: Option<(usize, usize)> = None;
-    while in_text < text.len() {
-        if pattern.get(at) == Some(&'*') {
-            star = Some((at, in_text));
-            at += 1;
-        } else if pattern.get(at) == text.get(in_text) {
-            at += 1;
-            in_text += 1;
-        } else if let Some((star_at, taken)) = star {
-            star = Some((star_at, taken + 1));
-            at = star_at + 1;
-            in_text = taken + 1;
-        } else {
-            return false;
-        }
-    }
-    pattern[at..].iter().all(|letter| *letter == '*')
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -181,7 +159,7 @@ mod tests {
             ("slaves", Value::List(vec!["A1".into(), "B2".into()])),
             ("description", Value::text("team ops")),
         ]);
-        Search::parse(search).expect("is a search").fits("Web", &content)
+        Search::parse(search).expect("is a search").matches("Web", &content)
     }
 
     #[test]
@@ -209,7 +187,7 @@ mod tests {
         let shown = |search: &str| {
             let mut content = Content::from([("category", Value::text("orphan_slave"))]);
             let search = Search::parse(search).expect("is a search");
-            let found = search.fits("id", &content);
+            let found = search.matches("id", &content);
             search.use_new_names(&mut content);
             found.then(|| content["category"].sorted_by())
         };
@@ -236,7 +214,12 @@ mod tests {
     #[test]
     fn stars_do_not_take_for_ever() {
         let text = "a".repeat(1_000);
-        assert!(!like(&format!("{}b", "a*".repeat(400)), &text));
-        assert!(like("*a*", "bab") && like("a*b*c", "a12b34c") && !like("a*b", "abc") && like("*", ""));
+        assert!(!wildcard::matches(&format!("{}b", "a*".repeat(400)), &text));
+        assert!(
+            wildcard::matches("*a*", "bab")
+                && wildcard::matches("a*b*c", "a12b34c")
+                && !wildcard::matches("a*b", "abc")
+                && wildcard::matches("*", "")
+        );
     }
 }

@@ -8,6 +8,8 @@ pub(super) mod query;
 pub(super) mod sort;
 
 use futures_util::stream;
+use query::{ListQuery, SortMode};
+use sort::{Key, Next, Order, number};
 use tokio::sync::mpsc;
 
 use super::params::Mode;
@@ -19,8 +21,6 @@ use super::routes::{Collection, Kind};
 use crate::api::reply::Reply;
 use crate::auth::Caller;
 use crate::replica::View;
-use query::{ListQuery, SortMode};
-use sort::{Key, Next, Order, number};
 
 /// How many rows are read before other tasks may run.
 const ROWS_PER_YIELD: usize = 500;
@@ -68,7 +68,7 @@ pub(super) async fn reply(request: ListRequest) -> Reply {
     });
     let pieces =
         stream::unfold(waiting, |mut waiting| async move { waiting.recv().await.map(|piece| (piece, waiting)) });
-    render::with_headers(Reply::pieces(render::media_type(mode), Box::pin(pieces)))
+    render::with_headers(Reply::stream(render::media_type(mode), Box::pin(pieces)))
 }
 
 fn is_short(request: &ListRequest) -> bool {
@@ -84,7 +84,7 @@ type Rows<'a> = Box<dyn Iterator<Item = Row<'a>> + Send + 'a>;
 
 /// The rows that match, in the order of the state.
 fn rows<'a>(context: &'a RenderContext<'a>, query: &'a ListQuery) -> Rows<'a> {
-    Box::new(context.walk().filter(move |row| fits(context, query, row)))
+    Box::new(context.walk().filter(move |row| matches(context, query, row)))
 }
 
 /// Lets other tasks run after every [`ROWS_PER_YIELD`] rows.
@@ -178,8 +178,8 @@ pub(super) fn feed(context: &RenderContext<'_>, base: String, total: usize) -> F
     }
 }
 
-fn fits(context: &RenderContext<'_>, query: &ListQuery, row: &Row<'_>) -> bool {
-    query.search.is_all() || query.search.fits(&context.name(row), &context.content(row))
+fn matches(context: &RenderContext<'_>, query: &ListQuery, row: &Row<'_>) -> bool {
+    query.search.is_all() || query.search.matches(&context.name(row), &context.content(row))
 }
 
 /// The text that a row is sorted by.

@@ -1,9 +1,10 @@
 //! The query of a list: filter, then sort, then page.
 
-use super::filter::{Search, like};
+use super::filter::Search;
 use crate::api::error::ApiError;
 use crate::api::splunk::params::{Args, shown, wrong};
 use crate::api::splunk::render::value::Content;
+use crate::api::wildcard;
 
 /// Default page size.
 const PAGE: usize = 30;
@@ -86,7 +87,7 @@ impl ListQuery {
     /// Removes the keys that the client did not ask for.
     pub(in crate::api::splunk) fn keep_fields(&self, content: &mut Content) {
         if !self.fields.is_empty() {
-            content.retain(|key, _| self.fields.iter().any(|field| like(field, key)));
+            content.retain(|key, _| self.fields.iter().any(|field| wildcard::matches(field, key)));
         }
     }
 }

@@ -8,6 +8,8 @@ pub(super) mod value;
 pub(super) mod xml;
 
 use hyper::StatusCode;
+use stream::{ChunkWriter, Gone};
+use value::{Entry, Feed, Value};
 
 use super::params::Mode;
 use crate::api::reply::Reply;
@@ -16,8 +18,6 @@ use crate::domain::pool::PoolUid;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 use crate::projection::pools;
-use stream::{ChunkWriter, Gone};
-use value::{Entry, Feed, Value};
 
 /// The media type of a format.
 pub(super) const fn media_type(mode: Mode) -> &'static str {

@@ -18,12 +18,12 @@ pub(in crate::api::splunk) struct Gone;
 pub(in crate::api::splunk) struct ChunkWriter {
     /// What was written and not sent yet.
     pub(in crate::api::splunk) text: String,
-    reader: Option<mpsc::Sender<Result<Bytes, String>>>,
+    reader: Option<mpsc::Sender<std::io::Result<Bytes>>>,
 }
 
 impl ChunkWriter {
     /// Sends pieces to a reader.
-    pub(in crate::api::splunk) fn to(reader: mpsc::Sender<Result<Bytes, String>>) -> ChunkWriter {
+    pub(in crate::api::splunk) fn to(reader: mpsc::Sender<std::io::Result<Bytes>>) -> ChunkWriter {
         ChunkWriter { text: String::new(), reader: Some(reader) }
     }
 

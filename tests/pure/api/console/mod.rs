@@ -1,5 +1,5 @@
 //! The console without a browser: every page and action, rights, forged forms and odd names. What needs a browser or
-//! several nodes is in scripts/tools/console_check.py.
+//! several nodes is in scripts/tools/console/console_check.py.
 
 mod forms;
 mod pages;
@@ -143,7 +143,7 @@ impl Desk {
         let reply = self.console.serve(Request { head, body: Bytes::from(body.to_owned()).into() }).await;
         let bytes = match reply.body {
             Content::Whole(bytes) => bytes.to_vec(),
-            Content::Pieces(pieces) => {
+            Content::Stream(pieces) => {
                 pieces.map(|piece| piece.expect("comes whole")).collect::<Vec<_>>().await.concat()
             }
         };

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use quartermaster::console::Console;
 use serde_json::{Value, json};
 
-use super::{Answer, Desk, OURS, PASSWORD, between, encode, head, unescape};
+use super::{Answer, Desk, OURS, PASSWORD, between, encode, unescape};
 
 /// Every page that links lead to from this one, but for those of another moment.
 async fn crawl(desk: &Desk, first: &str) -> BTreeMap<String, Answer> {
@@ -19,17 +18,6 @@ async fn crawl(desk: &Desk, first: &str) -> BTreeMap<String, Answer> {
         }
     }
     pages
-}
-
-#[test]
-fn only_browsers_are_led_from_the_root_to_the_console() {
-    let is_led = |method, accept| Console::owns(&head(method, "/", &[("accept", accept)]));
-    assert!(is_led("GET", "text/html") && is_led("GET", "text/html,application/xhtml+xml,*/*;q=0.8"));
-    let java = "text/html, image/gif, image/jpeg, *; q=.2, */*; q=.2";
-    for accept in ["*/*", "application/json", "application/json, text/html", "text/html;q=0", java] {
-        assert!(!is_led("GET", accept), "{accept}");
-    }
-    assert!(!is_led("HEAD", "text/html"));
 }
 
 #[tokio::test]

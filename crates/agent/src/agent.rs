@@ -1,0 +1,244 @@
+//! Runs an agent: measures and reports in two loops, or once.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use quartermaster_client::{Acknowledged, Client, ClientError, Pace};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
+
+use crate::clock::now_ms;
+use crate::config::AgentConfig;
+use crate::error::AgentError;
+use crate::meter::sending::{Batch, SettleResult, fresh_name};
+use crate::meter::{MeasureResult, Meter};
+use crate::send::{Connection, login};
+use crate::spool::Spool;
+use crate::spool::disk::Disk;
+
+/// How long a stopping agent tries to deliver its last reports. What is not counted by then stays in the spool.
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+/// How often the agent looks for a new credential while the cluster refuses the one it has.
+const CREDENTIAL_CHECK: Duration = Duration::from_secs(5);
+/// How often reports are sent again at once with `once`: without their time if they are too old, and in a new epoch if
+/// their sequences were taken.
+const ONCE_RETRIES: u32 = 2;
+
+/// An agent with its state directory open.
+#[derive(Debug)]
+pub struct Agent<C> {
+    meter: Arc<Mutex<Meter>>,
+    scan_interval: Duration,
+    connection: tokio::sync::Mutex<Connection<C>>,
+}
+
+impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
+    /// Opens the state directory, or creates it. `connect` makes a client; it is called again when the credential is
+    /// rejected and its file has changed.
+    ///
+    /// # Errors
+    /// If the directory cannot be used, is in use by another agent, or belongs to another slave.
+    pub fn open(config: AgentConfig, connect: C) -> Result<Agent<C>, AgentError> {
+        let directory = config.state_dir.display();
+        std::fs::create_dir_all(&config.state_dir)
+            .map_err(|error| AgentError::new(format!("cannot create {directory}: {error}")))?;
+        let spool = Spool::open(Disk::new(&config.state_dir), config.slave.as_deref(), fresh_name)?;
+        let state = spool.state();
+        tracing::info!(
+            slave = state.slave,
+            epoch = state.epoch,
+            files = state.files.len(),
+            pending_reports = state.sealed.len(),
+            state_dir = %directory,
+            "the agent has started"
+        );
+        let disk = spool.disk().clone();
+        let meter = Meter::new(spool, config.watches, config.pool, config.spool_bytes);
+        Ok(Agent {
+            meter: Arc::new(Mutex::new(meter)),
+            scan_interval: config.scan_interval,
+            connection: tokio::sync::Mutex::new(Connection::new(connect, disk, config.credential_files)),
+        })
+    }
+
+    /// Measures and reports until `stop` completes, then does both once more.
+    ///
+    /// # Errors
+    /// If the spool's state on disk is unknown after a failed sync. The next start reads it from disk.
+    pub async fn run(&self, stop: impl Future<Output = ()>) -> Result<(), AgentError> {
+        let work = async {
+            self.measure().await?;
+            tokio::select! {
+                ended = self.measure_loop() => ended,
+                ended = self.report_loop() => ended,
+            }
+        };
+        tokio::select! {
+            ended = work => return ended,
+            () = stop => {}
+        }
+        match timeout(STOP_TIMEOUT, self.once()).await {
+            Ok(Ok(())) => tracing::info!("the agent has stopped; every report is counted"),
+            Ok(Err(error)) => tracing::warn!(%error, "the agent has stopped; uncounted reports stay in the spool"),
+            Err(_) => tracing::warn!("the agent has stopped; uncounted reports stay in the spool"),
+        }
+        Ok(())
+    }
+
+    /// Measures once, and returns when the cluster has counted everything.
+    ///
+    /// # Errors
+    /// If the cluster did not count every report, or the spool failed.
+    pub async fn once(&self) -> Result<(), AgentError> {
+        // with a full spool there is more to measure when all of it is counted
+        while self.measure().await? == MeasureResult::Full {
+            self.send_all().await?;
+        }
+        self.send_all().await?;
+        if self.with_meter(|meter| Ok(!meter.has_answer && meter.has_reason_to_ask())).await? {
+            let batch = self.with_meter(Meter::begin_sending).await?;
+            match self.send(batch).await? {
+                Ok(_) => self.send_all().await?,
+                Err(error) if self.with_meter(|meter| Ok(meter.kept.to_resend().is_some())).await? => {
+                    return Err(AgentError::Client(error));
+                }
+                Err(error) => tracing::debug!(%error, "cannot ask whether the cluster was restored"),
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends what is measured, and returns when the cluster has counted it.
+    async fn send_all(&self) -> Result<(), AgentError> {
+        self.with_meter(|meter| meter.seal(now_ms(), true)).await?;
+        let mut retries = 0;
+        loop {
+            let mut batch = self.with_meter(Meter::begin_sending).await?;
+            if batch.reports.is_empty() {
+                batch = self.with_meter(|meter| Ok(meter.begin_resending())).await?;
+            }
+            if batch.reports.is_empty() {
+                let done = self.with_meter(|meter| Ok(meter.state().is_settled())).await?;
+                return if done { Ok(()) } else { Err(AgentError::new("the spool cannot be written")) };
+            }
+            let (_, settled) = self.send(batch).await?.map_err(AgentError::Client)?;
+            retries = if settled == SettleResult::All { 0 } else { retries + 1 };
+            if retries > ONCE_RETRIES {
+                return Err(AgentError::new("the cluster did not count every report"));
+            }
+        }
+    }
+
+    async fn measure_loop(&self) -> Result<(), AgentError> {
+        let mut rounds = interval(self.scan_interval);
+        rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            rounds.tick().await;
+            self.measure().await?;
+        }
+    }
+
+    async fn measure(&self) -> Result<MeasureResult, AgentError> {
+        loop {
+            let measured = self.with_meter(|meter| meter.measure(now_ms())).await?;
+            if measured != MeasureResult::More {
+                return Ok(measured);
+            }
+        }
+    }
+
+    async fn report_loop(&self) -> Result<(), AgentError> {
+        let mut pace = Pace::default();
+        let mut last_error = String::new();
+        self.connection.lock().await.client().map_err(AgentError::Client)?;
+        loop {
+            let refused = self.connection.lock().await.wait();
+            if let Some(wait) = refused {
+                sleep(wait.min(CREDENTIAL_CHECK)).await;
+                continue;
+            }
+            self.with_meter(|meter| meter.seal(now_ms(), false)).await?;
+            let batch = self.with_meter(Meter::begin_sending).await?;
+            if batch.reports.is_empty() && !self.with_meter(|meter| Ok(meter.has_reason_to_ask())).await? {
+                sleep(pace.failed(None)).await;
+                continue;
+            }
+            let wait = match self.send(batch).await? {
+                Ok((response, settled)) => {
+                    log_recovery(&mut last_error);
+                    let left = self.with_meter(|meter| Ok(!meter.state().is_settled())).await?;
+                    let asked = pace.after(&Ok(response));
+                    let wait = match settled {
+                        SettleResult::All if left => Duration::ZERO,
+                        SettleResult::All => asked,
+                        SettleResult::Retry => pace.failed(None),
+                    };
+                    self.resend_for(wait).await?
+                }
+                Err(error) => {
+                    log_failure(&mut last_error, &error);
+                    // a refused login has its own time to wait
+                    if login::is_refused(&error) { Duration::ZERO } else { pace.failed(error.retry_after()) }
+                }
+            };
+            sleep(wait).await;
+        }
+    }
+
+    /// Sends reports again that a restored cluster may have lost, at most until new ones are due after `wait`. Returns
+    /// how much of that time is left.
+    async fn resend_for(&self, wait: Duration) -> Result<Duration, AgentError> {
+        let until = Instant::now() + wait;
+        loop {
+            let batch = self.with_meter(|meter| Ok(meter.begin_resending())).await?;
+            let is_last = batch.reports.is_empty() || !matches!(self.send(batch).await?, Ok((_, SettleResult::All)));
+            let left = until.saturating_duration_since(Instant::now());
+            if is_last || left.is_zero() {
+                return Ok(left);
+            }
+        }
+    }
+
+    /// Sends reports, and processes the response.
+    async fn send(&self, batch: Batch) -> Result<Result<(Acknowledged, SettleResult), ClientError>, AgentError> {
+        let sent = self.connection.lock().await.report(&batch.reports, &batch.left).await;
+        match sent {
+            Ok(delivery) => {
+                let settle = move |meter: &mut Meter| Ok((meter.settle(&batch, &delivery, now_ms())?, delivery));
+                let (settled, delivery) = self.with_meter(settle).await?;
+                Ok(Ok((delivery.response, settled)))
+            }
+            Err(error) => {
+                let failed = error.clone();
+                self.with_meter(move |meter| meter.sending_failed(&batch, &failed)).await?;
+                Ok(Err(error))
+            }
+        }
+    }
+
+    /// Runs `work` with the meter on a thread that may block on disk I/O.
+    async fn with_meter<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut Meter) -> Result<T, AgentError> + Send + 'static,
+    ) -> Result<T, AgentError> {
+        let meter = Arc::clone(&self.meter);
+        // the state changes last, so a panic leaves it consistent
+        let work = move || work(&mut meter.lock().unwrap_or_else(PoisonError::into_inner));
+        tokio::task::spawn_blocking(work).await.map_err(AgentError::new)?
+    }
+}
+
+fn log_failure(last_error: &mut String, error: &ClientError) {
+    let text = error.to_string();
+    if *last_error != text {
+        let tried: Vec<String> = error.tried().iter().map(|tried| format!("{}: {}", tried.node, tried.why)).collect();
+        tracing::warn!(error = text, ?tried, "cannot report; the reports stay in the spool");
+        *last_error = text;
+    }
+}
+
+fn log_recovery(last_error: &mut String) {
+    if !last_error.is_empty() {
+        last_error.clear();
+        tracing::info!("the cluster accepts reports again");
+    }
+}

@@ -1,0 +1,8 @@
+//! The time at which bytes are measured.
+
+/// The wall clock: a report says when its bytes were measured, and the cluster assigns them to a license day.
+#[expect(clippy::disallowed_methods, reason = "a report has its time of measurement; the cluster decides on its day")]
+pub(crate) fn now_ms() -> u64 {
+    let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+}

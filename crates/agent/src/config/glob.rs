@@ -1,0 +1,325 @@
+//! Patterns for names, as a shell reads them: `*`, `?`, `[a-z]`, `[!0-9]`, `[[:digit:]]`, `{a,b}` and `{1..3}`.
+//!
+//! A pattern with brackets or braces also matches the name that is written exactly like it: such files exist.
+//!
+//! globset is not used: its `?` and `[…]` match a byte, so they would miss names such as `ä.log`.
+
+use std::ops::RangeInclusive;
+
+/// Maximum number of patterns that the braces of one pattern stand for.
+const ALTERNATIVES: usize = 256;
+
+/// Why a text is no pattern.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum PatternError {
+    #[error("`{0}` stands for more than {ALTERNATIVES} patterns")]
+    TooMany(String),
+    #[error("`{0}` does not begin with `/`")]
+    Relative(String),
+    #[error("`{0}` contains `..`")]
+    Parent(String),
+}
+
+/// A pattern for one name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Glob {
+    /// Every bracket and brace stands for itself here.
+    written: Vec<Token>,
+    /// What a shell would make of them; empty if there are none.
+    expanded: Vec<Vec<Token>>,
+}
+
+/// What matches one byte of a name, or several.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Token {
+    Byte(u8),
+    /// `?`
+    Any,
+    /// `*`
+    Star,
+    /// `[…]`
+    Class {
+        negated: bool,
+        ranges: Vec<RangeInclusive<u8>>,
+    },
+}
+
+impl Glob {
+    /// Parses a pattern; fails if its braces stand for too many others.
+    pub(crate) fn parse(text: &str) -> Result<Glob, PatternError> {
+        let expanded = if has_brackets(text) { expand(text)? } else { Vec::new() };
+        Ok(Glob { written: Glob::as_written(text).written, expanded: expanded.iter().map(|one| tokens(one)).collect() })
+    }
+
+    /// A pattern in which only `*` and `?` are special.
+    pub(crate) fn as_written(text: &str) -> Glob {
+        let token = |byte: u8| match byte {
+            b'*' => Token::Star,
+            b'?' => Token::Any,
+            _ => Token::Byte(byte),
+        };
+        Glob { written: text.bytes().map(token).collect(), expanded: Vec::new() }
+    }
+
+    /// A pattern without alternatives, as [`expand`] yields them.
+    pub(crate) fn as_expanded(text: &str) -> Glob {
+        Glob { written: tokens(text), expanded: Vec::new() }
+    }
+
+    pub(crate) fn matches(&self, name: &[u8]) -> bool {
+        matches(&self.written, name) || self.expanded.iter().any(|tokens| matches(tokens, name))
+    }
+
+    /// The only name that matches, if there is no `*`, `?` or `[…]`.
+    pub(crate) fn only_name(&self) -> Option<Vec<u8>> {
+        let byte = |token: &Token| if let Token::Byte(byte) = token { Some(*byte) } else { None };
+        self.written.iter().map(byte).collect::<Option<_>>().filter(|_| self.expanded.is_empty())
+    }
+}
+
+/// Whether a shell may read a pattern otherwise than as `*` and `?` alone.
+pub(crate) fn has_brackets(text: &str) -> bool {
+    text.contains(['[', '{'])
+}
+
+/// The patterns that the braces of one pattern stand for.
+pub(crate) fn expand(text: &str) -> Result<Vec<String>, PatternError> {
+    let (mut done, mut open) = (Vec::new(), vec![text.to_owned()]);
+    while let Some(next) = open.pop() {
+        match braces(&next) {
+            Some((from, to, options)) => {
+                let whole = |option: &String| format!("{}{option}{}", &next[..from], &next[to..]);
+                open.extend(options.iter().rev().map(whole));
+            }
+            None => done.push(next),
+        }
+        if open.len() + done.len() > ALTERNATIVES {
+            return Err(PatternError::TooMany(text.to_owned()));
+        }
+    }
+    Ok(done)
+}
+
+/// Where the first braces that have alternatives begin and end, and these alternatives.
+fn braces(text: &str) -> Option<(usize, usize, Vec<String>)> {
+    let bytes = text.as_bytes();
+    let mut from = 0;
+    while from < bytes.len() {
+        match bytes[from] {
+            b'\\' => from += 1,
+            b'{' => {
+                if let Some((to, options)) = alternatives(text, from) {
+                    return Some((from, to, options));
+                }
+            }
+            _ => {}
+        }
+        from += 1;
+    }
+    None
+}
+
+/// The alternatives in the braces that begin at `from`, and where these end.
+fn alternatives(text: &str, from: usize) -> Option<(usize, Vec<String>)> {
+    let bytes = text.as_bytes();
+    let (mut depth, mut begin, mut options) = (0_usize, from + 1, Vec::new());
+    let mut at = from;
+    while at < bytes.len() {
+        match bytes[at] {
+            b'\\' => at += 1,
+            b'{' => depth += 1,
+            b',' if depth == 1 => {
+                options.push(text[begin..at].to_owned());
+                begin = at + 1;
+            }
+            b'}' if depth == 1 => {
+                if options.is_empty() {
+                    return sequence(&text[begin..at]).map(|numbers| (at + 1, numbers));
+                }
+                options.push(text[begin..at].to_owned());
+                return Some((at + 1, options));
+            }
+            b'}' => depth -= 1,
+            _ => {}
+        }
+        at += 1;
+    }
+    None
+}
+
+/// The numbers of `1..3`, or of `01..03` with their zeros.
+fn sequence(text: &str) -> Option<Vec<String>> {
+    let (first, last) = text.split_once("..")?;
+    let is_number = |text: &str| !text.is_empty() && text.len() < 10 && text.bytes().all(|byte| byte.is_ascii_digit());
+    if !is_number(first) || !is_number(last) {
+        return None;
+    }
+    let padded = [first, last].iter().any(|text| text.len() > 1 && text.starts_with('0'));
+    let width = if padded { first.len().max(last.len()) } else { 0 };
+    let (first, last): (u32, u32) = (first.parse().ok()?, last.parse().ok()?);
+    let name = |number: u32| format!("{number:0width$}");
+    // one more than allowed, so that too many are noticed
+    let most = ALTERNATIVES + 1;
+    Some(if first <= last {
+        (first..=last).take(most).map(name).collect()
+    } else {
+        (last..=first).rev().take(most).map(name).collect()
+    })
+}
+
+fn tokens(text: &str) -> Vec<Token> {
+    let bytes = text.as_bytes();
+    let (mut at, mut tokens) = (0, Vec::new());
+    while at < bytes.len() {
+        let token = match bytes[at] {
+            b'*' => Token::Star,
+            b'?' => Token::Any,
+            b'\\' if at + 1 < bytes.len() => {
+                at += 1;
+                Token::Byte(bytes[at])
+            }
+            b'[' => match class(&bytes[at..]) {
+                Some((length, class)) => {
+                    at += length - 1;
+                    class
+                }
+                None => Token::Byte(b'['),
+            },
+            byte => Token::Byte(byte),
+        };
+        tokens.push(token);
+        at += 1;
+    }
+    tokens
+}
+
+/// The class at the beginning of `text`, and its length; `None` if it does not end.
+fn class(text: &[u8]) -> Option<(usize, Token)> {
+    let negated = matches!(text.get(1), Some(b'!' | b'^'));
+    let first = if negated { 2 } else { 1 };
+    let (mut at, mut ranges) = (first, Vec::new());
+    loop {
+        let byte = *text.get(at)?;
+        if byte == b']' && at > first {
+            return Some((at + 1, Token::Class { negated, ranges }));
+        }
+        if let Some((length, named)) = named_class(&text[at..]) {
+            ranges.extend(named);
+            at += length;
+        } else if text.get(at + 1) == Some(&b'-') && text.get(at + 2).is_some_and(|end| *end != b']') {
+            ranges.push(byte..=text[at + 2]);
+            at += 3;
+        } else {
+            ranges.push(byte..=byte);
+            at += 1;
+        }
+    }
+}
+
+/// A class such as `[:digit:]`, and its length.
+fn named_class(text: &[u8]) -> Option<(usize, Vec<RangeInclusive<u8>>)> {
+    let (digit, lower, upper) = (b'0'..=b'9', b'a'..=b'z', b'A'..=b'Z');
+    let classes = [
+        ("[:digit:]", vec![digit.clone()]),
+        ("[:lower:]", vec![lower.clone()]),
+        ("[:upper:]", vec![upper.clone()]),
+        ("[:alpha:]", vec![lower.clone(), upper.clone()]),
+        ("[:alnum:]", vec![lower, upper, digit.clone()]),
+        ("[:xdigit:]", vec![digit, b'a'..=b'f', b'A'..=b'F']),
+    ];
+    classes.into_iter().find(|(name, _)| text.starts_with(name.as_bytes())).map(|(name, ranges)| (name.len(), ranges))
+}
+
+/// Whether a name matches. The running time is at most proportional to the product of both lengths, for any pattern.
+fn matches(pattern: &[Token], name: &[u8]) -> bool {
+    let (mut p, mut n, mut star) = (0, 0, None);
+    while n < name.len() {
+        let mut width = 1;
+        let one = match pattern.get(p) {
+            Some(Token::Star) => {
+                star = Some((p, n));
+                p += 1;
+                continue;
+            }
+            Some(Token::Any) => {
+                width = letter(&name[n..]).len();
+                true
+            }
+            Some(Token::Byte(byte)) => *byte == name[n],
+            Some(Token::Class { negated, ranges }) => {
+                let letter = letter(&name[n..]);
+                width = letter.len();
+                letter.iter().all(|byte| ranges.iter().any(|range| range.contains(byte))) != *negated
+            }
+            None => false,
+        };
+        match star {
+            _ if one => (p, n) = (p + 1, n + width),
+            Some((at, from)) => {
+                star = Some((at, from + 1));
+                (p, n) = (at + 1, from + 1);
+            }
+            None => return false,
+        }
+    }
+    pattern[p..].iter().all(|token| *token == Token::Star)
+}
+
+/// The bytes of the first character, in UTF-8.
+fn letter(name: &[u8]) -> &[u8] {
+    let more = name[1..].iter().take_while(|byte| (0x80..0xc0).contains(*byte)).count();
+    &name[..=if name[0] < 0xc0 { 0 } else { more }]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_match_as_in_a_shell() {
+        for (pattern, name, matches) in [
+            ("*.log", "a.log", true),
+            ("*.log", ".log", true),
+            ("*.log", "a.log.1", false),
+            ("a?c", "abc", true),
+            ("a?c", "ac", false),
+            ("?.log", "\u{e4}.log", true),
+            ("[!a-z].log", "\u{e4}.log", true),
+            ("[\u{e4}\u{f6}].log", "\u{f6}.log", true),
+            ("??.log", "\u{e4}.log", false),
+            ("*a*b*", "xxaxxbxx", true),
+            ("*a*b*", "xxbxxaxx", false),
+            ("", "", true),
+            ("**", "anything", true),
+            ("app[12].log", "app2.log", true),
+            ("app[12].log", "app3.log", false),
+            ("app[0-9]*.log", "app17.log", true),
+            ("app[!0-9].log", "app1.log", false),
+            ("app[^0-9].log", "appx.log", true),
+            ("[[:digit:][:upper:]]x", "Qx", true),
+            ("[[:digit:]]x", "ax", false),
+            ("[]a]", "]", true),
+            ("[a-]", "-", true),
+            ("{access,error}.log", "error.log", true),
+            ("{access,error}.log", "other.log", false),
+            ("a{,.old}{.log,.txt}", "a.old.txt", true),
+            ("a{b,c{d,e}}", "ace", true),
+            ("a{1..12}", "a11", true),
+            ("a{01..12}", "a1", false),
+            ("a{01..12}", "a09", true),
+            ("*.{log,json}", "x.json", true),
+            ("a\\[1]{,x}", "a[1]x", true),
+            // exactly as it is written
+            ("app[12].log", "app[12].log", true),
+            ("{a,b}", "{a,b}", true),
+            ("{a}", "{a}", true),
+            ("[", "[", true),
+            ("a[b", "a[b", true),
+        ] {
+            assert_eq!(Glob::parse(pattern).map(|glob| glob.matches(name.as_bytes())), Ok(matches), "{pattern} {name}");
+        }
+        let hostile = Glob::parse(&("*a".repeat(40) + "b")).expect("a pattern");
+        assert!(!hostile.matches("a".repeat(2_000).as_bytes()));
+        assert!(Glob::parse("{1..1000}").is_err() && Glob::parse(&"{a,b}".repeat(40)).is_err());
+    }
+}

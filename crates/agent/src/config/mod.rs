@@ -1,0 +1,411 @@
+//! The agent's configuration: a TOML file, overridden by flags.
+
+pub(crate) mod glob;
+pub(crate) mod pattern;
+
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::fs;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use quartermaster_types::LogFormat;
+use serde::Deserialize;
+
+use crate::config::glob::Glob;
+use crate::config::pattern::Pattern;
+use crate::error::AgentError;
+use crate::spool::state::Label;
+
+/// Maximum size of a configuration file, in bytes.
+const FILE_BYTES: u64 = 1 << 20;
+/// Maximum number of watches; each file is compared with all of them.
+const WATCHES: usize = 256;
+/// Default interval between scans, in milliseconds.
+const SCAN_INTERVAL_MS: u64 = 5_000;
+/// Default limit for unacknowledged reports, in bytes: enough for an outage of days with thousands of busy files.
+const SPOOL_BYTES: u64 = 64 << 20;
+/// Allowed range of that limit, in bytes: the spool is also held in memory, and one report must fit.
+const SPOOL_RANGE: std::ops::RangeInclusive<u64> = 1 << 20..=512 << 20;
+/// Default exclusions: compressed logs, which were counted before they were compressed, and what editors keep beside a
+/// file while it is open.
+const EXCLUDE: [&str; 13] = [
+    "*.gz",
+    "*.bz2",
+    "*.xz",
+    "*.zst",
+    "*.zip",
+    "*.lz4",
+    "*.lzma",
+    "*.Z",
+    "*.7z",
+    "*.tgz",
+    "*.tar",
+    ".*.sw[a-p]",
+    "#*#",
+];
+/// Maximum length of a sourcetype, source, host or index in the cluster, in bytes.
+pub(crate) const LABEL_BYTES: usize = 4_096;
+/// Maximum length of a slave's or pool's name in the cluster, in characters.
+const NAME_CHARS: usize = 100;
+/// Default log filter.
+const LOG: &str = "info";
+
+/// The agent's settings from one source, a file or flags; absent ones are `None`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize, clap::Args)]
+#[serde(default, deny_unknown_fields)]
+#[command(next_help_heading = "Agent settings")]
+pub struct AgentSettings {
+    /// The slave's GUID [default: generated once, and kept in the state directory]
+    #[arg(long, value_name = "GUID")]
+    pub slave: Option<String>,
+    /// Directory for the agent's state, with measured bytes that are not yet reported
+    #[arg(long, env = "QUARTERMASTER_AGENT_STATE_DIR", value_name = "DIR")]
+    pub state_dir: Option<PathBuf>,
+    /// The host in reports [default: this machine's name]
+    #[arg(long, value_name = "NAME")]
+    pub host: Option<String>,
+    /// The index in reports
+    #[arg(long, value_name = "NAME")]
+    pub index: Option<String>,
+    /// The pool that the slave asks to be counted in
+    #[arg(long, value_name = "NAME")]
+    pub pool: Option<String>,
+    /// Interval between scans of the files, in milliseconds [default: 5000]
+    #[arg(long, value_name = "MS")]
+    pub scan_interval_ms: Option<u64>,
+    /// Limit for unacknowledged reports, in bytes; measuring pauses when it is reached [default: 67108864]
+    #[arg(long, value_name = "BYTES")]
+    pub spool_bytes: Option<u64>,
+    /// Whether content counts that files have when their watch begins [default: count]
+    #[arg(long, value_name = "COUNT|SKIP", value_enum, hide_possible_values = true)]
+    pub existing: Option<Existing>,
+    /// Log filter, such as info or quartermaster=debug [default: info]
+    #[arg(long, env = "QUARTERMASTER_LOG", value_name = "FILTER")]
+    pub log: Option<String>,
+    /// Format of log lines [default: auto]
+    #[arg(long, env = "QUARTERMASTER_LOG_FORMAT", value_name = "FORMAT")]
+    pub log_format: Option<LogFormat>,
+    /// The nodes' addresses.
+    #[arg(skip)]
+    pub addr: Vec<String>,
+    /// CA certificates that are trusted for the nodes.
+    #[arg(skip)]
+    pub ca: Option<PathBuf>,
+    /// The user who reports.
+    #[arg(skip)]
+    pub user: Option<String>,
+    /// File with the user's password.
+    #[arg(skip)]
+    pub password_file: Option<PathBuf>,
+    /// File with a token.
+    #[arg(skip)]
+    pub token_file: Option<PathBuf>,
+    /// What is measured.
+    #[arg(skip)]
+    pub watch: Vec<WatchSettings>,
+}
+
+/// One `[[watch]]` table of the file.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct WatchSettings {
+    /// A file, a directory with all below it, or a pattern with `*`, `?` and `**`.
+    pub path: String,
+    /// The sourcetype to report.
+    pub sourcetype: Option<String>,
+    /// Sourcetypes by file name pattern; the longest pattern that matches overrides `sourcetype`.
+    pub sourcetypes: BTreeMap<String, String>,
+    /// The host, if not the agent's.
+    pub host: Option<String>,
+    /// The index, if not the agent's.
+    pub index: Option<String>,
+    /// Patterns of files that are not measured: file names, or whole paths if the pattern contains a `/`.
+    pub exclude: Option<Vec<String>>,
+    /// Whether content counts that is in the files when the watch starts, if it is not as for the agent.
+    pub existing: Option<Existing>,
+    /// What the files' content says about usage; by default their own bytes count.
+    pub format: Option<WatchFormat>,
+}
+
+/// The format of watched files whose content says what was used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+pub enum WatchFormat {
+    /// `license_usage.log` of a Splunk license master: each indexer counts as a slave.
+    #[serde(rename = "splunk_license_usage")]
+    LicenseUsage,
+}
+
+/// How to treat bytes that were in a file before its watch started.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, clap::ValueEnum)]
+#[serde(rename_all = "lowercase")]
+pub enum Existing {
+    /// They count.
+    #[default]
+    Count,
+    /// They do not.
+    Skip,
+}
+
+/// A validated watch.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Watch {
+    /// The configured path, which identifies the watch in the agent's state.
+    pub(crate) name: String,
+    pub(crate) pattern: Pattern,
+    label: Label,
+    /// Sourcetypes by name; the first pattern that matches counts.
+    sourcetypes: Vec<(Glob, String)>,
+    /// Patterns of excluded files; the flag says whether the whole path is compared.
+    exclude: Vec<(Glob, bool)>,
+    pub(crate) existing: Existing,
+    format: Option<WatchFormat>,
+}
+
+/// An agent's complete configuration, with defaults filled in.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AgentConfig {
+    /// The slave's GUID; `None` to generate one.
+    pub slave: Option<String>,
+    /// Directory for the agent's state.
+    pub state_dir: PathBuf,
+    /// The requested pool.
+    pub pool: Option<String>,
+    /// Interval between scans.
+    pub scan_interval: Duration,
+    /// Limit for unacknowledged reports, in bytes.
+    pub spool_bytes: u64,
+    /// What is measured.
+    pub watches: Vec<Watch>,
+    /// Log filter.
+    pub log: String,
+    /// Format of log lines.
+    pub log_format: LogFormat,
+    /// The files that the credential is read from.
+    pub credential_files: Vec<PathBuf>,
+}
+
+impl AgentSettings {
+    /// Reads a TOML file.
+    ///
+    /// # Errors
+    /// If the file cannot be read, or has an unknown setting.
+    pub fn read(path: &Path) -> Result<AgentSettings, AgentError> {
+        let failed = |why: String| AgentError::config(format!("{}: {why}", path.display()));
+        let bytes = fs::metadata(path).map_err(|error| failed(error.to_string()))?.len();
+        if bytes > FILE_BYTES {
+            return Err(failed(format!("{bytes} bytes, at most {FILE_BYTES}")));
+        }
+        let text = quartermaster_types::text::read(path).map_err(|error| failed(error.to_string()))?;
+        toml::from_str(&text).map_err(|error| failed(error.to_string()))
+    }
+
+    /// Merges two sources: these settings take precedence over those in `under`; the watches of both are kept.
+    #[must_use]
+    pub fn over(self, under: AgentSettings) -> AgentSettings {
+        AgentSettings {
+            slave: self.slave.or(under.slave),
+            state_dir: self.state_dir.or(under.state_dir),
+            host: self.host.or(under.host),
+            index: self.index.or(under.index),
+            pool: self.pool.or(under.pool),
+            scan_interval_ms: self.scan_interval_ms.or(under.scan_interval_ms),
+            spool_bytes: self.spool_bytes.or(under.spool_bytes),
+            existing: self.existing.or(under.existing),
+            log: self.log.or(under.log),
+            log_format: self.log_format.or(under.log_format),
+            addr: if self.addr.is_empty() { under.addr } else { self.addr },
+            ca: self.ca.or(under.ca),
+            user: self.user.or(under.user),
+            password_file: self.password_file.or(under.password_file),
+            token_file: self.token_file.or(under.token_file),
+            watch: self.watch.into_iter().chain(under.watch).collect(),
+        }
+    }
+
+    /// Fills in defaults and validates the settings.
+    ///
+    /// # Errors
+    /// If a required setting is missing, or the cluster would not accept a value.
+    pub fn decide(self) -> Result<AgentConfig, AgentError> {
+        let refused = |why: String| Err(AgentError::config(why));
+        let Some(state_dir) = self.state_dir else {
+            return refused("state_dir is missing: set it in the file, or use --state-dir".to_owned());
+        };
+        for (what, name) in [("slave", &self.slave), ("pool", &self.pool)] {
+            if let Some(name) = name.as_ref().filter(|name| !is_name(name)) {
+                return refused(format!("`{name}` names no {what}: use 1 to {NAME_CHARS} characters without `/`"));
+            }
+        }
+        let spool_bytes = self.spool_bytes.unwrap_or(SPOOL_BYTES);
+        let scan_interval_ms = self.scan_interval_ms.unwrap_or(SCAN_INTERVAL_MS);
+        if !SPOOL_RANGE.contains(&spool_bytes) || scan_interval_ms == 0 {
+            let (least, most) = SPOOL_RANGE.into_inner();
+            return refused(format!("spool_bytes must be {least} to {most}, scan_interval_ms at least 1"));
+        }
+        if !(1..=WATCHES).contains(&self.watch.len()) {
+            return refused(format!(
+                "{} watches; give 1 to {WATCHES}, as [[watch]] in the file or as --watch PATH",
+                self.watch.len()
+            ));
+        }
+        let host = self.host.unwrap_or_else(hostname);
+        let label = Label { host, index: self.index.unwrap_or_default(), ..Label::default() };
+        let existing = self.existing.unwrap_or_default();
+        let watches = self.watch.into_iter().map(|watch| Watch::decide(watch, &label, existing));
+        let watches = watches.collect::<Result<_, _>>()?;
+        Ok(AgentConfig {
+            slave: self.slave,
+            state_dir,
+            pool: self.pool,
+            scan_interval: Duration::from_millis(scan_interval_ms),
+            spool_bytes,
+            watches,
+            log: self.log.unwrap_or_else(|| LOG.to_owned()),
+            log_format: self.log_format.unwrap_or_default(),
+            credential_files: Vec::new(),
+        })
+    }
+}
+
+impl Watch {
+    fn decide(watch: WatchSettings, under: &Label, existing: Existing) -> Result<Watch, AgentError> {
+        let refused = |why: String| AgentError::config(format!("watch {}: {why}", watch.path));
+        // Splunk renames a full log to `license_usage.log.1`, and what was not read yet must still be found
+        let path = if watch.format.is_some() { format!("{}*", watch.path) } else { watch.path.clone() };
+        let labelled = watch.sourcetype.is_some() || watch.host.is_some() || watch.index.is_some();
+        if watch.format.is_some() && (labelled || !watch.sourcetypes.is_empty()) {
+            return Err(refused("its lines name sourcetype, host and index; leave these settings out".to_owned()));
+        }
+        let pattern = Pattern::parse(&path).map_err(|error| refused(error.to_string()))?;
+        let label = Label {
+            sourcetype: watch.sourcetype.clone().unwrap_or_default(),
+            source: String::new(),
+            host: watch.host.clone().unwrap_or_else(|| under.host.clone()),
+            index: watch.index.clone().unwrap_or_else(|| under.index.clone()),
+        };
+        let mut sourcetypes: Vec<(String, String)> = watch.sourcetypes.clone().into_iter().collect();
+        // the longest first: it is the most specific
+        sourcetypes.sort_by_key(|(pattern, _)| std::cmp::Reverse(pattern.len()));
+        let names = [&label.sourcetype, &label.host, &label.index];
+        if names.into_iter().chain(sourcetypes.iter().map(|(_, name)| name)).any(|word| word.len() > LABEL_BYTES) {
+            return Err(refused(format!("a name is longer than {LABEL_BYTES} bytes")));
+        }
+        let parse = |text: &str| Glob::parse(text).map_err(|error| refused(error.to_string()));
+        let sourcetypes = sourcetypes.into_iter().map(|(pattern, name)| Ok((parse(&pattern)?, name)));
+        let exclude = watch.exclude.clone().unwrap_or_else(|| EXCLUDE.map(str::to_owned).to_vec());
+        let exclude = exclude.iter().map(|pattern| Ok((parse(pattern)?, pattern.contains('/'))));
+        Ok(Watch {
+            pattern,
+            label,
+            sourcetypes: sourcetypes.collect::<Result<_, AgentError>>()?,
+            exclude: exclude.collect::<Result<_, AgentError>>()?,
+            existing: watch.existing.unwrap_or(existing),
+            format: watch.format,
+            name: watch.path,
+        })
+    }
+
+    /// Whether its files say what the indexers of a Splunk license master used.
+    pub(crate) fn is_usage_log(&self) -> bool {
+        self.format == Some(WatchFormat::LicenseUsage)
+    }
+
+    /// Whether a file or directory is excluded.
+    pub(crate) fn excludes(&self, path: &Path) -> bool {
+        let name = path.file_name().unwrap_or_default().as_bytes();
+        self.exclude
+            .iter()
+            .any(|(pattern, whole)| pattern.matches(if *whole { path.as_os_str().as_bytes() } else { name }))
+    }
+
+    /// Whether the watch selects this file.
+    pub(crate) fn covers(&self, path: &Path) -> bool {
+        self.pattern.covers(path) && !self.excludes(path)
+    }
+
+    /// The label under which the file's bytes are reported.
+    pub(crate) fn label(&self, path: &Path) -> Label {
+        let name = path.file_name().unwrap_or(OsStr::new("")).as_bytes();
+        let named = self.sourcetypes.iter().find(|(pattern, _)| pattern.matches(name));
+        let sourcetype = named.map_or(&self.label.sourcetype, |(_, sourcetype)| sourcetype);
+        let mut source = path.to_string_lossy().into_owned();
+        while source.len() > LABEL_BYTES {
+            source.pop();
+        }
+        Label { sourcetype: sourcetype.clone(), source, ..self.label.clone() }
+    }
+}
+
+fn is_name(name: &str) -> bool {
+    let fits = (1..=NAME_CHARS).contains(&name.chars().count());
+    fits && !name.trim().is_empty() && !name.chars().any(|letter| letter.is_control() || letter == '/')
+}
+
+/// This machine's host name; empty if it is unknown.
+fn hostname() -> String {
+    fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn decided(text: &str) -> Result<AgentConfig, String> {
+        let settings: AgentSettings = toml::from_str(text).map_err(|error| error.to_string())?;
+        settings.decide().map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_file_says_what_is_watched_and_how_it_is_called() {
+        let config = decided(
+            r#"
+            slave = "A"
+            state_dir = "/var/lib/agent"
+            host = "web-1"
+            existing = "skip"
+            [[watch]]
+            path = "/var/log/app"
+            sourcetype = "app"
+            sourcetypes = { "*.json" = "json", "access*.json" = "access" }
+            [[watch]]
+            path = "/srv/**/*.log"
+            host = "other"
+            exclude = ["debug*", "/srv/tmp/*"]
+            existing = "count"
+            "#,
+        )
+        .expect("a good file");
+        let [app, srv] = &config.watches[..] else { panic!("{config:?}") };
+        for (path, sourcetype) in [("a.log", "app"), ("a.json", "json"), ("access-1.json", "access")] {
+            let label = app.label(&Path::new("/var/log/app").join(path));
+            assert_eq!((label.sourcetype.as_str(), label.host.as_str()), (sourcetype, "web-1"), "{path}");
+        }
+        assert!(app.covers(Path::new("/var/log/app/x/a.log")) && !app.covers(Path::new("/var/log/app/a.log.gz")));
+        assert!(srv.covers(Path::new("/srv/a.log")) && !srv.covers(Path::new("/srv/a/debug.log")));
+        assert!(!srv.covers(Path::new("/srv/tmp/a.log")) && srv.existing == Existing::Count);
+        assert_eq!(app.existing, Existing::Skip);
+        assert_eq!(srv.label(Path::new("/srv/a.log")).host, "other");
+    }
+
+    #[test]
+    fn an_invalid_configuration_is_refused_before_the_agent_starts() {
+        let watch = "[[watch]]\npath = '/a'";
+        for (text, why) in [
+            (format!("state_dir = 'd'\nslaves = 'x'\n{watch}"), "unknown field `slaves`"),
+            (watch.to_owned(), "state_dir"),
+            ("state_dir = 'd'".to_owned(), "0 watches"),
+            ("state_dir = 'd'\n[[watch]]\npath = 'a'".to_owned(), "does not begin with `/`"),
+            (format!("state_dir = 'd'\nslave = 'a/b'\n{watch}"), "names no slave"),
+            (format!("state_dir = 'd'\nspool_bytes = 5\n{watch}"), "spool_bytes"),
+            (format!("state_dir = 'd'\n{watch}\nformat = 'csv'"), "unknown variant `csv`"),
+            (format!("state_dir = 'd'\nscan_interval_ms = 0\n{watch}"), "scan_interval_ms"),
+            ("state_dir = 'd'\n[[watch]]\npath = '/a{1..999}'".to_owned(), "more than 256 patterns"),
+            (format!("state_dir = 'd'\n{watch}\nexclude = ['{{1..999}}']"), "more than 256 patterns"),
+        ] {
+            let error = decided(&text).expect_err(&text);
+            assert!(error.contains(why), "{error}");
+        }
+    }
+}

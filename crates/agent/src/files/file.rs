@@ -1,0 +1,410 @@
+//! Identifies a file and finds out how much of it is new. A file is recognized by its device and inode, its creation
+//! time, and fingerprints of its first bytes and of the last bytes that are counted.
+//!
+//! As long as a file only grows, little more than these bytes is read: how much is new follows from its size and its
+//! holes.
+
+use std::fs::Metadata;
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+use std::time::UNIX_EPOCH;
+
+use quartermaster_core::codec::sha256::sha256;
+use serde::{Deserialize, Serialize};
+
+use crate::files::holes;
+use crate::files::watched::File;
+
+/// Length of the fingerprint of a file's beginning, in bytes: enough for a few log lines with timestamps.
+pub(crate) const HEAD_BYTES: u64 = 1_024;
+/// Length of the fingerprint before the counted offset, in bytes. It shows whether a file was appended to or rewritten.
+pub(crate) const TAIL_BYTES: u64 = 256;
+/// The length of a log's beginning that is remembered on its own, in bytes: an older state of the log that is restored
+/// later begins with it, and another log does not, however long the text is with which both begin.
+const LONG_BYTES: u64 = 64 << 10;
+/// The device number under which the content of deleted and truncated files is remembered. No real device has it.
+const NO_DEVICE: u64 = u64::MAX;
+/// How often a file that changes while it is compared is tried before it is left to the next scan.
+const COMPARE_TRIES: usize = 3;
+
+#[cfg(test)]
+thread_local! {
+    /// How often a test has mounted its disk anew, each time with another device number.
+    pub(crate) static REMOUNTS: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
+}
+
+/// Identifies a file independently of its name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct FileId {
+    device: u64,
+    inode: u64,
+}
+
+impl FileId {
+    pub(crate) fn from_metadata(about: &Metadata) -> FileId {
+        #[cfg(test)]
+        return FileId { device: about.dev() + REMOUNTS.get(), inode: about.ino() };
+        #[cfg(not(test))]
+        FileId { device: about.dev(), inode: about.ino() }
+    }
+
+    /// The id under which counted content is remembered when its file is deleted or truncated. Equal content has the
+    /// same id.
+    pub(crate) fn of_content(mark: &Mark) -> FileId {
+        let hash = sha256(&[&mark.offset.to_le_bytes(), &mark.head.hash, &mark.tail.hash]);
+        FileId { device: NO_DEVICE, inode: u64::from_le_bytes(*hash.first_chunk().expect("a SHA-256 has 32 bytes")) }
+    }
+
+    /// The id of a file that does not exist.
+    #[cfg(test)]
+    pub(crate) const fn made_up(inode: u64) -> FileId {
+        FileId { device: 0, inode }
+    }
+
+    /// Whether this stands for remembered content, not for a file.
+    pub(crate) const fn is_content(self) -> bool {
+        self.device == NO_DEVICE
+    }
+
+    pub(crate) const fn inode(self) -> u64 {
+        self.inode
+    }
+}
+
+/// A file's metadata that changes when the file is written to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Stamp {
+    pub(crate) size: u64,
+    modified: (i64, i64),
+    changed: (i64, i64),
+}
+
+impl Stamp {
+    pub(crate) fn from_metadata(about: &Metadata) -> Stamp {
+        Stamp {
+            size: about.len(),
+            modified: (about.mtime(), about.mtime_nsec()),
+            changed: (about.ctime(), about.ctime_nsec()),
+        }
+    }
+
+    pub(crate) fn is_written_after(&self, other: &Stamp) -> bool {
+        self.modified > other.modified
+    }
+}
+
+/// The fingerprint of a range of bytes in a file.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Fingerprint {
+    /// How many bytes it covers.
+    pub(crate) length: u64,
+    hash: [u8; 16],
+}
+
+impl Fingerprint {
+    /// Reads `length` bytes at `from` and hashes them; `None` if the file is shorter.
+    pub(crate) fn read(file: &File, from: u64, length: u64) -> io::Result<Option<Fingerprint>> {
+        Ok(bytes_at(file, from, length)?.map(|bytes| Fingerprint::of(&bytes)))
+    }
+
+    pub(crate) fn of(bytes: &[u8]) -> Fingerprint {
+        let hash = *sha256(&[bytes]).first_chunk().expect("a SHA-256 has 32 bytes");
+        Fingerprint { length: bytes.len() as u64, hash }
+    }
+
+    fn is_at(&self, file: &File, from: u64) -> io::Result<bool> {
+        Ok(Fingerprint::read(file, from, self.length)? == Some(*self))
+    }
+}
+
+/// Reads `length` bytes at `from`; `None` if the file is shorter.
+pub(crate) fn bytes_at(file: &File, from: u64, length: u64) -> io::Result<Option<Vec<u8>>> {
+    let mut bytes = vec![0; usize::try_from(length).unwrap_or(usize::MAX)];
+    Ok((file.fill(&mut bytes, from)? == bytes.len()).then_some(bytes))
+}
+
+/// The offset up to which a file is counted, with the fingerprints that recognize the file later.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Mark {
+    /// All bytes before it are counted.
+    pub(crate) offset: u64,
+    /// The file's creation time, in nanoseconds since 1970; 0 if the file system does not record it.
+    pub(crate) created_ns: u64,
+    /// Fingerprint of the file's beginning.
+    pub(crate) head: Fingerprint,
+    /// Fingerprint of the bytes before `offset`.
+    pub(crate) tail: Fingerprint,
+}
+
+/// The result of comparing a file with what is known about it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Comparison {
+    /// The file was appended to, or has not changed.
+    Grown(Mark),
+    /// The file was truncated or rewritten; its whole content is new.
+    Rewritten(Mark),
+    /// The file changed while it was read; the next scan compares it again.
+    Unstable,
+}
+
+/// Compares a file with what is known about it.
+pub(crate) fn compare(file: &File, before: Option<&Mark>) -> io::Result<Comparison> {
+    for _ in 0..COMPARE_TRIES {
+        let seen = compare_once(file, before)?;
+        if seen != Comparison::Unstable {
+            return Ok(seen);
+        }
+    }
+    Ok(Comparison::Unstable)
+}
+
+/// The head is read first and checked again last, which detects a file that was truncated in between.
+fn compare_once(file: &File, before: Option<&Mark>) -> io::Result<Comparison> {
+    let first = file.metadata()?;
+    let Some(head) = Fingerprint::read(file, 0, first.len().min(HEAD_BYTES))? else { return Ok(Comparison::Unstable) };
+    let created_ns = creation_time(&first);
+    let grown = match before {
+        Some(mark) => is_same_time(mark.created_ns, created_ns) && mark.is_prefix_of(file, first.len())?,
+        None => true,
+    };
+    let mut offset = first.len();
+    let mut length = offset.min(TAIL_BYTES);
+    let Some(mut tail) = bytes_at(file, offset - length, length)? else { return Ok(Comparison::Unstable) };
+    if holes::is_hole(&tail) {
+        // space that is reserved for what is yet to be written
+        offset = holes::end_of_data(file, before.filter(|_| grown).map_or(0, |mark| mark.offset), offset)?;
+        length = offset.min(TAIL_BYTES);
+        let Some(bytes) = bytes_at(file, offset - length, length)? else { return Ok(Comparison::Unstable) };
+        tail = bytes;
+    }
+    if file.metadata()?.len() < first.len() || !head.is_at(file, 0)? {
+        return Ok(Comparison::Unstable);
+    }
+    let head = if head.length > offset { Fingerprint::read(file, 0, offset)?.unwrap_or_default() } else { head };
+    let mark = Mark { offset, created_ns, head, tail: Fingerprint::of(&tail) };
+    Ok(if grown { Comparison::Grown(mark) } else { Comparison::Rewritten(mark) })
+}
+
+/// What a file has gained.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Growth {
+    pub(crate) bytes: u64,
+    /// The mark of its beginning, if it has become long.
+    pub(crate) long: Option<Mark>,
+    /// Its metadata while it had these bytes.
+    pub(crate) stamp: Stamp,
+    /// Whether the file still had the content of both marks afterwards. If not, whatever was read from it since the
+    /// comparison may be of other content.
+    pub(crate) is_stable: bool,
+}
+
+/// Measures the data from an offset up to `mark`, in a file that had the mark `before`. This must be the last read before
+/// the mark is stored.
+pub(crate) fn growth(file: &File, before: &Mark, from: u64, mark: &Mark) -> io::Result<Growth> {
+    let bytes = holes::data_bytes(file, from, mark.offset)?;
+    let long = if before.is_long() && from == before.offset { None } else { mark.long(file)? };
+    let stamp = Stamp::from_metadata(&file.metadata()?);
+    let is_stable =
+        mark.is_prefix_of(file, stamp.size)? && (before.offset == 0 || before.is_prefix_of(file, stamp.size)?);
+    Ok(Growth { bytes, long, stamp, is_stable })
+}
+
+/// Whether two creation times may be those of one file. A file system that does not record them gives 0.
+const fn is_same_time(one: u64, other: u64) -> bool {
+    one == 0 || other == 0 || one == other
+}
+
+impl Mark {
+    /// This mark of a file that may turn out to be another log than its beginning suggests: its bytes do not count yet.
+    pub(crate) fn uncertain(&self) -> Mark {
+        Mark { tail: Fingerprint::of(&[]), ..*self }
+    }
+
+    /// The mark of the first [`LONG_BYTES`] of this mark's file; `None` if it is shorter.
+    pub(crate) fn long(&self, file: &File) -> io::Result<Option<Mark>> {
+        if !self.is_long() {
+            return Ok(None);
+        }
+        let tail = Fingerprint::read(file, LONG_BYTES - TAIL_BYTES, TAIL_BYTES)?;
+        Ok(tail.map(|tail| Mark { offset: LONG_BYTES, tail, ..*self }))
+    }
+
+    /// Whether the file has at least [`LONG_BYTES`].
+    pub(crate) const fn is_long(&self) -> bool {
+        self.offset >= LONG_BYTES
+    }
+
+    /// Whether the file's bytes do not count yet.
+    pub(crate) const fn is_uncertain(&self) -> bool {
+        self.offset > 0 && self.tail.length == 0
+    }
+
+    /// Whether both marks belong to the same file, according to its creation time.
+    pub(crate) const fn is_same_file(&self, other: &Mark) -> bool {
+        self.created_ns != 0 && self.created_ns == other.created_ns
+    }
+
+    /// Whether `file` is the file of this mark and has only been appended to.
+    pub(crate) fn matches(&self, file: &File) -> io::Result<bool> {
+        let about = file.metadata()?;
+        Ok(is_same_time(self.created_ns, creation_time(&about)) && self.is_prefix_of(file, about.len())?)
+    }
+
+    /// Whether a file of `size` bytes begins with the counted content, according to the fingerprints.
+    pub(crate) fn is_prefix_of(&self, file: &File, size: u64) -> io::Result<bool> {
+        Ok(size >= self.offset && self.head.is_at(file, 0)? && self.tail.is_at(file, self.offset - self.tail.length)?)
+    }
+
+    /// Whether the last counted bytes are where they were.
+    pub(crate) fn has_tail(&self, file: &File) -> io::Result<bool> {
+        self.tail.is_at(file, self.offset - self.tail.length)
+    }
+
+    /// Whether a file of `size` bytes could be the beginning of the counted content.
+    pub(crate) fn shares_head(&self, file: &File, size: u64) -> io::Result<bool> {
+        Ok(size >= self.head.length && self.head.is_at(file, 0)?)
+    }
+}
+
+/// Whether `original` begins with the first `size` bytes of `copy`, according to the first and the last of them.
+pub(crate) fn is_prefix(copy: &File, original: &File, size: u64) -> io::Result<bool> {
+    if size > original.metadata()?.len() {
+        return Ok(false);
+    }
+    let (head, tail) = (size.min(HEAD_BYTES), size.min(TAIL_BYTES));
+    let same = |from, length| -> io::Result<bool> {
+        let bytes = bytes_at(copy, from, length)?;
+        Ok(bytes.is_some() && bytes == bytes_at(original, from, length)?)
+    };
+    Ok(same(0, head)? && same(size - tail, tail)?)
+}
+
+/// How many bytes are the same at the beginning of two files, if the first `same` bytes are known to be. Files that
+/// differ in one block are taken to differ in all later ones, as logs do that were copied and then continued.
+pub(crate) fn common_length(one: &File, other: &File, same: u64) -> io::Result<u64> {
+    let size = one.metadata()?.len().min(other.metadata()?.len());
+    let block = |index: u64| -> io::Result<Option<usize>> {
+        let from = index * HEAD_BYTES;
+        let length = HEAD_BYTES.min(size - from);
+        let (Some(left), Some(right)) = (bytes_at(one, from, length)?, bytes_at(other, from, length)?) else {
+            return Ok(Some(0));
+        };
+        Ok(left.iter().zip(&right).position(|(left, right)| left != right))
+    };
+    let (mut low, mut high) = (same / HEAD_BYTES, size.div_ceil(HEAD_BYTES));
+    while low < high {
+        let middle = low + (high - low) / 2;
+        match block(middle)? {
+            None => low = middle + 1,
+            Some(_) => high = middle,
+        }
+    }
+    if low * HEAD_BYTES >= size {
+        return Ok(size);
+    }
+    Ok(low * HEAD_BYTES + block(low)?.unwrap_or_default() as u64)
+}
+
+/// Whether a file's content is older than the file's last change: it was copied or restored with its timestamps.
+pub(crate) fn is_restored(about: &Metadata) -> bool {
+    /// A file that is written has both times at once; renaming it right afterwards is no sign of a copy.
+    const APART_S: i64 = 60;
+    let created = i64::try_from(creation_time(about) / 1_000_000_000).unwrap_or(0);
+    about.mtime() + 1 < created || about.mtime() + APART_S < about.ctime()
+}
+
+fn creation_time(about: &Metadata) -> u64 {
+    let since = about.created().ok().and_then(|made| made.duration_since(UNIX_EPOCH).ok());
+    since.map_or(0, |since| u64::try_from(since.as_nanos()).unwrap_or(u64::MAX))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::io::Write as _;
+    use std::os::unix::fs::FileExt as _;
+
+    use super::*;
+    use crate::files::watched::open;
+
+    fn grown(seen: Comparison) -> Mark {
+        if let Comparison::Grown(mark) = seen { mark } else { panic!("{seen:?}") }
+    }
+
+    #[test]
+    fn a_file_that_grew_is_distinguished_from_one_that_was_rewritten() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("a");
+        let mut file = fs::File::create(&path).expect("a file");
+        let reader = open(&path).expect("readable");
+        let empty = grown(compare(&reader, None).expect("read"));
+        assert_eq!(empty.offset, 0);
+        file.write_all(b"one\ntwo\n").expect("written");
+        let first = grown(compare(&reader, Some(&empty)).expect("read"));
+        assert_eq!(first.offset, 8);
+        file.write_all(&[b'x'; 5_000]).expect("written");
+        let second = grown(compare(&reader, Some(&first)).expect("read"));
+        assert_eq!(second.offset, 5_008);
+        assert_eq!(compare(&reader, Some(&second)).expect("read"), Comparison::Grown(second));
+
+        file.set_len(3).expect("cut");
+        assert!(
+            matches!(compare(&reader, Some(&second)).expect("read"), Comparison::Rewritten(mark) if mark.offset == 3)
+        );
+        // longer than before, but not the same beginning
+        fs::write(&path, vec![b'y'; 6_000]).expect("written");
+        let rewritten = compare(&reader, Some(&second)).expect("read");
+        assert!(matches!(rewritten, Comparison::Rewritten(mark) if mark.offset == 6_000));
+        // the same head, but other bytes before the counted end
+        let mut same_head = vec![b'y'; 2_000];
+        same_head.extend([b'z'; 8_000]);
+        let before = grown(compare(&reader, None).expect("read"));
+        fs::write(&path, same_head).expect("written");
+        let rewritten = compare(&reader, Some(&before)).expect("read");
+        assert!(matches!(rewritten, Comparison::Rewritten(mark) if mark.offset == 10_000));
+    }
+
+    #[test]
+    fn another_file_in_the_same_place_is_another_file() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("a");
+        fs::write(&path, b"the same head and nothing else").expect("written");
+        let file = open(&path).expect("readable");
+        let mut mark = grown(compare(&file, None).expect("read"));
+        mark.created_ns = mark.created_ns.wrapping_sub(1);
+        assert!(matches!(compare(&file, Some(&mark)).expect("read"), Comparison::Rewritten(_)));
+    }
+
+    #[test]
+    fn a_copy_is_the_beginning_of_its_original() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let paths = ["long", "short", "other"].map(|name| dir.path().join(name));
+        let text = "line\n".repeat(1_000);
+        for (path, text) in paths.iter().zip([text.as_str(), &text[..3_000], &"fine\n".repeat(500)]) {
+            fs::write(path, text).expect("written");
+        }
+        let [long, short, other] = paths.map(|path| open(&path).expect("readable"));
+        let is_prefix = |copy: &File, original: &File| {
+            is_prefix(copy, original, copy.metadata().expect("there").len()).expect("read")
+        };
+        assert!(is_prefix(&short, &long) && is_prefix(&long, &long));
+        assert!(!is_prefix(&long, &short) && !is_prefix(&other, &long));
+    }
+
+    #[test]
+    fn two_files_are_the_same_up_to_a_byte() {
+        let one: Vec<u8> = (0..20_000_u32).flat_map(u32::to_le_bytes).collect();
+        let write = |bytes: &[u8]| {
+            let file = tempfile::tempfile().expect("a file");
+            file.write_all_at(bytes, 0).expect("written");
+            File::from(file)
+        };
+        let whole = write(&one);
+        for same in [0, 1, 1_023, 1_024, 1_025, 40_000, 79_999] {
+            let mut other = one.clone();
+            other[same..].iter_mut().for_each(|byte| *byte ^= 1);
+            assert_eq!(common_length(&whole, &write(&other), 0).expect("read"), same as u64);
+            assert_eq!(common_length(&whole, &write(&one[..same]), same as u64).expect("read"), same as u64);
+        }
+    }
+}

@@ -1,0 +1,188 @@
+//! Tells a file's data from its holes. A file gets a hole when a program writes beyond its end, for example after the
+//! log was truncated under a program that does not append. Nobody wrote the hole's bytes, so they do not count.
+//!
+//! The file system says where data lies, in whole blocks. Within the first and the last block, and on file systems that
+//! do not know holes, a long run of NUL bytes beside the data is taken for the hole.
+
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+
+use rustix::fs::SeekFrom;
+use rustix::io::Errno;
+
+use crate::files::watched::File;
+
+/// Shortest run of NUL bytes that is a hole; shorter ones occur in binary records.
+const LEAST: u64 = 32;
+/// How many bytes are read at a time.
+const PIECE: u64 = 64 << 10;
+/// Maximum number of NUL bytes that are read to find where data begins or ends.
+const SEARCHED: u64 = 256 << 20;
+/// How much is read at the end of a file that ends with a hole: some file systems report data as a hole until it is
+/// on disk.
+const UNWRITTEN: u64 = 4 << 20;
+
+/// How many bytes between two offsets hold data. Too few if the file is truncated meanwhile: the caller checks that.
+pub(crate) fn data_bytes(file: &File, from: u64, to: u64) -> io::Result<u64> {
+    let (mut at, mut sum) = (from, 0);
+    while at < to {
+        let (begin, end) = next_data(file, at, to)?;
+        if begin == to {
+            let (first, last) = trim(file, at.max(to.saturating_sub(UNWRITTEN)), to, LEAST, Some(LEAST))?;
+            return Ok(sum + (last - first));
+        }
+        let (first, last) = trim(file, begin, end, least_beside(begin > at), (end < to).then_some(1))?;
+        sum += last - first;
+        at = end;
+    }
+    Ok(sum)
+}
+
+/// Where the data after `from` ends in a file of `size` bytes; `from` if only a hole or preallocated space follows.
+pub(crate) fn end_of_data(file: &File, from: u64, size: u64) -> io::Result<u64> {
+    let (mut at, mut found) = (from, from);
+    while at < size {
+        let (begin, end) = next_data(file, at, size)?;
+        let before = least_beside(begin > at && begin < size);
+        let begin = if begin == size { at.max(size.saturating_sub(UNWRITTEN)) } else { begin };
+        let (first, last) = trim(file, begin, end, before, Some(least_beside(end < size)))?;
+        if last > first {
+            found = last;
+        }
+        at = end;
+    }
+    Ok(found)
+}
+
+/// Whether these bytes belong to a hole.
+pub(crate) fn is_hole(bytes: &[u8]) -> bool {
+    bytes.len() as u64 >= LEAST && bytes.iter().all(|byte| *byte == 0)
+}
+
+/// The next range of data at or after `at`; an empty one at `to` if only a hole follows.
+fn next_data(file: &File, at: u64, to: u64) -> io::Result<(u64, u64)> {
+    let begin = match file.seek(SeekFrom::Data(at)) {
+        Ok(begin) => begin.min(to),
+        Err(Errno::NXIO) => to,
+        // the file system does not know holes
+        Err(Errno::INVAL | Errno::OPNOTSUPP) => return Ok((at, to)),
+        Err(error) => return Err(error.into()),
+    };
+    if begin == to {
+        return Ok((to, to));
+    }
+    match file.seek(SeekFrom::Hole(begin)) {
+        Ok(end) => Ok((begin, end.clamp(begin + 1, to))),
+        Err(Errno::NXIO | Errno::INVAL | Errno::OPNOTSUPP) => Ok((begin, to)),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// The shortest run of NUL bytes that belongs to a hole: any, if the file system reports a hole right beside it.
+const fn least_beside(hole: bool) -> u64 {
+    if hole { 1 } else { LEAST }
+}
+
+/// The range without a run of at least `before` NUL bytes at its beginning and, if `after` is given, of at least so many
+/// at its end.
+fn trim(file: &File, from: u64, to: u64, before: u64, after: Option<u64>) -> io::Result<(u64, u64)> {
+    let mut first = from;
+    loop {
+        if first >= to {
+            return Ok(if to - from < before { (from, to) } else { (to, to) });
+        }
+        if first - from >= SEARCHED {
+            // too much to read: what the file occupies on disk limits how much it holds
+            return Ok((to - (to - first).min(file.metadata()?.blocks().saturating_mul(512)), to));
+        }
+        let piece = read(file, first, to.min(first + piece_length(first - from)))?;
+        if piece.is_empty() {
+            // the file was truncated meanwhile
+            return Ok((to, to));
+        }
+        if let Some(at) = piece.iter().position(|byte| *byte != 0) {
+            first += at as u64;
+            break;
+        }
+        first += piece.len() as u64;
+    }
+    let mut last = to;
+    while after.is_some() && last > first && to - last < SEARCHED {
+        let piece = read(file, first.max(last.saturating_sub(piece_length(to - last))), last)?;
+        if piece.is_empty() {
+            break;
+        }
+        if let Some(at) = piece.iter().rposition(|byte| *byte != 0) {
+            last -= (piece.len() - at - 1) as u64;
+            break;
+        }
+        last -= piece.len() as u64;
+    }
+    let after = after.unwrap_or(u64::MAX);
+    Ok((if first - from < before { from } else { first }, if to - last < after { to } else { last }))
+}
+
+/// A few bytes suffice in the usual case: a log neither begins nor ends with NUL bytes.
+const fn piece_length(searched: u64) -> u64 {
+    if searched == 0 { LEAST } else { PIECE }
+}
+
+/// The bytes between two offsets; fewer if the file was truncated meanwhile.
+fn read(file: &File, from: u64, to: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; usize::try_from(to - from).unwrap_or(0)];
+    let filled = file.fill(&mut bytes, from)?;
+    bytes.truncate(filled);
+    Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::FileExt as _;
+
+    use super::*;
+
+    /// A file with `text` at each offset, and nothing between them.
+    fn sparse(texts: &[(u64, &str)], size: u64) -> File {
+        let file = tempfile::tempfile().expect("a file");
+        for (at, text) in texts {
+            file.write_all_at(text.as_bytes(), *at).expect("written");
+        }
+        file.set_len(size).expect("resized");
+        file.into()
+    }
+
+    #[test]
+    fn only_what_was_written_is_data() {
+        let line = "a line of a log\n".repeat(100);
+        let length = line.len() as u64;
+        for begin in [0, 1_000, 4_096, 5_000, 1 << 20, 500 << 30] {
+            let file = sparse(&[(begin, &line)], begin + length);
+            assert_eq!(data_bytes(&file, 0, begin + length).expect("read"), length, "data begins at {begin}");
+            assert_eq!(data_bytes(&file, begin + 5, begin + length).expect("read"), length - 5);
+        }
+        let file = sparse(&[(0, &line), (100_000, &line), (300 << 30, &line)], 584 << 30);
+        assert_eq!(data_bytes(&file, 0, 584 << 30).expect("read"), 3 * length);
+        assert_eq!(end_of_data(&file, 0, 584 << 30).expect("read"), (300 << 30) + length);
+        assert_eq!(end_of_data(&file, (300 << 30) + length, 584 << 30).expect("read"), (300 << 30) + length);
+    }
+
+    #[test]
+    fn bytes_of_binary_records_count_also_if_they_are_zero() {
+        let record = [&[7_u8, 0, 0, 0][..], &[0; 20], b"pts/0", &[0; 40]].concat();
+        let file = tempfile::tempfile().expect("a file");
+        file.write_all_at(&record.repeat(3), 0).expect("written");
+        let (file, size) = (File::from(file), 3 * record.len() as u64);
+        assert_eq!(data_bytes(&file, 0, size).expect("read"), size);
+        assert_eq!(data_bytes(&file, size / 3, size).expect("read"), 2 * size / 3);
+    }
+
+    #[test]
+    fn a_file_system_that_does_not_know_holes_is_read() {
+        let line = "a line of a log\n";
+        let file = tempfile::tempfile().expect("a file");
+        // written NUL bytes look like a hole on such a file system
+        file.write_all_at(&vec![0; 300_000], 0).expect("written");
+        file.write_all_at(line.as_bytes(), 300_000).expect("written");
+        assert_eq!(data_bytes(&file.into(), 0, 300_016).expect("read"), 16);
+    }
+}

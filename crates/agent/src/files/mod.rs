@@ -1,0 +1,6 @@
+//! Watched files: how they are opened, recognized and measured.
+
+pub(crate) mod file;
+pub(crate) mod holes;
+pub(crate) mod open_files;
+pub(crate) mod watched;

@@ -1,0 +1,98 @@
+//! Keeps files open, so that bytes appended between the last scan and a file's deletion can still be measured.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+
+use rustix::process::{Resource, getrlimit};
+
+use crate::files::file::{FileId, Stamp};
+use crate::files::watched::{File, open};
+
+/// Maximum number of files kept open: those that grew most recently. More are rarely written to at the same time.
+const MAX_OPEN: u64 = 512;
+
+/// A file that is kept open.
+#[derive(Debug)]
+struct OpenFile {
+    file: File,
+    /// When it grew last, in milliseconds since 1970.
+    grew_ms: u64,
+    /// When it was first seen to be deleted.
+    deleted_ms: Option<u64>,
+    /// Its metadata when it was counted last.
+    counted: Option<Stamp>,
+}
+
+/// The files that are kept open.
+#[derive(Debug)]
+pub(crate) struct OpenFiles {
+    files: BTreeMap<FileId, OpenFile>,
+    limit: usize,
+}
+
+impl Default for OpenFiles {
+    /// Limits the open files to half of what the process may open.
+    fn default() -> OpenFiles {
+        let allowed = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+        OpenFiles { files: BTreeMap::new(), limit: usize::try_from(MAX_OPEN.min(allowed / 2)).unwrap_or(0) }
+    }
+}
+
+impl OpenFiles {
+    pub(crate) fn get(&self, id: FileId) -> Option<&File> {
+        self.files.get(&id).map(|open| &open.file)
+    }
+
+    /// A reader of the file that was found at `path`; `None` if it is no longer there.
+    pub(crate) fn reader(&self, id: FileId, path: &Path) -> io::Result<Option<File>> {
+        if let Some(file) = self.get(id) {
+            return Ok(Some(file.clone()));
+        }
+        let file = match open(path) {
+            Ok(file) => file,
+            // moved or deleted since it was found: the next scan handles it
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(error) => return Err(error),
+        };
+        let about = file.metadata()?;
+        Ok((about.is_file() && FileId::from_metadata(&about) == id).then_some(file))
+    }
+
+    /// Keeps a file open that has grown. Beyond the limit, closes the one that has not grown for longest.
+    pub(crate) fn keep(&mut self, id: FileId, file: File, now_ms: u64) {
+        let counted = self.counted(id);
+        self.files.insert(id, OpenFile { file, grew_ms: now_ms, deleted_ms: None, counted });
+        if self.files.len() > self.limit
+            && let Some(oldest) = self.files.iter().min_by_key(|(_, open)| open.grew_ms).map(|(id, _)| *id)
+        {
+            self.files.remove(&oldest);
+        }
+    }
+
+    /// Whether a deleted file has neither grown nor been deleted within the last `quiet_ms` milliseconds.
+    pub(crate) fn is_done(&mut self, id: FileId, now_ms: u64, quiet_ms: u64) -> bool {
+        self.files.get_mut(&id).is_none_or(|open| {
+            let deleted_ms = *open.deleted_ms.get_or_insert(now_ms);
+            // the clock may have been set
+            now_ms.abs_diff(open.grew_ms) >= quiet_ms && now_ms.abs_diff(deleted_ms) >= quiet_ms
+        })
+    }
+
+    /// A file's metadata when it was counted last.
+    pub(crate) fn counted(&self, id: FileId) -> Option<Stamp> {
+        self.files.get(&id)?.counted
+    }
+
+    pub(crate) fn set_counted(&mut self, id: FileId, stamp: Stamp) {
+        self.files.entry(id).and_modify(|open| open.counted = Some(stamp));
+    }
+
+    pub(crate) fn retain(&mut self, keep: impl Fn(FileId) -> bool) {
+        self.files.retain(|id, _| keep(*id));
+    }
+
+    pub(crate) fn close(&mut self, id: FileId) {
+        self.files.remove(&id);
+    }
+}

@@ -1,0 +1,75 @@
+//! The agent's operations on watched files and directories. Other programs may change these between any two operations;
+//! tests do that.
+
+use std::fs::{self, Metadata, OpenOptions, ReadDir};
+use std::io;
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::path::Path;
+use std::sync::Arc;
+
+use rustix::fs::{OFlags, SeekFrom};
+
+#[cfg(test)]
+use crate::tests::race::before_operation;
+
+#[cfg(not(test))]
+const fn before_operation() {}
+
+/// A watched file that is open. Its clones share one descriptor.
+#[derive(Debug, Clone)]
+pub(crate) struct File(Arc<fs::File>);
+
+impl From<fs::File> for File {
+    fn from(file: fs::File) -> File {
+        File(Arc::new(file))
+    }
+}
+
+impl File {
+    pub(crate) fn metadata(&self) -> io::Result<Metadata> {
+        before_operation();
+        self.0.metadata()
+    }
+
+    pub(crate) fn seek(&self, to: SeekFrom) -> rustix::io::Result<u64> {
+        before_operation();
+        rustix::fs::seek(&*self.0, to)
+    }
+
+    /// Reads from `offset` until the buffer is full or the file ends, and returns how much was read.
+    pub(crate) fn fill(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
+        let mut length = 0;
+        while length < buffer.len() {
+            before_operation();
+            match self.0.read_at(&mut buffer[length..], offset + length as u64) {
+                Ok(0) => break,
+                Ok(read) => length += read,
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(length)
+    }
+}
+
+/// Opens a file for reading. Never blocks, even if the path has become a pipe or a device since it was found.
+pub(crate) fn open(path: &Path) -> io::Result<File> {
+    before_operation();
+    let flags = OFlags::NONBLOCK | OFlags::NOCTTY;
+    OpenOptions::new().read(true).custom_flags(flags.bits().cast_signed()).open(path).map(File::from)
+}
+
+pub(crate) fn metadata(path: &Path) -> io::Result<Metadata> {
+    before_operation();
+    fs::metadata(path)
+}
+
+pub(crate) fn symlink_metadata(path: &Path) -> io::Result<Metadata> {
+    before_operation();
+    fs::symlink_metadata(path)
+}
+
+pub(crate) fn read_dir(path: &Path) -> io::Result<ReadDir> {
+    before_operation();
+    fs::read_dir(path)
+}

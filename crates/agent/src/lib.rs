@@ -1,0 +1,27 @@
+//! The slave agent: measures what is appended to files and reports each byte exactly once, also after crashes.
+//!
+//! A scan yields the new offset of every file and the report rows for the difference. Both are written to
+//! the `spool` in one synced write. A report keeps its epoch and sequence until the cluster confirms that it is
+//! counted, and is sent again after a crash, a timeout or an unclear response. The agent reads only as much of a file
+//! as it needs to recognize it and to find its holes, and never sends a file's content. Only license usage logs
+//! (`usage_log`) are read line by line.
+//!
+//! Each module imports only those before it: `files`, `spool`, `config`, `scan`, `meter`, `send`, `agent`.
+
+mod agent;
+mod clock;
+mod config;
+mod error;
+mod files;
+mod meter;
+mod scan;
+mod send;
+mod spool;
+mod status;
+#[cfg(test)]
+mod tests;
+
+pub use agent::Agent;
+pub use config::{AgentConfig, AgentSettings, Existing, Watch, WatchFormat, WatchSettings};
+pub use error::AgentError;
+pub use status::{AgentStatus, status};

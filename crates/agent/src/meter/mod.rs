@@ -1,0 +1,181 @@
+//! Turns scans into reports: writes each scan's offsets and rows to the spool together, and seals rows into reports.
+
+pub(crate) mod resending;
+pub(crate) mod sending;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+
+use crate::config::Watch;
+use crate::error::AgentError;
+use crate::meter::resending::Resending;
+use crate::meter::sending::REQUEST_BYTES;
+use crate::scan::result::weight;
+use crate::scan::tailer::Tailer;
+use crate::scan::usage_log::UsageLogs;
+use crate::scan::{REPORT_BYTES, REPORT_ROWS, SLOT_MS};
+use crate::spool::Spool;
+use crate::spool::kept::Kept;
+use crate::spool::known_cluster::KnownCluster;
+use crate::spool::state::{AgentState, Label, Step};
+
+/// Maximum size of the rows in one write to the spool, in bytes.
+const ROUND_BYTES: u64 = 32 << 20;
+
+/// The result of measuring.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum MeasureResult {
+    /// Everything is measured.
+    All,
+    /// There is more; measure again at once.
+    More,
+    /// The spool is full; measuring waits until the cluster has counted some of it.
+    Full,
+}
+
+#[derive(Debug)]
+pub(crate) struct Meter {
+    pub(crate) spool: Spool,
+    tailer: Tailer,
+    pub(crate) pool: Option<String>,
+    pub(crate) spool_bytes: u64,
+    pub(crate) kept: Kept,
+    pub(crate) cluster: KnownCluster,
+    /// Whether a cluster has named itself since the agent started.
+    pub(crate) has_answer: bool,
+    pub(crate) resending: Option<Resending>,
+    /// Reports that are sent without their time, so that they count for the open day.
+    pub(crate) redated_reports: BTreeSet<(String, String, u64)>,
+    /// The current limit for the size of a request, in bytes.
+    pub(crate) request_bytes: u64,
+    usage_logs: UsageLogs,
+    /// Whether the agent reports for itself, and not only for the indexers in usage logs.
+    is_slave: bool,
+    full: bool,
+}
+
+impl Meter {
+    pub(crate) fn new(spool: Spool, watches: Vec<Watch>, pool: Option<String>, spool_bytes: u64) -> Meter {
+        let (logs, files): (Vec<_>, Vec<_>) = watches.into_iter().partition(Watch::is_usage_log);
+        let cluster = KnownCluster::open(spool.disk().clone());
+        Meter {
+            kept: Kept::open(spool.disk().clone(), spool_bytes, cluster.resend_to()),
+            cluster,
+            has_answer: false,
+            resending: None,
+            spool,
+            is_slave: !files.is_empty(),
+            tailer: Tailer::new(files, logs.clone()),
+            pool,
+            spool_bytes,
+            redated_reports: BTreeSet::new(),
+            request_bytes: REQUEST_BYTES,
+            usage_logs: UsageLogs::new(logs),
+            full: false,
+        }
+    }
+
+    pub(crate) const fn state(&self) -> &AgentState {
+        self.spool.state()
+    }
+
+    /// How many bytes of the spool's file are known to be on disk.
+    #[cfg(test)]
+    pub(crate) const fn synced(&self) -> u64 {
+        self.spool.synced()
+    }
+
+    /// Scans all files and writes the result to the spool.
+    pub(crate) fn measure(&mut self, now_ms: u64) -> Result<MeasureResult, AgentError> {
+        let pending = self.state().pending_weight();
+        let room = self.spool_bytes.saturating_sub(pending);
+        if (room == 0) != self.full {
+            self.full = room == 0;
+            if self.full {
+                tracing::error!(pending, "the spool is full: measuring is paused until the cluster accepts reports");
+            } else {
+                tracing::info!(pending, "the spool has space again: measuring continues");
+            }
+        }
+        if self.full {
+            return Ok(MeasureResult::Full);
+        }
+        let round = self.tailer.scan(self.spool.state(), now_ms, room.min(ROUND_BYTES));
+        let mut steps = round.steps;
+        self.report_rows(round.rows, now_ms, &mut steps);
+        let logs = self.usage_logs.read(self.spool.state(), now_ms, room.min(ROUND_BYTES));
+        steps.extend(logs.steps);
+        let committed = self.spool.commit(steps);
+        self.make_room();
+        match committed {
+            Ok(()) if round.more || logs.more => Ok(MeasureResult::More),
+            Ok(()) => Ok(MeasureResult::All),
+            Err(error) => {
+                self.tailer.forget_observations();
+                self.give_up_or_wait(&error)?;
+                Ok(MeasureResult::All)
+            }
+        }
+    }
+
+    /// After a failed write nothing has changed, so the agent tries again. After a failed sync the content on disk is
+    /// unknown, so the agent must stop. Without space, reports that are kept for a restore give way.
+    pub(crate) fn give_up_or_wait(&mut self, error: &io::Error) -> Result<(), AgentError> {
+        if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) {
+            self.kept.drop_oldest();
+        }
+        let directory = self.spool.disk().path("");
+        if self.spool.is_unsure() {
+            return Err(AgentError::new(format!(
+                "{}: {error}: the agent must restart from this directory",
+                directory.display()
+            )));
+        }
+        tracing::error!(%error, directory = %directory.display(), "cannot write the spool; will try again");
+        Ok(())
+    }
+
+    /// Adds rows to the open report, and starts the next report when it becomes too large or too old.
+    fn report_rows(&self, rows: BTreeMap<Label, u64>, now_ms: u64, steps: &mut Vec<Step>) {
+        let seal = Step::Sealed { at_ms: now_ms };
+        let (mut size, mut count) = match &self.state().open {
+            Some(open) if !rows.is_empty() && open.at_ms / SLOT_MS != now_ms / SLOT_MS => {
+                steps.push(seal.clone());
+                (0, 0)
+            }
+            Some(open) => (open.weight, open.rows.len()),
+            None => (0, 0),
+        };
+        let mut piece = Vec::new();
+        let mut piece_weight = 0;
+        for (label, bytes) in rows {
+            let weight = weight(&label, u64::MAX);
+            if size + weight > REPORT_BYTES.min(self.request_bytes) || count == REPORT_ROWS {
+                steps.push(Step::Measured { at_ms: now_ms, rows: std::mem::take(&mut piece), weight: piece_weight });
+                steps.push(seal.clone());
+                (size, count, piece_weight) = (0, 0, 0);
+            }
+            size += weight;
+            piece_weight += weight;
+            count += 1;
+            piece.push((label, bytes));
+        }
+        if !piece.is_empty() {
+            steps.push(Step::Measured { at_ms: now_ms, rows: piece, weight: piece_weight });
+        }
+    }
+
+    /// Seals the open report. While other reports wait for the cluster, rows keep accumulating instead, unless `all` is
+    /// set. If nothing was measured, an empty report shows that the slave is alive.
+    pub(crate) fn seal(&mut self, now_ms: u64, all: bool) -> Result<(), AgentError> {
+        let state = self.state();
+        let wanted = if all { state.open.is_some() } else { state.sealed.is_empty() && self.is_slave };
+        if !wanted {
+            return Ok(());
+        }
+        match self.spool.commit(vec![Step::Sealed { at_ms: now_ms }]) {
+            Ok(()) => Ok(()),
+            Err(error) => self.give_up_or_wait(&error),
+        }
+    }
+}

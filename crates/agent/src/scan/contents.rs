@@ -1,0 +1,392 @@
+//! Finds out how much of a file's content is counted already, in another file or in one that is gone: after a log was
+//! copied, rotated, edited, restored or moved, or its disk was mounted anew.
+//!
+//! Content and place decide. A kilobyte that is the same identifies a log wherever the file lies. Less could be equal
+//! by coincidence, so it counts only for a file that is named after the other one.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
+use std::io;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+
+use crate::files::file::{
+    FileId, Fingerprint, HEAD_BYTES, Mark, Stamp, TAIL_BYTES, bytes_at, common_length, is_prefix, is_restored,
+};
+use crate::files::holes::{self, data_bytes};
+use crate::files::open_files::OpenFiles;
+use crate::files::watched::File;
+use crate::scan::names::{is_rotated_name, original_names, rotated_log_path};
+use crate::scan::result::ScanResult;
+use crate::scan::walk::FoundFile;
+use crate::spool::state::Tracked;
+
+/// Shortest content, in bytes, that is compared with that of other files.
+const LEAST: u64 = 32;
+/// Two logs that both go on may begin with this many equal bytes, in bytes. If more is equal, one was copied.
+const ALIKE: u64 = 4 << 10;
+/// How much of an edited file is searched for the end of what was counted, in bytes.
+const EDITED: u64 = 4 << 20;
+/// Maximum number of files that one file is compared with because they begin alike or are in its place.
+const CANDIDATES: usize = 1_000;
+/// The same for files elsewhere that it may be named after.
+const ELSEWHERE: usize = 100;
+
+/// How much of a file is known.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Known {
+    Nothing,
+    /// Its bytes up to this offset were counted in that file.
+    UpTo(u64, FileId),
+    /// It is the beginning of a file that exists.
+    CopyOf {
+        original: FileId,
+        /// Whether it is long enough for a copy. Otherwise it may be a log that only begins alike.
+        complete: bool,
+    },
+    /// A file changes at this moment; the next scan decides.
+    Unclear,
+    /// It begins like a file that is gone. That one may be among the other new files, which come first.
+    Later,
+}
+
+/// The counted contents, by beginning, place and name. Each list begins with what has gone last, and ends with the newest
+/// files and the logs that are not rotated. What years of rotation have left lies between them.
+#[derive(Debug, Default)]
+pub(crate) struct Contents {
+    by_head: BTreeMap<Fingerprint, Vec<FileId>>,
+    by_place: BTreeMap<PathBuf, Vec<FileId>>,
+    /// The name, and whether the content is long enough to be found by its beginning.
+    by_name: BTreeMap<(Vec<u8>, bool), Vec<FileId>>,
+}
+
+impl Contents {
+    /// All contents that are known so far in a scan.
+    pub(crate) fn new(scan: &ScanResult<'_>) -> Contents {
+        let mut contents = Contents::default();
+        let mut known: Vec<_> = scan.files().collect();
+        known.sort_by_cached_key(|(_, tracked)| {
+            let is_live = tracked.gone_ms.is_none() && rotated_log_path(tracked.path()) == tracked.path();
+            (Reverse(tracked.gone_ms), is_live, tracked.mark.created_ns)
+        });
+        // what was just remembered is what a log at the same place most likely goes on from
+        let remembered = scan.remembered.iter().filter_map(|id| Some((id, scan.file(*id)?)));
+        for (id, tracked) in remembered.chain(known) {
+            contents.add(*id, tracked);
+        }
+        contents
+    }
+
+    pub(crate) fn add(&mut self, id: FileId, tracked: &Tracked) {
+        if tracked.mark.offset < LEAST {
+            return;
+        }
+        let long = tracked.mark.head.length == HEAD_BYTES;
+        if long {
+            self.by_head.entry(tracked.mark.head).or_default().push(id);
+        }
+        let log = rotated_log_path(tracked.path());
+        let places = BTreeSet::from([tracked.origin(), tracked.path(), &log]);
+        for name in places.iter().map(|place| name(place)).collect::<BTreeSet<_>>() {
+            self.by_name.entry((name.to_vec(), long)).or_default().push(id);
+        }
+        for place in places {
+            self.by_place.entry(place.to_owned()).or_default().push(id);
+        }
+    }
+
+    /// Whether this file has content that was counted at the same path.
+    pub(crate) fn is_back(&self, scan: &ScanResult<'_>, open_files: &OpenFiles, found: &FoundFile) -> bool {
+        let named = likeliest(self.by_place.get(&found.path), CANDIDATES);
+        let mut here = named.filter_map(|id| scan.file(id)).filter(|tracked| tracked.path() == found.path).peekable();
+        if here.peek().is_none() {
+            return false;
+        }
+        let Ok(Some(file)) = open_files.reader(found.id, &found.path) else { return false };
+        here.any(|tracked| tracked.mark.is_prefix_of(&file, found.stamp.size).unwrap_or(false))
+    }
+
+    /// The files that may have the content of a file: those that begin with `head`, and those that it is named after.
+    /// With a head, these matter only if they are too short to have one, or are in the same directory.
+    fn candidates(&self, path: &Path, head: Option<Fingerprint>) -> BTreeSet<FileId> {
+        let names = original_names(name(path));
+        let mut found: BTreeSet<FileId> =
+            likeliest(head.and_then(|head| self.by_head.get(&head)), CANDIDATES).collect();
+        for name in names {
+            found.extend(likeliest(self.by_place.get(&path.with_file_name(OsStr::from_bytes(&name))), CANDIDATES));
+            if head.is_none() {
+                found.extend(likeliest(self.by_name.get(&(name.clone(), true)), ELSEWHERE));
+            }
+            found.extend(likeliest(self.by_name.get(&(name, false)), ELSEWHERE));
+        }
+        found
+    }
+}
+
+/// At most `limit` files from both ends of one of the lists of [`Contents`].
+fn likeliest(list: Option<&Vec<FileId>>, limit: usize) -> impl Iterator<Item = FileId> {
+    let list = list.map_or(&[][..], Vec::as_slice);
+    let (first, rest) = list.split_at(list.len().min(limit / 2));
+    first.iter().chain(rest.iter().rev().take(limit / 2)).copied()
+}
+
+/// Whether log rotation gives this name to a copy of `log`.
+pub(crate) fn is_rotated(path: &Path, log: &Path) -> bool {
+    is_rotated_name(name(path), name(log))
+}
+
+fn name(path: &Path) -> &[u8] {
+    path.file_name().unwrap_or_default().as_bytes()
+}
+
+/// A file whose content is looked up.
+#[derive(Debug)]
+pub(crate) struct Lookup<'a> {
+    scan: &'a ScanResult<'a>,
+    open_files: &'a OpenFiles,
+    found: &'a FoundFile,
+    file: &'a File,
+    mark: Mark,
+    /// Its first bytes.
+    head: Vec<u8>,
+    /// How much of it was counted before, in this file.
+    compared: u64,
+    /// Whether nobody writes to the file at this moment.
+    settled: bool,
+    /// Whether its timestamps are older than the file.
+    restored: bool,
+    /// Whether its beginning identifies it; a text that only repeats its first line does not.
+    distinct: bool,
+    /// Whether it begins with a hole.
+    hollow: bool,
+    /// Whether all other new files were looked up already.
+    last: bool,
+}
+
+impl<'a> Lookup<'a> {
+    pub(crate) fn new(
+        scan: &'a ScanResult<'a>,
+        open_files: &'a OpenFiles,
+        found: &'a FoundFile,
+        (file, mark): (&'a File, Mark),
+        (compared, settled, last): (u64, bool, bool),
+    ) -> io::Result<Lookup<'a>> {
+        let head = bytes_at(file, 0, mark.head.length)?.unwrap_or_default();
+        let hollow = holes::is_hole(&head);
+        let (restored, distinct) = (is_restored(&file.metadata()?), !hollow && !is_repetitive(&head));
+        Ok(Lookup { scan, open_files, found, file, mark, head, compared, settled, restored, distinct, hollow, last })
+    }
+
+    /// How much of the file is counted already.
+    pub(crate) fn known(&self, contents: &Contents) -> io::Result<Known> {
+        // files that begin with a hole are few, and all of them are compared
+        let identifies = self.distinct || self.hollow;
+        let head = (self.mark.head.length == HEAD_BYTES && identifies).then_some(self.mark.head);
+        let (mut best, mut best_rank) = (Known::Nothing, (0, false));
+        let mut tails = BTreeMap::new();
+        for id in contents.candidates(&self.found.path, head) {
+            let Some(original) = self.scan.file(id).filter(|original| original.mark.offset >= LEAST) else { continue };
+            if id == self.found.id || self.begins_otherwise(original) {
+                continue;
+            }
+            let known = if self.scan.present.contains(&id) {
+                self.compare_with_file(id, original)?
+            } else {
+                if self.is_in_place_of(original)
+                    && original.mark.tail.length == TAIL_BYTES
+                    && !self.is_after_truncation(original)
+                {
+                    tails.insert(original.mark.tail, id);
+                }
+                self.compare_with_content(id, original)?
+            };
+            let rank = (self.length(known), original.copy_of.is_none());
+            if rank.0 > 0 && rank > best_rank {
+                (best, best_rank) = (known, rank);
+            }
+        }
+        if best == Known::Nothing && !tails.is_empty() { self.find_edited(&tails) } else { Ok(best) }
+    }
+
+    /// How many bytes are known. What is unclear precedes everything but certainty about the whole file.
+    const fn length(&self, known: Known) -> u64 {
+        match known {
+            Known::Nothing => 0,
+            Known::UpTo(offset, _) if offset < self.mark.offset => offset,
+            Known::Unclear | Known::Later => self.mark.offset,
+            Known::UpTo(..) | Known::CopyOf { .. } => self.mark.offset + 1,
+        }
+    }
+
+    /// Whether the file cannot have this content, by its first bytes alone. In its place it may be edited.
+    fn begins_otherwise(&self, original: &Tracked) -> bool {
+        let known = &original.mark.head;
+        let begin = usize::try_from(known.length).ok().and_then(|length| self.head.get(..length));
+        !self.is_in_place_of(original) && begin.is_some_and(|begin| Fingerprint::of(begin) != *known)
+    }
+
+    /// Whether the file has the name that the other one had.
+    fn is_in_place_of(&self, original: &Tracked) -> bool {
+        self.found.path == original.origin() || self.found.path == original.path()
+    }
+
+    /// Whether the log had this content, and was seen empty since. No program says as much again as a long log holds: that
+    /// was restored.
+    fn is_after_truncation(&self, original: &Tracked) -> bool {
+        let was_empty = self.scan.file(self.found.id).is_some_and(Tracked::is_empty);
+        was_empty && original.mark.is_same_file(&self.mark) && !original.mark.is_long()
+    }
+
+    fn compare_with_file(&self, id: FileId, original: &Tracked) -> io::Result<Known> {
+        let known = &original.mark;
+        let whole_head = known.head.length == HEAD_BYTES;
+        if original.path() != original.origin() && self.found.path == original.origin() && !self.restored {
+            // the log was renamed, and its program has begun a new one; but an editor writes the same content again
+            let rotated = is_rotated(original.path(), original.origin());
+            if rotated || !whole_head || !self.distinct {
+                return Ok(Known::Nothing);
+            }
+        }
+        let elsewhere = self.found.path.parent() != original.path().parent();
+        let same_name = [original.path(), original.origin()].map(name).contains(&name(&self.found.path));
+        if elsewhere && same_name && !self.distinct && !self.restored {
+            // two programs that say the same
+            return Ok(Known::Nothing);
+        }
+        let Ok(live) = self.open_files.reader(id, original.path()) else {
+            return self.compare_with_content(id, original);
+        };
+        let Some(live) = live else { return self.unclear_if_alike(known) };
+        let shared = self.shared_with(id, known, &live, elsewhere)?;
+        if !known.matches(&live)? {
+            return self.unclear_if_alike(known);
+        }
+        // what a copy has gained since it was scanned is for its own lookup to decide
+        let is_beyond = original.copy_of.is_some() && self.length(shared).min(self.mark.offset) > known.offset;
+        Ok(if is_beyond { Known::UpTo(known.offset, id) } else { shared })
+    }
+
+    /// What the file has in common with the file `live`, which is counted up to `known`.
+    fn shared_with(&self, id: FileId, known: &Mark, live: &File, elsewhere: bool) -> io::Result<Known> {
+        let size = self.mark.offset;
+        // a copy that was made since the last scan holds at least what the original had then
+        let earlier = self.scan.state.files.get(&id).map(|earlier| earlier.mark);
+        let least = match earlier {
+            Some(earlier) if earlier.offset > 0 && earlier.matches(live)? => earlier.offset.min(ALIKE),
+            Some(_) | None => known.offset.min(HEAD_BYTES),
+        };
+        if is_prefix(self.file, live, size)? {
+            let complete = size >= least || self.restored;
+            let related = complete || known.head.length == HEAD_BYTES || !elsewhere;
+            return Ok(if related { Known::CopyOf { original: id, complete } } else { Known::Nothing });
+        }
+        if known.is_prefix_of(self.file, size)? {
+            return Ok(Known::UpTo(common_length(self.file, live, known.offset)?.max(known.offset), id));
+        }
+        // both went on after the copy was made, or they only begin alike
+        let same = common_length(self.file, live, 0)?;
+        let long = same >= least && same >= HEAD_BYTES;
+        let copied = long && (!self.hollow || data_bytes(self.file, 0, same)? >= HEAD_BYTES);
+        Ok(if copied { Known::UpTo(same, id) } else { Known::Nothing })
+    }
+
+    /// The original was truncated or moved since it was scanned.
+    fn unclear_if_alike(&self, known: &Mark) -> io::Result<Known> {
+        let size = self.mark.offset;
+        Ok(if size < known.head.length || known.shares_head(self.file, size)? {
+            Known::Unclear
+        } else {
+            Known::Nothing
+        })
+    }
+
+    /// Compares with content whose file is gone: only its fingerprints are left.
+    fn compare_with_content(&self, id: FileId, original: &Tracked) -> io::Result<Known> {
+        let (size, known) = (self.mark.offset, &original.mark);
+        let in_place = self.is_in_place_of(original);
+        let deleted = id.is_content() || self.open_files.get(id).is_some();
+        if in_place && deleted && (!self.distinct || self.is_after_truncation(original)) && !self.restored {
+            // the log was deleted or truncated, and its program says the same again
+            return Ok(Known::Nothing);
+        }
+        if known.is_prefix_of(self.file, size)? {
+            return Ok(Known::UpTo(known.offset, id));
+        }
+        let comparable = self.distinct || self.hollow && in_place && self.restored;
+        let alike = comparable && known.head.length == HEAD_BYTES && known.shares_head(self.file, size)?;
+        if alike && !self.last {
+            return Ok(Known::Later);
+        }
+        if alike && size < known.offset && self.was_copied_before_last_count(id, original)? {
+            return Ok(Known::UpTo(size, id));
+        }
+        let long_known = || Ok::<_, io::Error>(self.mark.long(self.file)?.is_some_and(|long| self.scan.knows(&long)));
+        if alike && size < known.offset && self.compared == 0 && (self.restored || long_known()?) {
+            if !self.settled && !self.restored {
+                // the rest of it may still be on its way
+                return Ok(Known::Unclear);
+            }
+            tracing::warn!(
+                path = %self.found.path.display(),
+                bytes = size,
+                "begins like a file that was counted and is gone: taken as an older state of it, and not counted again"
+            );
+            return Ok(Known::UpTo(size, id));
+        }
+        // changed in place, as databases and tables of logins are
+        let changed = in_place && known.is_same_file(&self.mark);
+        let same_end = known.tail.length == TAIL_BYTES && known.has_tail(self.file)?;
+        let same = changed && (same_end || alike && size == known.offset);
+        Ok(if same { Known::UpTo(known.offset, id) } else { Known::Nothing })
+    }
+
+    /// Whether rotation made this file before the log was counted last: the log went on between copying and truncation.
+    fn was_copied_before_last_count(&self, id: FileId, log: &Tracked) -> io::Result<bool> {
+        let Some(counted) = self.scan.truncated.get(&id) else { return Ok(false) };
+        let stamp = Stamp::from_metadata(&self.file.metadata()?);
+        Ok(is_rotated(&self.found.path, log.path()) && !stamp.is_written_after(counted))
+    }
+
+    /// Searches for the last counted bytes in a file that was edited or whose older lines were deleted.
+    fn find_edited(&self, tails: &BTreeMap<Fingerprint, FileId>) -> io::Result<Known> {
+        let size = self.mark.offset;
+        let from = size.saturating_sub(EDITED);
+        let bytes = bytes_at(self.file, from, size - from)?.unwrap_or_default();
+        let lines = bytes.iter().enumerate().rev().filter(|(_, byte)| **byte == b'\n').map(|(at, _)| at + 1);
+        for end in std::iter::once(bytes.len()).chain(lines) {
+            let Some(begin) = end.checked_sub(usize::try_from(TAIL_BYTES).unwrap_or(usize::MAX)) else { break };
+            let tail = &bytes[begin..end];
+            if let Some(id) = tails.get(&Fingerprint::of(tail))
+                && !is_repetitive(tail)
+            {
+                return Ok(Known::UpTo(from + end as u64, *id));
+            }
+        }
+        Ok(Known::Nothing)
+    }
+}
+
+/// Whether a text only repeats one line. Such content identifies nothing.
+fn is_repetitive(text: &[u8]) -> bool {
+    let mut ends = text.iter().enumerate().filter(|(_, byte)| **byte == b'\n').map(|(at, _)| at);
+    let line = match (ends.next(), ends.next()) {
+        (Some(first), Some(second)) => second - first,
+        (Some(first), None) => first + 1,
+        _ => 1,
+    };
+    line < text.len() && text[line..] == text[..text.len() - line]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_text_that_repeats_one_line_identifies_nothing() {
+        let text = b"a line of app.log\n".repeat(30);
+        assert!(is_repetitive(&text) && is_repetitive(&text[5..300]) && is_repetitive(&[b'x'; 100]));
+        assert!(!is_repetitive(b"one\ntwo\nthree\n") && !is_repetitive(&[&text[..], b"end"].concat()));
+        assert!(!is_repetitive(b"one line\n") && !is_repetitive(b""));
+    }
+}

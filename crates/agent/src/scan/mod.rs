@@ -1,0 +1,18 @@
+//! Finds out what is new in the watched files. A scan changes nothing: it yields steps for the spool.
+
+mod contents;
+mod listings;
+mod names;
+mod notices;
+mod observations;
+pub(crate) mod result;
+pub(crate) mod tailer;
+pub(crate) mod usage_log;
+mod walk;
+
+/// Maximum size of a report in a request, in bytes; several fit into the largest request that a node accepts.
+pub(crate) const REPORT_BYTES: u64 = 192 << 10;
+/// Maximum number of rows in a report; the cluster accepts twice as many.
+pub(crate) const REPORT_ROWS: usize = 5_000;
+/// A report never spans a quarter-hour boundary, because a license day may begin at any of them.
+pub(crate) const SLOT_MS: u64 = 15 * 60_000;

@@ -1,0 +1,106 @@
+//! Which names people and programs give to copies of a file.
+
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+
+/// Maximum number of words of a name that are looked at.
+const WORDS: usize = 12;
+
+/// The names that the original of a copy with this name may have, as `app.log` for `app.log.1`, `app.log~`,
+/// `.app.log.Xa81bc`, `app-20261125.log` and `Copy of app.log`; and the name itself.
+pub(crate) fn original_names(name: &[u8]) -> BTreeSet<Vec<u8>> {
+    let ends = |byte: &u8| !byte.is_ascii_alphanumeric() && byte.is_ascii();
+    let breaks: Vec<usize> = name.iter().enumerate().filter(|(_, byte)| ends(byte)).map(|(at, _)| at).collect();
+    let begins = std::iter::once(0).chain(breaks.iter().map(|at| at + 1)).take(WORDS);
+    let mut names = BTreeSet::from([name.to_vec()]);
+    for begin in begins {
+        let ends = breaks.iter().copied().chain([name.len()]).filter(|end| *end > begin);
+        names.extend(ends.take(WORDS).map(|end| name[begin..end].to_vec()));
+    }
+    if let Some(dot) = name.iter().rposition(|byte| *byte == b'.') {
+        let stems = breaks.iter().filter(|at| (1..dot).contains(*at)).take(WORDS);
+        names.extend(stems.map(|at| [&name[..*at], &name[dot..]].concat()));
+    }
+    names
+}
+
+/// The log that was rotated to this name, as `app.log` for `app.log.1` and `app.log-20261125`; else the name itself.
+fn rotated_log(name: &[u8]) -> &[u8] {
+    let end = name.iter().rposition(|byte| !byte.is_ascii_digit() && !b".-_T:".contains(byte)).map_or(0, |at| at + 1);
+    if end > 0 && name[end..].iter().any(u8::is_ascii_digit) { &name[..end] } else { name }
+}
+
+/// The path of the log that was rotated to this one.
+pub(crate) fn rotated_log_path(path: &Path) -> PathBuf {
+    path.with_file_name(OsStr::from_bytes(rotated_log(path.file_name().unwrap_or_default().as_bytes())))
+}
+
+/// Whether log rotation gives this name to `original`, as `app.log.1`, `app.log-20261125` and `app-20261125.log`.
+pub(crate) fn is_rotated_name(name: &[u8], original: &[u8]) -> bool {
+    let dot = original.iter().rposition(|byte| *byte == b'.').filter(|dot| *dot > 0).unwrap_or(original.len());
+    let (stem, extension) = original.split_at(dot);
+    let between = |before: &[u8], after: &[u8]| -> bool {
+        let rest = name.strip_prefix(before).and_then(|rest| rest.strip_suffix(after));
+        rest.is_some_and(|rest| {
+            rest.iter().any(u8::is_ascii_digit)
+                && rest.iter().all(|byte| byte.is_ascii_digit() || b".-_T:".contains(byte))
+        })
+    };
+    between(original, b"") || between(stem, extension)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_is_named_after_its_original() {
+        for (name, original, after) in [
+            ("app.log.1", "app.log", true),
+            ("app.log-20261125", "app.log", true),
+            ("app-20261125.log", "app.log", true),
+            ("app.log", "app.log", true),
+            ("app.log~", "app.log", true),
+            ("#app.log#", "app.log", true),
+            (".app.log.Xa81bc", "app.log", true),
+            ("Copy of app.log", "app.log", true),
+            ("app.log", "app.log.1", false),
+            ("worker-10.log", "worker-1.log", false),
+            ("worker-1.log", "worker-10.log", false),
+            ("other.log", "app.log", false),
+            (".bashrc.old", "bashrc", true),
+        ] {
+            assert_eq!(original_names(name.as_bytes()).contains(original.as_bytes()), after, "{name} {original}");
+        }
+        let long = "a.".repeat(127);
+        assert!(original_names(long.as_bytes()).len() < 300);
+    }
+
+    #[test]
+    fn a_rotated_log_is_found_by_its_name() {
+        for name in ["app.log", "app.log.1", "app.log-20261125", "app.log-2026-11-25T10:00.2"] {
+            assert_eq!(rotated_log(name.as_bytes()), b"app.log", "{name}");
+        }
+        for name in ["worker-1.log", "app.log-", "1", "2026-11-25"] {
+            assert_eq!(rotated_log(name.as_bytes()), name.as_bytes());
+        }
+    }
+
+    #[test]
+    fn rotation_adds_numbers_to_a_name() {
+        for (name, rotated) in [
+            ("app.log.1", true),
+            ("app.log-20261125", true),
+            ("app-2026-11-25.log", true),
+            ("app.log~", false),
+            ("app.log.old", false),
+            ("app.log", false),
+            ("app2.log.x", false),
+        ] {
+            assert_eq!(is_rotated_name(name.as_bytes(), b"app.log"), rotated, "{name}");
+        }
+        assert!(is_rotated_name(b"syslog.1", b"syslog") && !is_rotated_name(b"1", b".log"));
+    }
+}

@@ -1,0 +1,66 @@
+//! What the scans log about watches and files, each thing once.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use crate::config::Watch;
+
+#[derive(Debug, Default)]
+pub(crate) struct Notices {
+    problems: BTreeMap<PathBuf, String>,
+    /// The watches that were reported to match no file.
+    unmatched: BTreeSet<usize>,
+    /// The files, and their bytes, that lay there when a watch began; by watch, and whether they are skipped.
+    existing: BTreeMap<(usize, bool), (u64, u64)>,
+}
+
+impl Notices {
+    /// Whether the last scan could not read this path.
+    pub(crate) fn has_problem(&self, path: &Path) -> bool {
+        self.problems.contains_key(path)
+    }
+
+    /// Notes a file that had content when its watch began.
+    pub(crate) fn add_existing(&mut self, watch: usize, skipped: bool, bytes: u64) {
+        let (files, sum) = self.existing.entry((watch, skipped)).or_default();
+        *files += 1;
+        *sum += bytes;
+    }
+
+    /// Logs once that a watch matches no file.
+    pub(crate) fn log_unmatched(&mut self, watches: &[Watch], unmatched: &[usize]) {
+        for index in unmatched {
+            if self.unmatched.insert(*index) {
+                let watch = &watches[*index].name;
+                tracing::warn!(
+                    watch,
+                    "matches no file: check the path, and whether the agent may read its directories"
+                );
+            }
+        }
+    }
+
+    /// Logs how much the files held when their watch began.
+    pub(crate) fn log_existing(&mut self, watches: &[Watch]) {
+        for ((index, skipped), (files, bytes)) in std::mem::take(&mut self.existing) {
+            let watch = &watches[index];
+            let effect = if skipped {
+                "it does not count"
+            } else {
+                "it counts today; only --existing skip at the first start leaves it out"
+            };
+            tracing::warn!(watch = watch.name, files, bytes, "the files had content when the watch began: {effect}");
+        }
+    }
+
+    /// Logs once when a path cannot be read, and once when it can be read again.
+    pub(crate) fn log_problems(&mut self, problems: BTreeMap<PathBuf, String>) {
+        for (path, why) in problems.iter().filter(|(path, why)| self.problems.get(*path) != Some(why)) {
+            tracing::warn!(path = %path.display(), why, "cannot measure this path");
+        }
+        for path in self.problems.keys().filter(|path| !problems.contains_key(*path)) {
+            tracing::info!(path = %path.display(), "can be measured again, or no longer exists");
+        }
+        self.problems = problems;
+    }
+}

@@ -1,0 +1,55 @@
+//! What the last scans saw of each file, so that a file is read again only if it has changed. Its metadata must have been
+//! the same in two scans, because timestamps may be too coarse to show a change right after the first one.
+
+use std::collections::BTreeMap;
+use std::fs::Metadata;
+use std::time::Duration;
+
+use crate::files::file::{FileId, Stamp};
+
+/// A file that was not written to for so long is complete.
+const SETTLED: Duration = Duration::from_secs(10);
+
+#[derive(Debug, Clone, Copy)]
+struct Observation {
+    stamp: Stamp,
+    /// The scan in which it had this metadata first.
+    since: u64,
+    /// The scan in which it was read last.
+    read: u64,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Observations {
+    files: BTreeMap<FileId, Observation>,
+    /// The number of the current scan, from 1.
+    pub(crate) round: u64,
+}
+
+impl Observations {
+    /// Notes a file's metadata before it is read.
+    pub(crate) fn see(&mut self, id: FileId, stamp: Stamp) {
+        let since = self.files.get(&id).filter(|seen| seen.stamp == stamp).map_or(self.round, |seen| seen.since);
+        self.files.insert(id, Observation { stamp, since, read: since });
+    }
+
+    /// Notes that all of a file is counted. Without this, the next scan reads it again.
+    pub(crate) fn was_read(&mut self, id: FileId) {
+        self.files.entry(id).and_modify(|seen| seen.read = self.round);
+    }
+
+    pub(crate) fn is_unchanged(&self, id: FileId, stamp: Stamp) -> bool {
+        self.files.get(&id).is_some_and(|seen| seen.stamp == stamp && seen.read > seen.since)
+    }
+
+    /// Whether a file was the same in the last scan, or has not been written to for a while.
+    pub(crate) fn is_settled(&self, id: FileId, about: &Metadata) -> bool {
+        let stamp = Stamp::from_metadata(about);
+        let same = self.files.get(&id).is_some_and(|seen| seen.stamp == stamp && seen.since < self.round);
+        same || about.modified().is_ok_and(|at| at.elapsed().is_ok_and(|since| since > SETTLED))
+    }
+
+    pub(crate) fn retain(&mut self, keep: impl Fn(FileId) -> bool) {
+        self.files.retain(|id, _| keep(*id));
+    }
+}

@@ -1,0 +1,159 @@
+//! The results of one scan so far: changes to the agent's state that are not yet applied.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use quartermaster_client::Row;
+
+use crate::files::file::{FileId, Mark, Stamp};
+use crate::spool::state::{AgentState, Label, Step, Tracked};
+
+/// Maximum number of missing files that are remembered, so that they do not count again when a disk is mounted again or
+/// a backup is restored. The clock does not matter: it may be wrong after a boot.
+pub(crate) const GONE_KEPT: usize = 100_000;
+/// How many of the newest contents stay in any case: their copies may not have been found yet.
+const CONTENTS_KEPT: usize = 20_000;
+
+/// A scan in progress.
+#[derive(Debug)]
+pub(crate) struct ScanResult<'a> {
+    pub(crate) state: &'a AgentState,
+    pub(crate) now_ms: u64,
+    /// Upper limit for the size of the rows in a request, in bytes.
+    budget: u64,
+    changed: BTreeMap<FileId, Option<Tracked>>,
+    pub(crate) rows: BTreeMap<Label, u64>,
+    pub(crate) weight: u64,
+    /// What was remembered in this scan, by the id of its content.
+    pub(crate) remembered: Vec<FileId>,
+    /// Of those contents that were truncated: the metadata of their file when it was counted last.
+    pub(crate) truncated: BTreeMap<FileId, Stamp>,
+    /// Files that exist, under any name.
+    pub(crate) present: BTreeSet<FileId>,
+}
+
+impl<'a> ScanResult<'a> {
+    pub(crate) fn new(state: &'a AgentState, now_ms: u64, budget: u64, present: BTreeSet<FileId>) -> ScanResult<'a> {
+        ScanResult {
+            state,
+            now_ms,
+            budget,
+            changed: BTreeMap::new(),
+            rows: BTreeMap::new(),
+            weight: 0,
+            remembered: Vec::new(),
+            truncated: BTreeMap::new(),
+            present,
+        }
+    }
+
+    pub(crate) fn file(&self, id: FileId) -> Option<&Tracked> {
+        match self.changed.get(&id) {
+            Some(changed) => changed.as_ref(),
+            None => self.state.files.get(&id),
+        }
+    }
+
+    /// All files and contents.
+    pub(crate) fn files(&self) -> impl Iterator<Item = (&FileId, &Tracked)> {
+        let unchanged = self.state.files.iter().filter(|(id, _)| !self.changed.contains_key(*id));
+        unchanged.chain(self.changed.iter().filter_map(|(id, tracked)| Some((id, tracked.as_ref()?))))
+    }
+
+    pub(crate) fn put(&mut self, id: FileId, tracked: Tracked) {
+        let same = self.state.files.get(&id) == Some(&tracked);
+        if same {
+            self.changed.remove(&id);
+        } else {
+            self.changed.insert(id, Some(tracked));
+        }
+    }
+
+    /// Remembers the beginning of a log that has become long.
+    pub(crate) fn put_long(&mut self, long: Mark, path: &Path) {
+        let id = FileId::of_content(&long);
+        if self.file(id).is_none() {
+            self.put(id, Tracked::new(path, long).missing(self.now_ms));
+        }
+    }
+
+    /// Whether this content is counted.
+    pub(crate) fn knows(&self, content: &Mark) -> bool {
+        self.file(FileId::of_content(content)).is_some()
+    }
+
+    pub(crate) fn forget(&mut self, id: FileId) {
+        self.changed.insert(id, None);
+    }
+
+    /// Forgets a file that was deleted or truncated, and remembers what it held: a copy of that may turn up.
+    pub(crate) fn remember(&mut self, id: FileId, tracked: &Tracked) {
+        self.forget(id);
+        let content = FileId::of_content(&tracked.mark);
+        if tracked.mark.offset > 0 && self.file(content).is_none() {
+            let mut tracked = tracked.clone().missing(self.now_ms);
+            tracked.copy_of = None;
+            self.put(content, tracked);
+        }
+        self.remembered.push(content);
+    }
+
+    /// Forgets the missing files that are too many.
+    pub(crate) fn forget_oldest_missing(&mut self) {
+        let gone = self.state.files.iter().filter(|(_, tracked)| tracked.gone_ms.is_some());
+        if gone.clone().count() <= GONE_KEPT {
+            return;
+        }
+        let gone = gone.filter_map(|(id, _)| Some((self.file(*id)?.gone_ms?, *id)));
+        let (mut contents, mut files): (Vec<(u64, FileId)>, Vec<_>) = gone.partition(|(_, id)| id.is_content());
+        let excess = (contents.len() + files.len()).saturating_sub(GONE_KEPT);
+        contents.sort_unstable();
+        files.sort_unstable();
+        // files that were deleted for certain precede those whose disk may be mounted again
+        contents.truncate(contents.len().saturating_sub(CONTENTS_KEPT));
+        tracing::debug!(files = excess, "forgets deleted files: if they are restored, they count again");
+        contents.into_iter().chain(files).take(excess).for_each(|(_, id)| self.forget(id));
+    }
+
+    pub(crate) fn count(&mut self, label: Label, bytes: u64) {
+        if bytes == 0 {
+            return;
+        }
+        if !self.rows.contains_key(&label) {
+            self.weight += weight(&label, u64::MAX);
+        }
+        *self.rows.entry(label).or_default() += bytes;
+    }
+
+    /// Whether the size limit is reached.
+    pub(crate) fn is_full(&self) -> bool {
+        self.weight >= self.budget
+    }
+
+    /// The steps that apply this scan to the state, and the rows to report.
+    pub(crate) fn steps(self) -> (Vec<Step>, BTreeMap<Label, u64>) {
+        let step = |(id, tracked): (FileId, Option<Tracked>)| match tracked {
+            Some(tracked) => Some(Step::Tracked(id, Box::new(tracked))),
+            None => self.state.files.contains_key(&id).then_some(Step::Forgotten(id)),
+        };
+        (self.changed.into_iter().filter_map(step).collect(), self.rows)
+    }
+}
+
+/// One row of a report, as it is sent.
+pub(crate) fn row(label: &Label, bytes: u64) -> Row {
+    let non_empty = |text: &String| (!text.is_empty()).then(|| text.clone());
+    Row {
+        bytes,
+        sourcetype: non_empty(&label.sourcetype),
+        host: non_empty(&label.host),
+        source: non_empty(&label.source),
+        index: non_empty(&label.index),
+    }
+}
+
+/// How large a row is in a request, in bytes.
+pub(crate) fn weight(label: &Label, bytes: u64) -> u64 {
+    // strings and numbers always serialize to JSON
+    serde_json::to_vec(&row(label, bytes)).map_or(0, |json| json.len() as u64 + 1)
+}

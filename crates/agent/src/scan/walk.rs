@@ -1,0 +1,161 @@
+//! Finds the files that match the patterns of the watches.
+//!
+//! Symbolic links to files are followed. Links to directories are not, because they could form a cycle, unless a
+//! pattern names them. A file with several names counts once, under the name found first.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::{OsStr, OsString};
+use std::fs;
+use std::io;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+
+use crate::config::Watch;
+use crate::config::pattern::Part;
+use crate::files::file::{FileId, Stamp};
+use crate::files::watched;
+
+/// Maximum number of files that one agent measures; each uses about half a kilobyte of memory.
+pub(crate) const FILES: usize = 1_000_000;
+/// Maximum depth of directories below a watch.
+const DEPTH: usize = 64;
+/// Maximum number of unreadable paths that are logged.
+const PROBLEMS: usize = 1_000;
+
+/// A file that matches a watch.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct FoundFile {
+    pub(crate) id: FileId,
+    pub(crate) path: PathBuf,
+    pub(crate) stamp: Stamp,
+    /// The index of the watch.
+    pub(crate) watch: usize,
+}
+
+impl FoundFile {
+    pub(crate) fn new(path: PathBuf, about: &fs::Metadata, watch: usize) -> FoundFile {
+        FoundFile { id: FileId::from_metadata(about), path, stamp: Stamp::from_metadata(about), watch }
+    }
+}
+
+/// The result of a walk.
+#[derive(Debug, Default)]
+pub(crate) struct Walk {
+    pub(crate) files: Vec<FoundFile>,
+    pub(crate) ids: BTreeSet<FileId>,
+    /// Paths that could not be read, and why.
+    pub(crate) problems: BTreeMap<PathBuf, String>,
+    /// The watches that match no file.
+    pub(crate) unmatched: Vec<usize>,
+    watch: usize,
+    /// Whether the current pattern matches a path.
+    exists: bool,
+    /// Whether the current watch matches a file.
+    matches: bool,
+}
+
+/// All files that match the watches, in a fixed order.
+pub(crate) fn walk(watches: &[Watch]) -> Walk {
+    let mut walk = Walk::default();
+    for (index, watch) in watches.iter().enumerate() {
+        (walk.watch, walk.exists, walk.matches) = (index, false, false);
+        walk.step(watch, Path::new("/"), &watch.pattern.written, 0);
+        if !walk.exists {
+            for parts in &watch.pattern.expanded {
+                walk.step(watch, Path::new("/"), parts, 0);
+            }
+        }
+        if !walk.matches {
+            walk.unmatched.push(index);
+        }
+    }
+    walk
+}
+
+impl Walk {
+    /// Matches the rest of the pattern below `path`.
+    fn step(&mut self, watch: &Watch, path: &Path, rest: &[Part], depth: usize) {
+        match rest.split_first() {
+            None => self.take(watch, path, depth),
+            Some((Part::Name(name), rest)) => {
+                self.step(watch, &path.join(OsStr::from_bytes(name)), rest, depth);
+            }
+            Some((part @ Part::Wild(_), rest)) => {
+                for (name, _) in self.entries(path).into_iter().filter(|(name, _)| part.matches(name)) {
+                    self.step(watch, &path.join(name), rest, depth);
+                }
+            }
+            Some((Part::Deep, after)) => {
+                self.step(watch, path, after, depth);
+                for (name, _) in self.entries(path).into_iter().filter(|(_, kind)| kind.is_dir()) {
+                    let below = path.join(name);
+                    if depth < DEPTH && !watch.excludes(&below) {
+                        self.step(watch, &below, rest, depth + 1);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Adds a path that matched a whole pattern: a file, or everything below a directory.
+    fn take(&mut self, watch: &Watch, path: &Path, depth: usize) {
+        if watch.excludes(path) {
+            return;
+        }
+        let about = watched::metadata(path);
+        self.exists |= about.is_ok();
+        match about {
+            Ok(about) if about.is_file() => self.add(path, &about),
+            Ok(about) if about.is_dir() && depth < DEPTH => {
+                for (name, kind) in self.entries(path) {
+                    let below = path.join(name);
+                    // links to directories are not followed
+                    if kind.is_symlink() && watched::metadata(&below).is_ok_and(|about| about.is_dir()) {
+                        continue;
+                    }
+                    self.take(watch, &below, depth + 1);
+                }
+            }
+            Ok(about) if about.is_dir() => self.complain(path, format!("more than {DEPTH} levels of directories")),
+            // a pipe, a socket or a device
+            Ok(_) => {}
+            // deleted since its directory was read, or not created yet
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) => self.complain(path, error),
+        }
+    }
+
+    fn add(&mut self, path: &Path, about: &fs::Metadata) {
+        self.matches = true;
+        if self.files.len() >= FILES {
+            self.complain(path, format!("more than {FILES} files; split them among several agents"));
+        } else if self.ids.insert(FileId::from_metadata(about)) {
+            self.files.push(FoundFile::new(path.to_owned(), about, self.watch));
+        }
+    }
+
+    /// The entries of a directory, sorted by name.
+    fn entries(&mut self, path: &Path) -> Vec<(OsString, fs::FileType)> {
+        let read = watched::read_dir(path).and_then(|entries| {
+            entries.map(|entry| entry.and_then(|entry| Ok((entry.file_name(), entry.file_type()?)))).collect()
+        });
+        match read {
+            Ok(entries) => {
+                let mut entries: Vec<(OsString, fs::FileType)> = entries;
+                entries.sort_by(|left, right| left.0.cmp(&right.0));
+                entries
+            }
+            Err(error) if matches!(error.kind(), io::ErrorKind::NotADirectory | io::ErrorKind::NotFound) => Vec::new(),
+            Err(error) => {
+                self.complain(path, error);
+                Vec::new()
+            }
+        }
+    }
+
+    fn complain(&mut self, path: &Path, why: impl ToString) {
+        if self.problems.len() < PROBLEMS {
+            self.problems.insert(path.to_owned(), why.to_string());
+        }
+    }
+}

@@ -1,0 +1,171 @@
+//! Remembers a login that the cluster refused. A few wrong passwords lock out the user and this machine's address, so
+//! the agent asks again only after the lock-out time, or when the file with its credential has changed. It remembers
+//! that on disk, because a timer or a service manager may start it every few seconds.
+
+use std::fs;
+use std::io::IsTerminal as _;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use quartermaster_client::ClientError;
+use serde::{Deserialize, Serialize};
+
+use crate::spool::disk::Disk;
+
+/// The file in the state directory.
+const NAME: &str = "refused-login";
+/// How long to wait after a refused login: the default lock-out time, and a minute more, so that the cluster has
+/// forgotten it. If a node says that the lock-out takes longer, the agent waits that long.
+const LOCK_OUT_MS: u64 = 16 * 60_000;
+/// The longest lock-out that a cluster can have.
+const LOCK_OUT_MOST_MS: u64 = 24 * 3_600_000;
+
+/// What changes when a file is written, replaced or touched: its inode, size, and times.
+type Stamp = Option<(u64, u64, i64, i64, i64, i64)>;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct RefusedLogin {
+    at_ms: u64,
+    wait_ms: u64,
+    /// The longest lock-out so far.
+    lock_out_ms: u64,
+    files: Vec<Stamp>,
+}
+
+/// The state of the agent's login.
+#[derive(Debug)]
+pub(crate) struct Login {
+    disk: Disk,
+    /// The files with the credential; none if it was typed.
+    files: Vec<PathBuf>,
+    /// The files as they were when the credential was read.
+    read: Vec<Stamp>,
+    refused: Option<RefusedLogin>,
+}
+
+impl Login {
+    pub(crate) fn open(disk: Disk, files: Vec<PathBuf>) -> Login {
+        // if the record cannot be read, the worst case is one more attempt
+        let bytes = disk.read(NAME).ok().flatten().unwrap_or_default();
+        // a credential that is typed may be another one now
+        let typed = files.is_empty() && std::io::stdin().is_terminal();
+        let refused = if typed { None } else { serde_json::from_slice(&bytes).ok() };
+        Login { disk, files, read: Vec::new(), refused }
+    }
+
+    /// Whether the credential is in files, and can be read again.
+    pub(crate) const fn has_files(&self) -> bool {
+        !self.files.is_empty()
+    }
+
+    fn stamps(&self) -> Vec<Stamp> {
+        let stamp = |path: &PathBuf| {
+            let about = fs::metadata(path).ok()?;
+            let (changed, written) = ((about.ctime(), about.ctime_nsec()), (about.mtime(), about.mtime_nsec()));
+            Some((about.ino(), about.size(), changed.0, changed.1, written.0, written.1))
+        };
+        self.files.iter().map(stamp).collect()
+    }
+
+    /// Call this before the credential is read.
+    pub(crate) fn will_read(&mut self) {
+        self.read = self.stamps();
+    }
+
+    /// Whether the files have changed since the credential was read.
+    pub(crate) fn has_changed(&self) -> bool {
+        self.read != self.stamps()
+    }
+
+    /// How long the agent must not ask the cluster, because it would refuse the login again.
+    pub(crate) fn wait(&mut self, now_ms: u64) -> Option<Duration> {
+        let stamps = self.stamps();
+        let refused = self.refused.as_mut().filter(|refused| refused.files == stamps)?;
+        // the clock may have been set back
+        refused.at_ms = refused.at_ms.min(now_ms);
+        let left = (refused.at_ms + refused.wait_ms).checked_sub(now_ms).filter(|left| *left > 0)?;
+        Some(Duration::from_millis(left))
+    }
+
+    /// Records that the cluster refused the credential that was read last.
+    pub(crate) fn refuse(&mut self, asked: Option<Duration>, now_ms: u64) {
+        // a lock-out is over when the node says so
+        let asked_ms =
+            asked.map(|asked| u64::try_from(asked.as_millis()).unwrap_or(u64::MAX).min(LOCK_OUT_MOST_MS) + 1_000);
+        let before_ms = self.refused.as_ref().map_or(LOCK_OUT_MS, |refused| refused.lock_out_ms);
+        let lock_out_ms = before_ms.max(asked_ms.unwrap_or_default());
+        let wait_ms = asked_ms.unwrap_or(lock_out_ms);
+        tracing::error!(
+            files = ?self.files,
+            seconds = wait_ms / 1_000,
+            "the cluster refuses this login: the agent asks again after this time, or at once when the file with the \
+             credential is written or touched"
+        );
+        let refused = RefusedLogin { at_ms: now_ms, wait_ms, lock_out_ms, files: self.read.clone() };
+        self.write(&serde_json::to_vec(&refused).unwrap_or_default());
+        self.refused = Some(refused);
+    }
+
+    /// Records that the cluster accepted the credential.
+    pub(crate) fn accept(&mut self) {
+        if self.refused.take().is_some() {
+            self.write(b"");
+        }
+    }
+
+    fn write(&self, record: &[u8]) {
+        if let Err(error) = self.disk.replace(NAME, record) {
+            tracing::warn!(%error, "cannot write {NAME}: after a restart the agent may ask the cluster too early");
+        }
+    }
+}
+
+/// Whether the cluster did not accept the credential, or locked the user out.
+pub(crate) fn is_refused(error: &ClientError) -> bool {
+    match error {
+        ClientError::Refused { status, error, .. } => *status == 401 || error.code == "locked_out",
+        ClientError::Config(_)
+        | ClientError::NoNode { .. }
+        | ClientError::NotServed { .. }
+        | ClientError::Unknown { .. }
+        | ClientError::Strange { .. } => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MINUTE: u64 = 60_000;
+
+    #[test]
+    fn a_refused_login_is_tried_once_per_lock_out_time_until_its_file_changes() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let file = dir.path().join("password");
+        fs::write(&file, "old").expect("written");
+        let open = || Login::open(Disk::new(dir.path()), vec![file.clone()]);
+        let mut login = open();
+        login.will_read();
+        assert_eq!(login.wait(0), None);
+        login.refuse(None, MINUTE);
+        // also after a restart, and when the clock is set back
+        for mut login in [login, open()] {
+            assert_eq!(login.wait(2 * MINUTE), Some(Duration::from_mins(15)));
+            assert_eq!(login.wait(17 * MINUTE), None);
+            assert_eq!(login.wait(0), Some(Duration::from_mins(16)));
+        }
+        // locked out for longer, then refused again
+        let mut login = open();
+        login.will_read();
+        for (asked, seconds) in [(Some(30), 31), (None, 16 * 60), (Some(7_200), 7_201), (None, 7_201)] {
+            login.refuse(asked.map(Duration::from_secs), 0);
+            assert_eq!(login.wait(0), Some(Duration::from_secs(seconds)));
+        }
+        fs::write(&file, "newer").expect("written");
+        assert!(login.has_changed());
+        assert_eq!((login.wait(0), open().wait(0)), (None, None));
+        login.accept();
+        assert_eq!(open().refused, None);
+    }
+}

@@ -1,0 +1,131 @@
+//! The agent's way to the cluster: its login, the configured nodes, and nodes that the cluster has named since.
+//!
+//! The configured nodes are the first choice. When none of them serves, the agent tries the nodes that were members at
+//! its last report. So it goes on when all configured nodes have been replaced.
+
+pub(crate) mod login;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quartermaster_client::{ApiError, Client, ClientError, Delivery, LeftClusters, Report};
+
+use crate::clock::now_ms;
+use crate::send::login::{Login, is_refused};
+use crate::spool::disk::Disk;
+
+/// The file with the members' URLs in the state directory, one per line.
+const NODES: &str = "nodes";
+
+#[derive(Debug)]
+pub(crate) struct Connection<C> {
+    connect: C,
+    login: Login,
+    disk: Disk,
+    client: Option<Client>,
+    /// The members' URLs, as the cluster named them.
+    members: Vec<String>,
+}
+
+impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
+    /// `connect` reads the credential from `credential_files` and makes a client.
+    pub(crate) fn new(connect: C, disk: Disk, credential_files: Vec<PathBuf>) -> Connection<C> {
+        let nodes = disk.read(NODES).ok().flatten().unwrap_or_default();
+        let members = String::from_utf8_lossy(&nodes).lines().map(str::to_owned).collect();
+        Connection { connect, login: Login::open(disk.clone(), credential_files), disk, client: None, members }
+    }
+
+    /// How long the agent must not ask the cluster, because it refused the login.
+    pub(crate) fn wait(&mut self) -> Option<Duration> {
+        self.login.wait(now_ms())
+    }
+
+    /// The error of a request that is not sent, because the cluster refused the login.
+    pub(crate) fn check_login(&mut self) -> Result<(), ClientError> {
+        let Some(wait) = self.wait() else { return Ok(()) };
+        let message = format!(
+            "the cluster has refused this login: it is not tried again for {} minutes, so that it is not locked out; \
+             write or touch the file with the credential to try at once",
+            wait.as_secs().div_ceil(60)
+        );
+        let error = Box::new(ApiError { code: "wrong_credentials".to_owned(), message, ..ApiError::default() });
+        Err(ClientError::Refused { node: String::new(), status: 401, error, retry_after: Some(wait) })
+    }
+
+    /// Makes the client, if there is none yet.
+    pub(crate) fn client(&mut self) -> Result<Client, ClientError> {
+        if let Some(client) = &self.client {
+            return Ok(client.clone());
+        }
+        self.login.will_read();
+        // begins with a random node, so that many agents do not all connect to the first one
+        let client = (self.connect)()?.begin_anywhere();
+        self.client = Some(client.clone());
+        Ok(client)
+    }
+
+    /// Sends reports. Nodes of the clusters in `left` are passed over.
+    pub(crate) async fn report(
+        &mut self,
+        reports: &[Report],
+        left: &Arc<LeftClusters>,
+    ) -> Result<Delivery, ClientError> {
+        self.check_login()?;
+        let mut result = self.try_nodes(reports, left).await;
+        if result.as_ref().is_err_and(ClientError::is_denied) && self.login.has_changed() {
+            self.client = None;
+            result = self.try_nodes(reports, left).await;
+        }
+        match &result {
+            Ok(delivery) => {
+                self.login.accept();
+                self.learn(&delivery.nodes);
+            }
+            Err(error) if is_refused(error) => {
+                self.login.refuse(error.retry_after(), now_ms());
+                // a typed password is not asked for again
+                if self.login.has_files() {
+                    self.client = None;
+                }
+            }
+            // the CA may have changed
+            Err(ClientError::NoNode { .. }) if self.login.has_files() => {
+                if let Ok(fresh) = (self.connect)() {
+                    self.client = Some(fresh.begin_anywhere());
+                }
+            }
+            Err(_) => {}
+        }
+        result
+    }
+
+    async fn try_nodes(&mut self, reports: &[Report], left: &Arc<LeftClusters>) -> Result<Delivery, ClientError> {
+        let client = self.client()?;
+        let error = match client.deliver_reports(reports, left).await {
+            Err(error) if error.retry_after().is_none() && !error.tried().is_empty() => error,
+            result => return result,
+        };
+        let Some(others) = client.with_other_nodes(&self.members) else { return Err(error) };
+        tracing::debug!(%error, nodes = ?others.nodes(), "no configured node serves: trying the members it named");
+        match others.deliver_reports(reports, left).await {
+            Ok(delivery) => Ok(Delivery { repeated: delivery.repeated || error.may_have_been_done(), ..delivery }),
+            // the first choice's error, unless the other one says more
+            Err(other) if !error.may_have_been_done() && (other.may_have_been_done() || other.tried().is_empty()) => {
+                Err(other)
+            }
+            Err(_) => Err(error),
+        }
+    }
+
+    /// Keeps the members' URLs, if the cluster named any.
+    fn learn(&mut self, members: &[String]) {
+        if members.is_empty() || *members == self.members {
+            return;
+        }
+        match self.disk.replace(NODES, members.join("\n").as_bytes()) {
+            Ok(_) => self.members = members.to_vec(),
+            Err(error) => tracing::warn!(%error, "cannot keep the addresses of the cluster's members"),
+        }
+    }
+}

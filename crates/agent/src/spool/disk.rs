@@ -1,0 +1,165 @@
+//! The agent's disk operations. The agent may crash between any two of them; tests simulate that.
+
+use std::fs::{self, File, OpenOptions};
+use std::io;
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+
+/// The agent's state directory.
+#[derive(Debug, Clone)]
+pub(crate) struct Disk {
+    dir: PathBuf,
+    #[cfg(test)]
+    pub(crate) faults: FaultInjector,
+}
+
+impl Disk {
+    pub(crate) fn new(dir: &Path) -> Disk {
+        Disk {
+            dir: dir.to_owned(),
+            #[cfg(test)]
+            faults: FaultInjector::default(),
+        }
+    }
+
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.dir.join(name)
+    }
+
+    /// The file's bytes; `None` if there is no such file.
+    pub(crate) fn read(&self, name: &str) -> io::Result<Option<Vec<u8>>> {
+        match fs::read(self.path(name)) {
+            Ok(bytes) => Ok(Some(bytes)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Opens a file for writing and creates it if it does not exist, readable by its owner only.
+    pub(crate) fn open(&self, name: &str) -> io::Result<File> {
+        OpenOptions::new().read(true).write(true).create(true).truncate(false).mode(0o600).open(self.path(name))
+    }
+
+    /// Writes `bytes` at offset `at`, and truncates whatever followed.
+    pub(crate) fn write_at(&self, file: &File, bytes: &[u8], at: u64) -> io::Result<()> {
+        if file.metadata()?.len() > at {
+            file.set_len(at)?;
+        }
+        #[cfg(test)]
+        if self.faults.fails_now() {
+            file.write_all_at(&bytes[..bytes.len() / 2], at)?;
+            return Err(FaultInjector::error());
+        }
+        #[cfg(test)]
+        if let Some(room) = self.faults.room(&self.dir)?.filter(|room| *room < bytes.len()) {
+            file.write_all_at(&bytes[..room], at)?;
+            return Err(io::ErrorKind::QuotaExceeded.into());
+        }
+        file.write_all_at(bytes, at)
+    }
+
+    /// Returns when everything written to the file is on disk.
+    pub(crate) fn sync(&self, file: &File) -> io::Result<()> {
+        #[cfg(test)]
+        self.faults.step()?;
+        file.sync_data()
+    }
+
+    /// Names and sizes of the files whose names begin with `prefix`.
+    pub(crate) fn files(&self, prefix: &str) -> io::Result<Vec<(String, u64)>> {
+        let mut files = Vec::new();
+        for entry in fs::read_dir(&self.dir)? {
+            let entry = entry?;
+            if let Some(name) = entry.file_name().to_str().filter(|name| name.starts_with(prefix)) {
+                files.push((name.to_owned(), entry.metadata()?.len()));
+            }
+        }
+        Ok(files)
+    }
+
+    /// Deletes a file, if it is there.
+    pub(crate) fn remove(&self, name: &str) -> io::Result<()> {
+        #[cfg(test)]
+        self.faults.step()?;
+        match fs::remove_file(self.path(name)) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+            Ok(()) | Err(_) => Ok(()),
+        }
+    }
+
+    pub(crate) fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        #[cfg(test)]
+        self.faults.step()?;
+        fs::rename(self.path(from), self.path(to))
+    }
+
+    /// Returns when created and renamed directory entries are on disk.
+    pub(crate) fn sync_dir(&self) -> io::Result<()> {
+        #[cfg(test)]
+        self.faults.step()?;
+        File::open(&self.dir)?.sync_all()
+    }
+
+    /// Replaces a file atomically: after a crash, either the old or the new file is there.
+    pub(crate) fn replace(&self, name: &str, bytes: &[u8]) -> io::Result<File> {
+        let fresh = format!("{name}.new");
+        let file = self.open(&fresh)?;
+        self.write_at(&file, bytes, 0)?;
+        self.sync(&file)?;
+        self.rename(&fresh, name)?;
+        self.sync_dir()?;
+        Ok(file)
+    }
+}
+
+/// Fails a disk operation to simulate a crash in tests. All later operations fail too. Also simulates a quota.
+#[cfg(test)]
+#[derive(Debug, Clone, Default)]
+pub(crate) struct FaultInjector {
+    steps: std::sync::Arc<std::sync::atomic::AtomicI64>,
+    quota: std::sync::Arc<std::sync::OnceLock<u64>>,
+}
+
+#[cfg(test)]
+impl FaultInjector {
+    /// Fails the `steps`-th operation from now on; 0 means never.
+    pub(crate) fn fail_after(&self, steps: i64) {
+        self.steps.store(steps, std::sync::atomic::Ordering::Relaxed);
+    }
+
+    /// Whether an operation has failed.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.steps.load(std::sync::atomic::Ordering::Relaxed) < 0
+    }
+
+    /// Limits the size of all files together, in bytes.
+    pub(crate) fn limit(&self, bytes: u64) {
+        self.quota.set(bytes).expect("the first limit");
+    }
+
+    /// How many bytes the quota still allows; `None` without one.
+    fn room(&self, dir: &Path) -> io::Result<Option<usize>> {
+        let Some(quota) = self.quota.get() else { return Ok(None) };
+        let used = fs::read_dir(dir)?.map(|entry| Ok(entry?.metadata()?.len())).sum::<io::Result<u64>>()?;
+        Ok(Some(usize::try_from(quota.saturating_sub(used)).expect("small")))
+    }
+
+    fn fails_now(&self) -> bool {
+        let left = self.steps.load(std::sync::atomic::Ordering::Relaxed);
+        if left > 1 {
+            self.fail_after(left - 1);
+        } else if left == 1 {
+            // from now on every operation fails
+            self.fail_after(-1);
+        }
+        left == 1 || left < 0
+    }
+
+    fn step(&self) -> io::Result<()> {
+        if self.fails_now() { Err(FaultInjector::error()) } else { Ok(()) }
+    }
+
+    fn error() -> io::Error {
+        io::Error::other("the test simulates a crash here")
+    }
+}

@@ -1,0 +1,330 @@
+//! Reports that the cluster has counted and no backup covers yet. A cluster that is restored from its last backup has
+//! forgotten them, and gets them again.
+//!
+//! They are in segment files, to which each answer appends one frame. Whole segments are deleted, the oldest first: when
+//! a backup covers them, when they are too old to count on their day, or when reports that wait need the space. The
+//! files are read only after a restore, and to learn what the first and the last one cover.
+
+use std::collections::VecDeque;
+use std::io;
+
+use quartermaster_core::codec;
+use serde::{Deserialize, Serialize};
+
+use crate::spool::disk::Disk;
+use crate::spool::frames;
+use crate::spool::state::SealedReport;
+
+/// What the segments' names begin with; a number follows.
+const PREFIX: &str = "kept-";
+/// The format number of a frame's body.
+const FORMAT: u8 = 1;
+/// How many segments a full spool has.
+const SEGMENTS: u64 = 64;
+/// How long reports go into one segment, so that it can be deleted when they are too old.
+const SEGMENT_MS: u64 = 12 * 3_600_000;
+/// How long reports that the cluster refused wait until they are sent again.
+const REFUSED_MS: u64 = 3_600_000;
+/// How long a report may count on its own day: the rest of that day and three more, and some time for a day that is
+/// longer and a clock that is wrong.
+const KEPT_MS: u64 = (4 * 24 + 2) * 3_600_000;
+
+/// A counted report, and its slave.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct KeptReport {
+    pub(crate) slave: String,
+    pub(crate) report: SealedReport,
+}
+
+/// The reports of one answer.
+#[derive(Debug, Serialize, Deserialize)]
+struct Frame {
+    /// The journal position that covers them.
+    record: u64,
+    reports: Vec<KeptReport>,
+}
+
+/// What a segment holds.
+#[derive(Debug, Clone, Copy, Default)]
+struct Summary {
+    first_record: u64,
+    last_record: u64,
+    oldest_ms: u64,
+    newest_ms: u64,
+    reports: usize,
+    bytes: u64,
+}
+
+impl Summary {
+    fn add(&mut self, frame: &Frame) {
+        if self.reports == 0 {
+            (self.first_record, self.oldest_ms) = (frame.record, u64::MAX);
+        }
+        self.last_record = self.last_record.max(frame.record);
+        for KeptReport { report, .. } in &frame.reports {
+            (self.oldest_ms, self.newest_ms) = (self.oldest_ms.min(report.at_ms), self.newest_ms.max(report.at_ms));
+            self.bytes += report.bytes();
+        }
+        self.reports += frame.reports.len();
+    }
+}
+
+#[derive(Debug)]
+struct Segment {
+    number: u64,
+    size: u64,
+    /// `None` until it is needed.
+    summary: Option<Summary>,
+    /// When its reports were sent again, but refused for a reason that may pass.
+    refused_ms: Option<u64>,
+}
+
+impl Segment {
+    const fn new(number: u64, size: u64) -> Segment {
+        Segment { number, size, summary: None, refused_ms: None }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Kept {
+    disk: Disk,
+    /// The oldest first.
+    segments: VecDeque<Segment>,
+    /// The number of the next segment.
+    next: u64,
+    /// Segments up to this number were counted by a cluster that was restored since.
+    resend_to: u64,
+    segment_bytes: u64,
+    /// Whether the last reports could not be kept.
+    is_failing: bool,
+}
+
+impl Kept {
+    pub(crate) fn open(disk: Disk, spool_bytes: u64, resend_to: u64) -> Kept {
+        let files = disk.files(PREFIX).unwrap_or_else(|error| {
+            tracing::warn!(%error, "cannot list the reports that are kept for a restore");
+            Vec::new()
+        });
+        let number = |(name, size): (String, u64)| Some((name.strip_prefix(PREFIX)?.parse().ok()?, size));
+        let mut found: Vec<(u64, u64)> = files.into_iter().filter_map(number).collect();
+        found.sort_unstable();
+        let next = found.last().map_or(0, |(number, _)| *number).max(resend_to) + 1;
+        let segments = found.into_iter().map(|(number, size)| Segment::new(number, size)).collect();
+        Kept { disk, segments, next, resend_to, segment_bytes: spool_bytes / SEGMENTS, is_failing: false }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.segments.is_empty()
+    }
+
+    /// How many reports there are, and their bytes. Reads all segments that were not read before.
+    pub(crate) fn totals(&mut self) -> (usize, u64) {
+        (0..self.segments.len()).fold((0, 0), |(reports, bytes), index| {
+            let summary = self.summary(index).unwrap_or_default();
+            (reports + summary.reports, bytes + summary.bytes)
+        })
+    }
+
+    /// Keeps the reports of an answer that the journal position `record` covers. Returns when they are on disk. If that
+    /// fails, older ones give way. If it still fails, these are not kept: the agent can go on without them.
+    pub(crate) fn keep(&mut self, record: u64, backup: Option<u64>, reports: Vec<KeptReport>, now_ms: u64) {
+        if reports.is_empty() {
+            return;
+        }
+        let frame = Frame { record, reports };
+        while let Err(error) = self.append(&frame, backup, now_ms) {
+            // what a restored cluster has not counted again does not give way
+            if self.segments.front().is_none_or(|first| first.number <= self.resend_to) {
+                if !std::mem::replace(&mut self.is_failing, true) {
+                    tracing::error!(
+                        %error,
+                        "cannot keep counted reports: if the cluster is restored, they may be missing there"
+                    );
+                }
+                return;
+            }
+            self.drop_oldest();
+        }
+        self.is_failing = false;
+    }
+
+    fn append(&mut self, frame: &Frame, backup: Option<u64>, now_ms: u64) -> io::Result<()> {
+        let bytes = frames::frame(FORMAT, frame);
+        let is_new = self.is_last_complete(backup, now_ms);
+        let last = self.segments.back().filter(|_| !is_new);
+        let (number, size) = last.map_or((self.next, 0), |last| (last.number, last.size));
+        let file = self.disk.open(&name(number))?;
+        let written = self.disk.write_at(&file, &bytes, size).and_then(|()| self.disk.sync(&file));
+        if let Err(error) = written.and_then(|()| if is_new { self.disk.sync_dir() } else { Ok(()) }) {
+            // the part that was written takes space that the spool may need
+            drop(self.disk.write_at(&file, &[], size));
+            return Err(error);
+        }
+        if is_new {
+            self.segments.push_back(Segment { summary: Some(Summary::default()), ..Segment::new(number, 0) });
+            self.next += 1;
+        }
+        if let Some(last) = self.segments.back_mut() {
+            last.size += bytes.len() as u64;
+            last.summary.get_or_insert_default().add(frame);
+        }
+        Ok(())
+    }
+
+    /// Whether the next frame begins a segment: the last one is full, or old, or a backup covers a part of it, so that
+    /// the next backup covers the rest.
+    fn is_last_complete(&mut self, backup: Option<u64>, now_ms: u64) -> bool {
+        let Some(summary) = self.segments.len().checked_sub(1).and_then(|last| self.summary(last)) else { return true };
+        let is_done = |last: &Segment| last.size >= self.segment_bytes || last.number <= self.resend_to;
+        self.segments.back().is_none_or(is_done)
+            || backup.is_some_and(|backup| summary.first_record <= backup)
+            || summary.oldest_ms.saturating_add(SEGMENT_MS) < now_ms
+    }
+
+    /// Deletes the segments that a backup covers, and those that are too old.
+    pub(crate) fn drop_covered(&mut self, backup: Option<u64>, now_ms: u64) {
+        while self.summary(0).is_some_and(|summary| summary.newest_ms.saturating_add(KEPT_MS) < now_ms) {
+            self.drop_oldest();
+        }
+        // those that are sent again come first, and no backup of this cluster covers them
+        let first = self.segments.partition_point(|segment| segment.number <= self.resend_to);
+        while let Some(number) = self.segments.get(first).map(|segment| segment.number) {
+            if self.summary(first).zip(backup).is_none_or(|(summary, backup)| summary.last_record > backup) {
+                return;
+            }
+            self.remove(number);
+        }
+    }
+
+    /// Deletes the oldest segments until the rest fits into `room`. While reports are sent again, they are kept again
+    /// before their old segment is deleted: a segment's size is left free for that.
+    pub(crate) fn make_room(&mut self, room: u64) {
+        let spare = if self.to_resend().is_some() { 0 } else { self.segment_bytes };
+        while !self.is_empty() && self.segments.iter().map(|segment| segment.size).sum::<u64>() + spare > room {
+            self.drop_oldest();
+        }
+    }
+
+    pub(crate) fn drop_oldest(&mut self) {
+        if let Some(first) = self.segments.front() {
+            if first.number <= self.resend_to {
+                tracing::warn!(
+                    "reports that a restored cluster may have lost are deleted: they are too old, or there is no space"
+                );
+            }
+            self.remove(first.number);
+        }
+    }
+
+    pub(crate) fn remove(&mut self, number: u64) {
+        self.segments.retain(|segment| segment.number != number);
+        if let Err(error) = self.disk.remove(&name(number)) {
+            tracing::warn!(%error, "cannot delete reports that need not be kept any more");
+        }
+    }
+
+    pub(crate) fn clear(&mut self) {
+        while !self.is_empty() {
+            self.drop_oldest();
+        }
+    }
+
+    /// The number of the newest segment that there ever was.
+    pub(crate) const fn newest(&self) -> u64 {
+        self.next - 1
+    }
+
+    /// The cluster was restored: everything up to this segment must be sent again.
+    pub(crate) fn resend_up_to(&mut self, number: u64) {
+        self.resend_to = number;
+        self.segments.iter_mut().for_each(|segment| segment.refused_ms = None);
+    }
+
+    /// The oldest segment with reports that the restored cluster may have lost, and has not refused lately.
+    pub(crate) fn to_resend(&self) -> Option<u64> {
+        let mut lost = self.segments.iter().take_while(|segment| segment.number <= self.resend_to);
+        lost.find(|segment| segment.refused_ms.is_none()).map(|segment| segment.number)
+    }
+
+    /// Ends the waiting of reports that were refused long enough ago.
+    pub(crate) fn retry_refused(&mut self, now_ms: u64) {
+        for segment in &mut self.segments {
+            segment.refused_ms = segment.refused_ms.filter(|refused| refused.saturating_add(REFUSED_MS) > now_ms);
+        }
+    }
+
+    /// All reports of a segment were sent again. Those that were refused for a reason that may pass remain in it, and
+    /// wait.
+    pub(crate) fn resent(&mut self, number: u64, refused: Vec<KeptReport>, now_ms: u64) {
+        if refused.is_empty() {
+            self.remove(number);
+            return;
+        }
+        let Some(segment) = self.segments.iter_mut().find(|segment| segment.number == number) else { return };
+        segment.refused_ms = Some(now_ms);
+        // no backup covers them
+        let frame = Frame { record: u64::MAX, reports: refused };
+        let bytes = frames::frame(FORMAT, &frame);
+        match self.disk.replace(&name(number), &bytes) {
+            Ok(_) => {
+                segment.size = bytes.len() as u64;
+                segment.summary.insert(Summary::default()).add(&frame);
+            }
+            // the others in it will be duplicates
+            Err(error) => tracing::warn!(%error, "all reports of a segment will be sent again, not only the refused"),
+        }
+    }
+
+    /// The reports in a segment, as far as they can be read.
+    pub(crate) fn read(&self, number: u64) -> Vec<KeptReport> {
+        read(&self.disk, number).into_iter().flat_map(|frame| frame.reports).collect()
+    }
+
+    fn summary(&mut self, index: usize) -> Option<Summary> {
+        let segment = self.segments.get_mut(index)?;
+        Some(*segment.summary.get_or_insert_with(|| {
+            let mut summary = Summary::default();
+            read(&self.disk, segment.number).iter().for_each(|frame| summary.add(frame));
+            summary
+        }))
+    }
+
+    /// How many bytes of each segment are known to be on disk.
+    #[cfg(test)]
+    pub(crate) fn synced(&self) -> std::collections::BTreeMap<String, u64> {
+        self.segments.iter().map(|segment| (name(segment.number), segment.size)).collect()
+    }
+}
+
+fn name(number: u64) -> String {
+    format!("{PREFIX}{number:08}")
+}
+
+/// The frames of a segment that can be read. A crash cuts off the last one, and more may follow it.
+fn read(disk: &Disk, number: u64) -> Vec<Frame> {
+    let name = name(number);
+    let bytes = disk.read(&name).unwrap_or_else(|error| {
+        tracing::warn!(%error, name, "cannot read reports that are kept for a restore");
+        None
+    });
+    let bytes = bytes.unwrap_or_default();
+    let (mut found, mut at, mut skipped) = (Vec::new(), 0, 0);
+    while at < bytes.len() {
+        let body = frames::body(&bytes, at);
+        match body.map(|body| codec::decode(FORMAT, body)) {
+            Some(Ok(frame)) => {
+                found.push(frame);
+                at += frames::HEADER + body.map_or(0, <[u8]>::len);
+            }
+            Some(Err(_)) | None => {
+                let next = frames::next_after(&bytes, at).unwrap_or(bytes.len());
+                skipped += next - at;
+                at = next;
+            }
+        }
+    }
+    if skipped > 0 {
+        tracing::warn!(name, bytes = skipped, "a part of the reports that are kept for a restore is damaged");
+    }
+    found
+}

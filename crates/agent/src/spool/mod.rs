@@ -1,0 +1,273 @@
+//! The agent's state on disk: one file of frames. The first frame holds the whole state, each further one a group of
+//! steps. Since all steps of a frame are written in one sync, offsets, reports and acknowledgements stay consistent.
+//!
+//! A frame is appended and synced before the next one begins, so a crash leaves at most one incomplete frame, at the
+//! end; it is ignored. Any other error means that the file is damaged and the state is lost.
+
+pub(crate) mod disk;
+pub(crate) mod frames;
+pub(crate) mod kept;
+pub(crate) mod known_cluster;
+pub(crate) mod state;
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io;
+
+use quartermaster_core::codec;
+use rustix::fs::{FlockOperation, flock};
+use serde::{Deserialize, Serialize};
+
+use crate::error::AgentError;
+use crate::spool::disk::Disk;
+use crate::spool::state::{AgentState, Step};
+
+/// The spool's file name.
+const NAME: &str = "spool";
+/// A damaged spool is kept under this name for investigation.
+const DAMAGED: &str = "spool.damaged";
+/// The slave's GUID, in a file of its own, so that it survives the loss of the spool.
+const SLAVE: &str = "slave";
+/// The file that an agent locks while it uses the directory.
+const LOCK: &str = "lock";
+/// The format number of a frame's body.
+const FORMAT: u8 = 1;
+/// The format number of a frame with steps that version 0.1 does not know: that version then refuses the spool, instead
+/// of taking it for damaged.
+const NEWER_FORMAT: u8 = 2;
+/// The file is compacted when it is larger than twice the state plus this many bytes.
+const GROWTH: u64 = 1 << 20;
+/// It is not compacted while more than this waits for the cluster: that would be one frame, too large to be read.
+const FRAME_WEIGHT: u64 = codec::VALUE_BYTES as u64 / 2;
+
+/// How many tracked files one frame holds when the whole state is written.
+const FILES_PER_FRAME: usize = 10_000;
+
+#[derive(Serialize, Deserialize)]
+enum Frame {
+    Whole(Box<AgentState>),
+    Steps(Vec<Step>),
+}
+
+/// The agent's state, and the file that stores it.
+#[derive(Debug)]
+pub(crate) struct Spool {
+    disk: Disk,
+    state: AgentState,
+    file: File,
+    /// Where the last complete frame ends.
+    end: u64,
+    /// The size of the file after its last compaction, or where its first frame ends if it was read from disk.
+    base: u64,
+    /// Whether a sync failed, so that the content on disk is unknown.
+    unsure: bool,
+    _lock: File,
+}
+
+/// The result of reading a spool.
+enum Read {
+    Good { state: Box<AgentState>, base: u64, end: u64 },
+    Damaged(String),
+}
+
+impl Spool {
+    /// Opens the directory's spool, or creates one. If `slave` is given, the spool must belong to it. `fresh` generates
+    /// unique names.
+    pub(crate) fn open(disk: Disk, slave: Option<&str>, fresh: impl Fn() -> String) -> Result<Spool, AgentError> {
+        let lock = lock(&disk)?;
+        let failed = |error: io::Error| AgentError::new(format!("cannot use {}: {error}", disk.path("").display()));
+        let known = disk.read(SLAVE).map_err(failed)?.map(|bytes| String::from_utf8_lossy(&bytes).trim().to_owned());
+        let lost = match disk.read(NAME).map_err(failed)? {
+            None => known.is_some().then(|| "there is none".to_owned()),
+            Some(bytes) => match read(&bytes)? {
+                Read::Good { state, base, end } => {
+                    check_owner(&disk, &state, slave)?;
+                    if bytes.len() as u64 > end {
+                        let cut = bytes.len() as u64 - end;
+                        tracing::warn!(bytes = cut, "the spool's last write was incomplete and is ignored");
+                    }
+                    if known.is_none() {
+                        write_slave(&disk, &state.slave).map_err(failed)?;
+                    }
+                    let file = disk.open(NAME).map_err(failed)?;
+                    let mut spool = Spool { disk, state: *state, file, end, base, unsure: false, _lock: lock };
+                    if spool.state.sent.is_none() {
+                        let sent = Step::Sent(spool.state.next - 1);
+                        spool.commit(vec![sent]).map_err(AgentError::new)?;
+                    }
+                    return Ok(spool);
+                }
+                Read::Damaged(why) => {
+                    disk.rename(NAME, DAMAGED).map_err(failed)?;
+                    Some(why)
+                }
+            },
+        };
+        if let Some(why) = &lost {
+            tracing::error!(
+                why,
+                "the spool is lost: a new epoch begins, the files' current content is taken as counted, and what was \
+                 measured but not yet reported will not be reported"
+            );
+        }
+        let slave = slave.map(str::to_owned).or(known).unwrap_or_else(&fresh);
+        let state = AgentState::new(slave, fresh(), lost.is_some());
+        let bytes = encode_state(&state);
+        let file = disk.replace(NAME, &bytes).map_err(failed)?;
+        write_slave(&disk, &state.slave).map_err(failed)?;
+        let end = bytes.len() as u64;
+        Ok(Spool { disk, state, file, end, base: end, unsure: false, _lock: lock })
+    }
+
+    pub(crate) const fn state(&self) -> &AgentState {
+        &self.state
+    }
+
+    pub(crate) const fn disk(&self) -> &Disk {
+        &self.disk
+    }
+
+    /// How many bytes of the file are known to be on disk.
+    #[cfg(test)]
+    pub(crate) const fn synced(&self) -> u64 {
+        self.end
+    }
+
+    /// Whether a sync failed, so that the agent must restart from what is on disk.
+    pub(crate) const fn is_unsure(&self) -> bool {
+        self.unsure
+    }
+
+    /// Writes some steps to disk and applies them, all or none. Returns when they are on disk; if it fails, none is
+    /// applied.
+    pub(crate) fn commit(&mut self, steps: Vec<Step>) -> io::Result<()> {
+        if steps.is_empty() {
+            return Ok(());
+        }
+        let steps = Frame::Steps(steps);
+        let bytes = frame(&steps);
+        self.disk.write_at(&self.file, &bytes, self.end)?;
+        if let Err(error) = self.disk.sync(&self.file) {
+            self.unsure = true;
+            return Err(error);
+        }
+        self.end += bytes.len() as u64;
+        if let Frame::Steps(steps) = steps {
+            for step in steps {
+                self.state.apply(step);
+            }
+        }
+        self.compact()
+    }
+
+    /// Rewrites the file when most of it is obsolete.
+    fn compact(&mut self) -> io::Result<()> {
+        if self.end < self.base * 2 + GROWTH || self.state.pending_weight() > FRAME_WEIGHT {
+            return Ok(());
+        }
+        let bytes = encode_state(&self.state);
+        match self.disk.replace(NAME, &bytes) {
+            Ok(file) => {
+                self.file = file;
+                (self.end, self.base) = (bytes.len() as u64, bytes.len() as u64);
+                Ok(())
+            }
+            Err(error) => {
+                // it is unknown which of the two files has the name now
+                self.unsure = true;
+                Err(error)
+            }
+        }
+    }
+}
+
+/// Reads the state of a directory without locking it, so that an agent may be using it; `None` if there is no spool.
+pub(crate) fn peek(disk: &Disk) -> Result<Option<AgentState>, AgentError> {
+    let bytes = disk.read(NAME).map_err(AgentError::new)?;
+    match bytes.map(|bytes| read(&bytes)).transpose()? {
+        None => Ok(None),
+        Some(Read::Good { state, .. }) => Ok(Some(*state)),
+        Some(Read::Damaged(why)) => Err(AgentError::new(format!("the spool is damaged: {why}"))),
+    }
+}
+
+fn lock(disk: &Disk) -> Result<File, AgentError> {
+    let failed = |error: &dyn std::fmt::Display| {
+        AgentError::new(format!("cannot lock {}: {error}; does another agent use it?", disk.path(LOCK).display()))
+    };
+    let file = disk.open(LOCK).map_err(|error| failed(&error))?;
+    flock(&file, FlockOperation::NonBlockingLockExclusive).map_err(|error| failed(&error))?;
+    Ok(file)
+}
+
+/// Refuses a spool of another slave: reports that were sent as one slave would count again as another.
+fn check_owner(disk: &Disk, state: &AgentState, slave: Option<&str>) -> Result<(), AgentError> {
+    match slave.filter(|slave| *slave != state.slave) {
+        None => Ok(()),
+        Some(slave) => Err(AgentError::new(format!(
+            "{} holds the spool of slave {}: give slave {slave} a state directory of its own",
+            disk.path("").display(),
+            state.slave
+        ))),
+    }
+}
+
+fn write_slave(disk: &Disk, slave: &str) -> io::Result<()> {
+    disk.replace(SLAVE, format!("{slave}\n").as_bytes()).map(drop)
+}
+
+/// Encodes the whole state. The tracked files are split into frames of limited size.
+fn encode_state(state: &AgentState) -> Vec<u8> {
+    let mut bytes = frame(&Frame::Whole(Box::new(AgentState { files: BTreeMap::new(), ..state.clone() })));
+    let files: Vec<_> = state.files.iter().collect();
+    for piece in files.chunks(FILES_PER_FRAME) {
+        let steps = piece.iter().map(|(id, tracked)| Step::Tracked(**id, Box::new((*tracked).clone())));
+        bytes.extend_from_slice(&frame(&Frame::Steps(steps.collect())));
+    }
+    for (slave, other) in state.slaves() {
+        let whole = slave.map(|_| Step::Other(Box::new(other.clone())));
+        let sent = other.sent.map(|sent| Step::Sent(sent).of(slave));
+        bytes.extend_from_slice(&frame(&Frame::Steps(whole.into_iter().chain(sent).collect())));
+    }
+    if !state.logs.is_empty() {
+        let logs = state.logs.iter().map(|(log, position)| Step::Read(*log, *position));
+        bytes.extend_from_slice(&frame(&Frame::Steps(logs.collect())));
+    }
+    bytes
+}
+
+fn frame(frame: &Frame) -> Vec<u8> {
+    let format = match frame {
+        Frame::Steps(steps) if !steps.iter().all(Step::is_released) => NEWER_FORMAT,
+        Frame::Whole(_) | Frame::Steps(_) => FORMAT,
+    };
+    frames::frame(format, frame)
+}
+
+/// Reads all frames. An unknown format number is an error, not damage: a newer agent wrote the file.
+fn read(bytes: &[u8]) -> Result<Read, AgentError> {
+    let mut at = 0;
+    let mut good: Option<(Box<AgentState>, u64)> = None;
+    while let Some(body) = frames::body(bytes, at) {
+        // both formats are read; with any other number the decoder says that another version wrote it
+        let format = body.first().map_or(FORMAT, |format| (*format).clamp(FORMAT, NEWER_FORMAT));
+        let frame = match codec::decode(format, body) {
+            Ok(frame) => frame,
+            Err(error @ codec::Malformed::Format { .. }) => {
+                return Err(AgentError::new(format!("the spool was written by another version: {error}")));
+            }
+            Err(error) => return Ok(Read::Damaged(format!("at byte {at}: {error}"))),
+        };
+        at += frames::HEADER + body.len();
+        match (frame, &mut good) {
+            (Frame::Whole(state), None) => good = Some((state, at as u64)),
+            (Frame::Steps(steps), Some((state, _))) => steps.into_iter().for_each(|step| state.apply(step)),
+            _ => return Ok(Read::Damaged(format!("an unexpected frame before byte {at}"))),
+        }
+    }
+    let Some((state, base)) = good else { return Ok(Read::Damaged("its first frame is missing".to_owned())) };
+    if frames::next_after(bytes, at).is_some() {
+        return Ok(Read::Damaged(format!("a frame with a wrong checksum at byte {at}")));
+    }
+    Ok(Read::Good { state, base, end: at as u64 })
+}

@@ -1,0 +1,372 @@
+//! The agent's persistent state: up to which offset each file is counted, what is measured but not yet reported, and
+//! which reports are not yet acknowledged. It changes only by steps, each of which is on disk before it is applied
+//! here.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use crate::files::file::{FileId, Mark};
+
+/// The fields that distinguish the rows of a report; an empty one is left out of the report.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Label {
+    pub(crate) sourcetype: String,
+    pub(crate) source: String,
+    pub(crate) host: String,
+    pub(crate) index: String,
+}
+
+/// A tracked file.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Tracked {
+    /// Up to which offset it is counted.
+    pub(crate) mark: Mark,
+    /// The path under which its bytes are reported: the first one it had.
+    origin: Vec<u8>,
+    /// Its current path, if it was renamed.
+    renamed: Option<Vec<u8>>,
+    /// The file that it is a copy of. It is not counted until the original is truncated or the two differ.
+    pub(crate) copy_of: Option<FileId>,
+    /// Since when it has been missing, in milliseconds since 1970. What it held is still known, also under the id of its
+    /// content: see [`FileId::of_content`].
+    pub(crate) gone_ms: Option<u64>,
+}
+
+impl Tracked {
+    pub(crate) fn new(path: &Path, mark: Mark) -> Tracked {
+        let origin = path.as_os_str().as_bytes().to_vec();
+        Tracked { mark, origin, renamed: None, copy_of: None, gone_ms: None }
+    }
+
+    pub(crate) fn origin(&self) -> &Path {
+        Path::new(OsStr::from_bytes(&self.origin))
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        Path::new(OsStr::from_bytes(self.renamed.as_ref().unwrap_or(&self.origin)))
+    }
+
+    /// A file at `path` that continues one that was first found at `origin`.
+    pub(crate) fn continuing(origin: &Path, path: &Path, mark: Mark) -> Tracked {
+        let mut tracked = Tracked::new(origin, mark);
+        tracked.seen_at(path);
+        tracked
+    }
+
+    /// Whether the file was empty when it was last seen.
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.mark.offset == 0
+    }
+
+    /// The same file, missing since `now_ms` if it was there until now.
+    pub(crate) fn missing(mut self, now_ms: u64) -> Tracked {
+        self.gone_ms.get_or_insert(now_ms);
+        self
+    }
+
+    /// Records the path where it was found.
+    pub(crate) fn seen_at(&mut self, path: &Path) {
+        let path = path.as_os_str().as_bytes();
+        self.renamed = (path != self.origin).then(|| path.to_vec());
+        self.gone_ms = None;
+    }
+}
+
+/// Measured bytes that do not have a sequence yet.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct OpenReport {
+    /// When its first bytes were measured, in milliseconds since 1970.
+    pub(crate) at_ms: u64,
+    pub(crate) rows: BTreeMap<Label, u64>,
+    /// Upper limit for its size in a request, in bytes.
+    pub(crate) weight: u64,
+}
+
+/// A report that is sent until it is acknowledged; it never changes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SealedReport {
+    pub(crate) epoch: String,
+    pub(crate) sequence: u64,
+    pub(crate) at_ms: u64,
+    pub(crate) rows: Vec<(Label, u64)>,
+    pub(crate) weight: u64,
+}
+
+impl SealedReport {
+    pub(crate) fn bytes(&self) -> u64 {
+        self.rows.iter().map(|(_, bytes)| bytes).sum()
+    }
+}
+
+/// Everything that must survive a restart.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct AgentState {
+    pub(crate) slave: String,
+    pub(crate) epoch: String,
+    /// The sequence of the next report.
+    pub(crate) next: u64,
+    /// Whether an earlier spool was lost. Content that files have when their watch starts is then not counted: it was
+    /// counted before or is lost.
+    pub(crate) after_loss: bool,
+    pub(crate) files: BTreeMap<FileId, Tracked>,
+    /// Watches whose files have been scanned at least once.
+    pub(crate) scanned_watches: BTreeSet<String>,
+    pub(crate) open: Option<OpenReport>,
+    pub(crate) sealed: VecDeque<SealedReport>,
+    /// Bytes that the cluster has acknowledged since the spool was created.
+    pub(crate) counted_bytes: u64,
+    /// Bytes of reports that were set aside since the spool was created.
+    pub(crate) set_aside_bytes: u64,
+    /// Up to which sequence of the epoch reports may have been sent; `None` if the spool is of version 0.1, which did
+    /// not record it. The spool stores it as a step.
+    #[serde(skip)]
+    pub(crate) sent: Option<u64>,
+    /// Other slaves that this agent reports for, by GUID: the indexers in Splunk's license usage logs. The spool stores
+    /// them as steps, and the logs, too.
+    #[serde(skip)]
+    pub(crate) others: BTreeMap<String, AgentState>,
+    #[serde(skip)]
+    pub(crate) logs: BTreeMap<LogId, LogPosition>,
+}
+
+/// The beginning of a hash of a log's first line.
+pub(crate) type LogId = [u8; 16];
+
+/// Up to where a license usage log is read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LogPosition {
+    pub(crate) offset: u64,
+    /// When it was read last, in milliseconds since 1970.
+    pub(crate) read_ms: u64,
+}
+
+/// One change of the state. New variants are added at the end only, because old spools must stay readable.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Step {
+    /// A file is tracked from now on, or its counted offset has moved.
+    Tracked(FileId, Box<Tracked>),
+    /// A file is no longer tracked.
+    Forgotten(FileId),
+    /// A watch's files have been scanned for the first time.
+    Begun(String),
+    /// Bytes were measured.
+    Measured {
+        /// When.
+        at_ms: u64,
+        /// The bytes measured for each label.
+        rows: Vec<(Label, u64)>,
+        /// Upper limit for the rows' size in a request, in bytes.
+        weight: u64,
+    },
+    /// The open report gets its sequence and no longer changes. If there is none, an empty report is made.
+    Sealed {
+        /// The time of an empty report.
+        at_ms: u64,
+    },
+    /// The cluster counted a report.
+    Counted { epoch: String, sequence: u64 },
+    /// The cluster will never count a report; it has been written to another file.
+    SetAside { epoch: String, sequence: u64 },
+    /// Reports of the current epoch up to this sequence are about to be sent; those after it never were.
+    Sent(u64),
+    /// The cluster knows a report that was never sent: another copy of this state used its sequence. It and all later
+    /// reports get new sequences in a new epoch.
+    Renumbered {
+        /// The new epoch.
+        epoch: String,
+        /// The last sequence of the current epoch that stays.
+        after: u64,
+    },
+    /// A step of another slave, which begins with the first one.
+    For {
+        /// Its GUID.
+        slave: String,
+        step: Box<Step>,
+    },
+    /// Everything about another slave except `sent`.
+    Other(Box<AgentState>),
+    /// A license usage log was read.
+    Read(LogId, LogPosition),
+    /// A license usage log is no longer there.
+    ForgottenLog(LogId),
+}
+
+impl Step {
+    /// Whether version 0.1 reads this step.
+    pub(crate) const fn is_released(&self) -> bool {
+        match self {
+            Step::Tracked(..)
+            | Step::Forgotten(_)
+            | Step::Begun(_)
+            | Step::Measured { .. }
+            | Step::Sealed { .. }
+            | Step::Counted { .. }
+            | Step::SetAside { .. } => true,
+            Step::Sent(_)
+            | Step::Renumbered { .. }
+            | Step::For { .. }
+            | Step::Other(_)
+            | Step::Read(..)
+            | Step::ForgottenLog(_) => false,
+        }
+    }
+
+    /// This step for one of the agent's slaves: `None` is the agent itself.
+    pub(crate) fn of(self, owner: Option<&String>) -> Step {
+        match owner {
+            Some(slave) => Step::For { slave: slave.clone(), step: Box::new(self) },
+            None => self,
+        }
+    }
+}
+
+impl AgentState {
+    pub(crate) fn new(slave: String, epoch: String, after_loss: bool) -> AgentState {
+        AgentState {
+            slave,
+            epoch,
+            next: 1,
+            after_loss,
+            files: BTreeMap::new(),
+            scanned_watches: BTreeSet::new(),
+            open: None,
+            sealed: VecDeque::new(),
+            counted_bytes: 0,
+            set_aside_bytes: 0,
+            sent: Some(0),
+            others: BTreeMap::new(),
+            logs: BTreeMap::new(),
+        }
+    }
+
+    /// The agent's own slave (`None`), then the others.
+    pub(crate) fn slaves(&self) -> impl Iterator<Item = (Option<&String>, &AgentState)> {
+        std::iter::once((None, self)).chain(self.others.iter().map(|(slave, state)| (Some(slave), state)))
+    }
+
+    /// The state of one of the slaves.
+    pub(crate) fn of(&self, owner: Option<&String>) -> Option<&AgentState> {
+        owner.map_or(Some(self), |slave| self.others.get(slave))
+    }
+
+    /// A report that is not yet acknowledged.
+    pub(crate) fn report(&self, epoch: &str, sequence: u64) -> Option<&SealedReport> {
+        self.sealed.iter().find(|report| report.sequence == sequence && report.epoch == epoch)
+    }
+
+    /// Whether every report is counted or set aside.
+    pub(crate) fn is_settled(&self) -> bool {
+        self.slaves().all(|(_, slave)| slave.sealed.is_empty())
+    }
+
+    /// Whether a report was certainly never sent, by this agent or one that had this state before.
+    pub(crate) fn is_unsent(&self, report: &SealedReport) -> bool {
+        report.epoch == self.epoch && self.sent.is_some_and(|sent| report.sequence > sent)
+    }
+
+    /// Upper limit for the size in requests of everything not yet acknowledged, in bytes.
+    pub(crate) fn pending_weight(&self) -> u64 {
+        let weight = |slave: &AgentState| {
+            slave.open.as_ref().map_or(0, |open| open.weight)
+                + slave.sealed.iter().map(|report| report.weight).sum::<u64>()
+        };
+        self.slaves().map(|(_, slave)| weight(slave)).sum()
+    }
+
+    /// Bytes that are measured but not yet acknowledged.
+    pub(crate) fn pending_bytes(&self) -> u64 {
+        let bytes = |slave: &AgentState| {
+            let open = slave.open.as_ref().map_or(0, |open| open.rows.values().sum());
+            open + slave.sealed.iter().map(SealedReport::bytes).sum::<u64>()
+        };
+        self.slaves().map(|(_, slave)| bytes(slave)).sum()
+    }
+
+    pub(crate) fn apply(&mut self, step: Step) {
+        match step {
+            Step::Tracked(id, tracked) => drop(self.files.insert(id, *tracked)),
+            Step::Forgotten(id) => drop(self.files.remove(&id)),
+            Step::Begun(watch) => drop(self.scanned_watches.insert(watch)),
+            Step::Measured { at_ms, rows, weight } => self.add_rows(at_ms, rows, weight),
+            Step::Sealed { at_ms } => self.seal(at_ms),
+            Step::Counted { epoch, sequence } => self.counted_bytes += self.remove_report(&epoch, sequence),
+            Step::SetAside { epoch, sequence } => self.set_aside_bytes += self.remove_report(&epoch, sequence),
+            Step::Sent(sequence) => self.sent = Some(sequence),
+            Step::Renumbered { epoch, after } => self.renumber(epoch, after),
+            Step::For { slave, step } => {
+                // an epoch of its own, because the agent itself may report under the same GUID
+                let fresh = || AgentState::new(slave.clone(), format!("{}-usage", self.epoch), false);
+                self.others.entry(slave.clone()).or_insert_with(fresh).apply(*step);
+            }
+            Step::Other(state) => drop(self.others.insert(state.slave.clone(), *state)),
+            Step::Read(log, position) => drop(self.logs.insert(log, position)),
+            Step::ForgottenLog(log) => drop(self.logs.remove(&log)),
+        }
+    }
+
+    fn renumber(&mut self, epoch: String, after: u64) {
+        let before = std::mem::replace(&mut self.epoch, epoch);
+        (self.next, self.sent) = (1, Some(0));
+        for report in &mut self.sealed {
+            if report.epoch == before && report.sequence > after {
+                (report.epoch, report.sequence) = (self.epoch.clone(), self.next);
+                self.next += 1;
+            }
+        }
+    }
+
+    fn add_rows(&mut self, at_ms: u64, rows: Vec<(Label, u64)>, weight: u64) {
+        let open = self.open.get_or_insert_with(|| OpenReport { at_ms, ..OpenReport::default() });
+        open.weight += weight;
+        for (label, bytes) in rows {
+            *open.rows.entry(label).or_default() += bytes;
+        }
+    }
+
+    fn seal(&mut self, at_ms: u64) {
+        let open = self.open.take().unwrap_or(OpenReport { at_ms, ..OpenReport::default() });
+        self.sealed.push_back(SealedReport {
+            epoch: self.epoch.clone(),
+            sequence: self.next,
+            at_ms: open.at_ms,
+            rows: open.rows.into_iter().collect(),
+            weight: open.weight,
+        });
+        self.next += 1;
+    }
+
+    /// Removes a report and returns how many bytes it counted.
+    fn remove_report(&mut self, epoch: &str, sequence: u64) -> u64 {
+        let fits = |report: &SealedReport| report.sequence == sequence && report.epoch == epoch;
+        let Some(index) = self.sealed.iter().position(fits) else { return 0 };
+        self.sealed.remove(index).map_or(0, |report| report.bytes())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_measured_is_carried_by_the_next_sequence_and_forgotten_when_counted() {
+        let mut state = AgentState::new("S".to_owned(), "e".to_owned(), false);
+        let rows = |bytes| vec![(Label::default(), bytes)];
+        state.apply(Step::Measured { at_ms: 5, rows: rows(10), weight: 20 });
+        state.apply(Step::Measured { at_ms: 9, rows: rows(7), weight: 20 });
+        assert_eq!((state.pending_bytes(), state.pending_weight()), (17, 40));
+        state.apply(Step::Sealed { at_ms: 11 });
+        state.apply(Step::Sealed { at_ms: 12 });
+        let sealed: Vec<_> =
+            state.sealed.iter().map(|report| (report.sequence, report.at_ms, report.bytes())).collect();
+        assert_eq!(sealed, [(1, 5, 17), (2, 12, 0)]);
+        for _ in 0..2 {
+            state.apply(Step::Counted { epoch: "e".to_owned(), sequence: 1 });
+        }
+        state.apply(Step::SetAside { epoch: "other".to_owned(), sequence: 2 });
+        assert_eq!((state.counted_bytes, state.set_aside_bytes, state.sealed.len(), state.next), (17, 0, 1, 3));
+    }
+}

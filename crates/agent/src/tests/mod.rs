@@ -1,0 +1,13 @@
+//! Tests of whole agents, with real files and a simulated cluster.
+
+mod age;
+mod crash;
+mod files;
+pub(crate) mod fixture;
+mod people;
+pub(crate) mod race;
+mod restore;
+mod run;
+mod sending;
+mod spool;
+mod tailer;

@@ -1,0 +1,374 @@
+//! An HTTP client for the native API of Quartermaster, for programs that report usage or automate a cluster. It takes a
+//! list of nodes, fails over between them, and retries without applying a write twice. The command line uses it too.
+//!
+//! ```no_run
+//! # async fn example() -> Result<(), quartermaster_client::ClientError> {
+//! use quartermaster_client::{Client, ClientConfig};
+//!
+//! let client = Client::new(ClientConfig::new(["http://127.0.0.1:8089", "http://127.0.0.1:8189"]))?;
+//! for pool in client.pools().await? {
+//!     println!("{}: {} of {} bytes", pool.name, pool.used_bytes, pool.effective_quota_bytes);
+//! }
+//! # Ok(()) }
+//! ```
+//!
+//! [`Client::send`] reaches every other route, and [`Reply::read`] reads its response as one of the [`types`].
+//!
+//! Guarantees:
+//!
+//! * A request goes to the node that responded last. If that node cannot be reached, responds with 502, 503 or 504, or
+//!   does not respond within `ClientConfig::attempt_timeout`, the next node is tried, until `ClientConfig::timeout`.
+//! * Every write carries an `Idempotency-Key`, the same on each attempt, so that a write whose response was lost is
+//!   applied only once.
+//! * If the nodes ask for a delay (`Retry-After`), the client waits that long before it tries them again.
+//! * `ClientError::may_have_been_done` distinguishes "certainly not applied" from "unknown".
+//!
+//! The next example reports usage as a slave. The sequence makes each report count once: after an error or a crash,
+//! send the same report again with the same sequence. A slave that has lost its sequences begins a new epoch.
+//!
+//! ```no_run
+//! # async fn example() -> Result<(), quartermaster_client::ClientError> {
+//! use quartermaster_client::{Client, ClientConfig, Credential, Pace, Report, Row, Secret};
+//!
+//! let mut config = ClientConfig::new(["https://n1:8089", "https://n2:8089", "https://n3:8089"]);
+//! config.credential = Credential::Bearer(Secret::new("a token, read from a file"));
+//! let client = Client::new(config)?.begin_anywhere();
+//! let mut pace = Pace::default();
+//! for sequence in 1.. {
+//!     let report = Report {
+//!         slave: "6A4D2A0C-…".to_owned(),
+//!         epoch: Some("generated when the sequences began".to_owned()),
+//!         sequence: Some(sequence),
+//!         rows: vec![Row { bytes: 1_234, sourcetype: Some("syslog".to_owned()), ..Row::default() }],
+//!         ..Report::default()
+//!     };
+//!     loop {
+//!         let answer = client.report(std::slice::from_ref(&report)).await;
+//!         tokio::time::sleep(pace.after(&answer)).await;
+//!         match answer {
+//!             Ok(answer) if answer.results[0].is_counted() => break,
+//!             // The same report would be refused again.
+//!             Ok(answer) => break eprintln!("not counted: {:?}", answer.results[0].reason),
+//!             Err(error) if error.is_denied() => return Err(error),
+//!             Err(error) => eprintln!("will try again: {error}"),
+//!         }
+//!     }
+//! }
+//! # Ok(()) }
+//! ```
+//!
+//! `quartermaster agent` runs this loop with reports that it keeps on disk.
+
+#![warn(missing_docs)]
+
+mod cluster;
+mod download;
+mod error;
+mod journal;
+mod pace;
+mod past;
+mod reads;
+mod request;
+mod send;
+mod tls;
+mod usage;
+
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+#[doc(hidden)]
+pub use cluster::{AnsweringCluster, CLUSTERS, LeftClusters};
+pub use download::Download;
+pub use error::{ApiError, Attempt, ClientError};
+pub use journal::{Journal, Newest};
+pub use pace::Pace;
+pub use past::AsOf;
+pub use quartermaster_types::api as types;
+pub use request::{Reply, Request};
+use reqwest::Url;
+use reqwest::header::HeaderValue;
+pub use send::ANSWER_BYTES;
+#[doc(hidden)]
+pub use usage::Delivery;
+pub use usage::{Acknowledged, Report, ReportResult, Row};
+
+/// Default timeout of a request, including all attempts: long enough for an election and a slow disk.
+pub const TIMEOUT: Duration = Duration::from_secs(15);
+/// Default timeout of one attempt; after it, the next node is tried.
+pub const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Default time after which the client gives up if it cannot connect to any node, so that a wrong address fails
+/// quickly.
+pub const UNREACHABLE_PATIENCE: Duration = Duration::from_millis(1_500);
+/// Timeout for establishing a connection.
+pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum number of nodes in a list: more are a mistake, and each costs an attempt.
+pub const NODES: usize = 32;
+
+/// A secret that is never printed, neither by `Debug` nor in errors.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Secret(String);
+
+impl Secret {
+    /// Wraps a secret. Removes a byte-order mark and line breaks at its end, which editors and prompts add.
+    #[must_use]
+    pub fn new(text: &str) -> Secret {
+        Secret(text.trim_start_matches('\u{feff}').trim_end_matches(['\n', '\r']).to_owned())
+    }
+
+    /// The secret's text, for use in a header or a hash only.
+    #[must_use]
+    pub fn expose(&self) -> &str {
+        &self.0
+    }
+}
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Secret(…)")
+    }
+}
+
+/// How requests authenticate.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum Credential {
+    /// Without credentials: only health checks and login work.
+    #[default]
+    None,
+    /// User name and password, sent with every request.
+    Basic {
+        /// The user's name.
+        user: String,
+        /// The user's password.
+        password: Secret,
+    },
+    /// A bearer token.
+    Bearer(Secret),
+}
+
+/// The configuration of a [`Client`].
+#[derive(Debug, Clone, Default)]
+pub struct ClientConfig {
+    /// The nodes' URLs, of which any can serve requests. The default scheme is `https`.
+    pub nodes: Vec<String>,
+    /// Trusted CA certificates in PEM; `None` uses those of the system.
+    pub ca_pem: Option<Vec<u8>>,
+    /// How requests authenticate.
+    pub credential: Credential,
+    /// Timeout of a request, including all attempts; `None` means [`TIMEOUT`].
+    pub timeout: Option<Duration>,
+    /// Timeout of one attempt. `None` means [`ATTEMPT_TIMEOUT`], but at most half of the time that is left while there are
+    /// other nodes to try.
+    pub attempt_timeout: Option<Duration>,
+    /// When to give up if no node can be connected to; `None` means [`UNREACHABLE_PATIENCE`].
+    pub unreachable_patience: Option<Duration>,
+}
+
+impl ClientConfig {
+    /// A configuration with these nodes and defaults for everything else.
+    pub fn new<N: Into<String>>(nodes: impl IntoIterator<Item = N>) -> ClientConfig {
+        ClientConfig { nodes: nodes.into_iter().map(Into::into).collect(), ..ClientConfig::default() }
+    }
+}
+
+/// A client of one cluster. Cheap to clone; clones share connections and remember the same preferred node.
+#[derive(Clone)]
+pub struct Client {
+    inner: Arc<Inner>,
+    /// The reason sent with writes, for the audit trail.
+    reason: Option<HeaderValue>,
+    /// Gets the reply to each write, which is then asked for what it would change.
+    on_changes: Option<fn(&Reply)>,
+    /// Whether writes are dry runs.
+    dry_run: bool,
+    /// The moment that reads are as of; `None` for the present.
+    past: Option<Arc<past::Past>>,
+}
+
+struct Inner {
+    http: reqwest::Client,
+    nodes: Vec<Url>,
+    /// Index of the node that responded last.
+    preferred: AtomicUsize,
+    credential: Credential,
+    /// Whether only the CA certificates of the configuration are trusted, and not the system's.
+    has_own_ca: bool,
+    timeout: Duration,
+    attempt_timeout: Option<Duration>,
+    unreachable_patience: Duration,
+}
+
+impl fmt::Debug for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Client").field("nodes", &self.nodes()).finish_non_exhaustive()
+    }
+}
+
+impl Client {
+    /// A client for the nodes of `config`. Does not connect yet.
+    ///
+    /// # Errors
+    /// If there is no node, an address or the CA certificates are invalid, or credentials would go over plain HTTP to
+    /// another machine.
+    pub fn new(config: ClientConfig) -> Result<Client, ClientError> {
+        let nodes = config.nodes.iter().map(|node| address(node)).collect::<Result<Vec<Url>, ClientError>>()?;
+        if !(1..=NODES).contains(&nodes.len()) {
+            return Err(ClientError::Config(format!("{} nodes are configured; 1 to {NODES} are needed", nodes.len())));
+        }
+        if config.credential != Credential::None
+            && let Some(open) = nodes.iter().find(|node| node.scheme() == "http" && !is_loopback(node))
+        {
+            return Err(ClientError::Config(format!(
+                "credentials are never sent over plain HTTP to another machine: {open}"
+            )));
+        }
+        let inner = Inner {
+            http: tls::http_client(config.ca_pem.as_deref(), nodes.iter().any(|node| node.scheme() == "https"))?,
+            has_own_ca: config.ca_pem.is_some(),
+            nodes,
+            preferred: AtomicUsize::new(0),
+            credential: config.credential,
+            timeout: config.timeout.unwrap_or(TIMEOUT),
+            attempt_timeout: config.attempt_timeout,
+            unreachable_patience: config.unreachable_patience.unwrap_or(UNREACHABLE_PATIENCE),
+        };
+        Ok(Client { inner: Arc::new(inner), reason: None, on_changes: None, dry_run: false, past: None })
+    }
+
+    /// The same client, whose writes carry a reason for the audit trail.
+    ///
+    /// # Errors
+    /// If the reason has line breaks or other control characters.
+    pub fn with_reason(self, reason: &str) -> Result<Client, ClientError> {
+        let bad = |_control| ClientError::Config("a reason must be one line of text".to_owned());
+        Ok(Client { reason: Some(HeaderValue::from_bytes(reason.as_bytes()).map_err(bad)?), ..self })
+    }
+
+    /// The same client, whose writes below `/api/v1` are dry runs: the response says what would happen, and nothing
+    /// changes. A node of the first release does not support dry runs; it responds with 404 and changes nothing.
+    #[must_use]
+    pub fn with_dry_run(self) -> Client {
+        Client { dry_run: true, ..self }
+    }
+
+    /// Like [`Client::with_dry_run`]. Each write also asks what it would change, and `show` gets its reply.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_changes(self, show: fn(&Reply)) -> Client {
+        Client { on_changes: Some(show), ..self.with_dry_run() }
+    }
+
+    /// The nodes' addresses, in the configured order.
+    #[must_use]
+    pub fn nodes(&self) -> Vec<String> {
+        self.inner.nodes.iter().map(display_url).collect()
+    }
+
+    /// The same client, starting with a random node, so that many clients with the same list do not all use its first
+    /// node.
+    #[must_use]
+    pub fn begin_anywhere(self) -> Client {
+        let drawn = usize::from(uuid::Uuid::new_v4().as_bytes()[0]);
+        self.prefer(drawn % self.inner.nodes.len());
+        self
+    }
+
+    /// A client with the same settings that uses only `node`.
+    ///
+    /// # Errors
+    /// If `node` is not a valid address.
+    pub fn only(&self, node: &str) -> Result<Client, ClientError> {
+        Ok(self.with_nodes(vec![address(node)?]))
+    }
+
+    /// A client with the same settings for those of `nodes` that are not configured; `None` if there is none. The
+    /// cluster named these addresses, so the credential goes only to a node whose certificate is signed by the
+    /// configured CA, or over plain HTTP within this machine if that is how the configured nodes are reached. The
+    /// system's CAs sign certificates for everybody, so they prove nothing about such an address.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_other_nodes(&self, nodes: &[String]) -> Option<Client> {
+        let own = &self.inner.nodes;
+        let is_local_http = |node: &Url| node.scheme() == "http" && is_loopback(node);
+        let is_trusted = |node: &Url| match node.scheme() {
+            "https" => self.inner.has_own_ca,
+            _ => is_local_http(node) && own.iter().all(is_local_http),
+        };
+        let nodes = nodes.iter().filter_map(|node| address(node).ok()).filter(|node| !own.contains(node));
+        let nodes: Vec<Url> = nodes.filter(is_trusted).take(NODES).collect();
+        (!nodes.is_empty()).then(|| self.with_nodes(nodes))
+    }
+
+    fn with_nodes(&self, nodes: Vec<Url>) -> Client {
+        let inner = Inner {
+            http: self.inner.http.clone(),
+            nodes,
+            preferred: AtomicUsize::new(0),
+            credential: self.inner.credential.clone(),
+            ..*self.inner
+        };
+        Client { inner: Arc::new(inner), ..self.clone() }
+    }
+
+    /// Indexes of the nodes, the preferred one first.
+    fn node_order(&self) -> impl Iterator<Item = usize> + use<> {
+        let (first, count) = (self.inner.preferred.load(Ordering::Relaxed), self.inner.nodes.len());
+        (0..count).map(move |step| (first + step) % count)
+    }
+
+    fn prefer(&self, node: usize) {
+        self.inner.preferred.store(node, Ordering::Relaxed);
+    }
+}
+
+/// Parses a node's address as a user wrote it.
+fn address(node: &str) -> Result<Url, ClientError> {
+    let text = node.trim();
+    let full = if text.contains("://") { text.to_owned() } else { format!("https://{text}") };
+    let bad =
+        |why: &str| ClientError::Config(format!("`{text}` is not a node's address: {why}; use https://HOST:PORT"));
+    let url = Url::parse(&full).map_err(|error| bad(&error.to_string()))?;
+    if !matches!(url.scheme(), "http" | "https") {
+        return Err(bad("neither http nor https"));
+    }
+    if url.host_str().is_none_or(str::is_empty) {
+        return Err(bad("no host"));
+    }
+    if !url.username().is_empty() || url.password().is_some() {
+        return Err(ClientError::Config("a node's address must not contain credentials; use a file".to_owned()));
+    }
+    Ok(url)
+}
+
+/// The host in a node's address, without brackets.
+///
+/// # Errors
+/// If `node` is not a valid address.
+pub fn host_of(node: &str) -> Result<String, ClientError> {
+    Ok(address(node)?.host_str().unwrap_or_default().trim_matches(['[', ']']).to_owned())
+}
+
+/// The port in a node's address, or that of its scheme.
+///
+/// # Errors
+/// If `node` is not a valid address.
+pub fn port_of(node: &str) -> Result<u16, ClientError> {
+    Ok(address(node)?.port_or_known_default().unwrap_or_default())
+}
+
+fn is_loopback(node: &Url) -> bool {
+    match node.host_str() {
+        Some("localhost") => true,
+        Some(host) => host.trim_matches(['[', ']']).parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_loopback()),
+        None => false,
+    }
+}
+
+/// A node's address as it is shown in errors.
+fn display_url(node: &Url) -> String {
+    node.as_str().trim_end_matches('/').to_owned()
+}

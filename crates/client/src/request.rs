@@ -1,0 +1,232 @@
+//! Requests and replies of the client.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use reqwest::{Method, Url};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use super::{ClientError, LeftClusters};
+
+/// A request to the API.
+#[derive(Debug, Clone)]
+pub struct Request {
+    pub(crate) method: Method,
+    /// Path segments, not yet encoded.
+    path: Vec<String>,
+    query: Vec<(String, String)>,
+    pub(crate) body: Option<(&'static str, Bytes)>,
+    pub(crate) key: Option<String>,
+    pub(crate) accept: Option<&'static str>,
+    pub(crate) long_poll: Duration,
+    /// Whether the caller reads a successful response piece by piece.
+    pub(crate) is_download: bool,
+    /// Whether the response should name the cluster and its members.
+    pub(crate) asks_for_nodes: bool,
+    /// Nodes of these clusters are passed over.
+    pub(crate) left: Option<Arc<LeftClusters>>,
+}
+
+impl Request {
+    fn new<S: Into<String>>(method: Method, prefix: &[&str], path: impl IntoIterator<Item = S>) -> Request {
+        let prefix = prefix.iter().map(|segment| (*segment).to_owned());
+        let path = prefix.chain(path.into_iter().map(Into::into)).collect();
+        Request {
+            method,
+            path,
+            query: Vec::new(),
+            body: None,
+            key: None,
+            accept: None,
+            long_poll: Duration::ZERO,
+            is_download: false,
+            asks_for_nodes: false,
+            left: None,
+        }
+    }
+
+    /// A GET request below `/api/v1`. `path` has one item per segment; they are percent-encoded here.
+    pub fn get<S: Into<String>>(path: impl IntoIterator<Item = S>) -> Request {
+        Request::new(Method::GET, &["api", "v1"], path)
+    }
+
+    /// A POST request below `/api/v1`.
+    pub fn post<S: Into<String>>(path: impl IntoIterator<Item = S>) -> Request {
+        Request::new(Method::POST, &["api", "v1"], path)
+    }
+
+    /// A PATCH request below `/api/v1`.
+    pub fn patch<S: Into<String>>(path: impl IntoIterator<Item = S>) -> Request {
+        Request::new(Method::PATCH, &["api", "v1"], path)
+    }
+
+    /// A PUT request below `/api/v1`.
+    pub fn put<S: Into<String>>(path: impl IntoIterator<Item = S>) -> Request {
+        Request::new(Method::PUT, &["api", "v1"], path)
+    }
+
+    /// A DELETE request below `/api/v1`.
+    pub fn delete<S: Into<String>>(path: impl IntoIterator<Item = S>) -> Request {
+        Request::new(Method::DELETE, &["api", "v1"], path)
+    }
+
+    /// A GET request outside of `/api/v1`, such as `/readyz`.
+    pub fn root<S: Into<String>>(path: impl IntoIterator<Item = S>) -> Request {
+        Request::new(Method::GET, &[], path)
+    }
+
+    /// Adds a query parameter.
+    #[must_use]
+    pub fn query(mut self, name: &str, value: impl ToString) -> Request {
+        self.query.push((name.to_owned(), value.to_string()));
+        self
+    }
+
+    /// Adds a query parameter if there is a value.
+    #[must_use]
+    pub fn maybe(self, name: &str, value: Option<impl ToString>) -> Request {
+        match value {
+            Some(value) => self.query(name, value),
+            None => self,
+        }
+    }
+
+    /// Sends a JSON body.
+    ///
+    /// # Panics
+    /// If `body` cannot be represented in JSON, such as a map whose keys are not strings.
+    #[must_use]
+    pub fn json(mut self, body: &impl Serialize) -> Request {
+        let bytes = serde_json::to_vec(body).expect("plain data always makes JSON");
+        self.body = Some(("application/json", bytes.into()));
+        self
+    }
+
+    /// Sends a body unchanged.
+    #[must_use]
+    pub fn body(mut self, content_type: &'static str, body: impl Into<Bytes>) -> Request {
+        self.body = Some((content_type, body.into()));
+        self
+    }
+
+    /// Sets the `Idempotency-Key` of a write, for a caller that keeps the key across restarts. By default the client
+    /// generates one.
+    #[must_use]
+    pub fn key(mut self, key: impl Into<String>) -> Request {
+        self.key = Some(key.into());
+        self
+    }
+
+    /// Extends the timeouts, because the node may wait this long before it responds (a long poll).
+    #[must_use]
+    pub fn waiting(mut self, time: Duration) -> Request {
+        self.long_poll = time;
+        self
+    }
+
+    /// Sets the media type of the response (`Accept`).
+    #[must_use]
+    pub fn accept(mut self, media: &'static str) -> Request {
+        self.accept = Some(media);
+        self
+    }
+
+    /// Whether the request only reads.
+    pub(crate) fn is_read(&self) -> bool {
+        self.method == Method::GET
+    }
+
+    /// Whether it has this query parameter.
+    pub(crate) fn has_query(&self, name: &str) -> bool {
+        self.query.iter().any(|(known, _)| known == name)
+    }
+
+    /// The dry run of this request.
+    pub(crate) fn preview(mut self) -> Request {
+        let is_dry_run = self.has_query("dry_run");
+        if !self.is_read() && !is_dry_run && self.path.starts_with(&["api".to_owned(), "v1".to_owned()]) {
+            self.path.insert(2, "dry-run".to_owned());
+        }
+        self
+    }
+
+    /// The full URL on one node.
+    pub(crate) fn url_on(&self, node: &Url) -> Result<Url, ClientError> {
+        if let Some(name) = self.path.iter().find(|name| !is_kept(name)) {
+            return Err(ClientError::Config(format!("a URL cannot carry {name:?} unchanged, so nothing was sent")));
+        }
+        let mut url = node.clone();
+        match url.path_segments_mut() {
+            Ok(mut segments) => drop(segments.pop_if_empty().extend(&self.path)),
+            Err(()) => return Err(ClientError::Config(format!("{node} cannot carry a path"))),
+        }
+        if !self.query.is_empty() {
+            url.query_pairs_mut().extend_pairs(&self.query);
+        }
+        Ok(url)
+    }
+}
+
+/// Whether a URL carries this path segment as it is. An empty one and those of dots lead to another path, and tabs and
+/// line ends are dropped.
+fn is_kept(segment: &str) -> bool {
+    !matches!(segment, "" | "." | "..") && !segment.contains(['\t', '\n', '\r'])
+}
+
+/// A successful response.
+#[derive(Debug, Clone)]
+pub struct Reply {
+    /// The node's address.
+    pub node: String,
+    /// The HTTP status.
+    pub status: u16,
+    /// The body.
+    pub body: Bytes,
+}
+
+impl Reply {
+    /// The body as JSON; an empty body is `null`.
+    ///
+    /// # Errors
+    /// If the body is not valid JSON.
+    pub fn json(&self) -> Result<Value, ClientError> {
+        if self.body.is_empty() { Ok(Value::Null) } else { self.read() }
+    }
+
+    /// Deserializes the body.
+    ///
+    /// # Errors
+    /// If the body does not have the expected structure.
+    pub fn read<T: DeserializeOwned>(&self) -> Result<T, ClientError> {
+        serde_json::from_slice(&self.body)
+            .map_err(|error| ClientError::Strange { node: self.node.clone(), why: error.to_string() })
+    }
+
+    /// The body as text.
+    #[must_use]
+    pub fn text(&self) -> String {
+        String::from_utf8_lossy(&self.body).into_owned()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_arrives_unchanged_or_is_not_sent() {
+        let node = Url::parse("https://n1:8089").expect("a URL");
+        for (name, encoded) in
+            [("a/b", "a%2Fb"), ("a b", "a%20b"), (" a ", "%20a%20"), ("100%41", "100%2541"), ("a?b#c", "a%3Fb%23c")]
+        {
+            let url = Request::delete(["pools", name]).url_on(&node).expect("it can be sent");
+            assert_eq!(url.path(), format!("/api/v1/pools/{encoded}"));
+        }
+        for name in ["", ".", "..", "a\tb", "a\nb", "a\r"] {
+            assert!(matches!(Request::delete(["pools", name]).url_on(&node), Err(ClientError::Config(_))), "{name:?}");
+        }
+    }
+}

@@ -1,0 +1,306 @@
+//! Sends requests: selects nodes, retries, and decides when to give up.
+
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, RETRY_AFTER};
+use serde::Deserialize;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::error::cause;
+use super::{
+    ATTEMPT_TIMEOUT, AnsweringCluster, ApiError, Attempt, Client, ClientError, Credential, Reply, Request, display_url,
+};
+
+/// Maximum size of a response, in bytes: enough for a list of a million entries.
+pub const ANSWER_BYTES: usize = 512 << 20;
+/// Delay after every node has failed once; it doubles up to [`PAUSE_MOST`].
+const PAUSE_FIRST: Duration = Duration::from_millis(25);
+/// Maximum delay; an election takes less.
+const PAUSE_MOST: Duration = Duration::from_millis(800);
+/// With less time left than this, no further attempt is made: it would probably time out, and leave unknown whether a
+/// write was applied.
+const TRY_LEAST: Duration = Duration::from_millis(50);
+/// The shortest share of the timeout that a node gets: in less, a healthy one may not answer.
+const SHARE_LEAST: Duration = Duration::from_millis(250);
+
+/// In a request, asks for the URLs of the cluster's members; in the response, holds them, separated by spaces.
+const NODES: &str = "quartermaster-nodes";
+
+/// The result of one attempt.
+enum AttemptResult {
+    /// A final result.
+    Settled(Result<Delivered, ClientError>),
+    /// No connection was established; nothing was sent.
+    NotConnected(String),
+    /// The request was sent, but there was no response.
+    Lost(String),
+    /// The node was asked about the past, and answered with the present.
+    Outdated,
+    /// The node cannot serve the request now; `unknown` means that a write may have been applied.
+    Unserved { why: String, unknown: bool, retry_after: Option<Duration> },
+}
+
+/// A reply, and how it came about.
+pub(crate) struct Delivered {
+    pub(crate) reply: Reply,
+    /// Of a download: the response, whose body is not read yet.
+    pub(crate) unread: Option<Box<reqwest::Response>>,
+    /// Whether an earlier attempt than the one that was answered may have applied the write.
+    pub(crate) repeated: bool,
+    /// The URLs of the cluster's members, if they were asked for and the node knows how to name them.
+    pub(crate) nodes: Vec<String>,
+    /// The cluster, if it was asked for and the node knows how to name it.
+    pub(crate) cluster: Option<AnsweringCluster>,
+}
+
+/// What the failed attempts have shown so far.
+struct Tries {
+    last: Vec<Attempt>,
+    connected: bool,
+    maybe_done: bool,
+    /// The shortest delay that a node asked for in this round.
+    retry_after: Option<Duration>,
+}
+
+impl Client {
+    /// Sends a request to one node after the other, repeatedly, until one gives a final response or the timeout is
+    /// over.
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub async fn send(&self, request: Request) -> Result<Reply, ClientError> {
+        let show = self.on_changes.filter(|_| !request.is_read());
+        let reply = self.deliver(request.maybe("changes", show.map(|_| true))).await?.reply;
+        show.inspect(|show| show(&reply));
+        Ok(reply)
+    }
+
+    /// As [`Client::send`], with what the caller may need to know about the attempts.
+    pub(crate) async fn deliver(&self, request: Request) -> Result<Delivered, ClientError> {
+        let mut request = self.dated(request)?;
+        if !request.is_read() && request.key.is_none() {
+            request.key = Some(uuid::Uuid::new_v4().to_string());
+        }
+        if self.dry_run {
+            request = request.preview();
+        }
+        let begin = Instant::now();
+        let deadline = begin + self.inner.timeout + request.long_poll;
+        // A node may need long to prepare a download, but one that refuses is not asked again for so long.
+        let last_round = if request.is_download { begin + self.inner.timeout } else { deadline };
+        let mut tries = Tries { last: Vec::new(), connected: false, maybe_done: false, retry_after: None };
+        let mut pause = PAUSE_FIRST;
+        loop {
+            tries.retry_after = None;
+            let (mut outdated, mut may_serve) = (false, false);
+            for (turn, node) in self.node_order().enumerate() {
+                let is_last = turn + 1 == self.inner.nodes.len();
+                let asked = self.try_node(node, &request, self.attempt_deadline(&request, deadline, is_last)).await;
+                if let AttemptResult::Settled(result) = asked {
+                    self.prefer(node);
+                    let repeated = tries.maybe_done;
+                    return result.map(|delivered| Delivered { repeated, ..delivered });
+                }
+                outdated |= matches!(asked, AttemptResult::Outdated);
+                may_serve |= matches!(asked, AttemptResult::Lost(_) | AttemptResult::Unserved { .. });
+                tries.note(display_url(&self.inner.nodes[node]), asked, &request);
+                if Instant::now() + TRY_LEAST >= deadline {
+                    return Err(tries.give_up(&request));
+                }
+            }
+            if (outdated && !may_serve) || (!tries.connected && begin.elapsed() >= self.inner.unreachable_patience) {
+                return Err(tries.give_up(&request));
+            }
+            let wait = jittered(pause).max(tries.retry_after.unwrap_or_default());
+            if Instant::now() + wait + TRY_LEAST >= last_round {
+                return Err(tries.give_up(&request));
+            }
+            sleep(wait).await;
+            pause = (pause * 2).min(PAUSE_MOST);
+        }
+    }
+
+    async fn try_node(&self, node: usize, request: &Request, attempt: Instant) -> AttemptResult {
+        let url = match request.url_on(&self.inner.nodes[node]) {
+            Ok(url) => url,
+            Err(error) => return AttemptResult::Settled(Err(error)),
+        };
+        let mut http = self.inner.http.request(request.method.clone(), url).headers(self.headers(request));
+        if let Some((_, body)) = &request.body {
+            http = http.body(body.clone());
+        }
+        let response = match timeout_at(attempt, http.send()).await {
+            Ok(Ok(response)) => response,
+            Ok(Err(error)) if error.is_connect() => return AttemptResult::NotConnected(cause(&error)),
+            Ok(Err(error)) if error.is_builder() => {
+                return AttemptResult::Settled(Err(ClientError::Config(format!(
+                    "the request cannot be sent: {}",
+                    cause(&error)
+                ))));
+            }
+            Ok(Err(error)) => return AttemptResult::Lost(cause(&error)),
+            Err(_) => return AttemptResult::Lost("no answer in time".to_owned()),
+        };
+        let name = display_url(&self.inner.nodes[node]);
+        let (status, retry_after) = (response.status().as_u16(), retry_after(response.headers()));
+        let (nodes, cluster) = (node_urls(response.headers()), AnsweringCluster::read(response.headers()));
+        if let Some(why) = request.left.as_ref().zip(cluster.as_ref()).and_then(|(left, by)| left.refuse(by, &name)) {
+            // it may have counted the reports, and may itself be restored one day
+            return AttemptResult::Unserved { why, unknown: true, retry_after: None };
+        }
+        if !self.is_of_asked_moment(request, &response) {
+            return AttemptResult::Outdated;
+        }
+        if request.is_download && response.status().is_success() {
+            let (reply, unread) = (Reply { node: name, status, body: Bytes::new() }, Some(Box::new(response)));
+            return AttemptResult::Settled(Ok(Delivered { reply, unread, repeated: false, nodes, cluster }));
+        }
+        let unsure = response.headers().get("quartermaster-write").is_some_and(|write| write == "unknown");
+        let body = match timeout_at(attempt, collect(response)).await {
+            Ok(Ok(Some(body))) => body,
+            Ok(Ok(None)) => {
+                let why = format!("more than {ANSWER_BYTES} bytes");
+                return AttemptResult::Settled(Err(ClientError::Strange { node: name, why }));
+            }
+            Ok(Err(error)) => return AttemptResult::Lost(cause(&error)),
+            Err(_) => return AttemptResult::Lost("no whole answer in time".to_owned()),
+        };
+        if (200..300).contains(&status) {
+            let reply = Reply { node: name, status, body };
+            return AttemptResult::Settled(Ok(Delivered { reply, unread: None, repeated: false, nodes, cluster }));
+        }
+        interpret_error(name, status, retry_after, unsure, &body)
+    }
+
+    /// When an attempt ends. A node that hangs leaves time for the others, unless it is the last of its round. A node
+    /// that rebuilds an earlier state gets most of the time, because the next one would have to begin anew.
+    fn attempt_deadline(&self, request: &Request, deadline: Instant, is_last: bool) -> Instant {
+        let now = Instant::now();
+        let left = deadline.saturating_duration_since(now).saturating_sub(request.long_poll);
+        let share = if is_last { ATTEMPT_TIMEOUT } else { (left / 2).clamp(SHARE_LEAST, ATTEMPT_TIMEOUT) };
+        let rebuilds = request.has_query("at") || request.has_query("explain");
+        let least = if rebuilds { self.inner.timeout / 3 * 2 } else { Duration::ZERO };
+        deadline.min(now + self.inner.attempt_timeout.unwrap_or(share).max(least) + request.long_poll)
+    }
+
+    pub(crate) fn headers(&self, request: &Request) -> HeaderMap {
+        let mut headers = HeaderMap::new();
+        let credential = match &self.inner.credential {
+            Credential::None => None,
+            Credential::Basic { user, password } => {
+                use base64::Engine as _;
+                let pair = format!("{user}:{}", password.expose());
+                Some(format!("Basic {}", base64::engine::general_purpose::STANDARD.encode(pair)))
+            }
+            Credential::Bearer(token) => Some(format!("Bearer {}", token.expose())),
+        };
+        if let Some(mut value) = credential.and_then(|text| HeaderValue::try_from(text).ok()) {
+            value.set_sensitive(true);
+            headers.insert(AUTHORIZATION, value);
+        }
+        if let Some(value) = request.key.as_deref().and_then(|key| HeaderValue::from_str(key).ok()) {
+            headers.insert("idempotency-key", value);
+        }
+        if let Some(reason) = self.reason.as_ref().filter(|_| !request.is_read()) {
+            headers.insert("quartermaster-reason", reason.clone());
+        }
+        if request.asks_for_nodes {
+            headers.insert(NODES, HeaderValue::from_static("?"));
+        }
+        if let Some((content_type, _)) = request.body {
+            headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+        }
+        headers.insert(ACCEPT, HeaderValue::from_static(request.accept.unwrap_or("application/json")));
+        headers
+    }
+}
+
+impl Tries {
+    fn note(&mut self, node: String, asked: AttemptResult, request: &Request) {
+        let why = match asked {
+            AttemptResult::Settled(_) => return,
+            AttemptResult::NotConnected(why) => why,
+            AttemptResult::Outdated => {
+                self.connected = true;
+                super::past::OUTDATED.to_owned()
+            }
+            AttemptResult::Lost(why) => {
+                self.connected = true;
+                self.maybe_done |= !request.is_read();
+                why
+            }
+            AttemptResult::Unserved { why, unknown, retry_after } => {
+                self.connected = true;
+                self.maybe_done |= unknown && !request.is_read();
+                self.retry_after = match (self.retry_after, retry_after) {
+                    (Some(one), Some(other)) => Some(one.min(other)),
+                    (one, other) => one.or(other),
+                };
+                why
+            }
+        };
+        self.last.retain(|attempt| attempt.node != node);
+        self.last.push(Attempt { node, why });
+    }
+
+    fn give_up(self, request: &Request) -> ClientError {
+        let Tries { last: tried, connected, maybe_done, retry_after } = self;
+        if maybe_done {
+            ClientError::Unknown { tried, key: request.key.clone().unwrap_or_default() }
+        } else if connected {
+            ClientError::NotServed { tried, retry_after }
+        } else {
+            ClientError::NoNode { tried }
+        }
+    }
+}
+
+/// Interprets a complete response that is not a success.
+fn interpret_error(
+    node: String,
+    status: u16,
+    retry_after: Option<Duration>,
+    write_unknown: bool,
+    body: &[u8],
+) -> AttemptResult {
+    #[derive(Deserialize)]
+    struct Shape {
+        error: ApiError,
+    }
+    let error = serde_json::from_slice::<Shape>(body).map(|shape| shape.error).unwrap_or_default();
+    if matches!(status, 502..=504) {
+        let why = if error.message.is_empty() { format!("HTTP status {status}") } else { error.message };
+        return AttemptResult::Unserved { why, unknown: write_unknown || status == 504, retry_after };
+    }
+    AttemptResult::Settled(Err(ClientError::Refused { node, status, error: Box::new(error), retry_after }))
+}
+
+/// Reads the whole body; `None` if it is too long.
+async fn collect(mut response: reqwest::Response) -> Result<Option<Bytes>, reqwest::Error> {
+    let mut body = BytesMut::new();
+    while let Some(chunk) = response.chunk().await? {
+        if body.len() + chunk.len() > ANSWER_BYTES {
+            return Ok(None);
+        }
+        body.extend_from_slice(&chunk);
+    }
+    Ok(Some(body.freeze()))
+}
+
+/// The members' URLs in a response; none from a node of the first release.
+fn node_urls(headers: &HeaderMap) -> Vec<String> {
+    let urls = headers.get(NODES).and_then(|urls| urls.to_str().ok()).unwrap_or_default();
+    urls.split_ascii_whitespace().take(super::NODES).map(str::to_owned).collect()
+}
+
+/// The `Retry-After` header in seconds; Quartermaster never sends it as a date.
+fn retry_after(headers: &HeaderMap) -> Option<Duration> {
+    headers.get(RETRY_AFTER)?.to_str().ok()?.trim().parse().ok().map(Duration::from_secs)
+}
+
+/// A random delay between half of `pause` and all of it, so that clients of a failed node do not retry simultaneously.
+pub(crate) fn jittered(pause: Duration) -> Duration {
+    let random = u32::from(uuid::Uuid::new_v4().as_bytes()[0]);
+    pause / 2 + pause * random / 512
+}

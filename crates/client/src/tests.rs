@@ -1,0 +1,326 @@
+//! Tests of the client with nodes that are down, hang or refuse requests.
+
+use std::sync::{Arc, Mutex};
+
+use quartermaster_testkit::http::read_request;
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::TcpListener;
+
+use super::*;
+
+/// How the test node handles a request.
+#[derive(Clone, Copy)]
+enum Act {
+    /// Responds with this status (and headers) and body.
+    Answer(&'static str, &'static str),
+    /// Reads the request and closes the connection without a response.
+    Drop,
+    /// Reads the request and never responds.
+    Hang,
+}
+
+const OK: Act = Act::Answer("200 OK", r#"{"done":17}"#);
+const NO_LEADER: Act =
+    Act::Answer("503 Service Unavailable", r#"{"error":{"code":"no_leader","message":"no leader"}}"#);
+const UNKNOWN: Act = Act::Answer("504 Gateway Timeout\r\nquartermaster-write: unknown", "{}");
+const LATER: Act = Act::Answer("503 Service Unavailable\r\nretry-after: 60", "");
+const REFUSED: Act = Act::Answer(
+    "409 Conflict",
+    r#"{"error":{"code":"pool_exists","message":"there is such a pool","numbers":{},"hint":"edit it","done":"no"}}"#,
+);
+
+/// A test node that follows a script, repeats its last action, and records the requests.
+struct Node {
+    url: String,
+    seen: Arc<Mutex<Vec<String>>>,
+}
+
+impl Node {
+    async fn start(script: &'static [Act]) -> Node {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let url = format!("http://{}", listener.local_addr().expect("an address"));
+        let seen = Arc::new(Mutex::new(Vec::new()));
+        let heard = seen.clone();
+        tokio::spawn(async move {
+            let mut hung = Vec::new();
+            let mut acts =
+                script.iter().copied().cycle().take(script.len()).chain(script.last().copied().into_iter().cycle());
+            while let Ok((mut socket, _)) = listener.accept().await {
+                let request = read_request(&mut socket).await;
+                heard.lock().expect("no panic").push(request);
+                match acts.next().expect("an endless script") {
+                    Act::Answer(head, body) => {
+                        let length = body.len();
+                        let text =
+                            format!("HTTP/1.1 {head}\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n{body}");
+                        socket.write_all(text.as_bytes()).await.expect("written");
+                    }
+                    Act::Drop => drop(socket),
+                    Act::Hang => hung.push(socket),
+                }
+            }
+        });
+        Node { url, seen }
+    }
+
+    fn seen(&self) -> Vec<String> {
+        self.seen.lock().expect("no panic").clone()
+    }
+}
+
+/// An address without a listener: a port that was free a moment ago.
+async fn closed_address() -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    format!("http://{}", listener.local_addr().expect("an address"))
+}
+
+fn client(nodes: &[&str], timeout_ms: u64) -> Client {
+    let mut config = ClientConfig::new(nodes.iter().copied());
+    config.timeout = Some(Duration::from_millis(timeout_ms));
+    config.attempt_timeout = Some(Duration::from_millis(timeout_ms / 4));
+    config.unreachable_patience = Some(Duration::from_millis(50));
+    Client::new(config).expect("a client")
+}
+
+fn header(request: &str, name: &str) -> Option<String> {
+    let prefix = format!("{name}: ");
+    request.lines().find_map(|line| line.strip_prefix(prefix.as_str())).map(str::to_owned)
+}
+
+#[tokio::test]
+async fn a_dead_node_is_passed_over_and_the_next_one_remembered() {
+    let (dead, alive) = (closed_address().await, Node::start(&[OK]).await);
+    let client = client(&[&dead, &alive.url], 5_000);
+    for _ in 0..2 {
+        let reply = client.send(Request::get(["pools"])).await.expect("an answer");
+        assert_eq!((reply.node.as_str(), reply.json().expect("json")["done"].as_u64()), (alive.url.as_str(), Some(17)));
+    }
+    assert_eq!(client.node_order().next(), Some(1));
+}
+
+#[tokio::test]
+async fn a_write_whose_answer_was_lost_is_sent_again_under_the_same_key() {
+    let (first, second) = (Node::start(&[Act::Drop]).await, Node::start(&[NO_LEADER, UNKNOWN, OK]).await);
+    let client = client(&[&first.url, &second.url], 5_000);
+    let request = Request::post(["pools"]).json(&serde_json::json!({"name": "a"}));
+    client.send(request).await.expect("done in the end");
+    let sent = [first.seen(), second.seen()].concat();
+    assert!(sent.len() >= 4);
+    let keys: Vec<_> = sent.iter().map(|request| header(request, "idempotency-key")).collect();
+    assert!(keys[0].is_some() && keys.iter().all(|key| *key == keys[0]), "{keys:?}");
+    assert!(sent.iter().all(|request| request.ends_with(r#"{"name":"a"}"#)));
+}
+
+#[tokio::test]
+async fn a_hanging_node_does_not_keep_the_next_one_from_being_asked() {
+    let (hanging, alive) = (Node::start(&[Act::Hang]).await, Node::start(&[OK]).await);
+    let client = client(&[&hanging.url, &alive.url], 2_000);
+    client.send(Request::get(["pools"])).await.expect("an answer");
+    assert_eq!(hanging.seen().len(), 1);
+}
+
+#[tokio::test]
+async fn a_short_timeout_is_shared_between_the_nodes() {
+    let (hanging, alive) = (Node::start(&[Act::Hang]).await, Node::start(&[OK]).await);
+    let config =
+        ClientConfig { timeout: Some(super::ATTEMPT_TIMEOUT), ..ClientConfig::new([&hanging.url, &alive.url]) };
+    let reply = Client::new(config).expect("a client").send(Request::get(["pools"])).await.expect("an answer");
+    assert_eq!(reply.node, alive.url);
+}
+
+#[tokio::test]
+async fn no_other_node_is_asked_when_its_answer_could_hardly_come_in_time() {
+    let (first, second) = (Node::start(&[NO_LEADER]).await, Node::start(&[OK]).await);
+    let error = client(&[&first.url, &second.url], 50).send(Request::get(["pools"])).await.expect_err("no time");
+    assert!(matches!(error, ClientError::NotServed { .. }), "{error:?}");
+    assert!(second.seen().is_empty());
+}
+
+#[tokio::test]
+async fn the_error_says_whether_a_write_may_have_been_done() {
+    let dead = closed_address().await;
+    let error = client(&[&dead], 400).send(Request::delete(["pools", "a"])).await.expect_err("nobody");
+    let ClientError::NoNode { tried } = error else { panic!("{error:?}") };
+    assert_eq!((tried[0].node.as_str(), tried[0].why.as_str()), (dead.as_str(), "connection refused"));
+
+    let refusing = Node::start(&[NO_LEADER]).await;
+    let error = client(&[&refusing.url], 400).send(Request::delete(["pools", "a"])).await.expect_err("no leader");
+    assert!(matches!(error, ClientError::NotServed { ref tried, .. } if tried[0].why == "no leader"), "{error:?}");
+
+    let dropping = Node::start(&[Act::Drop]).await;
+    let error = client(&[&dropping.url], 400).send(Request::delete(["pools", "a"])).await.expect_err("no answer");
+    assert!(matches!(error, ClientError::Unknown { ref key, .. } if key.len() == 36), "{error:?}");
+    let error = client(&[&dropping.url], 400).send(Request::get(["pools"])).await.expect_err("no answer");
+    assert!(matches!(error, ClientError::NotServed { .. }), "{error:?}");
+}
+
+#[tokio::test]
+async fn a_refusal_is_not_retried() {
+    let node = Node::start(&[REFUSED, OK]).await;
+    let error = client(&[&node.url], 2_000).send(Request::post(["pools"])).await.expect_err("refused");
+    let ClientError::Refused { status, error, .. } = error else { panic!("{error:?}") };
+    assert_eq!((status, error.code.as_str(), error.hint.as_deref()), (409, "pool_exists", Some("edit it")));
+    assert_eq!(node.seen().len(), 1);
+}
+
+#[tokio::test]
+async fn a_node_that_asks_for_time_is_left_alone_until_then() {
+    let node = Node::start(&[LATER, OK]).await;
+    let error = client(&[&node.url], 2_000).send(Request::get(["pools"])).await.expect_err("not within the time");
+    assert!(
+        matches!(error, ClientError::NotServed { retry_after: Some(wait), .. } if wait.as_secs() == 60),
+        "{error:?}"
+    );
+    assert_eq!(node.seen().len(), 1);
+}
+
+#[tokio::test]
+async fn names_are_encoded_and_credentials_go_into_a_header_only() {
+    let node = Node::start(&[OK]).await;
+    let mut config = ClientConfig::new([node.url.as_str()]);
+    config.credential = Credential::Basic { user: "ops".to_owned(), password: Secret::new("secret\n") };
+    assert!(!format!("{config:?}").contains("secret"));
+    let client = Client::new(config).expect("a client");
+    client.send(Request::get(["pools", "a b?ü"]).query("to", "1+1&x")).await.expect("an answer");
+    let seen = node.seen().remove(0);
+    assert!(seen.starts_with("GET /api/v1/pools/a%20b%3F%C3%BC?to=1%2B1%26x HTTP/1.1\r\n"), "{seen}");
+    assert_eq!(header(&seen, "authorization").as_deref(), Some("Basic b3BzOnNlY3JldA=="));
+}
+
+#[test]
+fn what_is_no_address_is_refused_before_anything_is_sent() {
+    for node in ["", "ftp://a", "http://", "http://u:p@a:1", "https://:80"] {
+        assert!(matches!(Client::new(ClientConfig::new([node])), Err(ClientError::Config(_))), "{node}");
+    }
+    assert!(Client::new(ClientConfig::new(Vec::<String>::new())).is_err());
+    let client = Client::new(ClientConfig::new(["n1:8089"])).expect("https is meant");
+    assert_eq!(client.nodes(), ["https://n1:8089"]);
+    let open =
+        ClientConfig { credential: Credential::Bearer(Secret::new("t")), ..ClientConfig::new(["http://10.0.0.1:1"]) };
+    assert!(Client::new(open).expect_err("plain HTTP").to_string().contains("plain HTTP"));
+}
+
+#[tokio::test]
+async fn a_dry_run_asks_for_what_an_older_node_does_not_know() {
+    let node = Node::start(&[OK]).await;
+    let client = client(&[&node.url], 5_000).with_dry_run();
+    client.send(Request::delete(["pools", "a"])).await.expect("an answer");
+    client.send(Request::get(["pools", "a"])).await.expect("an answer");
+    let seen = node.seen();
+    assert!(seen[0].starts_with("DELETE /api/v1/dry-run/pools/a HTTP"), "{seen:?}");
+    assert!(seen[1].starts_with("GET /api/v1/pools/a HTTP"), "{seen:?}");
+}
+
+/// A CA certificate, only to be parsed.
+const CA: &str = "\
+-----BEGIN CERTIFICATE-----
+MIIBgjCCASegAwIBAgIUFDFNH+dz7P1uLrvwdILztMuE3pkwCgYIKoZIzj0EAwIw
+FTETMBEGA1UEAwwKRXhhbXBsZSBDQTAgFw0yNjEyMjExMDExNDVaGA8yMTI2MTEy
+NzEwMTE0NVowFTETMBEGA1UEAwwKRXhhbXBsZSBDQTBZMBMGByqGSM49AgEGCCqG
+SM49AwEHA0IABMvcwIyiLWOOJJmvjaFQ6eTKvQZG/g/DKL0k6Vmh55eYmoA1NnJx
+WOjOLC0DWSsc2HeIkBbziviSeGPLoRsjzIGjUzBRMB0GA1UdDgQWBBT8a0h2T/BG
+2ZztJTysPFHRGQ7qRzAfBgNVHSMEGDAWgBT8a0h2T/BG2ZztJTysPFHRGQ7qRzAP
+BgNVHRMBAf8EBTADAQH/MAoGCCqGSM49BAMCA0kAMEYCIQDIBgN2qE/8b8vdQC+m
+m4HliD2PtTCsZehOnKNJqDiQuQIhAIXT9NtsqkZkczJ3EbDIEN2JBdtuq6c/nH1M
+A3bhZ3j+
+-----END CERTIFICATE-----";
+
+#[test]
+fn a_credential_goes_to_a_learned_address_only_under_the_configured_ca() {
+    let learned = ["https://n4:8089", "http://n5:8089", "http://127.0.0.1:8089", "https://n1:8089", "no address", ""];
+    let learned = learned.map(str::to_owned);
+    let others = |node: &str, ca_pem: Option<&str>| {
+        let credential = Credential::Bearer(Secret::new("t"));
+        let ca_pem = ca_pem.map(|pem| pem.as_bytes().to_vec());
+        let client = Client::new(ClientConfig { credential, ca_pem, ..ClientConfig::new([node]) }).expect("a client");
+        client.with_other_nodes(&learned).map(|client| client.nodes()).unwrap_or_default()
+    };
+    assert_eq!(others("https://n1:8089", Some(CA)), ["https://n4:8089"]);
+    assert!(others("https://n1:8089", None).is_empty(), "the system's CAs sign for everybody");
+    assert_eq!(others("http://localhost:1", None), ["http://127.0.0.1:8089"], "plain HTTP within this machine");
+}
+
+const COUNTED: &str = r#"{"results":[],"next_report_in_ms":1000}"#;
+
+#[tokio::test]
+async fn a_node_of_a_cluster_that_was_left_takes_no_reports_and_the_next_one_is_asked() {
+    const OLD: Act = Act::Answer("200 OK\r\nquartermaster-cluster: A\r\nquartermaster-record: 7", COUNTED);
+    const NEW: Act = Act::Answer(
+        "200 OK\r\nquartermaster-cluster: C\r\nquartermaster-restored-from: B A\r\nquartermaster-record: 5\r\n\
+         quartermaster-backup: 3",
+        COUNTED,
+    );
+    let (old, new) = (Node::start(&[OLD]).await, Node::start(&[NEW]).await);
+    let left = Arc::new(LeftClusters::new(vec!["B".to_owned(), "A".to_owned()]));
+    let both = client(&[&old.url, &new.url], 5_000);
+    let delivery = both.deliver_reports(&[], &left).await.expect("the new cluster answers");
+    let restored_from = vec!["B".to_owned(), "A".to_owned()];
+    let expected = AnsweringCluster { id: "C".to_owned(), restored_from, record: 5, backup: Some(3) };
+    assert_eq!(delivery.cluster, Some(expected));
+    assert!(delivery.repeated, "the old cluster may have counted the reports, and may be restored, too");
+    assert_eq!((old.seen().len(), new.seen().len()), (1, 1));
+
+    let error = client(&[&old.url], 400).deliver_reports(&[], &left).await.expect_err("only the old cluster");
+    assert!(error.may_have_been_done(), "{error:?}");
+    let why = &error.tried()[0].why;
+    assert!(why.contains("stop this node") && why.contains("delete the file `cluster`"), "{why}");
+    let delivery = client(&[&old.url], 400).deliver_reports(&[], &Arc::default()).await.expect("nothing was left");
+    assert_eq!(delivery.cluster.map(|cluster| cluster.id).as_deref(), Some("A"));
+}
+
+#[tokio::test]
+async fn a_journal_s_position_is_sent_with_the_cluster_that_it_belongs_to() {
+    const PAGE: Act = Act::Answer("200 OK", r#"{"cluster_id":"A","records":[{"seq":1}],"next":1}"#);
+    const OTHER: Act = Act::Answer("409 Conflict", r#"{"error":{"code":"another_cluster","message":"restored"}}"#);
+    let node = Node::start(&[PAGE, OTHER]).await;
+    let mut journal = client(&[&node.url], 2_000).journal(0, 10);
+    assert_eq!(journal.next().await.expect("a record").len(), 1);
+    let error = journal.next().await.expect_err("the cluster was restored");
+    assert!(matches!(&error, ClientError::Refused { error, .. } if error.code == "another_cluster"), "{error:?}");
+    let seen = node.seen();
+    assert!(
+        !seen[0].contains("cluster=") && seen[1].contains("after=1&") && seen[1].contains("&cluster=A"),
+        "{seen:?}"
+    );
+}
+
+#[tokio::test]
+async fn the_present_is_never_taken_for_the_past() {
+    const THEN: Act = Act::Answer("200 OK\r\nquartermaster-at-record: 7\r\nquartermaster-at-time: then", "{}");
+    let (old, new) = (Node::start(&[Act::Answer("404 Not Found", ""), OK]).await, Node::start(&[THEN]).await);
+    for _ in 0..2 {
+        let refused = client(&[&old.url], 60_000).at(7).send(Request::get(["pools"])).await;
+        assert!(matches!(refused, Err(ClientError::NotServed { .. })), "{refused:?}");
+    }
+    let both = client(&[&old.url, &new.url], 60_000).at(7);
+    assert!(matches!(both.send(Request::delete(["pools", "web"])).await, Err(ClientError::Config(_))));
+    assert_eq!(old.seen().len(), 2, "it is asked once each time, and would have deleted the pool");
+    assert_eq!(both.send(Request::get(["pools"])).await.expect("an answer").node, new.url);
+    assert_eq!(both.answered_as_of(), Some(AsOf { record: 7, time: "then".to_owned() }));
+}
+
+#[tokio::test]
+async fn a_list_is_read_page_by_page_and_a_newer_node_may_say_more() {
+    const FIRST: &str = r#"{"items":[{"id":"a","category":"pool_over_quota","severity":"WARN","text":"full",
+        "created":"2026-11-22T00:00:00.000Z","pool":"web","added_later":1}],"next":"a"}"#;
+    const SECOND: &str = r#"{"items":[{"id":"b","category":"added_later","severity":"INFO","text":"new",
+        "created":"2026-11-22T00:00:01.000Z"}],"next":null}"#;
+    let node = Node::start(&[Act::Answer("200 OK", FIRST), Act::Answer("200 OK", SECOND)]).await;
+    let messages = client(&[&node.url], 20_000).messages().await.expect("both pages");
+    let read: Vec<_> =
+        messages.iter().map(|message| (&*message.id, message.pool.as_deref(), message.created.millis())).collect();
+    assert_eq!(read, [("a", Some("web"), 1_795_305_600_000), ("b", None, 1_795_305_601_000)]);
+    assert!(node.seen()[1].starts_with("GET /api/v1/messages?limit=10000&after=a "), "{:?}", node.seen());
+}
+
+#[tokio::test]
+async fn a_refusal_has_a_type_with_its_numbers() {
+    const FULL: &str =
+        r#"{"error":{"code":"quota_beyond_stack","message":"no room","numbers":{"asked_bytes":9,"free_bytes":4}}}"#;
+    let node = Node::start(&[Act::Answer("409 Conflict", FULL)]).await;
+    let error = client(&[&node.url], 20_000).pool("web").await.expect_err("refused");
+    assert!(
+        matches!(error.refusal(), Some(types::Refusal::QuotaBeyondStack { asked_bytes: 9, free_bytes: 4, .. })),
+        "{error:?}"
+    );
+}

@@ -1,0 +1,53 @@
+//! The client's connection pool and its trusted certificates.
+
+use std::sync::Arc;
+
+use quartermaster_types::text;
+
+use super::{CONNECT_TIMEOUT, ClientError};
+
+/// A connection pool that trusts the system's CA certificates, or only those in `ca_pem`.
+pub(crate) fn http_client(ca_pem: Option<&[u8]>, needs_tls: bool) -> Result<reqwest::Client, ClientError> {
+    // the provider is global; if another thread has just installed it, the error does not matter
+    if rustls::crypto::CryptoProvider::get_default().is_none() {
+        drop(rustls::crypto::aws_lc_rs::default_provider().install_default());
+    }
+    let builder = || {
+        reqwest::Client::builder()
+            .connect_timeout(CONNECT_TIMEOUT)
+            .no_proxy()
+            .redirect(reqwest::redirect::Policy::none())
+            .tcp_nodelay(true)
+            .user_agent(concat!("quartermaster/", env!("CARGO_PKG_VERSION")))
+    };
+    let built = match ca_pem {
+        Some(pem) => builder().tls_backend_preconfigured(only_from(pem)?).build(),
+        None if needs_tls => builder().build(),
+        // a machine without any CA certificates can still speak plain HTTP
+        None => builder().build().or_else(|_no_certificates| builder().tls_certs_only([]).build()),
+    };
+    built.map_err(|error| ClientError::Config(format!("cannot create the TLS client: {error}")))
+}
+
+/// A TLS configuration that trusts only the CA certificates in `pem`.
+fn only_from(pem: &[u8]) -> Result<rustls::ClientConfig, ClientError> {
+    use rustls::pki_types::CertificateDer;
+    use rustls::pki_types::pem::PemObject as _;
+    let bad = |why: String| ClientError::Config(format!("the CA file is not usable: {why}"));
+    let unmarked = text::unmarked(pem);
+    let pem = unmarked.as_deref().map_or(pem, str::as_bytes);
+    let mut roots = rustls::RootCertStore::empty();
+    for certificate in CertificateDer::pem_slice_iter(pem) {
+        let certificate = certificate.map_err(|error| bad(error.to_string()))?;
+        roots.add(certificate).map_err(|error| bad(error.to_string()))?;
+    }
+    if roots.is_empty() {
+        let why = text::decode(pem).err().map(|error| error.to_string());
+        return Err(bad(why.unwrap_or_else(|| "it contains no PEM certificate".to_owned())));
+    }
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let builder = rustls::ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .map_err(|error| bad(error.to_string()))?;
+    Ok(builder.with_root_certificates(roots).with_no_client_auth())
+}

@@ -1,0 +1,88 @@
+//! Reads the tar archives that we write: plain files with short names. Unlike the tar library, it looks at every byte and
+//! takes no extended headers, which could have any size.
+
+use std::io::{self, ErrorKind, Read};
+
+use tar::{EntryType, Header};
+
+/// The size of a header. Files are padded to a multiple of it.
+const BLOCK: usize = 512;
+/// What ends an archive.
+pub const END: [u8; 2 * BLOCK] = [0; 2 * BLOCK];
+
+/// What follows a file of this size.
+pub fn padding(bytes: u64) -> &'static [u8] {
+    &END[..(bytes.wrapping_neg() % BLOCK as u64) as usize]
+}
+
+/// A file in an archive.
+pub struct Entry {
+    pub name: String,
+    pub bytes: u64,
+    /// Where its content begins in the archive.
+    pub start: u64,
+    header: Header,
+}
+
+/// Reads an archive from its start to its end. [`Read`] gives the content of the current entry.
+pub struct Reader<R> {
+    from: R,
+    /// Where the current entry ends, and how much of it is not read yet.
+    end: u64,
+    left: u64,
+    is_exact: bool,
+}
+
+impl<R: Read> Reader<R> {
+    pub const fn new(from: R) -> Reader<R> {
+        Reader { from, end: 0, left: 0, is_exact: true }
+    }
+
+    /// The next entry; the one before must have been read. Fails with `InvalidData` or `UnexpectedEof` if there is none.
+    pub fn entry(&mut self) -> io::Result<Entry> {
+        let (padding, mut header) = (padding(self.end), Header::new_old());
+        let found = &mut [0; BLOCK][..padding.len()];
+        self.from.read_exact(found)?;
+        self.is_exact &= found == padding;
+        self.from.read_exact(header.as_mut_bytes())?;
+        let mut summed = header.clone();
+        summed.set_cksum();
+        let is_file = header.entry_type() == EntryType::Regular && header.cksum().ok() == summed.cksum().ok();
+        let bytes = header.entry_size().ok().filter(|_| is_file).ok_or(ErrorKind::InvalidData)?;
+        let start = self.end + (padding.len() + BLOCK) as u64;
+        (self.end, self.left) = (start.saturating_add(bytes), bytes);
+        Ok(Entry { name: String::from_utf8_lossy(&header.path_bytes()).into_owned(), bytes, start, header })
+    }
+
+    /// The content of the current entry. Fails with `InvalidData` if it has more than `most` bytes.
+    pub fn whole(&mut self, most: u64) -> io::Result<Vec<u8>> {
+        if self.left > most {
+            return Err(ErrorKind::InvalidData.into());
+        }
+        let mut bytes = Vec::new();
+        self.read_to_end(&mut bytes).map(|_| bytes)
+    }
+
+    /// Compares an entry's header with the one that we write for it.
+    pub fn compare(&mut self, entry: &Entry, ours: io::Result<Header>) {
+        self.is_exact &= ours.is_ok_and(|ours| ours.as_bytes() == entry.header.as_bytes());
+    }
+
+    /// Reads what follows the last entry. Returns whether headers, padding and end were exactly as we write them.
+    pub fn finish(self) -> io::Result<bool> {
+        let (expected, mut rest) = ([padding(self.end), &END].concat(), Vec::new());
+        self.from.take(expected.len() as u64 + 1).read_to_end(&mut rest)?;
+        Ok(self.is_exact && rest == expected)
+    }
+}
+
+impl<R: Read> Read for Reader<R> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        let count = (&mut self.from).take(self.left).read(into)?;
+        if count == 0 && self.left > 0 && !into.is_empty() {
+            return Err(ErrorKind::UnexpectedEof.into());
+        }
+        self.left -= count as u64;
+        Ok(count)
+    }
+}

@@ -1,0 +1,151 @@
+//! The table of lock-outs, with its index.
+
+use serde::{Deserialize, Serialize};
+
+use crate::domain::name::{Map, Name, Set};
+use crate::domain::time::Moment;
+
+/// Lock-outs of a user from an address, and when they end. A checkpoint holds the fields in this order.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Locks {
+    ends: Map<(Name, Name), Moment>,
+    deadlines: Set<(Moment, Name, Name)>,
+
+    // These have chunks of their own in a checkpoint, and are empty under the rules of the first release.
+    /// When each lock-out began.
+    #[serde(skip)]
+    begun: Map<(Name, Name), Begun>,
+    /// The record before the one that last unlocked a user. Earlier lock-outs count no more, and neither do the failed
+    /// logins that each node has counted: however many addresses there are, nothing else has to change.
+    #[serde(skip)]
+    unlocked: Map<Name, u64>,
+}
+
+/// When a lock-out began.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Begun {
+    /// Cluster time.
+    pub at: Moment,
+    /// The record before that of the lock-out.
+    pub after: u64,
+}
+
+/// A lock-out that holds.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LockOut {
+    pub address: Name,
+    /// When it began; `None` if that was under the rules of the first release.
+    pub since: Option<Moment>,
+    /// When it ends.
+    pub until: Moment,
+}
+
+impl Locks {
+    /// The number of lock-outs.
+    #[must_use]
+    pub fn len(&self) -> usize {
+        self.ends.len()
+    }
+
+    /// Whether nobody is locked out.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.ends.is_empty()
+    }
+
+    /// When the lock-out of a user from an address ends; `None` if there is none, or the user was unlocked since.
+    #[must_use]
+    pub fn get(&self, user: &Name, address: &Name) -> Option<Moment> {
+        let lock = (user.clone(), address.clone());
+        self.ends.get(&lock).copied().filter(|_| self.holds(&lock))
+    }
+
+    /// Whether the user was not unlocked since the lock-out began.
+    fn holds(&self, lock: &(Name, Name)) -> bool {
+        self.unlocked
+            .get(&lock.0)
+            .is_none_or(|unlocked| self.begun.get(lock).is_some_and(|begun| begun.after > *unlocked))
+    }
+
+    /// The lock-outs of a user that hold at a moment, by address.
+    pub fn of_user<'a>(&'a self, user: &'a Name, now: Moment) -> impl Iterator<Item = LockOut> + 'a {
+        let locks = self.ends.range((user.clone(), Name::default())..).take_while(move |(lock, _)| lock.0 == *user);
+        locks.filter(move |(lock, until)| **until > now && self.holds(lock)).map(|(lock, until)| LockOut {
+            address: lock.1.clone(),
+            since: self.begun.get(lock).map(|begun| begun.at),
+            until: *until,
+        })
+    }
+
+    /// Users that were unlocked, with a number that grows each time.
+    #[must_use]
+    pub fn unlocked(&self) -> &Map<Name, u64> {
+        &self.unlocked
+    }
+
+    /// When lock-outs began.
+    #[must_use]
+    pub fn begun(&self) -> &Map<(Name, Name), Begun> {
+        &self.begun
+    }
+
+    /// Ends all lock-outs of a user. `after` is the last record.
+    pub fn unlock(&mut self, user: &Name, after: u64) {
+        self.unlocked.insert(user.clone(), after);
+    }
+
+    /// Forgets when a user was unlocked, because the account is gone.
+    pub fn forget_user(&mut self, user: &Name) {
+        self.unlocked.remove(user);
+    }
+
+    /// Notes when a lock-out began.
+    pub fn begin(&mut self, user: &Name, address: &Name, begun: Begun) {
+        self.begun.insert((user.clone(), address.clone()), begun);
+    }
+
+    /// When the next lock-out ends.
+    #[must_use]
+    pub fn next_deadline(&self) -> Option<Moment> {
+        self.deadlines.get_min().map(|due| due.0)
+    }
+
+    /// The lock-outs that end up to a moment, the earliest first: (user, address).
+    pub fn due(&self, to: Moment) -> impl Iterator<Item = (Name, Name)> {
+        let due = self.deadlines.iter().take_while(move |due| due.0 <= to);
+        due.map(|(_, user, address)| (user.clone(), address.clone()))
+    }
+
+    /// Locks a user out from an address until a moment. Replaces an earlier lock-out.
+    pub fn insert(&mut self, user: &Name, address: &Name, until: Moment) {
+        if let Some(before) = self.ends.insert((user.clone(), address.clone()), until) {
+            self.deadlines.remove(&(before, user.clone(), address.clone()));
+        }
+        self.deadlines.insert((until, user.clone(), address.clone()));
+    }
+
+    /// Puts another date on a lock-out.
+    pub(in crate::domain) fn redate(&mut self, user: &Name, address: &Name, date: impl Fn(Moment) -> Moment) {
+        let lock = (user.clone(), address.clone());
+        if let Some(until) = self.ends.get(&lock).copied() {
+            self.insert(user, address, date(until));
+        }
+        if let Some(begun) = self.begun.get_mut(&lock) {
+            begun.at = date(begun.at);
+        }
+    }
+
+    /// Ends a lock-out: (user, address).
+    pub fn remove(&mut self, lock: &(Name, Name)) {
+        if let Some(until) = self.ends.remove(lock) {
+            self.deadlines.remove(&(until, lock.0.clone(), lock.1.clone()));
+            self.begun.remove(lock);
+        }
+    }
+
+    /// Whether the index has as many entries as there are lock-outs.
+    #[must_use]
+    pub fn is_consistent(&self) -> bool {
+        self.deadlines.len() == self.ends.len() && self.begun.len() <= self.ends.len()
+    }
+}

@@ -1,0 +1,425 @@
+//! Accounts: commands and events of users, roles, tokens and lock-outs. The types are in `user`, groups in
+//! `user_group`.
+
+mod admin_reset;
+pub mod license;
+pub mod locks;
+pub mod right;
+pub mod state;
+pub mod tokens;
+pub mod user;
+pub mod user_group;
+
+use locks::Begun;
+use right::{check_within_own, has_right, rights_of};
+use user::{Credential, Right, Role, Token, TokenKind, User, UserCommand};
+
+use super::command::Intent;
+use super::deduplication;
+use super::event::Event;
+use super::name::{Hash, NAME_CHARS, Name, Set, SlaveId, check_new_name, check_range, check_text, is_name};
+use super::refusal::Refusal;
+use super::slave::spelling::known_as;
+use super::state::RULES_6;
+use super::state::{FIRST_RULES, RULES_7, State};
+use super::time::Moment;
+use super::{evolve, seat};
+
+/// Most users: each change that could take the last administrator's right walks them all.
+pub const USERS: usize = 10_000;
+/// Most roles.
+pub const ROLES: usize = 1_000;
+/// Most roles that one user has, or one group gives.
+pub const ROLES_PER_USER: usize = 100;
+/// Most tokens in the cluster.
+pub const TOKENS: usize = 1_000_000;
+/// Most tokens of one user. A further login ends the oldest one. Deleting a user ends all of them at once.
+pub const TOKENS_PER_USER: usize = 1_000;
+/// Longest life of a token: a year, as long as a machine's credential should last.
+const TOKEN_MS: u64 = 366 * 24 * 3_600_000;
+/// Most lock-outs: an attacker with many addresses must not fill the memory.
+pub const LOCKS: usize = 100_000;
+/// Longest lock-out.
+const LOCK_MS: u64 = 24 * 3_600_000;
+/// Longest password hash in PHC form.
+const PHC_CHARS: usize = 512;
+
+pub(super) fn decide(state: &State, intent: &Intent, command: &UserCommand) -> Result<Vec<Event>, Refusal> {
+    let events = decide_command(state, intent, command)?;
+    if adds_accounts(command) {
+        license::check_seats(state, &events)?;
+    }
+    Ok(events)
+}
+
+/// Whether a command may increase the number of accounts that take a seat. A change of a role or group does so when it
+/// turns administrators into ordinary accounts.
+fn adds_accounts(command: &UserCommand) -> bool {
+    match command {
+        UserCommand::CreateUser { .. }
+        | UserCommand::EditUser { .. }
+        | UserCommand::PutRole { .. }
+        | UserCommand::PutUserGroup { .. }
+        | UserCommand::EditUserGroup { .. }
+        | UserCommand::DeleteUserGroup { .. } => true,
+        UserCommand::ChangePassword { .. }
+        | UserCommand::DeleteUser { .. }
+        | UserCommand::DeleteRole { .. }
+        | UserCommand::CreateToken { .. }
+        | UserCommand::RevokeToken { .. }
+        | UserCommand::LockOut { .. }
+        | UserCommand::UnlockUser { .. }
+        | UserCommand::ResetAdmin { .. } => false,
+    }
+}
+
+fn decide_command(state: &State, intent: &Intent, command: &UserCommand) -> Result<Vec<Event>, Refusal> {
+    match command {
+        UserCommand::CreateUser { name, password, roles, slave } => {
+            create_user(state, intent, name, password, roles, slave.as_ref())
+        }
+        UserCommand::EditUser { name, roles, disabled, slave } => {
+            edit_user(state, intent, name, roles.as_ref(), *disabled, slave.as_ref())
+        }
+        UserCommand::ChangePassword { name, password } => change_password(state, intent, name, password),
+        UserCommand::DeleteUser { name } => delete_user(state, name),
+        UserCommand::PutRole { name, rights } => put_role(state, intent, name, rights),
+        UserCommand::DeleteRole { name } => delete_role(state, name),
+        UserCommand::CreateToken { user, hash, kind, label, ttl_ms } => {
+            create_token(state, intent, &TokenRequest { user, hash: *hash, kind: *kind, label, ttl_ms: *ttl_ms })
+        }
+        UserCommand::RevokeToken { id } => revoke_token(state, *id),
+        UserCommand::LockOut { user, address, for_ms } => lock_out(state, user, address, *for_ms),
+        UserCommand::PutUserGroup { name, roles, members } => user_group::put(state, intent, name, roles, members),
+        UserCommand::EditUserGroup { name, add, remove } => user_group::edit(state, intent, name, add, remove),
+        UserCommand::DeleteUserGroup { name } => user_group::delete(state, intent, name),
+        UserCommand::ResetAdmin { request, name, password } => admin_reset::reset(state, request, name, password),
+        UserCommand::UnlockUser { name } => {
+            find_user(state, name)?;
+            Ok(vec![Event::UserUnlocked { name: name.clone() }])
+        }
+    }
+}
+
+fn find_user<'a>(state: &'a State, name: &Name) -> Result<&'a User, Refusal> {
+    state.accounts.users.get(name).ok_or_else(|| Refusal::NoSuchUser { user: name.clone() })
+}
+
+pub(super) fn check_password(password: &Name) -> Result<(), Refusal> {
+    let fits = !password.is_empty() && password.len() <= PHC_CHARS;
+    if fits { Ok(()) } else { Err(Refusal::BadName { what: "password hash".into(), name: Name::default() }) }
+}
+
+/// Refuses roles that do not exist, and roles with rights that the actor does not have.
+pub(super) fn check_roles<'a>(
+    state: &State,
+    intent: &Intent,
+    roles: impl IntoIterator<Item = &'a Name>,
+) -> Result<(), Refusal> {
+    for name in roles {
+        let role = state.accounts.roles.get(name).ok_or_else(|| Refusal::NoSuchRole { role: name.clone() })?;
+        check_within_own(state, &intent.actor, &role.rights)?;
+    }
+    Ok(())
+}
+
+/// Refuses to change an account with rights that the actor lacks: the actor could gain those rights through it.
+fn check_not_above(state: &State, intent: &Intent, name: &Name, user: &User) -> Result<(), Refusal> {
+    check_within_own(state, &intent.actor, &rights_of(state, name, user))
+}
+
+fn create_user(
+    state: &State,
+    intent: &Intent,
+    name: &Name,
+    password: &Name,
+    roles: &Set<Name>,
+    slave: Option<&SlaveId>,
+) -> Result<Vec<Event>, Refusal> {
+    check_new_name(state.rules, "user", name)?;
+    check_password(password)?;
+    check_not_system(name)?;
+    if state.accounts.users.contains_key(name) {
+        return Err(Refusal::UserExists { user: name.clone() });
+    }
+    if state.accounts.users.len() >= USERS {
+        return Err(Refusal::TooMany { what: "users".into(), limit: USERS as u64 });
+    }
+    check_range("roles", roles.len() as u64, 0, ROLES_PER_USER as u64)?;
+    check_roles(state, intent, roles)?;
+    let slave = slave.map(|slave| known_as(state, slave));
+    check_slave(slave.as_ref())?;
+    let user = User {
+        password: password.clone(),
+        password_version: 1,
+        roles: roles.clone(),
+        disabled: false,
+        slave,
+        created: state.now,
+    };
+    Ok(vec![Event::UserPut { name: name.clone(), user }])
+}
+
+/// The cluster itself acts under this name.
+fn check_not_system(name: &Name) -> Result<(), Refusal> {
+    if **name == *"system" { Err(Refusal::BadName { what: "user".into(), name: name.clone() }) } else { Ok(()) }
+}
+
+fn check_slave(slave: Option<&SlaveId>) -> Result<(), Refusal> {
+    match slave {
+        Some(slave) if !is_name(slave) => Err(Refusal::BadName { what: "slave".into(), name: slave.clone() }),
+        Some(_) | None => Ok(()),
+    }
+}
+
+fn edit_user(
+    state: &State,
+    intent: &Intent,
+    name: &Name,
+    roles: Option<&Set<Name>>,
+    disabled: Option<bool>,
+    slave: Option<&Option<SlaveId>>,
+) -> Result<Vec<Event>, Refusal> {
+    let before = find_user(state, name)?;
+    check_not_above(state, intent, name, before)?;
+    let mut user = before.clone();
+    if let Some(roles) = roles {
+        check_range("roles", roles.len() as u64, 0, ROLES_PER_USER as u64)?;
+        check_roles(state, intent, roles.iter().filter(|role| !before.roles.contains(*role)))?;
+        user.roles = roles.clone();
+    }
+    user.disabled = disabled.unwrap_or(before.disabled);
+    if let Some(slave) = slave {
+        user.slave = slave.as_ref().map(|slave| known_as(state, slave));
+        check_slave(user.slave.as_ref())?;
+    }
+    if user == *before {
+        return Ok(vec![]);
+    }
+    if user.roles != before.roles || user.disabled != before.disabled {
+        user.password_version += 1;
+    }
+    let events = vec![Event::UserPut { name: name.clone(), user }];
+    check_managed_after(state, &events, name)?;
+    Ok(events)
+}
+
+/// Refuses a change that leaves no enabled user who may manage users. `culprit` names the last one for the refusal.
+pub(super) fn check_managed(after: &State, culprit: impl FnOnce() -> Name) -> Result<(), Refusal> {
+    let left = after.accounts.users.keys().any(|name| has_right(after, name, Right::ManageUsers));
+    if left { Ok(()) } else { Err(Refusal::LastAdministrator { user: culprit() }) }
+}
+
+fn check_managed_after(state: &State, events: &[Event], culprit: &Name) -> Result<(), Refusal> {
+    let mut after = state.clone();
+    events.iter().for_each(|event| evolve(&mut after, event));
+    check_managed(&after, || culprit.clone())
+}
+
+/// Changes a password. This ends the user's logins, except the one that sent the command.
+fn change_password(state: &State, intent: &Intent, name: &Name, password: &Name) -> Result<Vec<Event>, Refusal> {
+    let before = find_user(state, name)?;
+    check_password(password)?;
+    if *name != intent.actor.user {
+        check_not_above(state, intent, name, before)?;
+    }
+    let user = User { password: password.clone(), password_version: before.password_version + 1, ..before.clone() };
+    let asking = match intent.actor.credential {
+        Credential::Token { id, .. } => Some(id),
+        Credential::Password { .. } | Credential::System => None,
+    };
+    let mut events = vec![Event::UserPut { name: name.clone(), user }];
+    let logins =
+        state.accounts.tokens.of_user(name).filter(|token| token.kind != TokenKind::Api && Some(token.id) != asking);
+    let ids: Vec<u64> = logins.map(|token| token.id).collect();
+    if !ids.is_empty() {
+        events.push(Event::TokensEnded { ids });
+    }
+    Ok(events)
+}
+
+fn delete_user(state: &State, name: &Name) -> Result<Vec<Event>, Refusal> {
+    find_user(state, name)?;
+    let mut events = Vec::new();
+    let ids: Vec<u64> = state.accounts.tokens.of_user(name).map(|token| token.id).collect();
+    if !ids.is_empty() {
+        events.push(Event::TokensEnded { ids });
+    }
+    events.push(Event::UserDeleted { name: name.clone() });
+    check_managed_after(state, &events, name)?;
+    Ok(events)
+}
+
+fn put_role(state: &State, intent: &Intent, name: &Name, rights: &Set<Right>) -> Result<Vec<Event>, Refusal> {
+    check_new_name(if state.accounts.roles.contains_key(name) { FIRST_RULES } else { state.rules }, "role", name)?;
+    check_within_own(state, &intent.actor, rights)?;
+    match state.accounts.roles.get(name) {
+        Some(role) if role.builtin => return Err(Refusal::RoleIsBuiltin { role: name.clone() }),
+        Some(role) if role.rights == *rights => return Ok(vec![]),
+        Some(role) => {
+            check_within_own(state, &intent.actor, &role.rights)?;
+            check_still_managed(state, name, rights)?;
+        }
+        None if state.accounts.roles.len() >= ROLES => {
+            return Err(Refusal::TooMany { what: "roles".into(), limit: ROLES as u64 });
+        }
+        None => {}
+    }
+    Ok(vec![Event::RolePut { name: name.clone(), rights: rights.clone(), builtin: false }])
+}
+
+/// Refuses a change of a role that leaves nobody who may manage users.
+fn check_still_managed(state: &State, role: &Name, rights: &Set<Right>) -> Result<(), Refusal> {
+    let mut after = state.clone();
+    role_put(&mut after, role, rights, false);
+    let holder =
+        || state.accounts.users.iter().find(|(_, user)| user.roles.contains(role)).map(|(name, _)| name.clone());
+    check_managed(&after, || holder().unwrap_or_default())
+}
+
+fn delete_role(state: &State, name: &Name) -> Result<Vec<Event>, Refusal> {
+    let role = state.accounts.roles.get(name).ok_or_else(|| Refusal::NoSuchRole { role: name.clone() })?;
+    if role.builtin {
+        return Err(Refusal::RoleIsBuiltin { role: name.clone() });
+    }
+    if let Some((user, _)) = state.accounts.users.iter().find(|(_, user)| user.roles.contains(name)) {
+        return Err(Refusal::RoleInUse { role: name.clone(), user: user.clone() });
+    }
+    if let Some((group, _)) = state.accounts.user_groups.by_name().iter().find(|(_, group)| group.roles.contains(name))
+    {
+        return Err(Refusal::RoleInGroup { role: name.clone(), group: group.clone() });
+    }
+    Ok(vec![Event::RoleDeleted { name: name.clone() }])
+}
+
+/// The parameters of a new token.
+struct TokenRequest<'a> {
+    user: &'a Name,
+    hash: Hash,
+    kind: TokenKind,
+    label: &'a Name,
+    ttl_ms: u64,
+}
+
+fn create_token(state: &State, intent: &Intent, request: &TokenRequest<'_>) -> Result<Vec<Event>, Refusal> {
+    let user = find_user(state, request.user)?;
+    if *request.user != intent.actor.user {
+        check_not_above(state, intent, request.user, user)?;
+    }
+    check_text("label", request.label, NAME_CHARS)?;
+    check_range("ttl_ms", request.ttl_ms, 1_000, TOKEN_MS)?;
+    if state.accounts.tokens.with_hash(&request.hash).is_some() {
+        return Err(Refusal::BadName { what: "token hash".into(), name: Name::default() });
+    }
+    let expires = state.now.plus_ms(request.ttl_ms);
+    let before = deduplication::token_of_key(state, intent).and_then(|id| state.accounts.tokens.get(id));
+    if let Some(before) = before.filter(|before| before.user == *request.user && before.expires > state.now) {
+        let token = Token { version: before.version + 1, hash: request.hash, expires, ..before.clone() };
+        return Ok(vec![Event::TokenPut { token }]);
+    }
+    if state.accounts.tokens.len() >= TOKENS {
+        return Err(Refusal::TooMany { what: "tokens".into(), limit: TOKENS as u64 });
+    }
+    let mut events = Vec::new();
+    // Seat tokens are not counted here: they end with their seat, and seats have a limit of their own.
+    if state.accounts.tokens.count_of(request.user) >= TOKENS_PER_USER {
+        let oldest = state.accounts.tokens.of_user(request.user).find(|token| token.kind == TokenKind::Session);
+        let oldest = oldest.filter(|_| request.kind == TokenKind::Session || state.rules >= RULES_7);
+        let Some(oldest) = oldest else {
+            return Err(Refusal::TooMany { what: "tokens of one user".into(), limit: TOKENS_PER_USER as u64 });
+        };
+        events.push(Event::TokensEnded { ids: vec![oldest.id] });
+    }
+    let token = Token {
+        id: state.accounts.next_token,
+        version: 1,
+        user: request.user.clone(),
+        hash: request.hash,
+        kind: request.kind,
+        label: request.label.clone(),
+        created: state.now,
+        expires,
+    };
+    events.push(Event::TokenPut { token });
+    Ok(events)
+}
+
+fn revoke_token(state: &State, id: u64) -> Result<Vec<Event>, Refusal> {
+    if state.accounts.tokens.get(id).is_none() {
+        return Err(Refusal::NoSuchToken { id });
+    }
+    Ok(vec![Event::TokensEnded { ids: vec![id] }])
+}
+
+fn lock_out(state: &State, user: &Name, address: &Name, for_ms: u64) -> Result<Vec<Event>, Refusal> {
+    check_text("user", user, NAME_CHARS)?;
+    check_text("address", address, NAME_CHARS)?;
+    check_range("for_ms", for_ms, 1, LOCK_MS)?;
+    let known = state.accounts.locks.get(user, address).is_some();
+    if !known && state.accounts.locks.len() >= LOCKS {
+        return Err(Refusal::TooMany { what: "lock-outs".into(), limit: LOCKS as u64 });
+    }
+    Ok(vec![Event::LockedOut { user: user.clone(), address: address.clone(), until: state.now.plus_ms(for_ms) }])
+}
+
+/// Until when a user is locked out from an address; `None` if they are not.
+#[must_use]
+pub fn locked_until(state: &State, user: &Name, address: &Name) -> Option<Moment> {
+    state.accounts.locks.get(user, address).filter(|until| *until > state.now)
+}
+
+pub(super) fn user_put(state: &mut State, name: &Name, user: &User) {
+    // Lock-outs are about guesses at a password: since these rules they end with it, also for an account that is new.
+    let has_new_password = state.accounts.users.get(name).is_none_or(|before| before.password != user.password);
+    if state.rules >= RULES_6 && has_new_password {
+        state.accounts.locks.unlock(name, state.heads.seq);
+    }
+    license::recount(state, std::slice::from_ref(name), |state| {
+        state.accounts.users.insert(name.clone(), user.clone());
+    });
+}
+
+pub(super) fn user_deleted(state: &mut State, name: &Name) {
+    license::recount(state, std::slice::from_ref(name), |state| {
+        state.accounts.users.remove(name);
+    });
+    state.accounts.user_groups.remove_user(name);
+    state.accounts.locks.forget_user(name);
+    seat::user_gone(state, name);
+}
+
+pub(super) fn token_put(state: &mut State, token: Token) {
+    let accounts = &mut state.accounts;
+    accounts.next_token = accounts.next_token.max(token.id + 1);
+    accounts.tokens.insert(token);
+    debug_assert!(accounts.tokens.is_consistent(), "no two tokens have the same hash");
+}
+
+pub(super) fn tokens_ended(state: &mut State, ids: &[u64]) {
+    for id in ids {
+        state.accounts.tokens.remove(*id);
+    }
+    debug_assert!(state.accounts.tokens.is_consistent(), "nothing is left of a token that ended");
+}
+
+/// Any account may have the changed role, so all accounts are counted again. Nobody has a role that is new.
+pub(super) fn role_put(state: &mut State, name: &Name, rights: &Set<Right>, builtin: bool) {
+    let before = state.accounts.roles.insert(name.clone(), Role { rights: rights.clone(), builtin });
+    if before.is_some() {
+        state.accounts.seats_taken = license::count_taken_seats(state);
+    }
+}
+
+pub(super) fn locked_out(state: &mut State, user: &Name, address: &Name, until: Moment) {
+    let holds = locked_until(state, user, address).is_some();
+    state.accounts.locks.insert(user, address, until);
+    if state.rules >= RULES_6 && !holds {
+        state.accounts.locks.begin(user, address, Begun { at: state.now, after: state.heads.seq });
+    }
+    debug_assert!(state.accounts.locks.is_consistent(), "each lock-out has one deadline");
+}
+
+pub(super) fn locks_ended(state: &mut State, locks: &[(Name, Name)]) {
+    locks.iter().for_each(|lock| state.accounts.locks.remove(lock));
+    debug_assert!(state.accounts.locks.is_consistent(), "nothing is left of a lock-out that ended");
+}

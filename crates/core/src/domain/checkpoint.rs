@@ -1,0 +1,413 @@
+//! Checkpoints: the whole state as bytes. The same state always gives the same bytes.
+//!
+//! A checkpoint consists of chunks, so that a million slaves are never encoded as one value, and so that a frozen view
+//! can be written while the ledger goes on.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::account::license::{self, AccountLicense};
+use super::account::locks::Begun;
+use super::account::tokens::Tokens;
+use super::account::user::Token;
+use super::answered::{Answered, KeyAnswer};
+use super::cluster::backup::Backups;
+use super::cluster::policy::{Choice, Policy};
+use super::cluster::restore::Ancestor;
+use super::command::IntentId;
+use super::job::limits::SeatLimits;
+use super::job::state::Jobs;
+use super::job::{self, Job};
+use super::ledger::known_rules;
+use super::license::stack;
+use super::license::warning;
+use super::license::{Format, License, LicenseId};
+use super::name::{Hash, Map, Name, Set, SlaveId};
+use super::pool::PoolUid;
+use super::seat::history::SeatDay;
+use super::seat::rules::{Principal, SeatRules};
+use super::seat::state::{Reservation, Seats, Tally};
+use super::seat::types::SeatType;
+use super::seat::{QueueEntry, Session};
+use super::slave::Slave;
+use super::slave::table::Slaves;
+use super::state::RULES_6;
+use super::state::State;
+use super::time::{Day, Moment};
+use super::usage::late::DayQuotas;
+use super::usage::report_ids::ReportIds;
+use crate::codec::sha256::Hasher;
+use crate::codec::{self, Malformed};
+
+/// The format number of a chunk.
+const CHUNK_FORMAT: u8 = 1;
+/// The format number of a chunk since [`RULES_6`]. The content is encoded as before. The first release does not check
+/// the rules when it loads a checkpoint or a snapshot; the new number stops it from going on with its own rules.
+const UPGRADED_FORMAT: u8 = 2;
+/// Most entries in one chunk: about a megabyte of slaves.
+const PER_CHUNK: usize = 4_096;
+
+/// One chunk of a checkpoint. New variants go at the end.
+#[derive(Debug, Serialize, Deserialize)]
+enum Chunk {
+    /// Everything except the large collections; always the first chunk.
+    Frame(Box<State>),
+    Slaves(Vec<Arc<Slave>>),
+    PoolUsers(Vec<(Option<PoolUid>, SlaveId)>),
+    ReportIds(Vec<(Moment, u64)>),
+    Tokens(Vec<Token>),
+    Intents(Vec<(u64, Moment, IntentId)>),
+    Keys(Vec<(Name, Name, KeyAnswer, Moment)>),
+    /// Always the last chunk, so that a truncated checkpoint is detected.
+    End,
+    /// Seat data without sessions, queue entries and days; absent if there is none.
+    Seats(Box<SeatFrame>),
+    SeatSessions(Vec<Arc<Session>>),
+    SeatQueue(Vec<Arc<QueueEntry>>),
+    SeatDays(Vec<(Day, Name, SeatDay)>),
+    /// User groups and their roles.
+    UserGroups(Vec<(Name, Set<Name>)>),
+    /// User groups and their members.
+    Members(Vec<(Name, Name)>),
+    /// Licenses for accounts.
+    AccountLicenses(Vec<(LicenseId, AccountLicense)>),
+    /// Job data without the jobs themselves; absent if there is none.
+    JobState(Box<JobFrame>),
+    Jobs(Vec<Arc<Job>>),
+    Policies(Vec<(Policy, Choice)>),
+    Revoked(Vec<LicenseId>),
+    RevokedSeries(Vec<(Format, Name)>),
+    Issues(Vec<(Format, Name, u64)>),
+    /// When lock-outs began: user, address, moment.
+    LockOuts(Vec<(Name, Name, Begun)>),
+    /// When users were last unlocked.
+    Unlocked(Vec<(Name, u64)>),
+    /// The operator's requests to reset an administrator that were carried out.
+    AdminResets(Vec<Hash>),
+    /// [`State::times_set`]; absent if it never was.
+    TimesSet(u32),
+    /// Absent while there is neither a schedule nor a backup.
+    Backups(Box<Backups>),
+    Ancestors(Vec<Ancestor>),
+    /// Licenses that expired today and were removed.
+    RemovedToday(Vec<Arc<License>>),
+    /// The quotas of a day that takes late reports.
+    LateQuotas(Day, Arc<DayQuotas>),
+    /// When pools were deleted.
+    DeletedPools(Vec<(PoolUid, Day)>),
+}
+
+/// Seat data without the large collections.
+#[derive(Debug, Serialize, Deserialize)]
+struct SeatFrame {
+    last: u64,
+    types: Map<Name, SeatType>,
+    rules: Map<Name, Arc<SeatRules>>,
+    reservations: Map<(Name, Principal), Reservation>,
+    tallies: Map<Name, Tally>,
+}
+
+/// Job data without the jobs themselves.
+#[derive(Debug, Serialize, Deserialize)]
+struct JobFrame {
+    last: u64,
+    closing: Map<u64, bool>,
+    audited: Map<Name, (Day, u64)>,
+    limits: Map<Name, SeatLimits>,
+}
+
+/// The state in encoded chunks, each with its format number. A chunk is encoded when the iterator reaches it.
+pub fn encode_chunks(state: &State) -> impl Iterator<Item = Vec<u8>> + '_ {
+    let frame = std::iter::once_with(|| Chunk::Frame(Box::new(frame(state))));
+    let slaves = chunked(state.slaves.values(), |part| Chunk::Slaves(part.cloned().collect()));
+    let users = chunked(state.placements.pool_users.iter(), |part| {
+        Chunk::PoolUsers(part.map(|(pool, slave)| (*pool, slave.id().clone())).collect())
+    });
+    let ids = chunked(state.report_ids.by_time().iter(), |part| Chunk::ReportIds(part.copied().collect()));
+    let tokens = chunked(state.accounts.tokens.by_id().values(), |part| Chunk::Tokens(part.cloned().collect()));
+    let intents = chunked(state.answered.intents.by_seq().iter(), |part| {
+        Chunk::Intents(part.map(|(seq, (at, id))| (*seq, *at, *id)).collect())
+    });
+    let keys = chunked(state.answered.keys.iter(), |part| {
+        Chunk::Keys(part.map(|((user, key), answer, at)| (user.clone(), key.clone(), answer, at)).collect())
+    });
+    let seats = (!state.seats.is_empty()).then(|| Chunk::Seats(Box::new(seat_frame(&state.seats))));
+    let sessions = chunked(state.seats.sessions.values(), |part| Chunk::SeatSessions(part.cloned().collect()));
+    let queue = chunked(state.seats.queue_entries.values(), |part| Chunk::SeatQueue(part.cloned().collect()));
+    let days = chunked(state.seats.days.iter(), |part| {
+        Chunk::SeatDays(part.map(|((day, product), seat_day)| (*day, product.clone(), *seat_day)).collect())
+    });
+    let seats = seats.into_iter().chain(sessions).chain(queue).chain(days);
+    let groups = chunked(state.accounts.user_groups.by_name().iter(), |part| {
+        Chunk::UserGroups(part.map(|(name, group)| (name.clone(), group.roles.clone())).collect())
+    });
+    let members = state
+        .accounts
+        .user_groups
+        .by_name()
+        .iter()
+        .flat_map(|(name, group)| group.members.iter().map(move |user| (name, user)));
+    let members =
+        chunked(members, |part| Chunk::Members(part.map(|(name, user)| (name.clone(), user.clone())).collect()));
+    let accounts = chunked(state.accounts.licenses.by_id().iter(), |part| {
+        Chunk::AccountLicenses(part.map(|(id, remembered)| (*id, *remembered)).collect())
+    });
+    let job_state = (!state.jobs.is_empty()).then(|| Chunk::JobState(Box::new(job_frame(&state.jobs))));
+    let jobs = chunked(state.jobs.jobs.values(), |part| Chunk::Jobs(part.cloned().collect()));
+    let policies = chunked(state.policies.iter(), |part| {
+        Chunk::Policies(part.map(|(policy, choice)| (*policy, *choice)).collect())
+    });
+    let revoked = chunked(state.licensing.revoked.iter(), |part| Chunk::Revoked(part.copied().collect()));
+    let series = chunked(state.licensing.revoked_series.iter(), |part| Chunk::RevokedSeries(part.cloned().collect()));
+    let issues = chunked(state.licensing.issues.iter(), |part| {
+        Chunk::Issues(part.map(|((format, series), number)| (*format, series.clone(), *number)).collect())
+    });
+    let locks = chunked(state.accounts.locks.begun().iter(), |part| {
+        Chunk::LockOuts(part.map(|((user, address), begun)| (user.clone(), address.clone(), *begun)).collect())
+    });
+    let unlocked = chunked(state.accounts.locks.unlocked().iter(), |part| {
+        Chunk::Unlocked(part.map(|(user, after)| (user.clone(), *after)).collect())
+    });
+    let resets = chunked(state.accounts.admin_resets.iter(), |part| Chunk::AdminResets(part.copied().collect()));
+    let times_set = (state.times_set > 0).then_some(Chunk::TimesSet(state.times_set));
+    let backups = (*state.backups != Backups::default()).then(|| Chunk::Backups(Box::new((*state.backups).clone())));
+    let ancestors = chunked(state.ancestors.iter(), |part| Chunk::Ancestors(part.cloned().collect()));
+    let end = std::iter::once(Chunk::End);
+    let chunks = frame.chain(slaves).chain(users).chain(ids).chain(tokens).chain(intents).chain(keys);
+    let chunks = chunks.chain(seats).chain(groups).chain(members).chain(accounts).chain(job_state).chain(jobs);
+    let chunks = chunks.chain(policies).chain(revoked).chain(series).chain(issues).chain(locks).chain(unlocked);
+    let chunks =
+        chunks.chain(resets).chain(times_set).chain(backups).chain(ancestors).chain(day_chunks(state)).chain(end);
+    let format = if state.rules >= RULES_6 { UPGRADED_FORMAT } else { CHUNK_FORMAT };
+    chunks.map(move |chunk| codec::encode(format, &chunk))
+}
+
+/// What days still need of licenses and pools that have changed. There is none of it before rules 7.
+fn day_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
+    let removed = chunked(state.licensing.removed_today.iter(), |part| Chunk::RemovedToday(part.cloned().collect()));
+    let quotas = state.usage.late_quotas.iter().map(|(day, quotas)| Chunk::LateQuotas(*day, Arc::clone(quotas)));
+    let deleted = chunked(state.pools.deleted_on.clone().into_iter(), |part| Chunk::DeletedPools(part.collect()));
+    removed.chain(quotas).chain(deleted)
+}
+
+/// Whether an encoded chunk holds slaves or the ids of their reports. Only its format and its variant are read.
+#[must_use]
+pub fn is_about_slaves(chunk: &[u8]) -> bool {
+    let kinds = [Chunk::Slaves(Vec::new()), Chunk::PoolUsers(Vec::new()), Chunk::ReportIds(Vec::new())];
+    kinds.iter().any(|kind| codec::encode(CHUNK_FORMAT, kind).get(1) == chunk.get(1))
+}
+
+/// Splits entries into chunks of at most [`PER_CHUNK`].
+fn chunked<I: Iterator>(
+    mut entries: I,
+    chunk: impl Fn(&mut dyn Iterator<Item = I::Item>) -> Chunk,
+) -> impl Iterator<Item = Chunk> {
+    std::iter::from_fn(move || {
+        let first = entries.next()?;
+        let mut part = std::iter::once(first).chain(entries.by_ref().take(PER_CHUNK - 1));
+        Some(chunk(&mut part))
+    })
+}
+
+/// The state without its large collections, and without the indexes derived from them.
+fn frame(state: &State) -> State {
+    let mut frame = state.clone();
+    frame.slaves = Slaves::new();
+    frame.placements.pool_users = Set::new();
+    frame.placements.orphans = Set::new();
+    frame.report_ids = ReportIds::default();
+    frame.usage.slaves_with_gauges = Set::new();
+    frame.accounts.tokens = Tokens::default();
+    frame.answered = Answered::default();
+    frame
+}
+
+fn seat_frame(seats: &Seats) -> SeatFrame {
+    SeatFrame {
+        last: seats.last,
+        types: seats.types.clone(),
+        rules: seats.rules.clone(),
+        reservations: seats.reservations.clone(),
+        tallies: seats.tallies.clone(),
+    }
+}
+
+/// SHA-256 over the chunks, each preceded by its length.
+#[must_use]
+pub fn digest(state: &State) -> Hash {
+    let mut hasher = Hasher::default();
+    for chunk in encode_chunks(state) {
+        hasher.update(&(chunk.len() as u64).to_be_bytes());
+        hasher.update(&chunk);
+    }
+    hasher.finish()
+}
+
+/// Rebuilds a state from its chunks, in order.
+#[derive(Debug, Default)]
+pub struct Loader {
+    state: Option<State>,
+    ended: bool,
+}
+
+impl Loader {
+    /// Loads the next chunk.
+    ///
+    /// # Errors
+    /// When the bytes are not a chunk, the chunk is out of order, or the cluster has adopted rules that this build does
+    /// not know.
+    pub fn take(&mut self, bytes: &[u8]) -> Result<(), Malformed> {
+        let format = if bytes.first() == Some(&UPGRADED_FORMAT) { UPGRADED_FORMAT } else { CHUNK_FORMAT };
+        let chunk = codec::decode(format, bytes)?;
+        match (chunk, &mut self.state, self.ended) {
+            (Chunk::Frame(frame), none @ None, false) => {
+                known_rules(frame.rules)?;
+                *none = Some(*frame);
+            }
+            (Chunk::End, Some(state), false) => {
+                Arc::make_mut(&mut state.seats).finish_loading();
+                state.accounts.seats_taken = license::count_taken_seats(state);
+                state.pools.violating = warning::violating_pools(state);
+                state.pools.has_warnings = warning::has_warnings(state);
+                state.licensing.features = warning::known_features(state);
+                state.licensing.active_stacks = stack::active(state);
+                self.ended = true;
+            }
+            (_, None, _) | (Chunk::Frame(_), Some(_), _) | (_, Some(_), true) => {
+                return Err(Malformed::Value("a chunk of the checkpoint is out of order".to_owned()));
+            }
+            (chunk, Some(state), false) => load(state, chunk),
+        }
+        Ok(())
+    }
+
+    /// The state.
+    ///
+    /// # Errors
+    /// When the last chunk is missing.
+    pub fn finish(self) -> Result<State, Malformed> {
+        self.state.filter(|_| self.ended).ok_or_else(|| Malformed::Value("the checkpoint is truncated".to_owned()))
+    }
+}
+
+/// Loads a chunk's entries, and rebuilds the indexes derived from them.
+fn load(state: &mut State, chunk: Chunk) {
+    match chunk {
+        Chunk::Frame(_) | Chunk::End => {}
+        Chunk::Slaves(slaves) => slaves.into_iter().for_each(|slave| put_slave(state, slave)),
+        Chunk::PoolUsers(users) => {
+            for (pool, id) in users {
+                let id = state.slaves.get(&id).map_or(id, |slave| slave.id.clone());
+                state.placements.pool_users.insert((pool, id.into()));
+            }
+        }
+        Chunk::ReportIds(ids) => ids.into_iter().for_each(|(at, id)| state.report_ids.insert(id, at)),
+        Chunk::Tokens(tokens) => tokens.into_iter().for_each(|token| state.accounts.tokens.insert(token)),
+        Chunk::Intents(intents) => {
+            intents.into_iter().for_each(|(seq, at, id)| state.answered.intents.insert(seq, at, id));
+        }
+        Chunk::Policies(policies) => state.policies.extend(policies),
+        Chunk::TimesSet(times) => state.times_set = times,
+        Chunk::Backups(backups) => state.backups = Arc::new(*backups),
+        Chunk::Ancestors(ancestors) => Arc::make_mut(&mut state.ancestors).extend(ancestors),
+        Chunk::RemovedToday(licenses) => Arc::make_mut(&mut state.licensing.removed_today).extend(licenses),
+        Chunk::LateQuotas(day, quotas) => state.usage.late_quotas.extend([(day, quotas)]),
+        Chunk::DeletedPools(pools) => state.pools.deleted_on.extend(pools),
+        Chunk::Revoked(revoked) => state.licensing.revoked.extend(revoked),
+        Chunk::RevokedSeries(series) => state.licensing.revoked_series.extend(series),
+        Chunk::Issues(issues) => {
+            let issues = issues.into_iter().map(|(format, series, number)| ((format, series), number));
+            state.licensing.issues.extend(issues);
+        }
+        Chunk::AdminResets(requests) => state.accounts.admin_resets.extend(requests),
+        Chunk::LockOuts(locks) => {
+            locks.iter().for_each(|(user, address, begun)| state.accounts.locks.begin(user, address, *begun));
+        }
+        Chunk::Unlocked(users) => users.iter().for_each(|(user, after)| state.accounts.locks.unlock(user, *after)),
+        Chunk::Keys(keys) => {
+            keys.into_iter().for_each(|(user, key, answer, at)| state.answered.keys.insert((user, key), answer, at));
+        }
+        Chunk::UserGroups(groups) => {
+            groups.iter().for_each(|(name, roles)| state.accounts.user_groups.put_roles(name, roles));
+        }
+        Chunk::AccountLicenses(licenses) => {
+            licenses.into_iter().for_each(|(id, entry)| state.accounts.licenses.insert(id, entry));
+        }
+        Chunk::Members(members) => {
+            members.iter().for_each(|(name, user)| state.accounts.user_groups.join(name, user));
+        }
+        Chunk::JobState(frame) => {
+            let JobFrame { last, closing, audited, limits } = *frame;
+            state.jobs = Arc::new(Jobs { last, closing, audited, limits, ..Jobs::default() });
+        }
+        Chunk::Jobs(jobs) => {
+            let into = Arc::make_mut(&mut state.jobs);
+            jobs.into_iter().for_each(|job| job::put(into, (*job).clone()));
+        }
+        Chunk::Seats(_) | Chunk::SeatSessions(_) | Chunk::SeatQueue(_) | Chunk::SeatDays(_) => {
+            load_seats(Arc::make_mut(&mut state.seats), chunk);
+        }
+    }
+}
+
+fn job_frame(jobs: &Jobs) -> JobFrame {
+    let Jobs { last, closing, audited, limits, .. } = jobs.clone();
+    JobFrame { last, closing, audited, limits }
+}
+
+fn load_seats(seats: &mut Seats, chunk: Chunk) {
+    match chunk {
+        Chunk::Seats(frame) => {
+            let SeatFrame { last, types, rules, reservations, tallies } = *frame;
+            *seats = Seats { last, types, rules, reservations, tallies, ..Seats::default() };
+        }
+        Chunk::SeatSessions(sessions) => sessions.into_iter().for_each(|session| seats.load_session(session)),
+        Chunk::SeatQueue(entries) => entries.into_iter().for_each(|entry| seats.load_queue_entry(entry)),
+        Chunk::SeatDays(days) => {
+            seats.days.extend(days.into_iter().map(|(day, product, seat_day)| ((day, product), seat_day)));
+        }
+        Chunk::Frame(_)
+        | Chunk::End
+        | Chunk::Slaves(_)
+        | Chunk::PoolUsers(_)
+        | Chunk::ReportIds(_)
+        | Chunk::Tokens(_)
+        | Chunk::Intents(_)
+        | Chunk::Keys(_)
+        | Chunk::UserGroups(_)
+        | Chunk::Members(_)
+        | Chunk::AccountLicenses(_)
+        | Chunk::JobState(_)
+        | Chunk::Jobs(_)
+        | Chunk::Policies(_)
+        | Chunk::Revoked(_)
+        | Chunk::RevokedSeries(_)
+        | Chunk::Issues(_)
+        | Chunk::LockOuts(_)
+        | Chunk::Unlocked(_)
+        | Chunk::AdminResets(_)
+        | Chunk::TimesSet(_)
+        | Chunk::Backups(_)
+        | Chunk::Ancestors(_)
+        | Chunk::RemovedToday(_)
+        | Chunk::LateQuotas(..)
+        | Chunk::DeletedPools(_) => {}
+    }
+}
+
+/// Loads a slave, and rebuilds the indexes derived from it.
+fn put_slave(state: &mut State, mut slave: Arc<Slave>) {
+    // A label that equals the GUID shares its allocation, as it did before the checkpoint.
+    if slave.label == slave.id {
+        let id = slave.id.clone();
+        Arc::make_mut(&mut slave).label = id;
+    }
+    if slave.pool.is_none() {
+        state.placements.orphans.insert(slave.id.clone());
+    }
+    if !slave.levels.is_empty() {
+        state.usage.slaves_with_gauges.insert(slave.id.clone());
+    }
+    state.slaves.insert(slave.id.clone(), slave);
+}

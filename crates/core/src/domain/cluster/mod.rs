@@ -1,0 +1,161 @@
+//! Creation of a cluster: its settings, built-in roles, first node and first administrator.
+
+pub mod backup;
+pub mod node;
+pub mod policy;
+pub mod restore;
+pub mod settings;
+pub mod time;
+
+use node::NodeAddress;
+use serde::{Deserialize, Serialize};
+use settings::Settings;
+
+use super::account::check_password;
+use super::account::user::{Right, User};
+use super::command::Command;
+use super::event::Event;
+use super::license::{self, BuiltinGrant};
+use super::name::{Name, Set, check_name};
+use super::refusal::Refusal;
+use super::seat::history;
+use super::state::{FIRST_RULES, NEWEST_RULES, RULES_7, State};
+use super::time::{Calendar, Stamp};
+use super::usage::day;
+
+/// The first command of every log.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InitCluster {
+    /// A fresh UUID.
+    pub cluster_id: Name,
+    /// What people call the cluster.
+    pub name: Name,
+    /// The zone of its license day.
+    pub zone: Name,
+    /// The first node; its id is 1.
+    pub node: NodeAddress,
+    /// The first administrator's name.
+    pub admin: Name,
+    /// Its password's argon2id hash in PHC form.
+    pub password: Name,
+}
+
+/// The built-in role that has all rights.
+pub const ADMIN_ROLE: &str = "admin";
+
+/// Names and rights of the built-in roles.
+#[must_use]
+pub fn builtin_roles() -> [(&'static str, Vec<Right>); 6] {
+    [
+        (ADMIN_ROLE, Right::ALL.to_vec()),
+        (
+            "operator",
+            vec![
+                Right::View,
+                Right::EditPools,
+                Right::InstallLicenses,
+                Right::ReadLicenseText,
+                Right::ReadJournal,
+                Right::ReadMetrics,
+                Right::TakeSeats,
+                Right::ManageSeats,
+            ],
+        ),
+        ("auditor", vec![Right::View, Right::ReadJournal, Right::ReadMetrics]),
+        ("viewer", vec![Right::View]),
+        ("reporter", vec![Right::ReportUsage]),
+        ("seat_holder", vec![Right::TakeSeats]),
+    ]
+}
+
+/// The license group that is active in a new cluster, so that the first purchased license counts at once.
+const FIRST_GROUP: &str = "Enterprise";
+
+/// Creates a cluster: its first node, the built-in roles, its first administrator.
+pub(super) fn init(state: &State, stamp: &Stamp, init: &InitCluster) -> Result<Vec<Event>, Refusal> {
+    check_name("cluster id", &init.cluster_id)?;
+    check_name("cluster", &init.name)?;
+    check_name("user", &init.admin)?;
+    check_password(&init.password)?;
+    let mut events = vec![Event::ClusterInitialized {
+        cluster_id: init.cluster_id.clone(),
+        name: init.name.clone(),
+        settings: Settings::new(init.zone.clone()),
+        calendar: stamp.calendar,
+        rules: FIRST_RULES,
+    }];
+    events.push(Event::NodeJoined { node: 1, address: init.node.clone() });
+    for (name, rights) in builtin_roles() {
+        events.push(Event::RolePut { name: name.into(), rights: rights.into_iter().collect(), builtin: true });
+    }
+    let user = User {
+        password: init.password.clone(),
+        password_version: 1,
+        roles: Set::unit(ADMIN_ROLE.into()),
+        disabled: false,
+        slave: None,
+        created: state.now,
+    };
+    events.push(Event::UserPut { name: init.admin.clone(), user });
+    events.push(Event::GroupActivated { group: FIRST_GROUP.into() });
+    Ok(events)
+}
+
+/// The commands that a new cluster submits after [`InitCluster`]: the newest rules, and the grants that products make
+/// when they first start. They are separate commands so that the outcome of [`InitCluster`] never changes.
+#[must_use]
+pub fn initial_commands() -> Vec<Command> {
+    vec![Command::UpgradeRules { rules: NEWEST_RULES }, Command::GrantBuiltin { grant: BuiltinGrant::ElasticBasic }]
+}
+
+pub(super) fn initialized(
+    state: &mut State,
+    cluster_id: &Name,
+    name: &Name,
+    settings: &Settings,
+    calendar: &Calendar,
+    rules: u32,
+) {
+    state.cluster_id = cluster_id.clone();
+    state.cluster_name = name.clone();
+    state.settings = settings.clone();
+    state.calendar = *calendar;
+    state.rules = rules;
+    state.pools.next = 1;
+    state.accounts.next_token = 1;
+    state.nodes.next = 1;
+}
+
+/// Adopts newer rules. The answering node has checked that all members know them. Repeating the command changes
+/// nothing.
+pub(super) fn upgrade(state: &State, rules: u32) -> Vec<Event> {
+    if rules <= state.rules {
+        return vec![];
+    }
+    let mut events = vec![Event::RulesAdopted { rules }];
+    if brings_rules_7(state, rules) {
+        events.extend(day::settle_kept(state));
+    }
+    events
+}
+
+const fn brings_rules_7(state: &State, rules: u32) -> bool {
+    state.rules < RULES_7 && rules >= RULES_7
+}
+
+pub(super) fn upgraded(state: &mut State, rules: u32) {
+    let brings_rules_7 = brings_rules_7(state, rules);
+    state.rules = rules;
+    if brings_rules_7 {
+        license::cover_last_days(state);
+        history::carry_over(state);
+    }
+}
+
+/// Decides [`Command::AdoptRules`] as the first release does: only the rules that it already has are accepted.
+pub(super) fn adopt(state: &State, rules: u32) -> Result<Vec<Event>, Refusal> {
+    if rules == state.rules && rules == FIRST_RULES {
+        return Ok(vec![]);
+    }
+    Err(Refusal::RulesUnknown { asked: rules, current: state.rules, newest: FIRST_RULES })
+}

@@ -1,0 +1,279 @@
+//! Products that have one license at a time: which one is in force, and the rules for replacing it.
+//!
+//! Licenses of Elasticsearch and Redis Enterprise replace the previous one. Otherwise (keys, time, revocation) they are
+//! like any license. Whether a replacement needs an acknowledgement is decided here, in the step that installs it, so
+//! that nobody acknowledges what has changed meanwhile. Shards in use are counted by the node that accepts the request,
+//! because counting them here would visit all slaves.
+
+use serde::{Deserialize, Serialize};
+
+use super::term::LevelLimit;
+use super::{BuiltinGrant, Format, License, Term};
+use crate::domain::cluster::policy::{self, Choice, Policy};
+use crate::domain::event::Event;
+use crate::domain::name::{Name, hex, sha256};
+use crate::domain::refusal::Refusal;
+use crate::domain::slave::Level;
+use crate::domain::state::State;
+use crate::domain::time::{Moment, NEVER};
+
+/// Installs a license whose signature the accepting node has verified, in place of the one in force.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplaceLicense {
+    pub license: Box<License>,
+    /// Whether the caller has acknowledged what is lost.
+    pub acknowledged: bool,
+    /// What is in use, as the accepting node has read it. The reading may be as old as the request. Adding it up here
+    /// would take longer than applying a log entry may, if many slaves report gauges.
+    pub in_use: Vec<Level>,
+}
+
+/// Installs a built-in license in place of the license in force.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StartGrant {
+    /// Which.
+    pub grant: BuiltinGrant,
+    /// Its type. A trial can have one of several.
+    pub kind: Name,
+    /// Whether the caller has acknowledged what is lost.
+    pub acknowledged: bool,
+}
+
+/// What licenses of a type enable, least first. The order is the product's own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Mode {
+    /// No type.
+    Missing,
+    /// Everything, for a limited time.
+    Trial,
+    /// The free features.
+    Basic,
+    /// A little more.
+    Standard,
+    /// More.
+    Gold,
+    /// Everything except the features of [`Mode::Enterprise`].
+    Platinum,
+    /// Everything.
+    Enterprise,
+}
+
+/// The mode of a license type, ignoring case.
+#[must_use]
+pub fn mode_of(kind: &str) -> Option<Mode> {
+    Some(match kind.to_ascii_lowercase().as_str() {
+        "missing" => Mode::Missing,
+        "trial" | "none" | "dev" | "development" => Mode::Trial,
+        "basic" => Mode::Basic,
+        "standard" => Mode::Standard,
+        "silver" | "gold" => Mode::Gold,
+        "platinum" | "cloud_internal" | "internal" => Mode::Platinum,
+        "enterprise" => Mode::Enterprise,
+        _other => return None,
+    })
+}
+
+/// Name prefix of gauges that report how often a feature is used.
+const FEATURE_LEVEL: &str = "feature:";
+
+/// The feature whose use a gauge reports: slaves report `feature:NAME`.
+#[must_use]
+pub fn feature_of(level: &str) -> Option<&str> {
+    level.strip_prefix(FEATURE_LEVEL).filter(|feature| !feature.is_empty())
+}
+
+/// How long a trial lasts: 30 days.
+const TRIAL_MS: u64 = 30 * 24 * 3_600_000;
+/// How many nodes, or resource units, a built-in license allows.
+const GRANTED: u64 = 1_000;
+/// The type that a basic license has, signed or not.
+const BASIC: &str = "basic";
+/// The types that a trial may be of.
+pub const TRIAL_KINDS: [&str; 4] = ["enterprise", "gold", "platinum", "trial"];
+
+/// The license's product, if that has one license at a time; `None` for licenses that can be installed side by side.
+#[must_use]
+pub fn product_of(license: &License) -> Option<Format> {
+    match license.format {
+        Format::Elastic | Format::Redis => Some(license.format),
+        Format::Builtin => {
+            let of_grant = |grant: BuiltinGrant| license.id == grant.id();
+            (of_grant(BuiltinGrant::ElasticBasic) || of_grant(BuiltinGrant::ElasticTrial)).then_some(Format::Elastic)
+        }
+        Format::Native | Format::Splunk | Format::Immuta | Format::Nuix => None,
+    }
+}
+
+/// The license in force of a product, expired or not.
+#[must_use]
+pub fn in_force(state: &State, product: Format) -> Option<&License> {
+    state.licensing.licenses.values().find(|license| product_of(license) == Some(product)).map(AsRef::as_ref)
+}
+
+/// Whether the trial is still available. It can be started once in a cluster.
+#[must_use]
+pub fn is_trial_available(state: &State) -> bool {
+    !state.licensing.grants_used.contains(&BuiltinGrant::ElasticTrial)
+}
+
+/// Installs a license in place of the one in force.
+pub(in crate::domain) fn replace(state: &State, request: &ReplaceLicense) -> Result<Vec<Event>, Refusal> {
+    let license = super::checked(state, &request.license)?;
+    match product_of(&license) {
+        Some(Format::Elastic) => check_signed(state, &license, request.acknowledged)?,
+        Some(_) | None => {
+            check_time(state, &license)?;
+            // Installing the same license again changes nothing, whatever is in use.
+            if !state.licensing.licenses.contains_key(&license.id) {
+                check_in_use(&license, &request.in_use)?;
+            }
+        }
+    }
+    install(state, license)
+}
+
+/// Checks that the license is valid now, because a license in force must count.
+pub(in crate::domain) fn check_time(state: &State, license: &License) -> Result<(), Refusal> {
+    if license.starts > state.now {
+        return Err(Refusal::NotYetValid { starts: license.starts });
+    }
+    super::check_not_expired(state, license)
+}
+
+/// Installs a checked license in place of the one in force.
+pub(in crate::domain) fn install(state: &State, license: License) -> Result<Vec<Event>, Refusal> {
+    if state.licensing.licenses.contains_key(&license.id) {
+        return Err(Refusal::LicenseExists { license: license.id });
+    }
+    let before = product_of(&license).and_then(|product| in_force(state, product));
+    let mut events: Vec<Event> =
+        before.map(|before| Event::LicenseRemoved { license: before.id }).into_iter().collect();
+    let leaving = events.len();
+    events.extend(super::add(state, license, leaving)?);
+    Ok(events)
+}
+
+fn check_signed(state: &State, license: &License, acknowledged: bool) -> Result<(), Refusal> {
+    let time = check_time(state, license);
+    if let Err(Refusal::NotYetValid { .. }) = time {
+        return time;
+    }
+    if license.kind.eq_ignore_ascii_case(BASIC) && policy::current_choice(state, Policy::SignedBasic) == Choice::Refuse
+    {
+        return Err(Refusal::SignedBasicRefused);
+    }
+    time?;
+    let Some(before) = in_force(state, Format::Elastic).filter(|_| !acknowledged) else { return Ok(()) };
+    let older = before.key.is_some() && before.created > license.created;
+    if older || is_downgrade(&before.kind, &license.kind) {
+        return Err(Refusal::NeedsAcknowledgement { from: before.kind.clone(), to: license.kind.clone(), older });
+    }
+    Ok(())
+}
+
+/// Whether something ends when a license of type `to` replaces one of type `from`.
+fn is_downgrade(from: &str, to: &str) -> bool {
+    let to = mode_of(to);
+    matches!(to, Some(Mode::Gold | Mode::Standard | Mode::Basic)) && mode_of(from) != to
+}
+
+/// Whether the license allows what is in use: limits first, then features, as the product's documentation has it.
+fn check_in_use(license: &License, in_use: &[Level]) -> Result<(), Refusal> {
+    for term in license.levels() {
+        let used = in_use.iter().find(|level| level.name == term.level).map_or(0, |level| level.value);
+        if let Some(limit) = term.limit.filter(|limit| used > *limit) {
+            return Err(Refusal::LimitBelowUse { level: term.level.clone(), used, limit });
+        }
+    }
+    let features = in_use.iter().filter(|level| level.value > 0).filter_map(|level| feature_of(&level.name));
+    match features.into_iter().find(|feature| !license.features().any(|allowed| **allowed == **feature)) {
+        Some(feature) => Err(Refusal::FeatureInUse { feature: feature.into() }),
+        None => Ok(()),
+    }
+}
+
+/// Installs a built-in license in place of the license in force.
+pub(in crate::domain) fn start(state: &State, request: &StartGrant) -> Result<Vec<Event>, Refusal> {
+    let before = in_force(state, Format::Elastic);
+    let lost = |to: &Name| {
+        let from = before.map(|before| before.kind.clone()).unwrap_or_default();
+        Refusal::NeedsAcknowledgement { from, to: to.clone(), older: false }
+    };
+    match request.grant {
+        BuiltinGrant::ElasticBasic => {
+            if before.is_some_and(|before| before.id == BuiltinGrant::ElasticBasic.id()) {
+                return Err(Refusal::LicenseExists { license: BuiltinGrant::ElasticBasic.id() });
+            }
+            if before.is_some_and(|before| is_downgrade(&before.kind, BASIC)) && !request.acknowledged {
+                return Err(lost(&BASIC.into()));
+            }
+            install(state, granted(state, request.grant, BASIC))
+        }
+        BuiltinGrant::ElasticTrial => {
+            let kind = TRIAL_KINDS.into_iter().find(|kind| request.kind.eq_ignore_ascii_case(kind));
+            let Some(kind) = kind else {
+                return Err(Refusal::BadName { what: "trial's type".into(), name: request.kind.clone() });
+            };
+            if !request.acknowledged {
+                return Err(lost(&kind.into()));
+            }
+            if !is_trial_available(state) {
+                return Err(Refusal::TrialUsed);
+            }
+            install(state, granted(state, request.grant, kind))
+        }
+        BuiltinGrant::SplunkFree | BuiltinGrant::SplunkForwarder | BuiltinGrant::SplunkTrial => {
+            super::grant(state, request.grant)
+        }
+    }
+}
+
+/// The event that follows when a product's license in force is removed without a replacement: Elasticsearch falls back
+/// to its free license.
+pub(in crate::domain) fn fall_back(state: &State, gone: &License) -> Option<Event> {
+    let basic = BuiltinGrant::ElasticBasic;
+    let falls = product_of(gone) == Some(Format::Elastic) && gone.id != basic.id();
+    falls.then(|| Event::LicenseInstalled { license: Box::new(granted(state, basic, BASIC)) })
+}
+
+/// A built-in license of Elasticsearch, with the type that it usually has.
+pub(in crate::domain) fn unmetered(grant: BuiltinGrant, now: Moment) -> License {
+    let trial = grant == BuiltinGrant::ElasticTrial;
+    License {
+        id: grant.id(),
+        format: Format::Builtin,
+        key: None,
+        text: "".into(),
+        label: if trial { "Elasticsearch trial".into() } else { "Elasticsearch basic".into() },
+        owner: "".into(),
+        kind: if trial { "trial".into() } else { BASIC.into() },
+        issue: "".into(),
+        created: now,
+        starts: now,
+        expires: if trial { now.plus_ms(TRIAL_MS) } else { NEVER },
+        terms: limits("trial"),
+        installed: now,
+        expired: false,
+    }
+}
+
+/// The limits of a built-in license of a type: the product's own numbers.
+fn limits(kind: &str) -> Vec<Term> {
+    let level = if mode_of(kind) == Some(Mode::Enterprise) { "resource_units" } else { "nodes" };
+    vec![Term::Level(LevelLimit { level: level.into(), limit: Some(GRANTED) })]
+}
+
+/// A built-in license with an issue id of its own. The id is derived from the journal's position, so that every node
+/// gets the same one.
+fn granted(state: &State, grant: BuiltinGrant, kind: &str) -> License {
+    let seed = sha256(&[state.cluster_id.as_bytes(), &grant.id(), &state.heads.seq.to_be_bytes()]);
+    let digits = hex(&seed[..16]);
+    let uid = [&digits[..8], &digits[8..12], &digits[12..16], &digits[16..20], &digits[20..32]].join("-");
+    License {
+        kind: kind.into(),
+        issue: uid.into(),
+        owner: state.cluster_name.clone(),
+        terms: limits(kind),
+        ..grant.license(state.now)
+    }
+}

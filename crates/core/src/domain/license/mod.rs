@@ -1,0 +1,476 @@
+//! Licenses: what was bought, from when to when, and whether it counts now.
+//!
+//! The node that accepts a license parses it and verifies its signature (module `signing`). Here a license is already a
+//! plain value.
+
+pub(super) mod builtin;
+pub mod entitlement;
+pub mod in_force;
+pub mod issuer_key;
+pub mod outlook;
+pub mod revocation;
+pub mod stack;
+pub mod state;
+pub mod term;
+pub mod validity;
+pub mod warning;
+
+use std::sync::Arc;
+
+use in_force::StartGrant;
+use serde::{Deserialize, Serialize};
+use stack::TRIAL_GROUP;
+use term::{IssueOrder, LevelLimit};
+
+use super::account::license::{self, AccountGrant};
+use super::event::Event;
+use super::job::limits::SeatLimits;
+use super::name::{Hash, NAME_CHARS, Name, Set, check_range, check_text, hex};
+use super::refusal::Refusal;
+use super::state::{RULES_7, State};
+use super::time::{Moment, NEVER};
+use super::{job, pool, seat};
+
+/// SHA-256 over the license's signed bytes: its content hash. Built-in grants: over their name.
+pub type LicenseId = Hash;
+
+/// The document format of a license. New variants go at the end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Format {
+    /// Our own Ed25519-signed format.
+    Native,
+    /// Splunk's XML.
+    Splunk,
+    /// Elasticsearch's JSON.
+    Elastic,
+    /// Redis Enterprise's text block.
+    Redis,
+    /// Immuta's key.
+    Immuta,
+    /// Nuix' file.
+    Nuix,
+    /// No document: a built-in license.
+    Builtin,
+}
+
+/// A built-in license, which needs no issuer. New variants go at the end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum BuiltinGrant {
+    /// Splunk Free: 500 MB a day, 3 warnings in 30 days.
+    SplunkFree,
+    /// Splunk Forwarder: 1 MB a day.
+    SplunkForwarder,
+    /// Splunk download trial: 500 MB a day for 60 days, once in a cluster's life.
+    SplunkTrial,
+    /// Elasticsearch's self-generated basic license: 1,000 nodes, without an end.
+    ElasticBasic,
+    /// Elasticsearch's trial: 30 days, once in a cluster's life.
+    ElasticTrial,
+}
+
+/// An installed license.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct License {
+    /// Its content hash.
+    pub id: LicenseId,
+    /// The document format.
+    pub format: Format,
+    /// The trusted key whose signature was verified; `None` for built-in grants only.
+    pub key: Option<Name>,
+    /// The document as it was given, byte for byte. It is valuable, so only users with the right for it may see it.
+    pub text: Arc<str>,
+    /// What its issuer calls it.
+    pub label: Name,
+    /// Whom it was issued to; may be empty.
+    pub owner: Name,
+    /// The kind of license, as the format names it, such as `enterprise`.
+    pub kind: Name,
+    /// The issuer's own id (`guid`, `uid`, `uuid`); may be empty.
+    pub issue: Name,
+    /// When it was issued.
+    pub created: Moment,
+    /// When it starts to count.
+    pub starts: Moment,
+    /// Its expiry as signed; [`super::time::NEVER`] for perpetual ones. It is valid until [`License::ends`].
+    pub expires: Moment,
+    /// What it entitles to.
+    pub terms: Vec<Term>,
+    /// When it was installed; set by `decide`.
+    pub installed: Moment,
+    /// Whether its end has been recorded. A license whose end has passed counts as expired even before that.
+    pub expired: bool,
+}
+
+/// One thing that a license entitles to. New variants go at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Term {
+    /// Metered volume.
+    Meter(Meter),
+    /// Floating seats.
+    Seats(SeatGrant),
+    /// People who may have an account.
+    Accounts(AccountGrant),
+    /// Limits of a seat type besides seats and workers.
+    SeatLimits(SeatLimits),
+    /// A limit for something that slaves report as a gauge.
+    Level(LevelLimit),
+    /// Features that belong to no stack.
+    Features(#[serde(deserialize_with = "crate::codec::collections::set")] Set<Name>),
+    /// The name of the only cluster that may install it.
+    Cluster(Name),
+    /// Its number among the issues of one license.
+    Issue(IssueOrder),
+}
+
+/// Metered volume a day, added to a stack.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Meter {
+    /// The group that the stack is in: one of [`stack::GROUPS`].
+    pub group: Name,
+    /// The stack that it adds to, in lower case.
+    pub stack: Name,
+    /// Bytes a day.
+    pub quota_bytes: u64,
+    /// How many warnings within the window make a violation.
+    pub max_violations: u32,
+    /// The window in days.
+    pub window_days: u32,
+    /// Feature names that it enables.
+    #[serde(deserialize_with = "crate::codec::collections::set")]
+    pub features: Set<Name>,
+    /// Sourcetypes that it allows; empty: all.
+    #[serde(deserialize_with = "crate::codec::collections::set")]
+    pub sourcetypes: Set<Name>,
+}
+
+/// Floating seats, added to a seat type.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SeatGrant {
+    /// The short name of the type that it adds to.
+    pub product: Name,
+    /// What the type is, in words.
+    pub description: Name,
+    /// How many seats.
+    pub count: u64,
+    /// How many workers they share.
+    pub workers: u64,
+    /// Whether a checkout may request a number of workers. If not, each gets an even share.
+    pub can_choose_workers: bool,
+    /// Whether its use is audited.
+    pub audited: bool,
+    /// From how many bytes on, if it is.
+    pub audit_threshold_bytes: u64,
+}
+
+/// Whether a license counts, and if not, why.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Standing {
+    /// It counts.
+    Valid,
+    /// It has expired.
+    Expired,
+    /// It is not valid yet.
+    NotYetValid,
+    /// Its key is no longer trusted.
+    Untrusted,
+}
+
+/// Most licenses that are installed at once, because a stack is recomputed from all of them.
+pub const LICENSES: usize = 1_000;
+/// Longest document, in bytes.
+pub const TEXT_BYTES: usize = 256 << 10;
+/// Most terms in a license.
+const TERMS: usize = 16;
+/// Most features, and most sourcetypes, in a term.
+pub(super) const NAMES_PER_TERM: usize = 1_000;
+/// Longest window of warnings, in days: a leap year.
+pub const WINDOW_DAYS: u32 = 366;
+/// The feature of a license that forgives warnings.
+pub const RESET_FEATURE: &str = "ResetWarnings";
+
+impl License {
+    /// The metered volumes that it entitles to.
+    pub fn meters(&self) -> impl Iterator<Item = &Meter> {
+        self.terms.iter().filter_map(|term| if let Term::Meter(meter) = term { Some(meter) } else { None })
+    }
+
+    /// The seats that it entitles to.
+    pub fn seat_grants(&self) -> impl Iterator<Item = &SeatGrant> {
+        self.terms.iter().filter_map(|term| if let Term::Seats(grant) = term { Some(grant) } else { None })
+    }
+
+    /// What it grants to accounts; the first such term counts.
+    #[must_use]
+    pub fn account_grant(&self) -> Option<&AccountGrant> {
+        self.terms.iter().find_map(|term| if let Term::Accounts(grant) = term { Some(grant) } else { None })
+    }
+
+    /// What it limits of seat types.
+    pub fn seat_limits(&self) -> impl Iterator<Item = &SeatLimits> {
+        self.terms.iter().filter_map(|term| if let Term::SeatLimits(limits) = term { Some(limits) } else { None })
+    }
+
+    /// The gauges that it limits.
+    pub fn levels(&self) -> impl Iterator<Item = &LevelLimit> {
+        self.terms.iter().filter_map(|term| if let Term::Level(level) = term { Some(level) } else { None })
+    }
+
+    /// Features that belong to no stack.
+    pub fn features(&self) -> impl Iterator<Item = &Name> {
+        let lists = self
+            .terms
+            .iter()
+            .filter_map(|term| if let Term::Features(features) = term { Some(features) } else { None });
+        lists.flatten()
+    }
+
+    /// Whether its key is trusted, or it needs none.
+    #[must_use]
+    pub fn is_trusted(&self, state: &State) -> bool {
+        match &self.key {
+            None => self.format == Format::Builtin,
+            Some(key) => state.licensing.keys.get(key).is_some_and(|key| key.distrusted.is_none()),
+        }
+    }
+
+    /// Whether it counts at this moment.
+    #[must_use]
+    pub fn standing(&self, state: &State, at: Moment) -> Standing {
+        if self.ends(state) <= at && self.expires != NEVER {
+            Standing::Expired
+        } else if !self.is_trusted(state) {
+            Standing::Untrusted
+        } else if self.starts > at {
+            Standing::NotYetValid
+        } else {
+            Standing::Valid
+        }
+    }
+}
+
+/// Installs a license whose signature the accepting node has verified, if its key is trusted now. If the product has
+/// one license at a time, it replaces the license in force; this command needs no acknowledgement of what is lost.
+pub(super) fn install(state: &State, license: &License) -> Result<Vec<Event>, Refusal> {
+    let license = checked(state, license)?;
+    if in_force::product_of(&license).is_some() {
+        in_force::check_time(state, &license)?;
+        return in_force::install(state, license);
+    }
+    check_not_expired(state, &license)?;
+    // The pools of the old license stay, because the new one is another issue of it.
+    let superseded = revocation::superseded(state, &license).into_iter();
+    let events: Vec<Event> = superseded.map(|old| Event::LicenseRemoved { license: old.id }).collect();
+    let added = add(state, license, events.len())?;
+    Ok(events.into_iter().chain(added).collect())
+}
+
+/// Refuses an expired license.
+pub(super) fn check_not_expired(state: &State, license: &License) -> Result<(), Refusal> {
+    if license.expires <= state.now { Err(Refusal::LicenseExpired { expired: license.expires }) } else { Ok(()) }
+}
+
+/// Checks a license, and returns it as it will be stored. Its key must be trusted, it must not be revoked, and its
+/// terms must be valid.
+pub(super) fn checked(state: &State, license: &License) -> Result<License, Refusal> {
+    let key = license.key.clone().filter(|_| license.format != Format::Builtin).unwrap_or_default();
+    let Some(trusted) = state.licensing.keys.get(&key) else { return Err(Refusal::NoSuchKey { key }) };
+    if let Some(since) = trusted.distrusted {
+        return Err(Refusal::KeyDistrusted { key, since });
+    }
+    revocation::check(state, license)?;
+    check_range("license bytes", license.text.len() as u64, 1, TEXT_BYTES as u64)?;
+    check_range("terms", license.terms.len() as u64, 0, TERMS as u64)?;
+    for (what, text) in
+        [("label", &license.label), ("owner", &license.owner), ("kind", &license.kind), ("issue", &license.issue)]
+    {
+        check_text(what, text, 2 * NAME_CHARS)?;
+    }
+    let before = license;
+    let mut license = License { installed: state.now, expired: false, ..license.clone() };
+    for term in &mut license.terms {
+        term::check(state, before, term)?;
+    }
+    Ok(license)
+}
+
+/// The built-in license of a group that may be installed any number of times. The trial is not one of them.
+pub(super) fn free_grant(group: &str) -> Option<BuiltinGrant> {
+    [BuiltinGrant::SplunkFree, BuiltinGrant::SplunkForwarder]
+        .into_iter()
+        .find(|grant| stack::group_of_stack(grant.stack()) == Some(group))
+}
+
+/// Installs a built-in license.
+pub(super) fn grant(state: &State, grant: BuiltinGrant) -> Result<Vec<Event>, Refusal> {
+    if matches!(grant, BuiltinGrant::ElasticBasic | BuiltinGrant::ElasticTrial) {
+        let kind = in_force::unmetered(grant, state.now).kind;
+        return in_force::start(state, &StartGrant { grant, kind, acknowledged: true });
+    }
+    if grant == BuiltinGrant::SplunkTrial && state.licensing.grants_used.contains(&grant) {
+        return Err(Refusal::TrialUsed);
+    }
+    add(state, grant.license(state.now), 0)
+}
+
+/// The events that install a checked license, if the same record removes `leaving` others.
+pub(super) fn add(state: &State, license: License, leaving: usize) -> Result<Vec<Event>, Refusal> {
+    if state.licensing.licenses.contains_key(&license.id) {
+        return Err(Refusal::LicenseExists { license: license.id });
+    }
+    if state.licensing.licenses.len() - leaving >= LICENSES {
+        return Err(Refusal::TooMany { what: "licenses".into(), limit: LICENSES as u64 });
+    }
+    let mut events = vec![Event::LicenseInstalled { license: Box::new(license.clone()) }];
+    let stacks: Set<&Name> = license.meters().map(|meter| &meter.stack).collect();
+    let bare = stacks.iter().filter(|stack| !state.pools.by_name.values().any(|pool| pool.stack == ***stack));
+    for (uid, stack) in (state.pools.next..).zip(bare) {
+        let Some(name) = pool::automatic_name(state, stack) else { continue };
+        events.push(pool::automatic(uid, name, stack, pool::is_fixed_stack(stack)));
+    }
+    if license.starts <= state.now {
+        events.extend(consequences(state, &license));
+    }
+    Ok(events)
+}
+
+/// The events that follow when a license starts to count. Its group is activated if the active group has no license
+/// that counts. A reset license cancels the warnings of the closed days.
+fn consequences(state: &State, license: &License) -> Vec<Event> {
+    let mut events = Vec::new();
+    if let Some(meter) = license.meters().find(|meter| meter.group != state.licensing.active_group)
+        && !license.meters().any(|meter| meter.group == state.licensing.active_group)
+        && !stack::group_counts(state, &state.licensing.active_group)
+        && !(*meter.group == *TRIAL_GROUP && state.licensing.trial_was_left)
+    {
+        events.push(Event::GroupActivated { group: meter.group.clone() });
+    }
+    let resets = license.meters().filter(|meter| meter.features.contains(RESET_FEATURE));
+    let through = state.calendar.today.back(1);
+    events.extend(resets.map(|meter| Event::WarningsReset { stack: meter.stack.clone(), through }));
+    events
+}
+
+pub(super) fn installed(state: &mut State, license: &License) {
+    revocation::installed(state, license);
+    for grant in BuiltinGrant::ALL {
+        if license.format == Format::Builtin && license.id == grant.id() {
+            state.licensing.grants_used.insert(grant);
+        }
+    }
+    schedule(state, license);
+    state.licensing.licenses.insert(license.id, Arc::new(license.clone()));
+    license::added(state, license);
+    refresh(state, license);
+}
+
+/// Adds the deadlines that a license still has.
+pub(super) fn schedule(state: &mut State, license: &License) {
+    if license.starts > state.now {
+        state.licensing.deadlines.insert((license.starts, license.id));
+    }
+    if license.expires != NEVER && !license.expired {
+        state.licensing.deadlines.insert((license.ends(state), license.id));
+    }
+}
+
+/// Gives the installed licenses their bridged second and their last day, when rules 7 are adopted.
+pub(super) fn cover_last_days(state: &mut State) {
+    for (id, license) in state.licensing.licenses.clone() {
+        let ends = license.ends(state);
+        if state.licensing.deadlines.remove(&(license.expires, id)).is_some() {
+            state.licensing.deadlines.insert((ends, id));
+        } else if license.expired && ends > state.now {
+            state.licensing.deadlines.insert((ends, id));
+            state.licensing.licenses.insert(id, Arc::new(License { expired: false, ..License::clone(&license) }));
+            refresh(state, &license);
+        }
+    }
+    stack::refresh_quotas(state);
+}
+
+/// Recomputes the stacks and the seat types that a license adds to.
+pub(super) fn refresh(state: &mut State, license: &License) {
+    let stacks: Set<Name> = license.meters().map(|meter| meter.stack.clone()).collect();
+    for stack in &stacks {
+        stack::refresh(state, stack);
+    }
+    seat::types::refresh_of(state, license);
+    job::limits::refresh(state, license);
+}
+
+/// Recomputes what licenses of this key add to.
+pub(super) fn refresh_of_key(state: &mut State, key: &Name) {
+    stack::refresh_of_key(state, key);
+    seat::types::refresh_of_key(state, key);
+    job::limits::refresh_of_key(state, key);
+}
+
+/// Removes a license, and the automatic pool of a stack that has no other license.
+pub(super) fn remove(state: &State, id: &LicenseId) -> Result<Vec<Event>, Refusal> {
+    let Some(license) = state.licensing.licenses.get(id) else {
+        return Err(Refusal::NoSuchLicense { license: hex(id).into() });
+    };
+    let others = || state.licensing.licenses.values().filter(|other| other.id != *id).flat_map(|other| other.meters());
+    let group = &state.licensing.active_group;
+    let of_group = |meter: &Meter| meter.group == *group;
+    if license.meters().any(of_group) && !others().any(of_group) {
+        return Err(Refusal::LastLicenseOfActiveGroup { group: group.clone() });
+    }
+    let events = removal(state, license);
+    Ok(events.into_iter().chain(in_force::fall_back(state, license)).collect())
+}
+
+/// The events that remove an installed license, and the automatic pool of a stack that has no other license.
+pub(super) fn removal(state: &State, license: &License) -> Vec<Event> {
+    let others =
+        || state.licensing.licenses.values().filter(|other| other.id != license.id).flat_map(|other| other.meters());
+    let mut events = vec![Event::LicenseRemoved { license: license.id }];
+    let stacks: Set<&Name> = license.meters().map(|meter| &meter.stack).collect();
+    for stack in stacks.into_iter().filter(|stack| !others().any(|other| other.stack == **stack)) {
+        let untouched = state.pools.by_name.values().filter(|pool| pool.stack == *stack && pool.is_untouched());
+        events.extend(untouched.map(|pool| Event::PoolDeleted { name: pool.name.clone() }));
+    }
+    events
+}
+
+pub(super) fn removed(state: &mut State, id: &LicenseId) {
+    let license = state.licensing.licenses.remove(id).expect("a removed license was installed before");
+    state.licensing.deadlines.remove(&(license.starts, *id));
+    state.licensing.deadlines.remove(&(license.ends(state), *id));
+    if state.rules >= RULES_7
+        && let Some(kept) = entitlement::kept_after_removal(state, &license, &state.licensing.removed_today)
+    {
+        Arc::make_mut(&mut state.licensing.removed_today).push(kept);
+    }
+    license::removed(state, *id);
+    refresh(state, &license);
+}
+
+/// The events of the first license whose start or end is due.
+pub(super) fn due(state: &State, to: Moment, now: Moment) -> Option<Vec<Event>> {
+    let (moment, id) = *state.licensing.deadlines.get_min().filter(|due| due.0 <= to)?;
+    let license = state.licensing.licenses.get(&id)?;
+    if moment == license.ends(state) {
+        return Some(vec![Event::LicenseExpired { license: id }]);
+    }
+    let mut events = vec![Event::LicenseStarted { license: id }];
+    if license.standing(state, now) == Standing::Valid {
+        events.extend(consequences(state, license));
+    }
+    Some(events)
+}
+
+pub(super) fn started(state: &mut State, id: &LicenseId) {
+    let license = state.licensing.licenses.get(id).expect("a started license was installed before").clone();
+    state.licensing.deadlines.remove(&(license.starts, *id));
+    refresh(state, &license);
+}
+
+pub(super) fn expired(state: &mut State, id: &LicenseId) {
+    let license = state.licensing.licenses.get_mut(id).expect("an expired license was installed before");
+    Arc::make_mut(license).expired = true;
+    let license = license.clone();
+    state.licensing.deadlines.remove(&(license.starts, *id));
+    state.licensing.deadlines.remove(&(license.ends(state), *id));
+    refresh(state, &license);
+}

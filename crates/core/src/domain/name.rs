@@ -1,0 +1,119 @@
+//! Names and their checks, and the collection types of the state.
+//!
+//! Every collection is persistent (a clone shares structure) and ordered, so that a frozen view costs nothing and every
+//! node iterates in the same order.
+
+use super::refusal::Refusal;
+use super::state::RULES_6;
+pub use crate::codec::blake3::blake3;
+pub use crate::codec::intern::text_hash;
+pub use crate::codec::sha256::{Hash, sha256};
+
+/// An ordered, persistent map: cloning is O(1), iteration order is the same on every node.
+pub type Map<K, V> = imbl::OrdMap<K, V>;
+/// An ordered, persistent set.
+pub type Set<T> = imbl::OrdSet<T>;
+
+/// A name as its owner wrote it: 1 to [`NAME_CHARS`] characters, checked by [`is_name`]. A short name is stored inline,
+/// without a reference count.
+pub type Name = smol_str::SmolStr;
+/// A slave's GUID, exactly as it reports it.
+pub type SlaveId = Name;
+
+/// Longest name of anything, in characters.
+pub const NAME_CHARS: usize = 100;
+
+/// Whether `name` may name a pool, user, role, slave or stack: no control characters, no `/`, not only blanks.
+#[must_use]
+pub fn is_name(name: &str) -> bool {
+    let plain = |byte: u8| byte.is_ascii_graphic() && byte != b'/';
+    if (1..=NAME_CHARS).contains(&name.len()) && name.bytes().all(plain) {
+        return true;
+    }
+    let length = name.chars().count();
+    (1..=NAME_CHARS).contains(&length) && !name.trim().is_empty() && !name.chars().any(|c| c.is_control() || c == '/')
+}
+
+/// Refuses an invalid name.
+///
+/// # Errors
+/// [`Refusal::BadName`] with `what`, the kind of thing that the name is for.
+pub fn check_name(what: &str, name: &str) -> Result<(), Refusal> {
+    if is_name(name) { Ok(()) } else { Err(Refusal::BadName { what: what.into(), name: shortened(name) }) }
+}
+
+/// Refuses an invalid name for something new. Since [`RULES_6`] this includes names with blanks around them, `.` and
+/// `..`, which a URL cannot carry, and users with a colon, who could not sign in.
+///
+/// # Errors
+/// [`Refusal::BadName`] with `what`, the kind of thing that the name is for.
+pub fn check_new_name(rules: u32, what: &str, name: &str) -> Result<(), Refusal> {
+    check_name(what, name)?;
+    if rules < RULES_6 || (is_tidy(name) && !(what == "user" && name.contains(':'))) {
+        return Ok(());
+    }
+    Err(Refusal::BadName { what: what.into(), name: shortened(name) })
+}
+
+/// Whether a name has no blanks around it, and is not `.` or `..`.
+fn is_tidy(name: &str) -> bool {
+    name.trim().len() == name.len() && !matches!(name, "." | "..")
+}
+
+/// Refuses a free text that is too long or has control characters; empty is fine.
+///
+/// # Errors
+/// [`Refusal::BadName`] with `what`, the kind of text.
+pub fn check_text(what: &str, text: &str, most: usize) -> Result<(), Refusal> {
+    let fits = text.chars().count() <= most && !text.chars().any(|c| c.is_control() && c != '\n' && c != '\t');
+    if fits { Ok(()) } else { Err(Refusal::BadName { what: what.into(), name: shortened(text) }) }
+}
+
+/// The first [`NAME_CHARS`] characters of a text.
+pub(super) fn shortened(text: &str) -> Name {
+    text.chars().take(NAME_CHARS).collect::<String>().into()
+}
+
+/// Refuses a number outside its limits.
+///
+/// # Errors
+/// [`Refusal::OutOfRange`] with the limits.
+pub fn check_range(what: &str, asked: u64, least: u64, most: u64) -> Result<(), Refusal> {
+    let fits = (least..=most).contains(&asked);
+    if fits { Ok(()) } else { Err(Refusal::OutOfRange { what: what.into(), asked, least, most }) }
+}
+
+/// The bytes of a hexadecimal text in any case; `None` unless it has exactly `N` bytes.
+#[must_use]
+pub fn from_hex<const N: usize>(text: &str) -> Option<[u8; N]> {
+    let digit = |letter: u8| char::from(letter).to_digit(16).and_then(|digit| u8::try_from(digit).ok());
+    let mut bytes = [0; N];
+    if text.len() != 2 * N {
+        return None;
+    }
+    for (byte, pair) in bytes.iter_mut().zip(text.as_bytes().chunks_exact(2)) {
+        *byte = digit(pair[0])? << 4 | digit(pair[1])?;
+    }
+    Some(bytes)
+}
+
+/// Lower-case hexadecimal of `bytes`.
+#[must_use]
+pub fn hex(bytes: &[u8]) -> String {
+    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hexadecimal_is_read_in_any_case_and_in_full_length_only() {
+        assert_eq!(from_hex("00fF7a"), Some([0, 255, 0x7a]));
+        for wrong in ["00ff7", "00ff7a00", "00ff+a", "00ff7g", "00f\u{e4}7"] {
+            assert_eq!(from_hex::<3>(wrong), None, "{wrong}");
+        }
+        assert_eq!(from_hex(&hex(&[7; 32])), Some([7; 32]));
+    }
+}

@@ -1,0 +1,211 @@
+//! Details of audit records: where a request came from and why, and what a refused request asked for.
+//!
+//! Records of usage reports and heartbeats do not have them, because there are too many of these.
+
+use std::net::IpAddr;
+
+use serde::{Deserialize, Serialize};
+
+use super::account::user::UserCommand;
+use super::cluster::backup::{BackupCommand, ChangeSchedule};
+use super::cluster::node::{NodeCommand, TicketCommand};
+use super::cluster::settings::ChangeSettings;
+use super::command::{Class, Command, Intent};
+use super::job::JobCommand;
+use super::name::{Name, hex, shortened};
+use super::pool::Quota;
+use super::record::Outcome;
+use super::seat::SeatCommand;
+use super::state::RULES_6;
+
+/// Longest reason that a person may give, in characters.
+pub const REASON_CHARS: usize = 500;
+
+/// A client's address as commands name it. On a port for both versions of IP, an IPv4 client has an address like
+/// `::ffff:10.0.0.5`, which is 10.0.0.5. Nodes of the first release do not know that, and all nodes must count alike.
+#[must_use]
+pub fn client_address(rules: u32, address: IpAddr) -> Name {
+    let address = if rules >= RULES_6 { address.to_canonical() } else { address };
+    address.to_string().into()
+}
+
+/// Where a request came from, and why.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Origin {
+    /// The request's id, as its response gives it.
+    pub request: Name,
+    /// The client's address.
+    pub address: Name,
+    /// What the client calls itself.
+    pub client: Name,
+    /// Why a person did it, in their own words; may be empty.
+    pub reason: Name,
+}
+
+/// What a refused request asked for. The kind of command is in the record itself.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RefusedRequest {
+    /// The name of the object that it was about; empty if that has none.
+    pub object: Name,
+    /// The requested numbers, by name. Never a hash or a license's text.
+    pub numbers: Vec<(Name, u64)>,
+}
+
+/// What an audit record holds besides its events.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Details {
+    /// Where the request came from, and why.
+    pub origin: Origin,
+    /// What was asked for, if the request was refused.
+    pub refused_request: Option<RefusedRequest>,
+}
+
+impl Details {
+    /// The details to record for an intent; `None` for requests that a node makes itself, for bulk records, and under
+    /// older rules.
+    pub(super) fn for_intent(rules: u32, intent: &Intent, outcome: &Outcome) -> Option<Box<Details>> {
+        let origin = intent.origin.as_deref()?;
+        if rules < RULES_6 || intent.command.kind().class() != Class::Audit {
+            return None;
+        }
+        let asked = matches!(outcome, Outcome::Refused(_)).then(|| RefusedRequest::from_command(&intent.command));
+        Some(Box::new(Details { origin: origin.clone(), refused_request: asked }))
+    }
+}
+
+impl RefusedRequest {
+    fn new(object: &str, numbers: &[(&str, Option<u64>)]) -> RefusedRequest {
+        let numbers = numbers.iter().filter_map(|(name, number)| Some(((*name).into(), (*number)?)));
+        RefusedRequest { object: shortened(object), numbers: numbers.collect() }
+    }
+
+    fn from_command(command: &Command) -> RefusedRequest {
+        match command {
+            Command::InitCluster(init) => RefusedRequest::new(&init.name, &[]),
+            Command::ChangeSettings(change) => settings(change, ChangeSchedule::default()),
+            Command::ChangeSchedule { settings: change, schedule } => settings(change, *schedule),
+            Command::AdoptRules { rules } | Command::UpgradeRules { rules } => {
+                RefusedRequest::new("", &[("rules", Some(u64::from(*rules)))])
+            }
+            Command::TrustKey(key) => RefusedRequest::new(&key.label, &[]),
+            Command::DistrustKey { key } => RefusedRequest::new(key, &[]),
+            Command::InstallLicense(license) => RefusedRequest::new(&license.label, &[]),
+            Command::ReplaceLicense(replace) => RefusedRequest::new(&replace.license.label, &[]),
+            Command::RemoveLicense { license } | Command::RevokeLicense { license, .. } => {
+                RefusedRequest::new(&hex(license), &[])
+            }
+            Command::Mark => RefusedRequest::default(),
+            Command::GrantBuiltin { grant } => RefusedRequest::new(grant.name(), &[]),
+            Command::StartGrant(start) => RefusedRequest::new(start.grant.name(), &[]),
+            Command::ActivateGroup { group } => RefusedRequest::new(group, &[]),
+            Command::CreatePool(create) => RefusedRequest::new(&create.pool, &[("quota_bytes", bytes(create.quota))]),
+            Command::EditPool(edit) => RefusedRequest::new(&edit.pool, &[("quota_bytes", edit.quota.and_then(bytes))]),
+            Command::DeletePool { pool } => RefusedRequest::new(pool, &[]),
+            Command::ReportUsage { reports } => RefusedRequest::new("", &[("reports", Some(reports.len() as u64))]),
+            Command::EditSlave(edit) => RefusedRequest::new(&edit.slave, &[]),
+            Command::ForgetSlave { slave } => RefusedRequest::new(slave, &[]),
+            Command::User(command) => user(command),
+            Command::Ticket(TicketCommand::Create(create)) => {
+                RefusedRequest::new("", &[("ttl_ms", Some(create.ttl_ms))])
+            }
+            Command::Ticket(TicketCommand::Revoke { node })
+            | Command::Node(NodeCommand::Remove { node } | NodeCommand::Update { node, .. }) => {
+                RefusedRequest::new("", &[("node", Some(*node))])
+            }
+            Command::Node(NodeCommand::Join(join)) => {
+                RefusedRequest::new(&join.address.name, &[("node", Some(join.node))])
+            }
+            Command::Seat(command) => seat(command),
+            Command::Job(command) => job(command),
+            Command::SetPolicy { policy, .. } => RefusedRequest::new(policy.name(), &[]),
+            Command::SetTime(set) => RefusedRequest::new("", &[("to_ms", Some(set.to.0))]),
+            Command::Backup(BackupCommand::Begin { node }) => RefusedRequest::new("", &[("node", Some(*node))]),
+            Command::Backup(BackupCommand::End(backup)) => {
+                RefusedRequest::new("", &[("node", Some(backup.node)), ("record", Some(backup.seq))])
+            }
+            Command::RestoreCluster(restore) => RefusedRequest::new(&restore.from, &[("node", Some(restore.node))]),
+        }
+    }
+}
+
+fn settings(change: &ChangeSettings, schedule: ChangeSchedule) -> RefusedRequest {
+    RefusedRequest::new(
+        change.zone.as_deref().unwrap_or_default(),
+        &[
+            ("retention_days", change.retention_days.map(u64::from)),
+            ("retention_bytes", change.retention_bytes),
+            ("report_interval_ms", change.report_interval_ms),
+            ("silent_after_ms", change.silent_after_ms),
+            ("squash_threshold", change.squash_threshold.map(u64::from)),
+            ("lockout_failures", change.lockout_failures.map(u64::from)),
+            ("lockout_ms", change.lockout_ms),
+            ("session_ms", change.session_ms),
+            ("backup_every_ms", schedule.every_ms),
+            ("backup_keep", schedule.keep.map(u64::from)),
+        ],
+    )
+}
+
+fn bytes(quota: Quota) -> Option<u64> {
+    match quota {
+        Quota::Max => None,
+        Quota::Bytes(bytes) => Some(bytes),
+    }
+}
+
+fn user(command: &UserCommand) -> RefusedRequest {
+    match command {
+        UserCommand::CreateUser { name, .. }
+        | UserCommand::EditUser { name, .. }
+        | UserCommand::ChangePassword { name, .. }
+        | UserCommand::DeleteUser { name }
+        | UserCommand::PutRole { name, .. }
+        | UserCommand::DeleteRole { name }
+        | UserCommand::PutUserGroup { name, .. }
+        | UserCommand::EditUserGroup { name, .. }
+        | UserCommand::DeleteUserGroup { name }
+        | UserCommand::UnlockUser { name }
+        | UserCommand::ResetAdmin { name, .. } => RefusedRequest::new(name, &[]),
+        UserCommand::CreateToken { user, ttl_ms, .. } => RefusedRequest::new(user, &[("ttl_ms", Some(*ttl_ms))]),
+        UserCommand::RevokeToken { id } => RefusedRequest::new("", &[("token", Some(*id))]),
+        UserCommand::LockOut { user, for_ms, .. } => RefusedRequest::new(user, &[("for_ms", Some(*for_ms))]),
+    }
+}
+
+fn seat(command: &SeatCommand) -> RefusedRequest {
+    match command {
+        SeatCommand::Checkout(checkout) => {
+            RefusedRequest::new(checkout.product.as_deref().unwrap_or_default(), &[("workers", checkout.workers)])
+        }
+        SeatCommand::Heartbeat { id }
+        | SeatCommand::Claim { id, .. }
+        | SeatCommand::Return { id }
+        | SeatCommand::Release { id, .. } => RefusedRequest::new("", &[("session", Some(*id))]),
+        SeatCommand::Borrow { id, for_ms } => {
+            RefusedRequest::new("", &[("session", Some(*id)), ("for_ms", Some(*for_ms))])
+        }
+        SeatCommand::Reserve { product, seats, .. } => RefusedRequest::new(product, &[("seats", Some(*seats))]),
+        SeatCommand::SetRules { product, changes } => RefusedRequest::new(
+            product,
+            &[
+                ("per_user", changes.per_user.flatten().map(u64::from)),
+                ("per_address", changes.per_address.flatten().map(u64::from)),
+                ("lease_ms", changes.lease_ms),
+                ("place_ms", changes.place_ms),
+                ("borrow_seats", changes.borrow_seats),
+                ("borrow_ms", changes.borrow_ms),
+            ],
+        ),
+    }
+}
+
+fn job(command: &JobCommand) -> RefusedRequest {
+    match command {
+        JobCommand::Submit(ask) => {
+            let numbers = [("session", Some(ask.session)), ("bytes", Some(ask.bytes)), ("run_ms", Some(ask.run_ms))];
+            RefusedRequest::new(&ask.label, &numbers)
+        }
+        JobCommand::Cancel { key } => RefusedRequest::new(key, &[]),
+        JobCommand::Close { session, .. } => RefusedRequest::new("", &[("session", Some(*session))]),
+    }
+}

@@ -1,0 +1,397 @@
+//! Pools: they divide a stack's volume among slaves. Nothing in here depends on the caller or the dialect.
+
+use serde::{Deserialize, Serialize};
+
+use super::event::{DayUse, Event};
+use super::license::stack::{DayCounter, POOLABLE_GROUP, group_of_stack};
+use super::name::{Map, Name, Set, SlaveId, check_name, check_new_name, check_text};
+use super::refusal::Refusal;
+use super::slave::spelling;
+use super::state::{RULES_7, State};
+use super::time::{Day, Moment};
+
+/// A pool's number: never reused within a cluster, so that history survives a deleted name.
+pub type PoolUid = u32;
+
+/// A pool's daily quota.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Quota {
+    /// Whatever the stack's pools of a fixed size leave. At most one pool per stack.
+    Max,
+    /// This many bytes.
+    Bytes(u64),
+}
+
+/// Which slaves are in a pool.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Members {
+    /// `*`: every slave that no pool of the stack names.
+    pub all: bool,
+    /// Slaves by GUID.
+    #[serde(deserialize_with = "crate::codec::collections::set")]
+    pub named: Set<SlaveId>,
+}
+
+/// A pool.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pool {
+    /// Its number.
+    pub uid: PoolUid,
+    /// Its name; unique in the cluster.
+    pub name: Name,
+    /// The stack whose volume it uses.
+    pub stack: Name,
+    /// Its daily quota.
+    pub quota: Quota,
+    pub members: Members,
+    /// Free text.
+    pub description: Name,
+    /// Pools of the free, forwarder and trial stacks can be neither edited nor deleted.
+    pub fixed: bool,
+    /// Bytes counted today.
+    pub used: DayCounter,
+    /// When it was created.
+    pub created: Moment,
+}
+
+/// All pools, with their indexes.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pools {
+    /// Pools by name.
+    pub by_name: Map<Name, Pool>,
+    /// Names of existing pools by number.
+    pub names: Map<PoolUid, Name>,
+    /// What is kept of all pools, also deleted ones, by number.
+    pub histories: Map<PoolUid, PoolHistory>,
+    /// By stack: the closed days on which it exceeded its quota, oldest first. Nothing reads them, but checkpoints and
+    /// state digests contain them.
+    pub stack_over_days: Map<Name, Vec<Day>>,
+    /// The next pool's number.
+    pub next: PoolUid,
+    /// For each slave that pools name: those pools.
+    pub by_slave: Map<SlaveId, Set<Name>>,
+    /// For each stack: its pool for all slaves.
+    pub catch_all: Map<Name, Name>,
+    /// When pools were deleted, since rules 7. Their history stays for as long as a kept day may name them.
+    #[serde(skip)]
+    pub deleted_on: Map<PoolUid, Day>,
+    /// Existing pools with enough warnings for a violation, and their stacks. Derived from pools, stacks and days.
+    #[serde(skip)]
+    pub violating: Map<PoolUid, Name>,
+    /// Whether any pool exceeded its quota on a day that is remembered. If not, no slave has a warning. Derived from
+    /// days.
+    #[serde(skip)]
+    pub has_warnings: bool,
+}
+
+/// What is kept after a pool is deleted: its name, and the days on which it exceeded its quota.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PoolHistory {
+    /// Its last name.
+    pub name: Name,
+    pub stack: Name,
+    /// The closed days on which it exceeded its quota, oldest first, as far back as any window of warnings reaches.
+    pub over_days: Vec<Day>,
+}
+
+/// Creates a pool.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CreatePool {
+    /// Its name.
+    pub pool: Name,
+    /// Its stack, in any case.
+    pub stack: Name,
+    /// Its daily quota.
+    pub quota: Quota,
+    pub members: Members,
+    /// Free text.
+    pub description: Name,
+}
+
+/// Edits a pool; absent fields stay.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EditPool {
+    /// Its name.
+    pub pool: Name,
+    /// Its daily quota.
+    pub quota: Option<Quota>,
+    pub members: Option<Members>,
+    /// Whether `members` is added to the current members, or replaces them.
+    pub append: bool,
+    /// Free text.
+    pub description: Option<Name>,
+}
+
+/// Most pools in the cluster, because closing a day visits all of them.
+pub const POOLS: usize = 10_000;
+/// Most slaves that one pool names, because an edit carries all of them.
+pub const NAMED_SLAVES: usize = 10_000;
+/// Longest description, in characters.
+const DESCRIPTION_CHARS: usize = 1_000;
+
+/// The values of a new pool.
+pub(super) struct NewPool<'a> {
+    pub(super) uid: PoolUid,
+    pub(super) name: &'a Name,
+    pub(super) stack: &'a Name,
+    pub(super) quota: Quota,
+    pub(super) members: &'a Members,
+    pub(super) description: &'a Name,
+    pub(super) fixed: bool,
+}
+
+impl Pool {
+    /// Its part of a stack with this quota. `MAX` is what the [sized pools](sized_sums) leave. No pool has more than
+    /// its stack.
+    #[must_use]
+    pub fn share_of(&self, stack_bytes: u64, sized: &Map<Name, u64>) -> u64 {
+        match self.quota {
+            Quota::Max => stack_bytes.saturating_sub(sized.get(&self.stack).copied().unwrap_or_default()),
+            Quota::Bytes(bytes) => bytes.min(stack_bytes),
+        }
+    }
+
+    /// Whether nobody has edited it since it was created automatically: for all slaves, without a fixed size.
+    pub(super) fn is_untouched(&self) -> bool {
+        let automatic = *self.name == *format!("{AUTOMATIC_PREFIX}{}", self.stack);
+        self.fixed || (automatic && self.quota == Quota::Max && self.members.all && self.members.named.is_empty())
+    }
+}
+
+/// Name prefix of the pools that are created with a stack's first license.
+const AUTOMATIC_PREFIX: &str = "auto_generated_pool_";
+
+/// Whether the stack's pools can be neither edited nor deleted.
+pub(super) fn is_fixed_stack(stack: &str) -> bool {
+    group_of_stack(stack).is_some_and(|group| group != POOLABLE_GROUP)
+}
+
+/// A free name for a stack's automatic pool. Other pools may already have the plain name, or one with a number; `None`
+/// if all of these are taken.
+pub(super) fn automatic_name(state: &State, stack: &str) -> Option<Name> {
+    let plain = format!("{AUTOMATIC_PREFIX}{stack}");
+    let others = (2..10).map(|number| format!("{plain}_{number}"));
+    std::iter::once(plain.clone())
+        .chain(others)
+        .find(|name| !state.pools.by_name.contains_key(name.as_str()))
+        .map(Name::from)
+}
+
+/// Creates the pool that comes with a stack's first license.
+pub(super) fn automatic(uid: PoolUid, name: Name, stack: &Name, fixed: bool) -> Event {
+    let members = Members { all: true, named: Set::new() };
+    let description = name.clone();
+    Event::PoolCreated { uid, name, stack: stack.clone(), quota: Quota::Max, members, description, fixed }
+}
+
+/// Creates a pool in a stack that allows pools of one's own.
+pub(super) fn create(state: &State, create: &CreatePool) -> Result<Vec<Event>, Refusal> {
+    check_new_name(state.rules, "pool", &create.pool)?;
+    check_text("description", &create.description, DESCRIPTION_CHARS)?;
+    let stack: Name = create.stack.to_ascii_lowercase().into();
+    let Some(known) = state.licensing.stacks.get(&stack) else {
+        return Err(Refusal::NoSuchStack { stack: create.stack.clone() });
+    };
+    if *known.group != *POOLABLE_GROUP {
+        return Err(Refusal::StackNotPoolable { stack });
+    }
+    if state.pools.by_name.contains_key(&create.pool) {
+        return Err(Refusal::PoolExists { pool: create.pool.clone() });
+    }
+    if state.pools.by_name.len() >= POOLS {
+        return Err(Refusal::TooMany { what: "pools".into(), limit: POOLS as u64 });
+    }
+    check_quota(state, &stack, &create.pool, create.quota, None)?;
+    let members = spelling::members(state, &create.members);
+    check_members(state, &stack, &create.pool, &members, &Members::default())?;
+    Ok(vec![Event::PoolCreated {
+        uid: state.pools.next,
+        name: create.pool.clone(),
+        stack,
+        quota: create.quota,
+        members,
+        description: create.description.clone(),
+        fixed: false,
+    }])
+}
+
+/// Edits a pool: applies all changes of the edit, or none.
+pub(super) fn edit(state: &State, edit: &EditPool) -> Result<Vec<Event>, Refusal> {
+    let pool = editable(state, &edit.pool)?;
+    let quota = edit.quota.unwrap_or(pool.quota);
+    let description = edit.description.clone().unwrap_or_else(|| pool.description.clone());
+    check_text("description", &description, DESCRIPTION_CHARS)?;
+    if quota != pool.quota {
+        check_quota(state, &pool.stack, &pool.name, quota, Some(pool.quota))?;
+    }
+    let wanted = edit.members.as_ref().map(|wanted| spelling::members(state, wanted));
+    let members = match wanted {
+        None => pool.members.clone(),
+        Some(wanted) if edit.append => {
+            let named = pool.members.named.clone().union(wanted.named);
+            Members { all: pool.members.all || wanted.all, named }
+        }
+        Some(wanted) => wanted,
+    };
+    check_members(state, &pool.stack, &pool.name, &members, &pool.members)?;
+    if quota == pool.quota && description == pool.description && members == pool.members {
+        return Ok(vec![]);
+    }
+    Ok(vec![Event::PoolEdited { name: pool.name.clone(), quota, members, description }])
+}
+
+/// Deletes a pool; its usage stays in the totals of the days.
+pub(super) fn delete(state: &State, name: &Name) -> Result<Vec<Event>, Refusal> {
+    let pool = editable(state, name)?;
+    Ok(vec![Event::PoolDeleted { name: pool.name.clone() }])
+}
+
+fn editable<'a>(state: &'a State, name: &Name) -> Result<&'a Pool, Refusal> {
+    let pool = state.pools.by_name.get(name).ok_or_else(|| Refusal::NoSuchPool { pool: name.clone() })?;
+    if pool.fixed {
+        return Err(Refusal::PoolIsFixed { pool: name.clone(), stack: pool.stack.clone() });
+    }
+    Ok(pool)
+}
+
+/// Allows at most one `MAX` pool per stack, and sized pools only within the stack's volume. A sized pool may always
+/// shrink.
+fn check_quota(state: &State, stack: &Name, pool: &Name, asked: Quota, had: Option<Quota>) -> Result<(), Refusal> {
+    let others = || state.pools.by_name.values().filter(|other| other.stack == *stack && other.name != *pool);
+    let taken = others().map(|other| other.quota.bytes()).fold(0, u64::saturating_add);
+    let free_bytes = state.licensing.stacks.get(stack).map_or(0, |stack| stack.quota_bytes).saturating_sub(taken);
+    match asked {
+        Quota::Max => {
+            if let Some(other) = others().find(|other| other.quota == Quota::Max) {
+                return Err(Refusal::MaxPoolExists { pool: other.name.clone() });
+            }
+            if free_bytes == 0 {
+                return Err(Refusal::QuotaBeyondStack { asked_bytes: 1, free_bytes });
+            }
+        }
+        Quota::Bytes(asked_bytes) => {
+            let shrinks = matches!(had, Some(Quota::Bytes(had)) if asked_bytes <= had);
+            if asked_bytes > free_bytes && !shrinks {
+                return Err(Refusal::QuotaBeyondStack { asked_bytes, free_bytes });
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Allows at most one pool for all slaves per stack, and no slave that two pools of a stack name.
+fn check_members(state: &State, stack: &Name, pool: &Name, after: &Members, before: &Members) -> Result<(), Refusal> {
+    if after.named.len() > NAMED_SLAVES {
+        return Err(Refusal::TooMany { what: "slaves named by a pool".into(), limit: NAMED_SLAVES as u64 });
+    }
+    if let Some(other) = state.pools.catch_all.get(stack).filter(|other| after.all && *other != pool) {
+        return Err(Refusal::CatchAllExists { pool: other.clone() });
+    }
+    for slave in after.named.iter().filter(|slave| !before.named.contains(*slave)) {
+        check_name("slave", slave)?;
+        let pools = state.pools.by_slave.get(slave).into_iter().flatten();
+        if let Some(other) = pools
+            .into_iter()
+            .find(|other| *other != pool && state.pools.by_name.get(*other).is_some_and(|other| other.stack == *stack))
+        {
+            return Err(Refusal::SlaveInOtherPool { slave: slave.clone(), pool: other.clone() });
+        }
+    }
+    Ok(())
+}
+
+impl Quota {
+    /// The bytes that it takes from the stack's volume; 0 for `MAX`, which takes what is left.
+    const fn bytes(self) -> u64 {
+        match self {
+            Quota::Max => 0,
+            Quota::Bytes(bytes) => bytes,
+        }
+    }
+}
+
+/// The sum of the sized pools' quotas, by stack.
+#[must_use]
+pub fn sized_sums(state: &State) -> Map<Name, u64> {
+    let mut sums: Map<Name, u64> = Map::new();
+    for pool in state.pools.by_name.values() {
+        let sum = sums.entry(pool.stack.clone()).or_default();
+        *sum = sum.saturating_add(pool.quota.bytes());
+    }
+    sums
+}
+
+/// What a pool may use today.
+#[must_use]
+pub fn effective_quota(state: &State, pool: &Pool, sized: &Map<Name, u64>) -> u64 {
+    pool.share_of(state.licensing.stacks.get(&pool.stack).map_or(0, |stack| stack.quota_bytes), sized)
+}
+
+pub(super) fn created(state: &mut State, fresh: &NewPool<'_>) {
+    let pool = Pool {
+        uid: fresh.uid,
+        name: fresh.name.clone(),
+        stack: fresh.stack.clone(),
+        quota: fresh.quota,
+        members: fresh.members.clone(),
+        description: fresh.description.clone(),
+        fixed: fresh.fixed,
+        used: DayCounter::default(),
+        created: state.now,
+    };
+    let past = PoolHistory { name: pool.name.clone(), stack: pool.stack.clone(), over_days: Vec::new() };
+    state.pools.next = fresh.uid + 1;
+    state.pools.names.insert(fresh.uid, pool.name.clone());
+    state.pools.histories.insert(fresh.uid, past);
+    update_indexes(state, &pool.name, &pool.stack, &Members::default(), &pool.members);
+    state.pools.by_name.insert(pool.name.clone(), pool);
+}
+
+pub(super) fn edited(state: &mut State, name: &Name, quota: Quota, members: &Members, description: &Name) {
+    let pool = state.pools.by_name.get_mut(name).expect("an edited pool was created before");
+    pool.quota = quota;
+    pool.description = description.clone();
+    let before = std::mem::replace(&mut pool.members, members.clone());
+    let stack = pool.stack.clone();
+    update_indexes(state, name, &stack, &before, members);
+}
+
+pub(super) fn deleted(state: &mut State, name: &Name) {
+    let sized = sized_sums(state);
+    let quota_bytes = state.pools.by_name.get(name).map_or(0, |pool| effective_quota(state, pool, &sized));
+    let pool = state.pools.by_name.remove(name).expect("a deleted pool was created before");
+    let used_bytes = pool.used.on(state.calendar.today);
+    if used_bytes > 0 {
+        state.usage.today.pools.insert(pool.uid, DayUse { used_bytes, quota_bytes });
+    }
+    if state.rules >= RULES_7 {
+        state.pools.deleted_on.insert(pool.uid, state.calendar.today);
+    }
+    state.pools.names.remove(&pool.uid);
+    state.pools.violating.remove(&pool.uid);
+    update_indexes(state, name, &pool.stack, &pool.members, &Members::default());
+    if !state.licensing.licenses.values().any(|license| license.meters().any(|meter| meter.stack == pool.stack)) {
+        super::license::stack::refresh(state, &pool.stack);
+    }
+}
+
+/// Updates the two indexes from slaves to pools after a pool's members changed.
+fn update_indexes(state: &mut State, name: &Name, stack: &Name, before: &Members, after: &Members) {
+    for slave in before.named.iter().filter(|slave| !after.named.contains(*slave)) {
+        if let Some(pools) = state.pools.by_slave.get_mut(slave) {
+            pools.remove(name);
+            if pools.is_empty() {
+                state.pools.by_slave.remove(slave);
+            }
+        }
+    }
+    for slave in after.named.iter().filter(|slave| !before.named.contains(*slave)) {
+        state.pools.by_slave.entry(slave.clone()).or_default().insert(name.clone());
+    }
+    if before.all && !after.all {
+        state.pools.catch_all.remove(stack);
+    }
+    if after.all && !before.all {
+        state.pools.catch_all.insert(stack.clone(), name.clone());
+    }
+}

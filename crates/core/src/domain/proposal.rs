@@ -1,0 +1,82 @@
+//! Encodes intents for the log, and decodes them.
+
+use bytes::Bytes;
+use serde::Serialize;
+
+use super::account::user::Actor;
+use super::command::{Class, Command, IdempotencyKey, Intent, IntentId};
+use super::ledger::known_rules;
+use super::origin::Origin;
+use super::state::RULES_6;
+use super::usage::batch::{BATCH_FORMAT, ReportBatch};
+use crate::codec;
+
+/// An [`Intent`] of borrowed parts: the same fields in the same order.
+#[derive(Serialize)]
+struct Parts<'a> {
+    id: IntentId,
+    actor: &'a Actor,
+    key: Option<&'a IdempotencyKey>,
+    command: &'a Command,
+}
+
+/// The format number of an encoded intent, except for usage reports.
+const INTENT_FORMAT: u8 = 1;
+/// The format number of an intent that is followed by its [`Origin`].
+const ORIGIN_FORMAT: u8 = 4;
+
+impl Intent {
+    /// Encodes the intent as the node that accepted it sends it to the leader, under these rules.
+    #[must_use]
+    pub fn encode(&self, rules: u32) -> Bytes {
+        Intent::encode_parts(rules, self.id, &self.actor, self.key.as_ref(), &self.command, self.origin.as_deref())
+    }
+
+    /// The same bytes as [`Intent::encode`], from borrowed parts.
+    #[must_use]
+    pub fn encode_parts(
+        rules: u32,
+        id: IntentId,
+        actor: &Actor,
+        key: Option<&IdempotencyKey>,
+        command: &Command,
+        origin: Option<&Origin>,
+    ) -> Bytes {
+        if let Command::ReportUsage { reports } = command {
+            let write = |to: &mut Vec<u8>| {
+                codec::encode_into(BATCH_FORMAT, &(id, actor, key), to);
+                reports.put(to);
+            };
+            return codec::with_written(write, Bytes::copy_from_slice);
+        }
+        let parts = Parts { id, actor, key, command };
+        let origin = origin.filter(|_| rules >= RULES_6 && command.kind().class() == Class::Audit);
+        Bytes::from(match origin {
+            Some(origin) => codec::encode(ORIGIN_FORMAT, &(parts, origin)),
+            None => codec::encode(INTENT_FORMAT, &parts),
+        })
+    }
+
+    /// Reads an encoded intent.
+    ///
+    /// # Errors
+    /// When the bytes are not an intent, or it adopts rules that this build does not know.
+    pub fn decode(bytes: &[u8]) -> Result<Intent, codec::Malformed> {
+        let intent: Intent = match bytes.first() {
+            Some(&BATCH_FORMAT) => {
+                let ((id, actor, key), rest) = codec::decode_front(BATCH_FORMAT, bytes)?;
+                let command = Command::ReportUsage { reports: ReportBatch::take(rest)? };
+                return Ok(Intent { id, actor, key, command, origin: None });
+            }
+            Some(&ORIGIN_FORMAT) => {
+                let (intent, origin): (Intent, Box<Origin>) = codec::decode(ORIGIN_FORMAT, bytes)?;
+                Intent { origin: Some(origin), ..intent }
+            }
+            _ => codec::decode(INTENT_FORMAT, bytes)?,
+        };
+        if let Command::UpgradeRules { rules } = intent.command {
+            known_rules(rules)?;
+        }
+        Ok(intent)
+    }
+}

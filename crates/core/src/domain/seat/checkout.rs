@@ -1,0 +1,245 @@
+//! Checkout of a seat: one decision over seats, workers, reservations, lists and limits, so that no two nodes grant the
+//! last seat twice.
+
+use super::event::SeatEvent;
+use super::rules::{Principal, SeatRules};
+use super::state::Seats;
+use super::types::SeatType;
+use super::{
+    Checkout, Need, Overask, QUEUE, QueueEntry, SEATS_PER_TERM, SEATS_PER_USER, SESSIONS, Session, lease, principals,
+};
+use crate::domain::account::TOKENS;
+use crate::domain::command::Intent;
+use crate::domain::deduplication;
+use crate::domain::job;
+use crate::domain::name::{Hash, NAME_CHARS, Name, check_range, check_text};
+use crate::domain::refusal::Refusal;
+use crate::domain::state::RULES_6;
+use crate::domain::state::State;
+
+/// A free seat: how many workers come with it, and whose reservation it uses.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Allocation {
+    pub(super) workers: u64,
+    pub(super) reservation: Option<Principal>,
+}
+
+/// Decides a checkout: a seat, a queue entry, or a refusal.
+pub(super) fn decide(state: &State, intent: &Intent, request: &Checkout) -> Result<SeatEvent, Refusal> {
+    check_text("address", &request.address, NAME_CHARS)?;
+    check_text("client", &request.client, NAME_CHARS)?;
+    if let Some(id) = earlier_checkout(state, intent, request) {
+        return lease::repeat_checkout(state, &intent.actor, id, request.hash);
+    }
+    if request.product.is_none() && state.rules >= RULES_6 {
+        return of_any_type(state, intent, request);
+    }
+    of_type(state, intent, request, kind_of(&state.seats, request.product.as_ref())?)
+}
+
+/// Decides a checkout that names no type: the first type, by name, that has a free seat for this user. If none has, the
+/// client waits for the first type that it can wait for.
+fn of_any_type(state: &State, intent: &Intent, request: &Checkout) -> Result<SeatEvent, Refusal> {
+    let mut refusals = Vec::new();
+    for queue in [false, true] {
+        if queue && !request.queue {
+            break;
+        }
+        let request = Checkout { queue, ..request.clone() };
+        for kind in state.seats.types.values() {
+            match of_type(state, intent, &request, kind) {
+                Ok(event) => return Ok(event),
+                Err(refusal) => refusals.push(refusal),
+            }
+        }
+    }
+    if refusals.is_empty() {
+        return Err(Refusal::NoSuchSeatType { product: Name::default() });
+    }
+    // a full type can have a seat later; one that has ended, or is not for this user, will not
+    let is_full = |refusal: &Refusal| matches!(refusal, Refusal::NoSeatLeft { .. } | Refusal::NoWorkersLeft { .. });
+    let told = refusals.iter().position(is_full).unwrap_or(0);
+    Err(refusals.swap_remove(told))
+}
+
+/// Decides a checkout of this type.
+fn of_type(state: &State, intent: &Intent, request: &Checkout, kind: &SeatType) -> Result<SeatEvent, Refusal> {
+    let seats = &*state.seats;
+    let (product, user) = (&kind.name, &intent.actor.user);
+    let (who, rules) = (principals(state, user), seats.rules_of(product));
+    if kind.count == 0 {
+        return Err(Refusal::SeatTypeExpired { product: product.clone(), expired: kind.expires });
+    }
+    check_hash(state, request.hash)?;
+    check_limits(state, &rules, product, user, &request.address)?;
+    job::limits::check_user(state, product, user)?;
+    if !rules.admits(&who) {
+        return Err(Refusal::SeatNotAllowed { product: product.clone(), user: user.clone() });
+    }
+    let need = need_of(kind, request)?;
+    let rank = rules.rank(&who);
+    let allocation = allocate_behind_queue(seats, kind, &who, need, rank);
+    let id = seats.last + 1;
+    let (product, user) = (product.clone(), user.clone());
+    let (address, client) = (request.address.clone(), request.client.clone());
+    match allocation {
+        Ok(Allocation { workers, reservation }) => {
+            let session = Session {
+                id,
+                product,
+                user,
+                address,
+                client,
+                workers,
+                reservation,
+                since: state.now,
+                waited_ms: 0,
+                last_heartbeat: state.now,
+                ends: state.now.plus_ms(rules.lease_ms),
+                borrowed: false,
+                token: request.hash.map(|_| state.accounts.next_token),
+            };
+            Ok(SeatEvent::Taken { session: Box::new(session), hash: request.hash })
+        }
+        Err(refusal) if !request.queue || need.least > kind.workers => Err(refusal),
+        Err(_) if seats.tally(&product).waiting >= QUEUE => {
+            Err(Refusal::TooMany { what: "clients in line for one type".into(), limit: QUEUE })
+        }
+        Err(_) => {
+            let ends = state.now.plus_ms(rules.place_ms);
+            let since = state.now;
+            let entry = QueueEntry { id, product, user, address, client, need, rank, principals: who, since, ends };
+            Ok(SeatEvent::Queued { entry: Box::new(entry) })
+        }
+    }
+}
+
+/// The session or queue entry that an earlier attempt of the same request received. It is found by the idempotency key
+/// or, if a node proposes the request again after deduplication has dropped it, by the token.
+fn earlier_checkout(state: &State, intent: &Intent, request: &Checkout) -> Option<u64> {
+    deduplication::token_of_key(state, intent).or_else(|| {
+        let token = state.accounts.tokens.with_hash(&request.hash?)?;
+        state.seats.tokens.get(&token.id).copied()
+    })
+}
+
+/// Refuses a token hash that is known already, as a token is issued only once, and tokens beyond the limit.
+fn check_hash(state: &State, hash: Option<Hash>) -> Result<(), Refusal> {
+    if hash.is_some_and(|hash| state.accounts.tokens.with_hash(&hash).is_some()) {
+        return Err(Refusal::BadName { what: "token hash".into(), name: Name::default() });
+    }
+    if hash.is_some() && state.accounts.tokens.len() >= TOKENS {
+        return Err(Refusal::TooMany { what: "tokens".into(), limit: TOKENS as u64 });
+    }
+    Ok(())
+}
+
+/// The requested type; without a name, under the first rules, the first one.
+fn kind_of<'a>(seats: &'a Seats, product: Option<&Name>) -> Result<&'a SeatType, Refusal> {
+    let found = match product {
+        Some(product) => seats.types.get(product),
+        None => seats.types.get_min().map(|(_, kind)| kind),
+    };
+    found.ok_or_else(|| {
+        let product: Name =
+            product.map_or_else(Name::default, |name| name.chars().take(NAME_CHARS).collect::<String>().into());
+        Refusal::NoSuchSeatType { product }
+    })
+}
+
+fn check_limits(state: &State, rules: &SeatRules, product: &Name, user: &Name, address: &Name) -> Result<(), Refusal> {
+    let seats = &*state.seats;
+    if seats.sessions.len() + seats.queue_entries.len() >= SESSIONS {
+        return Err(Refusal::TooMany { what: "sessions".into(), limit: SESSIONS as u64 });
+    }
+    if seats.count_of_user(user) >= SEATS_PER_USER {
+        return Err(Refusal::TooMany { what: "seats and places of one user".into(), limit: SEATS_PER_USER as u64 });
+    }
+    let has = seats.per_user.get(&(user.clone(), product.clone())).copied().unwrap_or(0);
+    if let Some(limit) = rules.per_user.filter(|limit| has >= *limit) {
+        return Err(Refusal::SeatsPerUser { product: product.clone(), user: user.clone(), limit });
+    }
+    let has = |address: &Name| seats.per_address.get(&(product.clone(), address.clone())).copied().unwrap_or(0);
+    // Sessions from before these rules may have the same address in its long form.
+    let old = || if state.rules >= RULES_6 { has(&format!("::ffff:{address}").into()) } else { 0 };
+    match rules.per_address.filter(|limit| has(address) + old() >= *limit) {
+        Some(limit) => Err(Refusal::SeatsPerAddress { product: product.clone(), address: address.clone(), limit }),
+        None => Ok(()),
+    }
+}
+
+/// The range of workers that a checkout accepts. A type without workers gives none, one with a fixed number gives that.
+fn need_of(kind: &SeatType, request: &Checkout) -> Result<Need, Refusal> {
+    if let Some(asked) = request.workers {
+        check_range("workers", asked, u64::from(kind.workers > 0), SEATS_PER_TERM)?;
+    }
+    let asked = request.workers.unwrap_or(u64::from(kind.workers > 0));
+    if kind.workers > 0 && !kind.can_choose_workers {
+        let fixed = kind.fixed_workers();
+        return Ok(Need { least: fixed, most: fixed });
+    }
+    let least = match request.overask {
+        Overask::Clamp => asked.min(u64::from(kind.workers > 0)),
+        Overask::Refuse => asked,
+    };
+    Ok(Need { least, most: asked.min(kind.workers.max(least)) })
+}
+
+/// Finds a free seat for a new checkout, but none that a waiting client of the same or a higher priority could use.
+fn allocate_behind_queue(
+    seats: &Seats,
+    kind: &SeatType,
+    who: &[Principal],
+    need: Need,
+    rank: u8,
+) -> Result<Allocation, Refusal> {
+    let allocation = allocate(seats, kind, who, need)?;
+    let first = match &allocation.reservation {
+        Some(principal) => seats
+            .reservation_queues
+            .get_next(&(kind.name.clone(), principal.clone(), 0, 0))
+            .filter(|(product, of, ..)| *product == kind.name && of == principal)
+            .map(|(.., rank, _)| *rank),
+        None => seats
+            .queue
+            .get_next(&(kind.name.clone(), 0, 0))
+            .filter(|(product, ..)| *product == kind.name)
+            .map(|(_, rank, _)| *rank),
+    };
+    match first {
+        Some(first_rank) if first_rank <= rank => Err(no_seat(seats, kind)),
+        Some(_) | None => Ok(allocation),
+    }
+}
+
+/// Finds a free seat of a type and its workers: on a reservation of one of these principals, or an unreserved seat.
+pub(super) fn allocate(seats: &Seats, kind: &SeatType, who: &[Principal], need: Need) -> Result<Allocation, Refusal> {
+    let tally = seats.tally(&kind.name);
+    if tally.held >= kind.count {
+        return Err(no_seat(seats, kind));
+    }
+    let kept = who.iter().find(|principal| {
+        let key = (kind.name.clone(), (*principal).clone());
+        seats.reservations.get(&key).is_some_and(|reservation| reservation.left() > 0)
+    });
+    if kept.is_none() && kind.count - tally.held <= tally.held_back {
+        return Err(no_seat(seats, kind));
+    }
+    let free = kind.workers.saturating_sub(tally.workers);
+    if need.least > free {
+        let product = kind.name.clone();
+        return Err(Refusal::NoWorkersLeft { product, asked: need.most.max(need.least), free, workers: kind.workers });
+    }
+    Ok(Allocation { workers: need.most.min(free), reservation: kept.cloned() })
+}
+
+fn no_seat(seats: &Seats, kind: &SeatType) -> Refusal {
+    let tally = seats.tally(&kind.name);
+    Refusal::NoSeatLeft {
+        product: kind.name.clone(),
+        count: kind.count,
+        held: tally.held,
+        kept: tally.held_back,
+        waiting: tally.waiting,
+    }
+}

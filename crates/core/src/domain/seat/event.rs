@@ -1,0 +1,106 @@
+//! Events of seats. Like every event, each one carries all data that is needed to apply it.
+
+use serde::{Deserialize, Serialize};
+
+use super::rules::{Principal, SeatRules};
+use super::{QueueEntry, Session};
+use crate::domain::name::{Hash, Name};
+use crate::domain::time::Moment;
+
+/// Why a session or a queue entry ended. Grows only at the end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum EndCause {
+    /// Its holder returned it, or left the queue.
+    Returned,
+    /// Its client sent no heartbeat for a whole lease, or the time of a borrowed seat is over.
+    LeaseEnded,
+    /// A user with the right to manage seats released it.
+    Released,
+    /// Its token was revoked, or its holder's password changed.
+    CredentialEnded,
+    /// Its holder's account was deleted.
+    HolderGone,
+    /// The queue entry can never be served: the type now has fewer workers than it needs.
+    Hopeless,
+    /// Its lease ended before the open day began, usually during an outage. Since rules 7.
+    LeaseEndedEarlier,
+}
+
+impl EndCause {
+    /// The cause as the API and the metrics name it.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            EndCause::Returned => "returned",
+            EndCause::LeaseEnded | EndCause::LeaseEndedEarlier => "lease_ended",
+            EndCause::Released => "released",
+            EndCause::CredentialEnded => "credential_ended",
+            EndCause::HolderGone => "holder_gone",
+            EndCause::Hopeless => "hopeless",
+        }
+    }
+}
+
+/// An event of a seat. Grows only at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SeatEvent {
+    /// A seat was taken: at once or, if its id was a queue entry's, from the queue.
+    Taken {
+        session: Box<Session>,
+        /// The hash of the token [`Session::token`].
+        hash: Option<Hash>,
+    },
+    /// A client waits in the queue.
+    Queued {
+        /// Its queue entry.
+        entry: Box<QueueEntry>,
+    },
+    /// The lease of a session or queue entry was extended.
+    Kept {
+        id: u64,
+        /// When it ends now.
+        until: Moment,
+    },
+    /// A session received another token, and its lease was extended.
+    Claimed {
+        /// The session.
+        id: u64,
+        /// The token's id.
+        token: u64,
+        /// The token's version.
+        version: u32,
+        hash: Hash,
+        /// When the session ends now.
+        until: Moment,
+    },
+    /// Sessions and queue entries ended, and their tokens with them.
+    Ended {
+        /// Their ids.
+        ids: Vec<u64>,
+        /// Why.
+        cause: EndCause,
+    },
+    /// A session was borrowed until a fixed end.
+    Borrowed {
+        /// The session.
+        id: u64,
+        /// Its end.
+        until: Moment,
+    },
+    /// The reservation of a user or group was set.
+    Reserved {
+        /// Of which type.
+        product: Name,
+        /// For whom.
+        principal: Principal,
+        /// How many seats are reserved; 0 ends the reservation.
+        seats: u64,
+    },
+    /// The rules of a type were set.
+    RulesSet {
+        /// Which type.
+        product: Name,
+        /// All of them.
+        rules: Box<SeatRules>,
+    },
+}

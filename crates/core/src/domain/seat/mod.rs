@@ -1,0 +1,244 @@
+//! Seats: their types, commands and limits. Never more seats are taken than were bought.
+//!
+//! `product` is the name that licenses give to a seat type. A session holds one seat, and possibly workers, until it is
+//! returned or its lease ends. If no seat is free, a client may wait in a queue. No function here loops over all
+//! sessions: every query has an index.
+
+mod apply;
+mod checkout;
+pub mod event;
+pub mod history;
+mod lease;
+pub mod queue;
+pub mod rules;
+pub mod state;
+pub mod types;
+
+pub(super) use apply::{day_closed, evolve, tokens_ended, user_gone};
+pub(super) use lease::due;
+pub(super) use queue::grants;
+use rules::{ChangeSeatRules, Principal};
+use serde::{Deserialize, Serialize};
+
+use super::command::{CommandKind, Intent};
+use super::event::Event;
+use super::name::{Hash, Name, Set};
+use super::refusal::Refusal;
+use super::state::State;
+use super::time::{Moment, Stamp};
+
+/// Most sessions at a time in the cluster: a quarter of a million are about 150 MB.
+pub const SESSIONS: usize = 250_000;
+/// Most sessions and queue entries of one user: deleting a user ends them all at once.
+pub const SEATS_PER_USER: usize = 1_000;
+/// Most clients that wait for one seat type: a longer queue would not be served within a working day.
+pub const QUEUE: u64 = 20_000;
+/// Most seat types: each license change recomputes those that it names.
+pub const TYPES: usize = 1_000;
+/// Most seats, and most workers, that one license grants of a type: sums over all licenses stay far within 64 bits.
+pub const SEATS_PER_TERM: u64 = 1_000_000_000;
+
+/// What to do when fewer workers are free than a checkout asks for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Overask {
+    /// Take the free ones, at least one.
+    Clamp,
+    /// Refuse the checkout.
+    Refuse,
+}
+
+/// A request for a seat and workers: either both are granted, or neither.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Checkout {
+    /// Which type; `None`: the first one, by name, that has a free seat for the actor.
+    pub product: Option<Name>,
+    /// How many workers; `None`: one, or the type's fixed number.
+    pub workers: Option<u64>,
+    /// What to do when fewer workers are free.
+    pub overask: Overask,
+    /// SHA-256 of a new token that is valid as long as the session lives; `None`: no token is needed.
+    pub hash: Option<Hash>,
+    /// Whether to wait in the queue when no seat is free.
+    pub queue: bool,
+    /// The client's address.
+    pub address: Name,
+    /// What the client calls itself, such as a host or a job; may be empty.
+    pub client: Name,
+}
+
+/// Commands about seats. Grows only at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SeatCommand {
+    /// Takes a seat, or a queue entry. Repeated with the same idempotency key, it returns the same seat, and the new
+    /// token replaces the first.
+    Checkout(Checkout),
+    /// Extends the actor's own session or queue entry by another lease.
+    Heartbeat {
+        /// [`Session::id`] or [`QueueEntry::id`]
+        id: u64,
+    },
+    /// Replaces the token of the actor's own session. This is how a client receives a seat that was granted from the
+    /// queue.
+    Claim {
+        /// [`Session::id`]
+        id: u64,
+        /// SHA-256 of the token.
+        hash: Hash,
+    },
+    /// Returns the actor's own seat, or leaves the queue.
+    Return {
+        /// [`Session::id`] or [`QueueEntry::id`]
+        id: u64,
+    },
+    /// Ends any user's session or queue entry ([`super::account::user::Right::ManageSeats`]).
+    Release {
+        /// [`Session::id`] or [`QueueEntry::id`]
+        id: u64,
+        /// Whether to release a borrowed seat too. Its holder works offline, and can continue until the borrow proof
+        /// ends.
+        even_borrowed: bool,
+    },
+    /// Borrows the actor's own seat for offline use until a fixed end.
+    Borrow {
+        /// [`Session::id`]
+        id: u64,
+        /// For how long, in milliseconds.
+        for_ms: u64,
+    },
+    /// Reserves seats of a type for a user or a group; 0 ends the reservation.
+    Reserve {
+        /// The type.
+        product: Name,
+        /// For whom.
+        principal: Principal,
+        /// How many.
+        seats: u64,
+    },
+    /// Changes the rules of a type; absent fields stay.
+    SetRules {
+        /// The type.
+        product: Name,
+        /// What changes.
+        changes: Box<ChangeSeatRules>,
+    },
+}
+
+impl SeatCommand {
+    /// The kind of its record in the journal.
+    #[must_use]
+    pub const fn kind(&self) -> CommandKind {
+        match self {
+            SeatCommand::Checkout(_) => CommandKind::TakeSeat,
+            SeatCommand::Heartbeat { .. } => CommandKind::KeepSeat,
+            SeatCommand::Claim { .. } => CommandKind::ClaimSeat,
+            SeatCommand::Return { .. } => CommandKind::ReturnSeat,
+            SeatCommand::Release { .. } => CommandKind::ReleaseSeat,
+            SeatCommand::Borrow { .. } => CommandKind::BorrowSeat,
+            SeatCommand::Reserve { .. } => CommandKind::ReserveSeats,
+            SeatCommand::SetRules { .. } => CommandKind::SetSeatRules,
+        }
+    }
+}
+
+/// A held seat.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Session {
+    /// Counts up within the cluster. Sessions and queue entries share one sequence.
+    pub id: u64,
+    /// The seat's type.
+    pub product: Name,
+    /// Who holds it.
+    pub user: Name,
+    /// From which address it was taken.
+    pub address: Name,
+    /// What the client calls itself.
+    pub client: Name,
+    /// How many workers came with it.
+    pub workers: u64,
+    /// The user or group whose reservation it uses, if any.
+    pub reservation: Option<Principal>,
+    /// Since when it is held.
+    pub since: Moment,
+    /// How long it was waited for.
+    pub waited_ms: u64,
+    /// When its client was last heard from.
+    pub last_heartbeat: Moment,
+    /// When it ends unless its client is heard from again; for a borrowed seat its fixed end.
+    pub ends: Moment,
+    /// Whether it is borrowed for offline use.
+    pub borrowed: bool,
+    /// The id of its token.
+    pub token: Option<u64>,
+}
+
+/// The range of workers that a checkout accepts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Need {
+    /// The minimum.
+    pub least: u64,
+    /// The maximum.
+    pub most: u64,
+}
+
+/// A client that waits in the queue of a seat type.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QueueEntry {
+    /// Counts up within the cluster. The session that it becomes has the same id.
+    pub id: u64,
+    /// The requested seat type.
+    pub product: Name,
+    /// Who waits.
+    pub user: Name,
+    /// From which address.
+    pub address: Name,
+    /// What the client calls itself.
+    pub client: Name,
+    /// How many workers it needs.
+    pub need: Need,
+    /// The order in the queue: a lower rank is served first, and within a rank the lower id.
+    pub rank: u8,
+    /// The user and groups whose reservations it may use, as of when it began to wait.
+    pub principals: Vec<Principal>,
+    /// Since when.
+    pub since: Moment,
+    /// When it expires unless its client asks again.
+    pub ends: Moment,
+}
+
+/// Decides a command about seats.
+pub(super) fn decide(
+    state: &State,
+    stamp: &Stamp,
+    intent: &Intent,
+    command: &SeatCommand,
+) -> Result<Vec<Event>, Refusal> {
+    let actor = &intent.actor;
+    let event = match command {
+        SeatCommand::Checkout(checkout) => checkout::decide(state, intent, checkout)?,
+        SeatCommand::Heartbeat { id } => match lease::heartbeat(state, actor, *id)? {
+            Some(event) => event,
+            None => return Ok(vec![]),
+        },
+        SeatCommand::Claim { id, hash } => lease::claim(state, actor, *id, *hash)?,
+        SeatCommand::Return { id } => lease::give_back(state, actor, *id)?,
+        SeatCommand::Release { id, even_borrowed } => lease::release(state, *id, *even_borrowed)?,
+        SeatCommand::Borrow { id, for_ms } => lease::borrow(state, stamp, actor, *id, *for_ms)?,
+        SeatCommand::Reserve { product, principal, seats } => {
+            return rules::reserve(state, product, principal, *seats);
+        }
+        SeatCommand::SetRules { product, changes } => return rules::change(state, product, changes),
+    };
+    Ok(vec![Event::Seat(event)])
+}
+
+/// The principals whose lists, priorities and reservations apply to a user: the user, and their groups.
+#[must_use]
+pub fn principals(state: &State, user: &Name) -> Vec<Principal> {
+    let groups = state.accounts.user_groups.of_user(user).cloned().map(Principal::Group);
+    std::iter::once(Principal::User(user.clone())).chain(groups).collect()
+}
+
+/// Whether the set contains any of these principals.
+fn any_of(set: &Set<Principal>, who: &[Principal]) -> bool {
+    who.iter().any(|principal| set.contains(principal))
+}

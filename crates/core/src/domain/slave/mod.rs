@@ -1,0 +1,256 @@
+//! Slaves, and the usage reports that they send. How a report is counted: see [`super::usage`].
+
+mod lookup_cache;
+pub(super) mod pending;
+mod slot_array;
+pub mod spelling;
+pub mod table;
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Deserializer, Serialize};
+use smallvec::SmallVec;
+
+use super::event::Event;
+use super::license::stack::DayCounter;
+use super::name::{NAME_CHARS, Name, SlaveId, check_text};
+use super::pool::PoolUid;
+use super::refusal::Refusal;
+use super::state::State;
+use super::time::{Day, Moment};
+
+/// Most reports in one intent, so that applying it takes well under 20 ms.
+pub const REPORTS_PER_INTENT: usize = 2_500;
+/// Most rows in one report.
+pub const ROWS_PER_REPORT: usize = 10_000;
+/// Most bytes in one row: up to here, a client that reads JSON numbers as doubles gets exact values.
+pub const ROW_BYTES: u64 = 1 << 53;
+/// Longest sourcetype, host, source or index, in bytes: what a file system allows for a path.
+pub const ROW_NAME_BYTES: usize = 4_096;
+/// Most gauges in one report.
+pub const LEVELS_PER_REPORT: usize = 64;
+/// How many missing ranges are kept per slave and epoch before the oldest closes; as many closed ones are remembered.
+pub const MISSING_RANGES: usize = 32;
+/// How many epochs are kept open per slave.
+pub const EPOCHS: usize = 4;
+/// How many closed epochs are remembered per slave, so that none opens again.
+pub const CLOSED_EPOCHS: usize = 64;
+/// How long a `report_id` is remembered, in milliseconds of cluster time.
+pub const REPORT_ID_MEMORY_MS: u64 = 3_600_000;
+/// How many report ids are remembered in the whole cluster.
+pub const REPORT_IDS: usize = 1_000_000;
+
+/// Some bytes that a slave indexed. Only `bytes` is required; empty names were not given.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Row {
+    /// How many.
+    pub bytes: u64,
+    /// Of which sourcetype.
+    #[serde(with = "crate::codec::intern")]
+    pub sourcetype: Name,
+    /// From which host.
+    #[serde(with = "crate::codec::intern")]
+    pub host: Name,
+    /// From which source.
+    #[serde(with = "crate::codec::intern")]
+    pub source: Name,
+    /// Into which index.
+    #[serde(with = "crate::codec::intern")]
+    pub index: Name,
+}
+
+/// The rows of a report. Nearly every report has exactly one, which is stored inline.
+pub type Rows = SmallVec<[Row; 1]>;
+
+/// Reads rows as a plain list, so that a false count in hostile input cannot allocate too much memory.
+pub(super) fn rows<'de, D: Deserializer<'de>>(from: D) -> Result<Rows, D::Error> {
+    Vec::deserialize(from).map(Rows::from_vec)
+}
+
+/// A gauge that a slave reports, such as `ram_shards`: the last value counts.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Level {
+    pub name: Name,
+    pub value: u64,
+}
+
+/// One usage report, as its slave sent it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    /// Who reports.
+    #[serde(with = "crate::codec::intern")]
+    pub slave: SlaveId,
+    /// Counts up within the slave's epoch; the first may be any number.
+    pub sequence: Option<u64>,
+    /// The slave's epoch; empty if it gave none.
+    #[serde(with = "crate::codec::intern")]
+    pub epoch: Name,
+    /// The slave's own name for the report; empty if it gave none.
+    #[serde(with = "crate::codec::intern")]
+    pub report_id: Name,
+    /// The pool that the slave requests; empty if it gave none.
+    #[serde(with = "crate::codec::intern")]
+    pub pool: Name,
+    /// When the bytes were indexed; absent means now.
+    pub time: Option<Moment>,
+    /// What was indexed.
+    #[serde(deserialize_with = "rows")]
+    pub rows: Rows,
+    /// Gauges.
+    pub levels: Vec<Level>,
+}
+
+/// Why a report was not counted. A refused report does not use up its sequence. New variants go at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ReportRefusal {
+    /// Its day closed too long ago.
+    TooOld,
+    /// It falls into a missing range that has been closed.
+    GapClosed,
+    /// Its epoch has been closed.
+    EpochClosed,
+    /// It has neither a sequence nor a time for which report ids are still remembered.
+    TimeRequired,
+    /// It has neither a sequence nor a report id.
+    Unidentified,
+    /// Its bytes do not add up within 64 bits, or a row is beyond [`ROW_BYTES`].
+    Overflow,
+    /// The reporter may not report for this slave.
+    NotYourSlave,
+    /// The cluster cannot remember more report ids. Send a sequence, or try again later.
+    TooManyReportIds,
+    /// The slave's GUID, a row or a level is malformed.
+    Malformed,
+}
+
+/// The status of one report.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ReportStatus {
+    /// Counted, on the open day.
+    Accepted,
+    /// Counted before; nothing changed.
+    Duplicate,
+    /// Counted, on a closed day.
+    Late(Day),
+    /// Not counted.
+    Refused(ReportRefusal),
+}
+
+/// A range of sequences, both ends included.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Range {
+    pub first: u64,
+    pub last: u64,
+}
+
+/// Which sequences of one epoch were counted: all up to `highest`, except those in `missing`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Epoch {
+    /// The epoch's name.
+    #[serde(with = "crate::codec::intern")]
+    pub name: Name,
+    /// The highest sequence counted.
+    pub highest: u64,
+    /// Ranges below it that were not counted, oldest first.
+    pub missing: Vec<Range>,
+    /// Missing ranges that were closed, oldest first: refused as [`ReportRefusal::GapClosed`].
+    pub closed: Vec<Range>,
+    /// Up to here it is no longer known what was counted, and everything that is not in `missing` is refused like a
+    /// closed range. `None`: all is known.
+    pub closed_to: Option<u64>,
+    /// When its last report arrived.
+    pub last: Moment,
+}
+
+/// Epochs of a slave. Nearly every slave has exactly one, and each report copies it, so it is stored inline.
+pub type Epochs = SmallVec<[Epoch; 1]>;
+/// Bytes by pool; nearly every slave is in one.
+pub type PoolBytes = SmallVec<[(Option<PoolUid>, u64); 1]>;
+
+/// A slave: an instance that has reported, whether it is in a pool or not.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Slave {
+    /// Its GUID.
+    pub id: SlaveId,
+    /// What people call it; its GUID until an operator changes it.
+    pub label: Name,
+    /// When it first reported.
+    pub first_report: Moment,
+    /// When it last reported.
+    pub last_report: Moment,
+    /// Bytes today, in all pools and in none.
+    pub used: DayCounter,
+    /// Bytes by pool on `used.day`; `None` is no pool.
+    pub by_pool: PoolBytes,
+    /// Bytes today of sourcetypes that its stack does not allow; also in `used`.
+    pub disallowed: DayCounter,
+    /// The pool that its last report was counted in.
+    pub pool: Option<PoolUid>,
+    /// The pool that it last requested; empty if none.
+    #[serde(with = "crate::codec::intern")]
+    pub requested_pool: Name,
+    /// Number of its placement history: slaves with the same history share it.
+    pub placement: u64,
+    /// Its open epochs, the most recent last.
+    pub epochs: Epochs,
+    /// Hashes of its closed epochs.
+    pub closed_epochs: Vec<u64>,
+    /// Its gauges.
+    pub levels: Vec<Level>,
+}
+
+/// The pools that a slave has been in, with the first day in each; shared by all slaves with the same history,
+/// so that warnings of a million slaves are counted once.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Placement {
+    /// From which day in which pool, oldest first.
+    pub steps: Vec<(Day, Option<PoolUid>)>,
+    /// How many slaves have this history.
+    pub slaves: u64,
+}
+
+/// What an operator may change about a slave; absent fields stay.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EditSlave {
+    /// Its GUID.
+    pub slave: SlaveId,
+    /// What people call it.
+    pub label: Option<Name>,
+}
+
+/// Edits a slave's label.
+pub(super) fn edit(state: &State, edit: &EditSlave) -> Result<Vec<Event>, Refusal> {
+    let slave = known(state, &edit.slave)?;
+    let Some(label) = edit.label.clone().filter(|label| *label != slave.label) else { return Ok(vec![]) };
+    check_text("label", &label, NAME_CHARS)?;
+    Ok(vec![Event::SlaveEdited { slave: slave.id.clone(), label }])
+}
+
+pub(super) fn edited(state: &mut State, id: &SlaveId, label: &Name) {
+    let slave = state.slaves.get_mut(id).expect("an edited slave reported before");
+    Arc::make_mut(slave).label = label.clone();
+}
+
+/// Forgets a slave. Refused if it has used something on the open day, because a pool's bytes are the sum of its slaves'
+/// bytes.
+pub(super) fn forget(state: &State, id: &Name) -> Result<Vec<Event>, Refusal> {
+    let slave = known(state, id)?;
+    if slave.used.on(state.calendar.today) > 0 {
+        return Err(Refusal::SlaveReportedToday { slave: slave.id.clone() });
+    }
+    Ok(vec![Event::SlaveForgotten { slave: slave.id.clone() }])
+}
+
+pub(super) fn forgotten(state: &mut State, id: &SlaveId) {
+    let slave = state.slaves.remove(id).expect("a forgotten slave reported before");
+    for (pool, _) in &slave.by_pool {
+        state.placements.pool_users.remove(&(*pool, id.clone().into()));
+    }
+    state.placements.orphans.remove(id);
+    state.usage.slaves_with_gauges.remove(id);
+    state.placements.histories.release(slave.placement);
+}
+
+fn known<'a>(state: &'a State, id: &Name) -> Result<&'a Arc<Slave>, Refusal> {
+    state.slaves.get(&spelling::known_as(state, id)).ok_or_else(|| Refusal::NoSuchSlave { slave: id.clone() })
+}

@@ -1,0 +1,123 @@
+//! GUIDs that are spelled in different ways: in capitals, without hyphens, in braces. Since [`RULES_6`] they are one
+//! slave, under the spelling that it was first known by.
+
+use std::collections::BTreeMap;
+
+use super::Report;
+use crate::domain::name::{SlaveId, is_name};
+use crate::domain::pool::Members;
+use crate::domain::state::RULES_6;
+use crate::domain::state::State;
+use crate::domain::usage::batch::ReportBatch;
+use crate::domain::usage::report::CountedReport;
+
+/// Hex digits of a UUID.
+const DIGITS: usize = 32;
+/// Where a UUID has hyphens, in hex digits from its start.
+const HYPHENS: [usize; 4] = [8, 12, 16, 20];
+
+/// A UUID in lower case with hyphens; `None` if `id` is no UUID.
+fn uuid(id: &str) -> Option<String> {
+    let id = id.trim();
+    let bare = id.strip_prefix('{').and_then(|id| id.strip_suffix('}')).unwrap_or(id);
+    let bare = bare.strip_prefix("urn:uuid:").unwrap_or(bare);
+    let digits: String =
+        bare.chars().filter(|letter| *letter != '-').map(|letter| letter.to_ascii_lowercase()).collect();
+    if digits.len() != DIGITS || !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+        return None;
+    }
+    let mut text = String::with_capacity(DIGITS + HYPHENS.len());
+    for (at, digit) in digits.chars().enumerate() {
+        if HYPHENS.contains(&at) {
+            text.push('-');
+        }
+        text.push(digit);
+    }
+    (bare.len() == DIGITS || bare.eq_ignore_ascii_case(&text)).then_some(text)
+}
+
+/// Whether two GUIDs mean the same slave.
+pub(in crate::domain) fn is_same(one: &str, other: &str) -> bool {
+    one == other || uuid(one).is_some_and(|one| uuid(other) == Some(one))
+}
+
+/// The spelling under which a slave is known, as a slave or as a member of a pool. An unknown one keeps its spelling, if
+/// that is usual.
+#[must_use]
+pub fn known_as(state: &State, id: &str) -> SlaveId {
+    if state.rules < RULES_6 || state.slaves.contains_key(id) {
+        return id.into();
+    }
+    let Some(lower) = uuid(id) else {
+        let trimmed = id.trim();
+        return if state.pools.by_slave.contains_key(id) { id.into() } else { trimmed.into() };
+    };
+    let upper = lower.to_uppercase();
+    let usual = [upper.as_str(), lower.as_str()];
+    let as_slave = usual.into_iter().find(|id| state.slaves.contains_key(id));
+    let as_member = || std::iter::once(id).chain(usual).find(|id| state.pools.by_slave.contains_key(*id));
+    let as_usual = || usual.into_iter().find(|usual| *usual == id);
+    as_slave.or_else(as_member).or_else(as_usual).unwrap_or(&lower).into()
+}
+
+/// The members of a pool, under the spellings by which they are known.
+pub(in crate::domain) fn members(state: &State, members: &Members) -> Members {
+    Members { all: members.all, named: members.named.iter().map(|slave| known_as(state, slave)).collect() }
+}
+
+/// The reports of a batch with the spellings by which their slaves are known; `None` if they have them already. Only a
+/// slave that was not found can have another one.
+pub(in crate::domain) fn respelled(
+    state: &State,
+    reports: &ReportBatch,
+    counted: &[CountedReport<'_>],
+) -> Option<ReportBatch> {
+    if state.rules < RULES_6 {
+        return None;
+    }
+    // the first report of a new slave decides its spelling for the others
+    let mut new: BTreeMap<String, SlaveId> = BTreeMap::new();
+    let mut names: Vec<(usize, SlaveId)> = Vec::new();
+    for (at, counted) in counted.iter().enumerate().filter(|(_, counted)| counted.slot.number().is_none()) {
+        let slave = counted.report.slave;
+        let known =
+            new.entry(uuid(slave).unwrap_or_else(|| slave.to_owned())).or_insert_with(|| known_as(state, slave));
+        if *known != slave && is_name(slave) {
+            names.push((at, known.clone()));
+        }
+    }
+    if names.is_empty() {
+        return None;
+    }
+    let mut all: Vec<Report> = reports.reports().iter().map(|sent| Report::from(&sent.report)).collect();
+    for (at, name) in names {
+        all[at].slave = name;
+    }
+    Some(all.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LOWER: &str = "4f2cab19-0d3e-4a51-8f0e-1d4a753fc5a0";
+
+    #[test]
+    fn a_uuid_has_many_spellings() {
+        for id in [
+            LOWER.to_owned(),
+            LOWER.to_uppercase(),
+            LOWER.replace('-', ""),
+            format!("{{{}}}", LOWER.to_uppercase()),
+            format!("urn:uuid:{LOWER}"),
+            format!(" {LOWER} "),
+        ] {
+            assert_eq!(uuid(&id).as_deref(), Some(LOWER), "{id}");
+            assert!(is_same(&id, LOWER));
+        }
+        for id in ["", "web-1", &LOWER[1..], &LOWER.replace('4', "g"), "4f2cab190d3e-4a51-8f0e-1d4a753fc5a0"] {
+            assert_eq!(uuid(id), None, "{id}");
+        }
+        assert!(is_same("web-1", "web-1") && !is_same("web-1", "WEB-1"));
+    }
+}

@@ -1,0 +1,229 @@
+//! Time as the rules see it: moments that come from the log, and license days.
+//!
+//! Nothing here reads a clock or knows a time zone: the leader stamps every batch with its moment and the
+//! calendar around it.
+
+use std::fmt;
+
+use quartermaster_types::api::{Date, Timestamp};
+use serde::{Deserialize, Serialize};
+
+/// How many closed days back a late report is still counted.
+pub const LATE_DAYS: usize = 3;
+
+/// A moment of cluster time: milliseconds since 1970-01-01T00:00:00Z. Never goes back within a log.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Moment(pub u64);
+
+/// The last moment there is. Means "never" where a moment is needed.
+pub const NEVER: Moment = Moment(u64::MAX);
+
+/// A day in milliseconds.
+const DAY_MS: u64 = 24 * 3_600_000;
+/// The last moment of the year 9999.
+const LAST_WRITTEN: Moment = Moment(253_402_300_799_999);
+
+impl Moment {
+    /// This moment plus `ms` milliseconds; stops at [`NEVER`].
+    #[must_use]
+    pub const fn plus_ms(self, ms: u64) -> Moment {
+        Moment(self.0.saturating_add(ms))
+    }
+
+    /// This moment less `ms` milliseconds; stops at 1970.
+    #[must_use]
+    pub const fn minus_ms(self, ms: u64) -> Moment {
+        Moment(self.0.saturating_sub(ms))
+    }
+
+    /// Whole seconds since 1970, as most dialects write times.
+    #[must_use]
+    pub const fn seconds(self) -> u64 {
+        self.0 / 1000
+    }
+
+    /// This moment as responses have it; `None` for [`NEVER`].
+    #[must_use]
+    pub fn unless_never(self) -> Option<Timestamp> {
+        (self != NEVER).then(|| self.into())
+    }
+}
+
+impl From<Moment> for Timestamp {
+    fn from(moment: Moment) -> Timestamp {
+        Timestamp::from_millis(moment.0)
+    }
+}
+
+impl From<Day> for Date {
+    fn from(day: Day) -> Date {
+        Date::from_days(day.0)
+    }
+}
+
+impl fmt::Display for Moment {
+    /// Writes RFC 3339 in UTC with milliseconds, `2026-11-22T09:30:00.250Z`. Years have four digits: a moment after the
+    /// year 9999, such as [`NEVER`], is written as the end of that year.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let ms = self.0.min(LAST_WRITTEN.0);
+        let (year, month, day) = date(ms / DAY_MS);
+        let (hour, minute, second) = (ms / 3_600_000 % 24, ms / 60_000 % 60, ms / 1_000 % 60);
+        let mut text = *b"0000-00-00T00:00:00.000Z";
+        // Optimized for this one format, because each read request writes two moments.
+        for (end, mut number) in
+            [(4, year), (7, month), (10, day), (13, hour), (16, minute), (19, second), (23, ms % 1_000)]
+        {
+            for digit in text[..end].iter_mut().rev() {
+                if number == 0 {
+                    break;
+                }
+                *digit = b'0' + (number % 10) as u8;
+                number /= 10;
+            }
+        }
+        f.write_str(std::str::from_utf8(&text).map_err(|_not_text| fmt::Error)?)
+    }
+}
+
+/// A license day: the calendar date in the cluster's zone, as days since 1970-01-01.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Day(pub u32);
+
+impl Day {
+    /// The day `days` before this one.
+    #[must_use]
+    pub const fn back(self, days: u32) -> Day {
+        Day(self.0.saturating_sub(days))
+    }
+}
+
+/// Days that were closed under wrong dates, because cluster time followed a wrong clock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WrongDays {
+    /// All closed days from here on have a wrong date: this day is open now.
+    pub from: Day,
+    /// How many days too late the dates are.
+    pub by: u32,
+}
+
+impl WrongDays {
+    /// The right date of a closed day.
+    #[must_use]
+    pub fn right_date(self, day: Day) -> Day {
+        if day < self.from { day } else { day.back(self.by).min(self.from.back(1)) }
+    }
+}
+
+impl fmt::Display for Day {
+    /// Writes the calendar date, `2026-11-22` (proleptic Gregorian).
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (year, month, day) = date(u64::from(self.0));
+        write!(f, "{year:04}-{month:02}-{day:02}")
+    }
+}
+
+/// Year, month and day, so many days after 1970-01-01 (civil-from-days).
+const fn date(days: u64) -> (u64, u64, u64) {
+    let days = days + 719_468;
+    let (era, day_of_era) = (days / 146_097, days % 146_097);
+    let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
+    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
+    let shifted = (5 * day_of_year + 2) / 153;
+    let day = day_of_year - (153 * shifted + 2) / 5 + 1;
+    let month = if shifted < 10 { shifted + 3 } else { shifted - 9 };
+    let year = year_of_era + era * 400 + if month <= 2 { 1 } else { 0 };
+    (year, month, day)
+}
+
+/// The license days around a batch, as its leader computed them from the cluster's zone.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Calendar {
+    /// The day that holds the batch's moment.
+    pub today: Day,
+    /// When `today` began, when the day before began, and so on back.
+    pub starts: [Moment; LATE_DAYS + 1],
+    /// When `today` ends: the cluster's next midnight.
+    pub ends: Moment,
+}
+
+impl Calendar {
+    /// The oldest day that still takes late reports.
+    #[must_use]
+    pub const fn oldest(&self) -> Day {
+        self.today.back(LATE_DAYS as u32)
+    }
+
+    /// The closed days that take late reports, each with its start and its end.
+    pub fn late_days(&self) -> impl Iterator<Item = (Day, Moment, Moment)> {
+        self.starts.windows(2).zip(1..).map(|(pair, back)| (self.today.back(back), pair[1], pair[0]))
+    }
+
+    /// The calendar at `at`, for which a leader computed `next`, perhaps in another time zone. Days that have begun
+    /// keep their start and their end, and the following day begins where the open one ends.
+    #[must_use]
+    pub fn continued(&self, at: Moment, next: &Calendar) -> Calendar {
+        if at < self.ends || next.today <= self.today {
+            return *self;
+        }
+        let passed = (next.today.0 - self.today.0) as usize;
+        let starts = std::array::from_fn(|back| match back.checked_sub(passed) {
+            Some(known) => self.starts[known],
+            None if back + 1 == passed => self.ends,
+            None => next.starts[back].max(self.ends),
+        });
+        Calendar { starts, ..*next }
+    }
+
+    /// The day that holds `moment`: today or one of the last [`LATE_DAYS`]; `None` if older. A moment after
+    /// `ends` (a slave's clock runs ahead) counts as today.
+    #[must_use]
+    pub fn day_of(&self, moment: Moment) -> Option<Day> {
+        let back = self.starts.iter().position(|start| moment >= *start)?;
+        Some(self.today.back(u32::try_from(back).ok()?))
+    }
+}
+
+/// The time that the leader puts on each batch.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stamp {
+    /// Cluster time of the batch; `apply` uses the later of this and the last one.
+    pub at: Moment,
+    /// The license days around it.
+    pub calendar: Calendar,
+    /// How often cluster time had been set when the leader made the stamp. A stamp from before the last time is void.
+    /// Encoded beside the other fields, and only if it is not 0.
+    #[serde(skip)]
+    pub times_set: u32,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_day_prints_as_its_calendar_date() {
+        assert_eq!(Day(0).to_string(), "1970-01-01");
+        assert_eq!(Day(11_016).to_string(), "2000-02-29");
+        assert_eq!(Day(20_779).to_string(), "2026-11-22");
+    }
+
+    #[test]
+    fn what_comes_after_the_year_9999_is_written_as_its_end() {
+        assert_eq!(Moment(LAST_WRITTEN.0 + 1).to_string(), "9999-12-31T23:59:59.999Z");
+        assert_eq!(NEVER.to_string(), "9999-12-31T23:59:59.999Z");
+        assert_eq!(
+            (NEVER.unless_never(), Moment(0).unless_never().map(|time| time.to_string())),
+            (None, Some("1970-01-01T00:00:00.000Z".into()))
+        );
+    }
+
+    #[test]
+    fn a_moment_falls_into_one_of_the_last_days_or_none() {
+        let calendar =
+            Calendar { today: Day(9), starts: [Moment(90), Moment(80), Moment(70), Moment(60)], ends: Moment(100) };
+        assert_eq!(calendar.day_of(Moment(95)), Some(Day(9)));
+        assert_eq!(calendar.day_of(Moment(170)), Some(Day(9)));
+        assert_eq!(calendar.day_of(Moment(60)), Some(Day(6)));
+        assert_eq!(calendar.day_of(Moment(59)), None);
+    }
+}

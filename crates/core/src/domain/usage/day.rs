@@ -1,0 +1,219 @@
+//! License days: what is counted on the open day, and what is recorded for good when it closes.
+//!
+//! Closing is O(pools), however many slaves there are: each counter holds its day, and reads as 0 on any other.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::late::{self, DayQuotas};
+use super::report::CountedReport;
+use crate::domain::event::{DayClosed, DayTotals, DayUse, Event};
+use crate::domain::license::WINDOW_DAYS;
+use crate::domain::license::{stack, warning};
+use crate::domain::name::{Map, Name, Set, SlaveId};
+use crate::domain::pool::{self, PoolUid};
+use crate::domain::state::RULES_6;
+use crate::domain::state::{RULES_7, State};
+use crate::domain::time::{Calendar, Day};
+
+/// Usage by day.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Usage {
+    /// Slaves that report gauges.
+    pub slaves_with_gauges: Set<SlaveId>,
+    /// Today's usage, except what existing pools and stacks count themselves. [`totals`] adds that.
+    pub today: DayTotals,
+    /// Closed days, as many as the settings retain.
+    pub days: Map<Day, DayTotals>,
+    /// The quotas of the days that take late reports, if they were closed under rules 7 or later.
+    #[serde(skip)]
+    pub late_quotas: Map<Day, Arc<DayQuotas>>,
+}
+
+/// The first day that is kept, or that still takes late reports.
+#[must_use]
+pub fn first_kept(state: &State) -> Day {
+    let oldest = state.calendar.oldest();
+    state.usage.days.get_min().map_or(oldest, |(day, _)| oldest.min(*day))
+}
+
+/// The usage of the open day so far, including existing pools and stacks.
+#[must_use]
+pub fn totals(state: &State) -> DayTotals {
+    let today = state.calendar.today;
+    let sized = pool::sized_sums(state);
+    let mut totals = state.usage.today.clone();
+    for pool in state.pools.by_name.values() {
+        let used_bytes = pool.used.on(today);
+        if used_bytes > 0 {
+            let quota_bytes = pool::effective_quota(state, pool, &sized);
+            totals.pools.insert(pool.uid, DayUse { used_bytes, quota_bytes });
+        }
+    }
+    for stack in state.licensing.stacks.values() {
+        let used_bytes = stack.used.on(today);
+        if used_bytes > 0 {
+            totals.stacks.insert(stack.id.clone(), DayUse { used_bytes, quota_bytes: stack.quota_bytes });
+        }
+    }
+    totals
+}
+
+/// Closes the open day.
+pub(in crate::domain) fn close(state: &State, calendar: &Calendar) -> Event {
+    let mut at_end = state.clone();
+    if state.rules >= RULES_7 && calendar.today > state.calendar.today {
+        // More licenses may have started during an outage than one batch records.
+        at_end.now = state.calendar.ends;
+        stack::refresh_quotas(&mut at_end);
+    }
+    Event::DayClosed(Box::new(DayClosed {
+        day: state.calendar.today,
+        totals: totals(&at_end),
+        bulk_head: state.heads.bulk,
+        calendar: *calendar,
+    }))
+}
+
+/// Settles the closed days that take late reports now, and none under the next calendar.
+pub(in crate::domain) fn settle(state: &State, next: &Calendar) -> Vec<Event> {
+    if state.rules < RULES_6 {
+        return Vec::new();
+    }
+    let days = state.usage.days.range(state.calendar.oldest()..).take_while(|(day, _)| **day < next.oldest());
+    days.map(settled).collect()
+}
+
+/// Settles all kept days that take no more late reports. The first rules settled none, so their late reports would be
+/// lost with the usage records.
+pub(in crate::domain) fn settle_kept(state: &State) -> impl Iterator<Item = Event> {
+    state.usage.days.range(..state.calendar.oldest()).map(settled)
+}
+
+fn settled((day, totals): (&Day, &DayTotals)) -> Event {
+    Event::DaySettled { day: *day, totals: Box::new(totals.clone()) }
+}
+
+pub(in crate::domain) fn closed(state: &mut State, closed: &DayClosed) {
+    let horizon = closed.calendar.today.back(WINDOW_DAYS + 1);
+    for (pool, used) in &closed.totals.pools {
+        if used.is_over() {
+            warn_pool(state, *pool, closed.day);
+        }
+    }
+    for (stack, used) in &closed.totals.stacks {
+        if used.is_over() {
+            warn_stack(state, stack, closed.day);
+        }
+    }
+    forget_before(state, horizon);
+    state.usage.days.insert(closed.day, closed.totals.clone());
+    let oldest = closed.calendar.today.back(state.settings.retention_days);
+    // a wrong clock must not delete what was used before
+    let kept = if state.rules >= RULES_6 { state.settings.retention_days as usize } else { 0 };
+    while state.usage.days.len() > kept
+        && let Some(day) = state.usage.days.get_min().map(|(day, _)| *day).filter(|day| *day < oldest)
+    {
+        state.usage.days.remove(&day);
+    }
+    state.usage.today = DayTotals::default();
+    if state.rules < RULES_7 {
+        state.calendar = closed.calendar;
+        return;
+    }
+    late::keep_quotas(state, &closed.calendar);
+    state.calendar = closed.calendar;
+    state.licensing.removed_today = Arc::default();
+    stack::refresh_quotas(state);
+    let first = first_kept(state);
+    state.pools.deleted_on = state.pools.deleted_on.clone().into_iter().filter(|(_, day)| *day >= first).collect();
+}
+
+/// Forgets warnings that no window reaches any more, and deleted pools that have none left and no kept day.
+fn forget_before(state: &mut State, horizon: Day) {
+    let stale = |over: &[Day]| over.first().is_some_and(|day| *day < horizon);
+    let is_needed = |uid: &PoolUid| state.pools.names.contains_key(uid) || state.pools.deleted_on.contains_key(uid);
+    let pools: Vec<PoolUid> = state
+        .pools
+        .histories
+        .iter()
+        .filter(|(uid, past)| stale(&past.over_days) || (past.over_days.is_empty() && !is_needed(uid)))
+        .map(|(uid, _)| *uid)
+        .collect();
+    for uid in pools {
+        let Some(past) = state.pools.histories.get_mut(&uid) else { continue };
+        past.over_days.retain(|day| *day >= horizon);
+        if past.over_days.is_empty() && !is_needed(&uid) {
+            state.pools.histories.remove(&uid);
+        }
+    }
+    let stacks: Vec<Name> =
+        state.pools.stack_over_days.iter().filter(|(_, over)| stale(over)).map(|(id, _)| id.clone()).collect();
+    for id in stacks {
+        if let Some(over) = state.pools.stack_over_days.get_mut(&id) {
+            over.retain(|day| *day >= horizon);
+        }
+    }
+}
+
+/// Records that a pool exceeded its quota on a closed day, at most once for each day.
+pub(in crate::domain) fn warn_pool(state: &mut State, pool: PoolUid, day: Day) {
+    if let Some(past) = state.pools.histories.get_mut(&pool) {
+        insert_sorted(&mut past.over_days, day);
+        warning::pool_warned(state, pool);
+    }
+}
+
+/// Records that a stack exceeded its quota on a closed day, at most once for each day.
+pub(in crate::domain) fn warn_stack(state: &mut State, stack: &str, day: Day) {
+    insert_sorted(state.pools.stack_over_days.entry(stack.into()).or_default(), day);
+}
+
+fn insert_sorted(days: &mut Vec<Day>, day: Day) {
+    if let Err(index) = days.binary_search(&day) {
+        days.insert(index, day);
+    }
+}
+
+/// The sum of consecutive reports of the open day for one pool, so that the pool and its stack are updated only once
+/// for all of them.
+#[derive(Default)]
+pub(in crate::domain) struct PoolUsage<'a> {
+    pool: Option<PoolUid>,
+    stack: Option<&'a str>,
+    bytes: u64,
+    reports: u64,
+}
+
+impl<'a> PoolUsage<'a> {
+    /// Adds a counted report. If it is for another pool, the previous sum is written first.
+    pub(in crate::domain) fn add(&mut self, state: &mut State, counted: &'a CountedReport<'_>) {
+        if self.pool != counted.pool {
+            self.flush(state);
+        }
+        *self = PoolUsage {
+            pool: counted.pool,
+            stack: Some(&counted.stack),
+            bytes: self.bytes + counted.bytes,
+            reports: self.reports + 1,
+        };
+    }
+
+    /// Adds the sum to the day, the pool and the stack, and starts again at 0.
+    pub(in crate::domain) fn flush(&mut self, state: &mut State) {
+        let PoolUsage { pool, stack, bytes, reports } = std::mem::take(self);
+        let today = state.calendar.today;
+        state.usage.today.bytes += bytes;
+        state.usage.today.reports += reports;
+        let (Some(uid), Some(stack)) = (pool, stack) else {
+            state.usage.today.unpooled_bytes += bytes;
+            return;
+        };
+        let name = state.pools.names.get(&uid).expect("a report is counted in an existing pool");
+        let pool = state.pools.by_name.get_mut(name).expect("an existing pool has a name");
+        pool.used.add(today, bytes);
+        let stack = state.licensing.stacks.get_mut(stack).expect("a pool of the active group has a stack");
+        stack.used.add(today, bytes);
+    }
+}

@@ -1,0 +1,395 @@
+//! Usage reports are counted here: each byte exactly once, on its day, in its pool.
+//!
+//! A report is counted in two steps:
+//!
+//! 1. `count_reports` in this file decides. For each report, `BatchCounter::count_report` checks its form (`shape`),
+//!    whether it was counted before (`sequence`, or its id), and its day; then it chooses the pool (`placement`) and
+//!    sets the [`ReportStatus`]. It does not change the state.
+//! 2. `apply::apply_reports` adds the result to the state: to the slave, the pool, the stack and the day ([`day`]).
+//!
+//! [`report`] has the types of a single report, [`batch`] their encoding in the log and the journal.
+
+pub(super) mod apply;
+pub mod batch;
+pub mod day;
+pub mod late;
+pub mod placement;
+pub mod report;
+pub mod report_ids;
+pub(super) mod sequence;
+pub(super) mod shape;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use batch::{CountedBatch, ReportBatch};
+use report::{CountedReport, ReportRef, RowRefs};
+use sequence::{SequenceStatus, Surplus};
+use shape::{check_shape, disallowed, shorten, sum};
+
+use super::account::user::Actor;
+use super::event::Event;
+use super::name::{Name, Set, SlaveId, sha256};
+use super::pool::{Pool, PoolUid};
+use super::record::{Decided, Outcome};
+use super::refusal::Refusal;
+use super::slave::pending::{PendingCount, PendingCounts};
+use super::slave::spelling::{is_same, respelled};
+use super::slave::table::{PREFETCHED, SlaveLookup};
+use super::slave::{Epochs, REPORT_ID_MEMORY_MS, REPORT_IDS, REPORTS_PER_INTENT, ReportRefusal, ReportStatus, Slave};
+use super::state::RULES_6;
+use super::state::State;
+use super::time::{Day, Moment};
+
+/// Counts the reports of one intent. The state changes only after all of them, so this remembers what earlier ones
+/// counted.
+struct BatchCounter<'s, 'a> {
+    state: &'s State,
+    /// The pool of slaves that no pool names and that request none: nearly all slaves.
+    default_pool: Option<CountingPool<'s>>,
+    /// The only slave that the actor may report for; `None`: any.
+    own_slave: Option<SlaveId>,
+    pending: PendingCounts<'a>,
+    /// Whether there are several reports. If not, nothing needs to be remembered.
+    many: bool,
+    ids: BTreeSet<u64>,
+    /// Total bytes by day. There are only a few days, because older reports are refused.
+    bytes: Vec<(Day, u64)>,
+}
+
+/// The pool that a report is counted in.
+#[derive(Clone, Copy)]
+struct CountingPool<'a> {
+    uid: PoolUid,
+    stack: &'a Name,
+    /// The sourcetypes that the stack allows; `None`: all.
+    sourcetypes: Option<&'a Set<Name>>,
+}
+
+impl<'a> CountingPool<'a> {
+    fn new(state: &'a State, pool: PoolUid, stack: &'a Name) -> CountingPool<'a> {
+        let sourcetypes = state.licensing.stacks.get(stack).and_then(|stack| stack.sourcetypes.as_ref());
+        CountingPool { uid: pool, stack, sourcetypes }
+    }
+
+    fn of_pool(state: &'a State, pool: &'a Pool) -> CountingPool<'a> {
+        CountingPool::new(state, pool.uid, &pool.stack)
+    }
+}
+
+/// Removes host and source from reports that have more distinct rows than the threshold. Doing it again changes
+/// nothing.
+pub fn squash(reports: &mut [CountedReport<'_>], threshold: u32) {
+    reports.iter_mut().for_each(|counted| shape::squash(&mut counted.report.rows, threshold));
+}
+
+/// Counts reports in their order. One bad report never causes the others to be refused.
+pub(super) fn count_reports<'a>(
+    state: &State,
+    actor: &Actor,
+    reports: &'a ReportBatch,
+) -> Result<Decided<'a>, Refusal> {
+    if reports.len() > REPORTS_PER_INTENT {
+        return Err(Refusal::TooMany { what: "reports".into(), limit: REPORTS_PER_INTENT as u64 });
+    }
+    let mut counted = reports.reports();
+    let closed = count_all(state, actor, &mut counted);
+    if let Some(reports) = respelled(state, reports, &counted) {
+        let mut counted = reports.reports();
+        let closed = count_all(state, actor, &mut counted);
+        return Ok(events(&counted, closed).into());
+    }
+    if closed.is_empty() && !reports.is_empty() {
+        return Ok(Decided { outcome: Outcome::Counted(CountedBatch::new(reports, &counted)), reports: counted });
+    }
+    Ok(events(&counted, closed).into())
+}
+
+/// An event for each report, followed by those of the gaps and epochs that close because of it.
+fn events(counted: &[CountedReport<'_>], closed: Vec<(usize, Event)>) -> Vec<Event> {
+    let mut closed = closed.into_iter().peekable();
+    let mut events = Vec::with_capacity(counted.len());
+    for (number, report) in counted.iter().enumerate() {
+        events.push(Event::ReportCounted(report.into()));
+        events.extend(std::iter::from_fn(|| closed.next_if(|(after, _)| *after == number)).map(|(_, event)| event));
+    }
+    events
+}
+
+/// Sets the result of each report in place. Returns the events of gaps and epochs that close because there are too
+/// many, each with the number of the report that it follows.
+fn count_all(state: &State, actor: &Actor, reports: &mut [CountedReport<'_>]) -> Vec<(usize, Event)> {
+    let mut counter = BatchCounter {
+        state,
+        default_pool: placement::pool_for_all(state).map(|pool| CountingPool::of_pool(state, pool)),
+        own_slave: state.accounts.users.get(&actor.user).and_then(|user| user.slave.clone()),
+        pending: PendingCounts::new(reports.len()),
+        many: reports.len() > 1,
+        ids: BTreeSet::new(),
+        bytes: Vec::new(),
+    };
+    let (mut closed, mut number) = (Vec::new(), 0);
+    for chunk in reports.chunks_mut(PREFETCHED) {
+        if counter.many {
+            let slots = state.slaves.prefetch(chunk.iter().map(|counted| counted.report.slave));
+            chunk.iter_mut().zip(slots).for_each(|(counted, slot)| counted.slot = slot);
+        }
+        for counted in chunk {
+            closed.extend(counter.count_report(counted).into_iter().map(|event| (number, event)));
+            number += 1;
+        }
+    }
+    closed
+}
+
+impl<'s, 'a> BatchCounter<'s, 'a> {
+    /// Sets the result of one report. Returns the events of gaps and epochs that close because there are too many.
+    fn count_report(&mut self, counted: &mut CountedReport<'a>) -> Vec<Event> {
+        let found = self.state.slaves.find(counted.slot, counted.report.slave);
+        let (status, counts) = match self.day_and_bytes(found, &counted.report) {
+            Err(refusal) => (ReportStatus::Refused(refusal), None),
+            Ok(None) => (ReportStatus::Duplicate, None),
+            Ok(Some((day, bytes))) => {
+                let open = day == self.state.calendar.today;
+                (if open { ReportStatus::Accepted } else { ReportStatus::Late(day) }, Some((day, bytes)))
+            }
+        };
+        let mut closed = Vec::new();
+        if let Some((day, bytes)) = counts {
+            closed = self.mark_counted(found, &counted.report);
+            if let Some(pool) = self.pool_for(&counted.report, day, bytes) {
+                (counted.pool, counted.stack) = (Some(pool.uid), pool.stack.clone());
+                counted.disallowed = disallowed(pool.sourcetypes, &counted.report.rows);
+            }
+            counted.bytes = bytes;
+            shape::squash(&mut counted.report.rows, self.state.settings.squash_threshold);
+        } else {
+            counted.report.rows = RowRefs::default();
+            counted.report.levels.clear();
+        }
+        if status == ReportStatus::Refused(ReportRefusal::Malformed) {
+            shorten(&mut counted.report);
+        }
+        counted.report.time = None;
+        (counted.status, counted.slot) = (status, found.slot);
+        closed
+    }
+
+    /// The day that a report counts on and its bytes; `None` if it was counted before.
+    fn day_and_bytes(
+        &self,
+        found: SlaveLookup<'_>,
+        report: &ReportRef<'_>,
+    ) -> Result<Option<(Day, u64)>, ReportRefusal> {
+        if self.own_slave.as_ref().is_some_and(|slave| *slave != report.slave && !self.is_same(slave, report.slave)) {
+            return Err(ReportRefusal::NotYourSlave);
+        }
+        check_shape(found.slave.is_some(), report)?;
+        if found.slave.is_none() && self.state.rules >= RULES_6 && matches!(report.slave.trim(), "." | "..") {
+            return Err(ReportRefusal::Malformed);
+        }
+        if self.is_known(found, report)? {
+            return Ok(None);
+        }
+        let calendar = &self.state.calendar;
+        let day =
+            report.time.map_or(Some(calendar.today), |time| calendar.day_of(time)).ok_or(ReportRefusal::TooOld)?;
+        let bytes = sum(&report.rows).ok_or(ReportRefusal::Overflow)?;
+        self.bytes_on(day).checked_add(bytes).ok_or(ReportRefusal::Overflow)?;
+        Ok(Some((day, bytes)))
+    }
+
+    /// Whether two GUIDs mean one slave by the rules in force.
+    fn is_same(&self, one: &str, other: &str) -> bool {
+        self.state.rules >= RULES_6 && is_same(one, other)
+    }
+
+    /// All bytes of a day, including this intent's so far. Every other sum is a part of this one: if it does not
+    /// overflow, none does.
+    fn bytes_on(&self, day: Day) -> u64 {
+        let stored = || {
+            let today = day == self.state.calendar.today;
+            if today {
+                self.state.usage.today.bytes
+            } else {
+                self.state.usage.days.get(&day).map_or(0, |totals| totals.bytes)
+            }
+        };
+        self.bytes.iter().find(|(counted_day, _)| *counted_day == day).map_or_else(stored, |(_, bytes)| *bytes)
+    }
+
+    fn is_known(&self, found: SlaveLookup<'_>, report: &ReportRef<'_>) -> Result<bool, ReportRefusal> {
+        let Some(sequence) = report.sequence else { return self.is_id_known(report) };
+        let status = match (self.pending.get(report.slave, found.slot), found.slave) {
+            (Some(PendingCount::Epochs(pending)), _) => {
+                sequence::status(&pending.0, &pending.1, &report.epoch, sequence)
+            }
+            (Some(PendingCount::UpTo(highest)), Some(known))
+                if known.is_latest(&report.epoch) && sequence <= *highest =>
+            {
+                let stored = sequence::status(&known.epochs, &known.closed_epochs, &report.epoch, sequence);
+                // A sequence above the state's highest was counted earlier in this intent. A lower one may fill an old
+                // gap.
+                let since = known.epochs.last().is_some_and(|latest| sequence > latest.highest);
+                if since { SequenceStatus::Counted } else { stored }
+            }
+            (Some(PendingCount::UpTo(_)) | None, Some(known)) => {
+                sequence::status(&known.epochs, &known.closed_epochs, &report.epoch, sequence)
+            }
+            (Some(PendingCount::UpTo(_)) | None, None) => SequenceStatus::New,
+        };
+        match status {
+            SequenceStatus::New => Ok(false),
+            SequenceStatus::Counted => Ok(true),
+            SequenceStatus::Refused(refusal) => Err(refusal),
+        }
+    }
+
+    /// Whether a report without a sequence was counted before. Its id is remembered for an hour, so its own time must
+    /// lie within that hour.
+    fn is_id_known(&self, report: &ReportRef<'_>) -> Result<bool, ReportRefusal> {
+        if report.report_id.is_empty() {
+            return Err(ReportRefusal::Unidentified);
+        }
+        let (state, id) = (self.state, id_hash(report.slave, &report.report_id));
+        if self.ids.contains(&id) || state.report_ids.is_known(id, state.now) {
+            return Ok(true);
+        }
+        let within = |time: &Moment| {
+            time.plus_ms(REPORT_ID_MEMORY_MS) > state.now && *time <= state.now.plus_ms(REPORT_ID_MEMORY_MS)
+        };
+        if !report.time.as_ref().is_some_and(within) {
+            return Err(ReportRefusal::TimeRequired);
+        }
+        if state.report_ids.len() + self.ids.len() >= REPORT_IDS && !state.report_ids.has_stale(state.now) {
+            return Err(ReportRefusal::TooManyReportIds);
+        }
+        Ok(false)
+    }
+
+    /// Chooses the pool of a report that counts, and remembers its bytes.
+    fn pool_for(&mut self, report: &ReportRef<'_>, day: Day, bytes: u64) -> Option<CountingPool<'s>> {
+        let state = self.state;
+        if self.many {
+            let total = self.bytes_on(day).saturating_add(bytes);
+            match self.bytes.iter_mut().find(|(counted_day, _)| *counted_day == day) {
+                Some((_, before)) => *before = total,
+                None => self.bytes.push((day, total)),
+            }
+        }
+        let past = (day != state.calendar.today).then(|| placement::pool_on(state, report.slave, day)).flatten();
+        match past.map(|uid| uid.map(|uid| (uid, late::pool_on(state, uid, day)))) {
+            Some(None) => None,
+            Some(Some((uid, Some(past)))) => Some(CountingPool::new(state, uid, &past.stack)),
+            Some(Some((_, None))) | None if self.uses_default_pool(report) => self.default_pool,
+            Some(Some((_, None))) | None => {
+                placement::pool_of(state, report.slave, &report.pool).map(|pool| CountingPool::of_pool(state, pool))
+            }
+        }
+    }
+
+    /// Whether no pool names the slave, and it requests none.
+    fn uses_default_pool(&self, report: &ReportRef<'_>) -> bool {
+        report.pool.is_empty() && !self.state.pools.by_slave.contains_key(report.slave)
+    }
+
+    /// Remembers within the intent that a report was counted. Returns the events of gaps and epochs that close because
+    /// there are too many.
+    fn mark_counted(&mut self, found: SlaveLookup<'_>, report: &ReportRef<'a>) -> Vec<Event> {
+        let slave = report.slave;
+        let Some(sequence) = report.sequence else {
+            self.ids.insert(id_hash(slave, &report.report_id));
+            return Vec::new();
+        };
+        let before = self.pending.get(slave, found.slot);
+        if let Some(latest) = found.slave.and_then(|known| known.epochs.last())
+            && latest.is(&report.epoch)
+            && let Some(highest) = match before {
+                Some(PendingCount::UpTo(highest)) => Some(*highest),
+                Some(PendingCount::Epochs(..)) => None,
+                None => Some(latest.highest),
+            }
+            && highest.checked_add(1) == Some(sequence)
+        {
+            // The usual report is the next one of the latest epoch. It adds neither a gap nor an epoch, so nothing has
+            // to close.
+            if self.many {
+                self.pending.put(slave, found.slot, PendingCount::UpTo(sequence));
+            }
+            return Vec::new();
+        }
+        let mut pending = match before {
+            Some(PendingCount::Epochs(pending)) => pending.clone(),
+            to => {
+                let known = found.slave.map(|known| (known.epochs.clone(), known.closed_epochs.clone()));
+                let mut stored = known.unwrap_or_default();
+                if let (Some(PendingCount::UpTo(highest)), Some(latest)) = (to, stored.0.last_mut()) {
+                    (latest.highest, latest.last) = (*highest, self.state.now);
+                }
+                Box::new(stored)
+            }
+        };
+        sequence::mark_counted(&mut pending.0, &report.epoch, sequence, self.state.now);
+        let closed = close_surplus(report, &mut pending);
+        if self.many {
+            self.pending.put(slave, found.slot, PendingCount::Epochs(pending));
+        }
+        closed
+    }
+}
+
+/// Closes gaps and epochs until there are no longer too many.
+fn close_surplus(report: &ReportRef<'_>, (epochs, closed): &mut (Epochs, Vec<u64>)) -> Vec<Event> {
+    let (slave, mut events) = (SlaveId::from(report.slave), Vec::new());
+    while let Some(surplus) = sequence::surplus(epochs) {
+        match surplus {
+            Surplus::Gap(range) => {
+                sequence::close_gap(epochs, &report.epoch, range);
+                events.push(Event::GapClosed { slave: slave.clone(), epoch: report.epoch.text().into(), range });
+            }
+            Surplus::Epoch(epoch) => {
+                sequence::close_epoch(epochs, closed, &epoch);
+                events.push(Event::EpochClosed { slave: slave.clone(), epoch });
+            }
+        }
+    }
+    events
+}
+
+/// The hash by which a report without a sequence is remembered.
+pub(super) fn id_hash(slave: &str, id: &str) -> u64 {
+    let hash = sha256(&[&(slave.len() as u64).to_be_bytes(), slave.as_bytes(), id.as_bytes()]);
+    u64::from_be_bytes(*hash.first_chunk::<8>().expect("a SHA-256 has 32 bytes"))
+}
+
+/// The gauges of slaves that are not silent, summed by name.
+#[must_use]
+pub fn levels(state: &State) -> BTreeMap<&str, u64> {
+    let mut sums = BTreeMap::new();
+    for slave in live(state, &state.usage.slaves_with_gauges) {
+        for level in &slave.levels {
+            let sum: &mut u64 = sums.entry(level.name.as_str()).or_default();
+            *sum = sum.saturating_add(level.value);
+        }
+    }
+    sums
+}
+
+/// All shards among these [`levels`]. If no slave reports `shards`, it is the sum of RAM and flash shards.
+#[must_use]
+pub fn shards(levels: &BTreeMap<&str, u64>) -> u64 {
+    let level = |name| levels.get(name).copied();
+    level("shards")
+        .unwrap_or_else(|| level("ram_shards").unwrap_or(0).saturating_add(level("flash_shards").unwrap_or(0)))
+}
+
+fn live<'a>(state: &'a State, slaves: &'a Set<SlaveId>) -> impl Iterator<Item = &'a Arc<Slave>> {
+    slaves.iter().filter_map(|id| state.slaves.get(id)).filter(|slave| !is_silent(state, slave))
+}
+
+/// Whether a slave has not reported for longer than settings allow.
+#[must_use]
+pub fn is_silent(state: &State, slave: &Slave) -> bool {
+    // A report after now is from before cluster time was set back.
+    slave.last_report > state.now || slave.last_report.plus_ms(state.settings.silent_after_ms) < state.now
+}

@@ -1,0 +1,235 @@
+//! Usage reports with borrowed texts, and their results: the rules work on these. The owned types are [`Report`] and
+//! [`ReportCounted`].
+
+use std::ops::Deref;
+
+use smallvec::SmallVec;
+
+pub use crate::codec::dictionary::CodedText;
+use crate::codec::intern::interned;
+use crate::domain::event::ReportCounted;
+use crate::domain::name::Name;
+use crate::domain::pool::PoolUid;
+use crate::domain::slave::table::Slot;
+use crate::domain::slave::{Level, Report, ReportStatus, Row};
+use crate::domain::time::Moment;
+
+/// A [`Row`] with borrowed texts, which are empty if not given.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct RowRef<'a> {
+    /// How many bytes.
+    pub bytes: u64,
+    /// Of which sourcetype.
+    pub sourcetype: CodedText<'a>,
+    /// From which host.
+    pub host: CodedText<'a>,
+    /// From which source.
+    pub source: CodedText<'a>,
+    /// Into which index.
+    pub index: CodedText<'a>,
+}
+
+/// The rows of a report. Nearly every report has exactly one, which is stored inline.
+#[derive(Debug, Clone)]
+pub enum RowRefs<'a> {
+    /// Exactly one.
+    One(RowRef<'a>),
+    /// None or several.
+    Many(Vec<RowRef<'a>>),
+}
+
+impl Default for RowRefs<'_> {
+    fn default() -> Self {
+        RowRefs::Many(Vec::new())
+    }
+}
+
+impl<'a> Deref for RowRefs<'a> {
+    type Target = [RowRef<'a>];
+
+    fn deref(&self) -> &[RowRef<'a>] {
+        match self {
+            RowRefs::One(row) => std::slice::from_ref(row),
+            RowRefs::Many(rows) => rows,
+        }
+    }
+}
+
+impl PartialEq for RowRefs<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        **self == **other
+    }
+}
+
+impl Eq for RowRefs<'_> {}
+
+impl<'a> FromIterator<RowRef<'a>> for RowRefs<'a> {
+    fn from_iter<I: IntoIterator<Item = RowRef<'a>>>(rows: I) -> Self {
+        let mut rows = rows.into_iter();
+        match (rows.next(), rows.next()) {
+            (Some(row), None) => RowRefs::One(row),
+            (first, second) => RowRefs::Many(first.into_iter().chain(second).chain(rows).collect()),
+        }
+    }
+}
+
+/// A [`Report`] with borrowed texts, which are empty if not given.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ReportRef<'a> {
+    /// Who reports.
+    pub slave: &'a str,
+    /// Its number within the epoch.
+    pub sequence: Option<u64>,
+    /// The slave's epoch.
+    pub epoch: CodedText<'a>,
+    /// The slave's own name for the report.
+    pub report_id: CodedText<'a>,
+    /// The pool that the slave requests.
+    pub pool: CodedText<'a>,
+    /// When the bytes were indexed; `None` in the result of a report.
+    pub time: Option<Moment>,
+    /// What was indexed; empty in the result of a report that was not counted.
+    pub rows: RowRefs<'a>,
+    /// Gauges by name.
+    pub levels: Vec<(CodedText<'a>, u64)>,
+}
+
+/// A usage report and its result.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CountedReport<'a> {
+    pub report: ReportRef<'a>,
+    pub status: ReportStatus,
+    /// The pool that it was counted in; `None` if it was in no pool, or was not counted.
+    pub pool: Option<PoolUid>,
+    /// The stack of that pool.
+    pub stack: Name,
+    /// Bytes counted; the sum of the rows.
+    pub bytes: u64,
+    /// Of these, bytes of sourcetypes that the stack does not allow.
+    pub disallowed: u64,
+    /// The slave's slot, if the slave was found.
+    pub(in crate::domain) slot: Slot,
+}
+
+impl Default for CountedReport<'_> {
+    fn default() -> Self {
+        CountedReport {
+            report: ReportRef::default(),
+            status: ReportStatus::Duplicate,
+            pool: None,
+            stack: Name::default(),
+            bytes: 0,
+            disallowed: 0,
+            slot: Slot::default(),
+        }
+    }
+}
+
+/// The reports of an intent or a record: often there is only one.
+pub type CountedReports<'a> = SmallVec<[CountedReport<'a>; 1]>;
+
+impl<'a> From<&'a Row> for RowRef<'a> {
+    fn from(row: &'a Row) -> RowRef<'a> {
+        let coded = |name: &'a Name| CodedText::from(name.as_str());
+        let Row { bytes, sourcetype, host, source, index } = row;
+        RowRef {
+            bytes: *bytes,
+            sourcetype: coded(sourcetype),
+            host: coded(host),
+            source: coded(source),
+            index: coded(index),
+        }
+    }
+}
+
+impl From<&RowRef<'_>> for Row {
+    fn from(row: &RowRef<'_>) -> Row {
+        let RowRef { bytes, sourcetype, host, source, index } = row;
+        Row {
+            bytes: *bytes,
+            sourcetype: interned(sourcetype),
+            host: interned(host),
+            source: interned(source),
+            index: interned(index),
+        }
+    }
+}
+
+fn levels(levels: &[Level]) -> Vec<(CodedText<'_>, u64)> {
+    levels.iter().map(|level| (level.name.as_str().into(), level.value)).collect()
+}
+
+impl<'a> From<&'a Report> for ReportRef<'a> {
+    fn from(report: &'a Report) -> ReportRef<'a> {
+        ReportRef {
+            slave: &report.slave,
+            sequence: report.sequence,
+            epoch: report.epoch.as_str().into(),
+            report_id: report.report_id.as_str().into(),
+            pool: report.pool.as_str().into(),
+            time: report.time,
+            rows: report.rows.iter().map(RowRef::from).collect(),
+            levels: levels(&report.levels),
+        }
+    }
+}
+
+impl From<&ReportRef<'_>> for Report {
+    fn from(report: &ReportRef<'_>) -> Report {
+        Report {
+            slave: report.slave.into(),
+            sequence: report.sequence,
+            epoch: interned(&report.epoch),
+            report_id: interned(&report.report_id),
+            pool: interned(&report.pool),
+            time: report.time,
+            rows: report.rows.iter().map(Row::from).collect(),
+            levels: report.levels.iter().map(|(name, value)| Level { name: interned(name), value: *value }).collect(),
+        }
+    }
+}
+
+impl<'a> From<&'a ReportCounted> for CountedReport<'a> {
+    fn from(counted: &'a ReportCounted) -> CountedReport<'a> {
+        CountedReport {
+            report: ReportRef {
+                slave: &counted.slave,
+                sequence: counted.sequence,
+                epoch: counted.epoch.as_str().into(),
+                report_id: counted.report_id.as_str().into(),
+                pool: counted.requested_pool.as_str().into(),
+                time: None,
+                rows: counted.rows.iter().map(RowRef::from).collect(),
+                levels: levels(&counted.levels),
+            },
+            status: counted.status.clone(),
+            pool: counted.pool,
+            stack: counted.stack.clone(),
+            bytes: counted.bytes,
+            disallowed: counted.disallowed,
+            slot: Slot::default(),
+        }
+    }
+}
+
+impl From<&CountedReport<'_>> for ReportCounted {
+    fn from(counted: &CountedReport<'_>) -> ReportCounted {
+        let Report { slave, sequence, epoch, report_id, pool: requested_pool, time: _, rows, levels } =
+            (&counted.report).into();
+        let CountedReport { status, pool, stack, bytes, disallowed, .. } = counted.clone();
+        ReportCounted {
+            slave,
+            sequence,
+            epoch,
+            report_id,
+            status,
+            pool,
+            stack,
+            requested_pool,
+            bytes,
+            disallowed,
+            rows,
+            levels,
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! What differs between two states, as far as it decides what may be used: for previews of writes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::domain::account::license as accounts;
+use crate::domain::license::{License, LicenseId, Standing};
+use crate::domain::name::Name;
+use crate::domain::pool::{self, Members};
+use crate::domain::state::State;
+
+/// The value of a field.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Value<'a> {
+    /// A count, or bytes.
+    Number(u64),
+    /// Yes or no.
+    Flag(bool),
+    /// Whether a license counts.
+    Standing(Standing),
+    /// The slaves of a pool.
+    Members(&'a Members),
+}
+
+/// A field that differs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Change<'a> {
+    /// The kind of object.
+    pub kind: &'static str,
+    /// Its name; a license's label.
+    pub name: &'a str,
+    /// A license's id.
+    pub license: Option<&'a LicenseId>,
+    pub field: &'static str,
+    /// Its value in the first state; `None` if that does not have the object.
+    pub before: Option<Value<'a>>,
+    /// Its value in the second state.
+    pub after: Option<Value<'a>>,
+}
+
+/// The objects of one kind with the values of their fields, by name and, because labels may be alike, by license.
+type Objects<'a, const FIELDS: usize> = BTreeMap<(&'a str, Option<&'a LicenseId>), [Value<'a>; FIELDS]>;
+
+/// All differences. Pools come last, because there may be thousands.
+pub fn between<'a>(before: &'a State, after: &'a State) -> impl Iterator<Item = Change<'a>> {
+    let states = [before, after];
+    switched("group", "active", states.map(active_group))
+        .chain(compare("license", ["state"], states.map(licenses)))
+        .chain(compare("stack", ["quota_bytes", "over", "max_violations", "window_days"], states.map(stacks)))
+        .chain(compare("seats", ["seats", "workers", "held", "waiting"], states.map(seats)))
+        .chain(compare("limit", ["limit"], states.map(limits)))
+        .chain(switched("feature", "enabled", states.map(features)))
+        .chain(compare("pool", ["quota_bytes", "slaves", "over", "in_violation"], states.map(pools)))
+}
+
+/// The fields that differ. Of an object that comes or goes, the first field is told, and the others unless they are 0
+/// or no.
+fn compare<'a, const FIELDS: usize>(
+    kind: &'static str,
+    fields: [&'static str; FIELDS],
+    [before, after]: [Objects<'a, FIELDS>; 2],
+) -> impl Iterator<Item = Change<'a>> {
+    let keys: BTreeSet<_> = before.keys().chain(after.keys()).copied().collect();
+    keys.into_iter().flat_map(move |key @ (name, license)| {
+        let objects = [before.get(&key).copied(), after.get(&key).copied()];
+        fields.into_iter().enumerate().filter_map(move |(nth, field)| {
+            let [before, after] = objects.map(|values| values.map(|values| values[nth]));
+            let is_trivial = nth > 0 && matches!(before.xor(after), Some(Value::Flag(false) | Value::Number(0)));
+            (before != after && !is_trivial).then_some(Change { kind, name, license, field, before, after })
+        })
+    })
+}
+
+/// The names that are switched on or off.
+fn switched<'a>(
+    kind: &'static str,
+    field: &'static str,
+    [before, after]: [BTreeSet<&'a Name>; 2],
+) -> impl Iterator<Item = Change<'a>> {
+    (&before ^ &after).into_iter().map(move |name| {
+        let [before, after] = [&before, &after].map(|names| Some(Value::Flag(names.contains(name))));
+        Change { kind, name, license: None, field, before, after }
+    })
+}
+
+fn active_group(state: &State) -> BTreeSet<&Name> {
+    Some(&state.licensing.active_group).into_iter().filter(|group| !group.is_empty()).collect()
+}
+
+fn licenses(state: &State) -> Objects<'_, 1> {
+    let all = state.licensing.licenses.iter();
+    all.map(|(id, license)| ((&*license.label, Some(id)), [Value::Standing(license.standing(state, state.now))]))
+        .collect()
+}
+
+fn valid_licenses(state: &State) -> impl Iterator<Item = &License> {
+    let all = state.licensing.licenses.values().map(AsRef::as_ref);
+    all.filter(|license: &&License| license.standing(state, state.now) == Standing::Valid)
+}
+
+fn stacks(state: &State) -> Objects<'_, 4> {
+    let stacks = state.licensing.stacks.values().map(|stack| {
+        let values = [
+            Value::Number(stack.quota_bytes),
+            Value::Flag(stack.used.on(state.calendar.today) > stack.quota_bytes),
+            Value::Number(stack.max_violations.into()),
+            Value::Number(stack.window_days.into()),
+        ];
+        ((&*stack.id, None), values)
+    });
+    stacks.collect()
+}
+
+fn seats(state: &State) -> Objects<'_, 4> {
+    let types = state.seats.types.values().map(|kind| {
+        let tally = state.seats.tally(&kind.name);
+        ((&*kind.name, None), [kind.count, kind.workers, tally.held, tally.waiting].map(Value::Number))
+    });
+    types.collect()
+}
+
+/// The limits on gauges, such as shards and nodes, and on accounts.
+fn limits(state: &State) -> Objects<'_, 1> {
+    let levels =
+        valid_licenses(state).flat_map(License::levels).filter_map(|level| Some((&*level.level, level.limit?)));
+    let accounts = accounts::seats(state).map(|seats| ("accounts", seats.total));
+    levels.chain(accounts).map(|(name, limit)| ((name, None), [Value::Number(limit)])).collect()
+}
+
+fn features(state: &State) -> BTreeSet<&Name> {
+    let of_stacks = state.licensing.features.iter().filter(|(_, enabled)| *enabled).map(|(feature, _)| feature);
+    of_stacks.chain(valid_licenses(state).flat_map(License::features)).collect()
+}
+
+fn pools(state: &State) -> Objects<'_, 4> {
+    let sized = pool::sized_sums(state);
+    let pools = state.pools.by_name.values().map(|pool| {
+        let quota = pool::effective_quota(state, pool, &sized);
+        let values = [
+            Value::Number(quota),
+            Value::Members(&pool.members),
+            Value::Flag(pool.used.on(state.calendar.today) > quota),
+            Value::Flag(state.pools.violating.contains_key(&pool.uid)),
+        ];
+        ((&*pool.name, None), values)
+    });
+    pools.collect()
+}

@@ -1,0 +1,141 @@
+//! Usage by hour of arrival. No report is added up for it: when an hour ends, the counters of the open day are read,
+//! and the hour has what they gained. No decision depends on it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::domain::event::{DayTotals, Event};
+use crate::domain::name::{Map, Name};
+use crate::domain::record::{Outcome, Record};
+use crate::domain::slave::ReportStatus;
+use crate::domain::state::RULES_6;
+use crate::domain::state::State;
+use crate::domain::time::{Day, Moment};
+
+/// How many hours are shown, the open one included.
+pub const HOURS: u64 = 48;
+/// An hour in milliseconds.
+pub const HOUR_MS: u64 = 3_600_000;
+
+/// Bytes in all, and by stack.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Volume {
+    /// All bytes, also those of slaves in no pool.
+    pub bytes: u64,
+    /// Bytes by stack.
+    pub stacks: BTreeMap<Name, u64>,
+}
+
+impl Volume {
+    fn of_day(totals: &DayTotals) -> Volume {
+        let stacks = totals.stacks.iter().map(|(id, used)| (id.clone(), used.used_bytes));
+        Volume { bytes: totals.bytes, stacks: stacks.collect() }
+    }
+
+    /// The counters of the open day.
+    fn today(state: &State) -> Volume {
+        let mut volume = Volume::of_day(&state.usage.today);
+        let stacks = state.licensing.stacks.values();
+        volume.stacks.extend(stacks.map(|stack| (stack.id.clone(), stack.used.on(state.calendar.today))));
+        volume
+    }
+
+    /// The counters of the open day without the reports of its last record.
+    fn before(record: &Record, state: &State) -> Volume {
+        let mut volume = Volume::today(state);
+        for report in record.outcome.reports().iter().filter(|report| report.status == ReportStatus::Accepted) {
+            volume.bytes = volume.bytes.saturating_sub(report.bytes);
+            if let Some(bytes) = report.pool.and_then(|_| volume.stacks.get_mut(&*report.stack)) {
+                *bytes = bytes.saturating_sub(report.bytes);
+            }
+        }
+        volume
+    }
+
+    /// Adds what counters gained between two readings.
+    fn add_gain(&mut self, from: &Volume, to: &Volume) {
+        self.bytes = self.bytes.saturating_add(to.bytes.saturating_sub(from.bytes));
+        for (stack, bytes) in &to.stacks {
+            let gain = bytes.saturating_sub(from.stacks.get(stack).copied().unwrap_or_default());
+            if gain > 0 {
+                let sum = self.stacks.entry(stack.clone()).or_default();
+                *sum = sum.saturating_add(gain);
+            }
+        }
+    }
+}
+
+/// Usage of the last hours. It is counted since [`RULES_6`]: older checkpoints cannot hold it, so a node that restarted
+/// would know less than the others.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hours(Option<Arc<Counted>>);
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Counted {
+    /// When counting began.
+    since: Moment,
+    /// The hour and the license day of the last record. In some zones a day ends within an hour.
+    open: (Moment, Day),
+    /// The day's counters when that hour or day began.
+    reading: Volume,
+    /// What was used before that reading, by the start of its hour.
+    hours: Map<Moment, Volume>,
+}
+
+pub(super) const fn start_of_hour(at: Moment) -> Moment {
+    Moment(at.0 - at.0 % HOUR_MS)
+}
+
+impl Hours {
+    /// Takes note of a record. `state` is the one after it.
+    pub(super) fn follow(&mut self, record: &Record, state: &State) {
+        let open = (start_of_hour(state.now), state.calendar.today);
+        if self.0.as_ref().map_or(state.rules >= RULES_6, |counted| counted.open != open) {
+            self.begin(open, record, state);
+        }
+    }
+
+    /// Begins an hour or a day with this record.
+    #[cold]
+    fn begin(&mut self, open: (Moment, Day), record: &Record, state: &State) {
+        let reading = Volume::before(record, state);
+        let (mut since, mut hours) = (state.now, Map::<Moment, Volume>::new());
+        if let Some(last) = &self.0 {
+            (since, hours) = (since.min(last.since), last.hours.clone());
+            let closed = closed_day(record).map(Volume::of_day);
+            hours.entry(last.open.0).or_default().add_gain(&last.reading, closed.as_ref().unwrap_or(&reading));
+        }
+        // Hours that lie ahead were counted by a wrong clock. Old ones go by their number, so that it deletes none.
+        let kept = hours.into_iter().rev().filter(|(start, _)| *start <= open.0).take(HOURS as usize);
+        self.0 = Some(Arc::new(Counted { since, open, reading, hours: kept.collect() }));
+    }
+
+    /// When counting began; `None` if it has not.
+    #[must_use]
+    pub fn since(&self) -> Option<Moment> {
+        self.0.as_ref().map(|counted| counted.since)
+    }
+
+    /// The last `count` hours with their starts, the open one last. Those before counting began are left out.
+    #[must_use]
+    pub fn last(&self, count: u64, state: &State) -> Vec<(Moment, Volume)> {
+        let Some(counted) = &self.0 else { return Vec::new() };
+        let starts = (0..count).rev().map(|back| start_of_hour(state.now).minus_ms(back * HOUR_MS));
+        let hours = starts.filter(|start| *start >= start_of_hour(counted.since)).map(|start| {
+            let mut volume = counted.hours.get(&start).cloned().unwrap_or_default();
+            if start == counted.open.0 {
+                volume.add_gain(&counted.reading, &Volume::today(state));
+            }
+            (start, volume)
+        });
+        hours.collect()
+    }
+}
+
+/// The totals of the day that a record closes.
+pub(super) fn closed_day(record: &Record) -> Option<&DayTotals> {
+    let Outcome::Done(events) = &record.outcome else { return None };
+    events.iter().find_map(|event| if let Event::DayClosed(closed) = event { Some(&closed.totals) } else { None })
+}

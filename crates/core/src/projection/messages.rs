@@ -1,0 +1,364 @@
+//! Messages for operators. They are computed from the state, with ids that are equal on all nodes.
+
+use std::cell::LazyCell;
+
+use quartermaster_types::duration;
+use quartermaster_types::quantity::human;
+
+use super::excess::{Excess, exceeded};
+use super::expiry::{Coverage, Loss};
+use super::slave_search;
+use crate::domain::license::stack::Stack;
+use crate::domain::license::{License, LicenseId, warning};
+use crate::domain::name::{Name, SlaveId, from_hex, hex, sha256};
+use crate::domain::pool::{self, Pool, PoolHistory};
+use crate::domain::state::State;
+use crate::domain::time::{Day, Moment, NEVER};
+
+/// How long a warning is shown as a message, in days.
+pub const MESSAGE_DAYS: u32 = 14;
+/// How many days before its end a license causes a message. The first alert comes at the same time.
+pub const EXPIRY_DAYS: u64 = 30;
+/// A day in milliseconds.
+const DAY_MS: u64 = 24 * 3_600_000;
+
+/// What a message is about: the six categories that clients know, and three of our own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Category {
+    /// A warning for a day that was closed.
+    LicenseWindow,
+    /// A pool is over its quota today.
+    PoolOverQuota,
+    /// A stack is over its quota today.
+    StackOverQuota,
+    /// A slave is in no pool.
+    OrphanSlave,
+    /// A pool has slaves with warnings.
+    PoolWarningCount,
+    /// A pool has slaves in violation.
+    PoolViolatedSlaveCount,
+    /// A license ends soon, and something drops then.
+    LicenseExpiring,
+    /// A license has ended, is still installed, and no other makes up for it.
+    LicenseExpired,
+    /// More is in use than licenses allow.
+    LimitExceeded,
+}
+
+impl Category {
+    /// All categories.
+    pub const ALL: [Category; 9] = [
+        Category::LicenseWindow,
+        Category::PoolOverQuota,
+        Category::StackOverQuota,
+        Category::OrphanSlave,
+        Category::PoolWarningCount,
+        Category::PoolViolatedSlaveCount,
+        Category::LicenseExpiring,
+        Category::LicenseExpired,
+        Category::LimitExceeded,
+    ];
+
+    /// Its name in responses.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Category::LicenseWindow => "license_window",
+            Category::PoolOverQuota => "pool_over_quota",
+            Category::StackOverQuota => "stack_over_quota",
+            Category::OrphanSlave => "orphan_slave",
+            Category::PoolWarningCount => "pool_warning_count",
+            Category::PoolViolatedSlaveCount => "pool_violated_slave_count",
+            Category::LicenseExpiring => "license_expiring",
+            Category::LicenseExpired => "license_expired",
+            Category::LimitExceeded => "limit_exceeded",
+        }
+    }
+
+    /// Its severity. What can still be corrected before midnight is `INFO`.
+    #[must_use]
+    pub const fn severity(self) -> &'static str {
+        match self {
+            Category::PoolOverQuota | Category::StackOverQuota => "INFO",
+            Category::LicenseWindow
+            | Category::OrphanSlave
+            | Category::PoolWarningCount
+            | Category::LimitExceeded
+            | Category::LicenseExpiring => "WARN",
+            Category::PoolViolatedSlaveCount | Category::LicenseExpired => "ERROR",
+        }
+    }
+
+    /// Its place when the worst come first: errors, then today's overuse, which is only INFO but can still be
+    /// mended, then warnings.
+    const fn rank(self) -> usize {
+        match self {
+            Category::LicenseExpired => 0,
+            Category::PoolViolatedSlaveCount => 1,
+            Category::StackOverQuota => 2,
+            Category::PoolOverQuota => 3,
+            Category::LimitExceeded => 4,
+            Category::LicenseExpiring => 5,
+            Category::PoolWarningCount => 6,
+            Category::OrphanSlave => 7,
+            Category::LicenseWindow => 8,
+        }
+    }
+}
+
+/// A message.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MessageView {
+    /// 32 hexadecimal digits, the same for the same message on all nodes.
+    pub id: String,
+    /// What it is about.
+    pub category: Category,
+    /// Since when it applies.
+    pub created: Moment,
+    /// Its text, in the words that clients know. Some only make sense beside their pool or stack.
+    pub description: String,
+    /// The same for people: it names what it is about, and rounds volumes and times.
+    pub plain: String,
+    /// The pool; empty if none.
+    pub pool: Name,
+    /// The slave; empty if none.
+    pub slave: Name,
+    /// The stack; empty if none.
+    pub stack: Name,
+    pub license: Option<LicenseId>,
+}
+
+/// All messages: pools, then stacks, then licenses, then limits, then orphans.
+pub fn messages(state: &State) -> impl Iterator<Item = MessageView> + '_ {
+    messages_after(state, &Category::ALL, None)
+}
+
+/// The messages of these categories, starting after the one with this id.
+pub fn messages_after<'a>(
+    state: &'a State,
+    categories: &'a [Category],
+    after: Option<&str>,
+) -> impl Iterator<Item = MessageView> + use<'a> {
+    let mut causes = causes(state, categories);
+    if let Some(after) = after.map(from_hex) {
+        // Messages have no index, so those of earlier pages are skipped one by one.
+        causes.find(|cause| after.is_some_and(|after| cause.id(state) == after));
+    }
+    causes.map(|cause| cause.view(state))
+}
+
+/// The worst messages of these categories, the worst first, and how many there are in all.
+#[must_use]
+pub fn worst(state: &State, categories: &[Category], most: usize) -> (Vec<MessageView>, usize) {
+    let (mut ranks, mut total) = (Category::ALL.map(|_| Vec::new()), 0);
+    causes(state, categories).for_each(|cause| {
+        let rank = &mut ranks[cause.category().rank()];
+        rank.extend((rank.len() < most).then_some(cause));
+        total += 1;
+    });
+    (ranks.into_iter().flatten().take(most).map(|cause| cause.view(state)).collect(), total)
+}
+
+/// One message.
+#[must_use]
+pub fn message(state: &State, id: &str) -> Option<MessageView> {
+    let id = from_hex(id)?;
+    causes(state, &Category::ALL).find(|cause| cause.id(state) == id).map(|cause| cause.view(state))
+}
+
+/// Why there is a message. There may be hundreds of thousands, so ids and texts are made only when they are needed.
+enum Cause<'a> {
+    Warned(&'a PoolHistory, Day),
+    PoolOver { pool: &'a Pool, quota: u64 },
+    Warnings { pool: &'a Pool, most: usize },
+    Violating { pool: &'a Pool, slaves: u64 },
+    StackOver(&'a Stack),
+    Expiring(&'a License, Vec<Loss<'a>>),
+    Expired(&'a License, Vec<Loss<'a>>),
+    Exceeded(Excess<'a>),
+    Orphan(&'a SlaveId),
+}
+
+fn causes<'a>(state: &'a State, categories: &'a [Category]) -> impl Iterator<Item = Cause<'a>> {
+    let closed = categories.contains(&Category::LicenseWindow).then(|| closed_days(state));
+    let orphans = categories.contains(&Category::OrphanSlave).then(|| orphans(state));
+    let others = std::iter::once(state).flat_map(|state| open_day(state).chain(ending_licenses(state)));
+    let others = others.filter(|cause| categories.contains(&cause.category()));
+    let limits = categories.contains(&Category::LimitExceeded).then_some(state).into_iter().flat_map(exceeded);
+    closed.into_iter().flatten().chain(others).chain(limits.map(Cause::Exceeded)).chain(orphans.into_iter().flatten())
+}
+
+impl<'a> Cause<'a> {
+    const fn category(&self) -> Category {
+        match self {
+            Cause::Warned(..) => Category::LicenseWindow,
+            Cause::PoolOver { .. } => Category::PoolOverQuota,
+            Cause::Warnings { .. } => Category::PoolWarningCount,
+            Cause::Violating { .. } => Category::PoolViolatedSlaveCount,
+            Cause::StackOver(_) => Category::StackOverQuota,
+            Cause::Expiring(..) => Category::LicenseExpiring,
+            Cause::Expired(..) => Category::LicenseExpired,
+            Cause::Exceeded(_) => Category::LimitExceeded,
+            Cause::Orphan(_) => Category::OrphanSlave,
+        }
+    }
+
+    /// Its pool, slave and stack; empty where it has none.
+    fn names(&self) -> [&'a str; 3] {
+        match *self {
+            Cause::Warned(past, _) => [&past.name, "", &past.stack],
+            Cause::PoolOver { pool, .. } | Cause::Warnings { pool, .. } | Cause::Violating { pool, .. } => {
+                [&pool.name, "", &pool.stack]
+            }
+            Cause::StackOver(stack) => ["", "", &stack.id],
+            Cause::Expiring(license, _) | Cause::Expired(license, _) => {
+                ["", "", license.meters().next().map_or("", |meter| &meter.stack)]
+            }
+            Cause::Exceeded(_) => [""; 3],
+            Cause::Orphan(slave) => ["", slave, ""],
+        }
+    }
+
+    const fn license(&self) -> Option<LicenseId> {
+        if let Cause::Expiring(license, _) | Cause::Expired(license, _) = self { Some(license.id) } else { None }
+    }
+
+    /// Its id. That of a license's message is derived from the license's id, the only property that is always unique.
+    fn id(&self, state: &State) -> [u8; 16] {
+        let category = self.category().name().as_bytes();
+        let hash = if let Some(license) = self.license() {
+            sha256(&[category, &license])
+        } else if let Cause::Exceeded(excess) = self {
+            sha256(&[category, excess.of.labels().join(" ").as_bytes()])
+        } else {
+            let day = match self {
+                Cause::Warned(_, day) => *day,
+                Cause::Orphan(_) => Day(0),
+                _of_today => state.calendar.today,
+            };
+            let [pool, slave, stack] = self.names().map(str::as_bytes);
+            let sizes = [category, pool, slave, stack].map(|part| (part.len() as u64).to_be_bytes());
+            sha256(&[&day.0.to_be_bytes(), &sizes[0], category, &sizes[1], pool, &sizes[2], slave, &sizes[3], stack])
+        };
+        std::array::from_fn(|at| hash[at])
+    }
+
+    fn view(self, state: &State) -> MessageView {
+        let start = state.calendar.starts[0];
+        let (created, description) = match self {
+            Cause::Warned(past, day) => (
+                end_of(state, day),
+                format!("pool {} was over its quota on {day}: its slaves have a warning", past.name),
+            ),
+            Cause::PoolOver { quota, .. } => {
+                (start, format!("This pool has exceeded its configured poolsize={quota} bytes"))
+            }
+            Cause::Warnings { most, .. } => (start, format!("This pool contains slave(s) with {most} warnings")),
+            Cause::Violating { slaves, .. } => (start, format!("This pool contains {slaves} slave(s) in violation")),
+            Cause::StackOver(stack) => {
+                (start, format!("This stack has exceeded its quota of {} bytes", stack.quota_bytes))
+            }
+            Cause::Expiring(license, ref losses) => (
+                ends_soon(license).max(license.installed),
+                ending(license, &format!("ends at {}", license.expires), losses, false),
+            ),
+            Cause::Expired(license, ref losses) => {
+                (license.expires, ending(license, &format!("ended at {}", license.expires), losses, true))
+            }
+            Cause::Exceeded(Excess { of, used, limit }) => {
+                (start, format!("{of}: {} in use, but licenses allow {}", of.amount(used), of.amount(limit)))
+            }
+            Cause::Orphan(id) => {
+                let (since, label) =
+                    state.slaves.get(id).map_or((start, id), |slave| (slave.first_report, &slave.label));
+                (since, format!("slave {label} is in no pool of the active group"))
+            }
+        };
+        let (id, [pool, slave, stack]) = (hex(&self.id(state)), self.names().map(Name::from));
+        let (plain, license) = (self.plain(state.now).unwrap_or_else(|| description.clone()), self.license());
+        MessageView { id, category: self.category(), created, description, plain, pool, slave, stack, license }
+    }
+
+    /// The text for people, where it differs from the usual one.
+    fn plain(&self, now: Moment) -> Option<String> {
+        let distance = |license: &License| duration::rough(license.expires.seconds().abs_diff(now.seconds()));
+        Some(match self {
+            Cause::PoolOver { pool, quota } => {
+                format!("pool {} has exceeded its quota of {}", pool.name, human(*quota))
+            }
+            Cause::Warnings { pool, most } => format!("pool {} contains slave(s) with {most} warnings", pool.name),
+            Cause::Violating { pool, slaves } => format!("pool {} contains {slaves} slave(s) in violation", pool.name),
+            Cause::StackOver(stack) => {
+                format!("stack {} has exceeded its quota of {}", stack.id, human(stack.quota_bytes))
+            }
+            Cause::Expiring(license, losses) => {
+                ending(license, &format!("ends in {}", distance(license)), losses, false)
+            }
+            Cause::Expired(license, losses) => {
+                ending(license, &format!("ended {} ago", distance(license)), losses, true)
+            }
+            Cause::Warned(..) | Cause::Exceeded(_) | Cause::Orphan(_) => return None,
+        })
+    }
+}
+
+fn ending(license: &License, when: &str, losses: &[Loss<'_>], is_past: bool) -> String {
+    let losses: Vec<String> = losses.iter().map(|loss| loss.text(is_past)).collect();
+    format!("license {} ({}) {when}: {}", license.label, hex(&license.id[..4]), losses.join("; "))
+}
+
+/// When a closed day ended: exact for the last days, and estimated in days of 24 hours before those.
+fn end_of(state: &State, day: Day) -> Moment {
+    let calendar = &state.calendar;
+    let back = calendar.today.0.saturating_sub(day.0).saturating_sub(1);
+    let known = usize::try_from(back).ok().and_then(|back| calendar.starts.get(back));
+    known.copied().unwrap_or_else(|| calendar.starts[0].minus_ms(u64::from(back) * DAY_MS))
+}
+
+/// Warnings that were recorded when days were closed.
+fn closed_days(state: &State) -> impl Iterator<Item = Cause<'_>> {
+    let since = state.calendar.today.back(MESSAGE_DAYS);
+    state.pools.histories.values().flat_map(move |past| {
+        let days = warning::counting_days(state, past).iter().filter(move |day| **day >= since);
+        days.map(move |day| Cause::Warned(past, *day))
+    })
+}
+
+/// Pools and stacks that are over their quota today, and pools whose slaves have warnings.
+fn open_day(state: &State) -> impl Iterator<Item = Cause<'_>> {
+    let today = state.calendar.today;
+    let pools: Vec<&Pool> = state.pools.by_name.values().collect();
+    let (sized, warnings) = (pool::sized_sums(state), warning::of_pools(state, &pools));
+    let pools = pools.into_iter().zip(warnings).flat_map(move |(pool, warnings)| {
+        let quota = pool::effective_quota(state, pool, &sized);
+        let over = (pool.used.on(today) > quota).then_some(Cause::PoolOver { pool, quota });
+        let warned = (warnings.most > 0).then_some(Cause::Warnings { pool, most: warnings.most });
+        let violated = (warnings.violating > 0).then_some(Cause::Violating { pool, slaves: warnings.violating });
+        [over, warned, violated].into_iter().flatten()
+    });
+    let over = state.licensing.stacks.values().filter(move |stack| stack.used.on(today) > stack.quota_bytes);
+    pools.chain(over.map(Cause::StackOver))
+}
+
+/// From when a license's end causes a message.
+const fn ends_soon(license: &License) -> Moment {
+    license.expires.minus_ms(EXPIRY_DAYS * DAY_MS)
+}
+
+/// Licenses of all products that have ended or are about to, unless others take their place.
+fn ending_licenses(state: &State) -> impl Iterator<Item = Cause<'_>> {
+    let all = state.licensing.licenses.values();
+    let ending = all.filter(|license| license.expires != NEVER && ends_soon(license) <= state.now);
+    let coverage = LazyCell::new(|| Coverage::new(state));
+    ending.filter_map(move |license| {
+        let cause = if license.ends(state) <= state.now { Cause::Expired } else { Cause::Expiring };
+        let losses = coverage.losses(license);
+        (!losses.is_empty()).then(|| cause(license, losses))
+    })
+}
+
+/// Slaves that were in no pool when they last reported, and still are in none.
+fn orphans(state: &State) -> impl Iterator<Item = Cause<'_>> {
+    let mut is_orphan = slave_search::orphans(state);
+    state.placements.orphans.iter().filter(move |id| is_orphan(id)).map(Cause::Orphan)
+}

@@ -1,0 +1,104 @@
+//! Seats: the types, who holds a seat, and who waits. All data of one response comes from one state.
+
+use crate::domain::license::entitlement::Entitlement;
+use crate::domain::name::Name;
+use crate::domain::seat::history::SeatDay;
+use crate::domain::seat::rules::Principal;
+use crate::domain::seat::state::{Reservation, Tally};
+use crate::domain::seat::types::SeatType;
+use crate::domain::seat::{QueueEntry, Session, queue};
+use crate::domain::state::{RULES_7, State};
+use crate::domain::time::Day;
+
+/// A seat type and how much of it is in use.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TypeView<'a> {
+    /// The sums of its licenses.
+    pub kind: &'a SeatType,
+    /// What is in use.
+    pub tally: Tally,
+    /// Seats that nobody holds. Free and held seats are all seats, unless licenses now grant fewer than are held.
+    pub free: u64,
+    /// Workers that nobody holds.
+    pub free_workers: u64,
+    /// How long the next client in the queue would wait, in milliseconds, if that is known.
+    pub estimate_ms: Option<u64>,
+}
+
+/// A session or a queue entry.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SeatView<'a> {
+    /// A held seat.
+    Session(&'a Session),
+    /// A queue entry, and its expected wait.
+    QueueEntry {
+        entry: &'a QueueEntry,
+        /// 1 is next.
+        position: u64,
+        /// How long it will wait, in milliseconds, if that is known.
+        estimate_ms: Option<u64>,
+    },
+}
+
+/// All types, by name: in this order, a checkout without a name looks for a free seat.
+pub fn types(state: &State) -> impl Iterator<Item = TypeView<'_>> {
+    state.seats.types.values().map(move |kind| view(state, kind))
+}
+
+/// One type.
+#[must_use]
+pub fn of_type<'a>(state: &'a State, product: &str) -> Option<TypeView<'a>> {
+    state.seats.types.get(product).map(|kind| view(state, kind))
+}
+
+fn view<'a>(state: &'a State, kind: &'a SeatType) -> TypeView<'a> {
+    let tally = state.seats.tally(&kind.name);
+    TypeView {
+        kind,
+        tally,
+        free: kind.count.saturating_sub(tally.held),
+        free_workers: kind.workers.saturating_sub(tally.workers),
+        estimate_ms: queue::estimate_ms(&state.seats, &kind.name, tally.waiting + 1),
+    }
+}
+
+/// A session or queue entry by its id.
+#[must_use]
+pub fn seat(state: &State, id: u64) -> Option<SeatView<'_>> {
+    let session = state.seats.sessions.get(&id).map(|session| SeatView::Session(session));
+    session.or_else(|| state.seats.queue_entries.get(&id).map(|found| queue_entry(state, found)))
+}
+
+fn queue_entry<'a>(state: &'a State, entry: &'a QueueEntry) -> SeatView<'a> {
+    let position = queue::position(&state.seats, entry);
+    SeatView::QueueEntry { entry, position, estimate_ms: queue::estimate_ms(&state.seats, &entry.product, position) }
+}
+
+/// The queue of a type in order, each entry with its position.
+pub fn queue_entries<'a>(state: &'a State, product: &Name) -> impl Iterator<Item = SeatView<'a>> + 'a {
+    let seats = &state.seats;
+    let seat_type = product.clone();
+    let entries = seats.queue.range((product.clone(), 0, 0)..).take_while(move |(name, ..)| *name == seat_type);
+    entries.zip(1..).filter_map(move |((product, _, id), position)| {
+        let estimate_ms = queue::estimate_ms(seats, product, position);
+        seats.queue_entries.get(id).map(|entry| SeatView::QueueEntry { entry, position, estimate_ms })
+    })
+}
+
+/// A type's reservations.
+pub fn reservations<'a>(state: &'a State, product: &Name) -> impl Iterator<Item = (&'a Principal, Reservation)> + 'a {
+    state.seats.reservations_of(product)
+}
+
+/// Statistics of a type for the days from `from` to `to`, oldest first. Days without use are left out.
+pub fn days<'a>(state: &'a State, product: &Name, from: Day, to: Day) -> impl Iterator<Item = (Day, SeatDay)> + 'a {
+    let seat_type = product.clone();
+    let all = state.seats.days.range((from, Name::default())..).take_while(move |((day, _), _)| *day <= to);
+    all.filter(move |((_, name), _)| *name == seat_type).map(move |((day, name), statistics)| {
+        let mut statistics = *statistics;
+        if *day == state.calendar.today && state.rules >= RULES_7 {
+            statistics.count = Entitlement::today(state).seats().remove(name).unwrap_or(0);
+        }
+        (*day, statistics)
+    })
+}

@@ -1,0 +1,178 @@
+//! Slaves: their usage, pools, warnings and features.
+
+use std::ops::Bound;
+use std::sync::Arc;
+
+use smallvec::SmallVec;
+
+use crate::domain::license::warning::{self, Features};
+use crate::domain::name::Name;
+use crate::domain::pool::{Pool, PoolUid};
+use crate::domain::slave::Slave;
+use crate::domain::state::State;
+use crate::domain::time::Day;
+use crate::domain::usage::{self, placement};
+
+/// The status of a slave.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum SlaveStatus {
+    /// It reports.
+    Active,
+    /// It has not reported for longer than settings allow.
+    Silent,
+    /// It is in no pool of the active group.
+    Orphan,
+    /// It has too many warnings.
+    Violating,
+}
+
+impl SlaveStatus {
+    /// All of them.
+    pub const ALL: [SlaveStatus; 4] =
+        [SlaveStatus::Active, SlaveStatus::Silent, SlaveStatus::Orphan, SlaveStatus::Violating];
+
+    /// Its name in responses.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            SlaveStatus::Active => "active",
+            SlaveStatus::Silent => "silent",
+            SlaveStatus::Orphan => "orphan",
+            SlaveStatus::Violating => "violating",
+        }
+    }
+}
+
+/// A list that mostly has one element, and then needs no heap allocation.
+pub type Few<T> = SmallVec<[T; 1]>;
+
+/// A slave.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SlaveView<'a> {
+    /// As stored in the state.
+    pub slave: &'a Arc<Slave>,
+    /// Bytes today, in all pools and in none.
+    pub used_bytes: u64,
+    /// Bytes today of sourcetypes that its stack does not allow.
+    pub disallowed_bytes: u64,
+    /// Bytes today by the name of the pool, in order. Deleted pools have their last name; usage in no pool has an empty
+    /// one.
+    pub used_by_pool: Few<(Name, u64)>,
+    /// Its warnings that count: day, and the pool that was over.
+    pub warnings: Vec<(Day, PoolUid)>,
+    /// Its pool in the active group, if any.
+    pub active_pool: Option<&'a Name>,
+    /// Its pools, one per stack, also in groups that are not active.
+    pub pools: Few<&'a Name>,
+    pub status: SlaveStatus,
+    /// Whether it has too many warnings.
+    pub in_violation: bool,
+    pub features: Features,
+}
+
+/// All slaves, ordered by GUID and starting after `after`.
+pub fn slaves<'a>(state: &'a State, after: Option<&str>) -> impl Iterator<Item = SlaveView<'a>> + use<'a> {
+    let from = after.map_or(Bound::Unbounded, Bound::Excluded);
+    state.slaves.range(from, Bound::Unbounded).map(|slave| view(state, slave))
+}
+
+/// One slave, by its GUID in any case.
+#[must_use]
+pub fn slave<'a>(state: &'a State, id: &str) -> Option<SlaveView<'a>> {
+    state.slaves.get(id).map(|slave| view(state, slave))
+}
+
+pub(super) fn view<'a>(state: &'a State, slave: &'a Arc<Slave>) -> SlaveView<'a> {
+    let today = state.calendar.today;
+    let active_pool = placement::pool_of(state, &slave.id, &slave.requested_pool).map(|pool| &pool.name);
+    let warnings = warning::of_slave(state, slave);
+    let in_violation = warning::is_violating(state, slave, warnings.len());
+    let status = if usage::is_silent(state, slave) {
+        SlaveStatus::Silent
+    } else if active_pool.is_none() {
+        SlaveStatus::Orphan
+    } else if in_violation {
+        SlaveStatus::Violating
+    } else {
+        SlaveStatus::Active
+    };
+    SlaveView {
+        slave,
+        used_bytes: slave.used.on(today),
+        disallowed_bytes: slave.disallowed.on(today),
+        used_by_pool: used_by_pool(state, slave),
+        warnings,
+        active_pool,
+        pools: pools_of(state, &slave.id).map(|pool| &pool.name).collect(),
+        status,
+        in_violation,
+        features: Features::when(state, in_violation),
+    }
+}
+
+/// The GUID of this license master as a slave of its own: the cluster's id, so that it is the same on every node.
+#[must_use]
+pub fn master_id(state: &State) -> Name {
+    state.cluster_id.to_uppercase().into()
+}
+
+/// An instance's own view of its license.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LocalView {
+    /// Its GUID.
+    pub id: Name,
+    /// What people call it.
+    pub label: Name,
+    /// How many warnings count.
+    pub warnings: usize,
+    /// The features that it may use.
+    pub features: Features,
+}
+
+/// How a slave sees itself or, without one, how the license master does. The license master reports no usage, and has
+/// the warnings of its pool.
+#[must_use]
+pub fn local(state: &State, slave: Option<&Slave>) -> LocalView {
+    if let Some(slave) = slave {
+        let warnings = warning::of_slave(state, slave).len();
+        let features = Features::when(state, warning::is_violating(state, slave, warnings));
+        return LocalView { id: slave.id.clone(), label: slave.label.clone(), warnings, features };
+    }
+    let id = master_id(state);
+    let pool = placement::pool_of(state, &id, "");
+    let warnings = pool.map_or(0, |pool| warning::pool_days(state, pool.uid).len());
+    let stack = pool.and_then(|pool| state.licensing.stacks.get(&pool.stack));
+    let violating =
+        stack.is_some_and(|stack| warning::is_violation(stack, warnings) || warning::affects_all(state, stack));
+    LocalView { id, label: state.cluster_name.clone(), warnings, features: Features::when(state, violating) }
+}
+
+/// A slave's pool in each stack, whether it has reported or not: the pool that names it, otherwise the catch-all pool.
+pub fn pools_of<'a>(state: &'a State, id: &str) -> impl Iterator<Item = &'a Pool> + use<'a> {
+    let named = state.pools.by_slave.get(id);
+    let of_stack = move |stack: &Name| {
+        let mut named = named.into_iter().flatten().filter_map(|name| state.pools.by_name.get(name));
+        named.find(|pool| pool.stack == *stack).or_else(|| state.pools.by_name.get(state.pools.catch_all.get(stack)?))
+    };
+    state.licensing.stacks.keys().filter_map(of_stack)
+}
+
+fn used_by_pool(state: &State, slave: &Slave) -> Few<(Name, u64)> {
+    if slave.used.day != state.calendar.today {
+        return Few::new();
+    }
+    let name = |uid: &Option<PoolUid>| {
+        uid.and_then(|uid| state.pools.histories.get(&uid)).map(|past| past.name.clone()).unwrap_or_default()
+    };
+    let mut used: Few<_> = slave.by_pool.iter().map(|(uid, bytes)| (name(uid), *bytes)).collect();
+    used.sort_unstable();
+    // A pool that was deleted and created again has a new id and the same name.
+    used.dedup_by(|next, one| {
+        let same = next.0 == one.0;
+        if same {
+            one.1 += next.1;
+        }
+        same
+    });
+    used
+}

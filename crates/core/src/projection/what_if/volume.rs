@@ -1,0 +1,173 @@
+//! Which days would have been over quota.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::domain::event::{DayTotals, DayUse};
+use crate::domain::name::Name;
+use crate::domain::pool::{self, Pool, PoolUid};
+use crate::domain::state::State;
+use crate::domain::time::Day;
+use crate::domain::usage::placement::{pool_for_all, pool_of};
+use crate::projection::slave_usage::SlaveDays;
+use crate::projection::usage::totals_on;
+
+/// What has a quota.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Meter {
+    /// A stack.
+    Stack(Name),
+    /// A pool.
+    Pool(Name),
+}
+
+/// A day that was over quota, or would have been.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct OverDay {
+    pub day: Day,
+    /// Use and quota after the change.
+    pub used: DayUse,
+    /// Whether it really was over, with the quota and the slaves of then.
+    pub was_over: bool,
+}
+
+/// The past days under a change.
+#[derive(Debug, Default)]
+pub struct Replayed {
+    /// The pools and stacks whose quota or use it changes, with their days in order.
+    pub meters: BTreeMap<Meter, Vec<OverDay>>,
+    /// How many more bytes would have been in no pool.
+    pub unpooled_bytes: u64,
+    /// Days whose bytes are not known by slave. These stay in the pool that they were counted in, if it remains.
+    pub days_without_slaves: u32,
+}
+
+/// Replays the days from `from` to the open one.
+#[must_use]
+pub fn replay(before: &State, after: &State, slaves: &SlaveDays, from: Day) -> Replayed {
+    let (old_quotas, quotas) = (quotas_of(before), quotas_of(after));
+    let meters: Vec<&Meter> = quotas.keys().collect();
+    let mut changed: BTreeSet<usize> =
+        (0..meters.len()).filter(|&index| old_quotas.get(meters[index]) != quotas.get(meters[index])).collect();
+    let mut counter = Counter { states: [before, after], meters: &meters, places: BTreeMap::new() };
+    let (mut replayed, mut days) = (Replayed::default(), Vec::new());
+    for day in (from.0..=before.calendar.today.0).map(Day) {
+        let Some(totals) = totals_on(before, day) else { continue };
+        let slaves = by_slave(before, slaves, day);
+        let is_whole = slaves.iter().map(|(_, bytes)| u128::from(*bytes)).sum::<u128>() == u128::from(totals.bytes);
+        replayed.days_without_slaves += u32::from(!is_whole);
+        let [old, new] = counter.sums(if is_whole { slaves } else { by_pool(&totals) });
+        changed.extend((0..meters.len()).filter(|&index| old.bytes[index] != new.bytes[index]));
+        replayed.unpooled_bytes = replayed.unpooled_bytes.saturating_add(new.unpooled.saturating_sub(old.unpooled));
+        days.push((day, totals, new.bytes));
+    }
+    for index in changed {
+        let meter = meters[index];
+        let over = days.iter().filter_map(|(day, totals, bytes)| {
+            let really = match meter {
+                Meter::Stack(stack) => totals.stacks.get(stack),
+                Meter::Pool(pool) => after.pools.by_name.get(pool).and_then(|pool| totals.pools.get(&pool.uid)),
+            };
+            let used = DayUse { used_bytes: bytes[index], quota_bytes: quotas[meter] };
+            let was_over = really.is_some_and(|used| used.is_over());
+            (was_over || used.is_over()).then_some(OverDay { day: *day, used, was_over })
+        });
+        replayed.meters.insert(meter.clone(), over.collect());
+    }
+    replayed
+}
+
+/// The first of a pool's days on which its warnings would have been enough for a violation.
+#[must_use]
+pub fn violation(state: &State, pool: &str, days: &[OverDay]) -> Option<Day> {
+    let stack = state.licensing.stacks.get(&state.pools.by_name.get(pool)?.stack)?;
+    let warned = days.iter().filter(|over| over.used.is_over() && Some(over.day) > stack.reset);
+    let warned: Vec<Day> = warned.map(|over| over.day).collect();
+    let more = (stack.max_violations as usize).checked_sub(1)?;
+    let mut runs = warned.iter().zip(warned.iter().skip(more));
+    runs.find(|(first, last)| last.0 - first.0 < stack.window_days).map(|(_, last)| *last)
+}
+
+fn quotas_of(state: &State) -> BTreeMap<Meter, u64> {
+    let sized = pool::sized_sums(state);
+    let stacks = state.licensing.stacks.values().map(|stack| (Meter::Stack(stack.id.clone()), stack.quota_bytes));
+    let quota = |pool: &Pool| (Meter::Pool(pool.name.clone()), pool::effective_quota(state, pool, &sized));
+    stacks.chain(state.pools.by_name.values().map(quota)).collect()
+}
+
+/// Where bytes came from, as far as that is still known.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Source<'a> {
+    Slave(&'a Name),
+    Pool(PoolUid),
+    Unpooled,
+}
+
+impl Source<'_> {
+    /// The pool of this state that would have counted them.
+    fn pool(self, state: &State) -> Option<&Pool> {
+        match self {
+            Source::Slave(id) => pool_of(state, id, state.slaves.get(id).map_or("", |slave| &slave.requested_pool)),
+            Source::Pool(uid) => {
+                let pool = state.pools.names.get(&uid).and_then(|name| state.pools.by_name.get(name));
+                pool.filter(|pool| state.licensing.active_stacks.contains(&pool.stack)).or_else(|| pool_for_all(state))
+            }
+            Source::Unpooled => pool_for_all(state),
+        }
+    }
+}
+
+fn by_slave<'a>(state: &'a State, closed: &'a SlaveDays, day: Day) -> Vec<(Source<'a>, u64)> {
+    if day == state.calendar.today {
+        let all = state.slaves.values().map(|slave| (Source::Slave(&slave.id), slave.used.on(day)));
+        return all.filter(|(_, bytes)| *bytes > 0).collect();
+    }
+    closed.on(day).into_iter().flatten().map(|(slave, bytes)| (Source::Slave(slave), *bytes)).collect()
+}
+
+fn by_pool(totals: &DayTotals) -> Vec<(Source<'static>, u64)> {
+    let pools = totals.pools.iter().map(|(uid, used)| (Source::Pool(*uid), used.used_bytes));
+    pools.chain([(Source::Unpooled, totals.unpooled_bytes)]).collect()
+}
+
+/// A day's bytes as the pools of some state would have counted them.
+struct Sums {
+    /// In the order of [`Counter::meters`].
+    bytes: Vec<u64>,
+    unpooled: u64,
+}
+
+/// The indexes of a pool and its stack among the meters; `None` for one that the change removes.
+type Place = [Option<usize>; 2];
+
+/// Counts bytes before and after the change. It places each source once, not once a day.
+struct Counter<'a> {
+    states: [&'a State; 2],
+    /// Those after the change, sorted.
+    meters: &'a [&'a Meter],
+    /// In each state; `None`: in no pool.
+    places: BTreeMap<Source<'a>, [Option<Place>; 2]>,
+}
+
+impl<'a> Counter<'a> {
+    fn sums(&mut self, used: Vec<(Source<'a>, u64)>) -> [Sums; 2] {
+        let Counter { states, meters, places } = self;
+        let place = |pool: &Pool| {
+            [Meter::Pool(pool.name.clone()), Meter::Stack(pool.stack.clone())]
+                .map(|meter| meters.binary_search(&&meter).ok())
+        };
+        let mut both = states.map(|_| Sums { bytes: vec![0; meters.len()], unpooled: 0 });
+        for (source, bytes) in used {
+            let placed = places.entry(source).or_insert_with(|| states.map(|state| source.pool(state).map(place)));
+            for (sums, place) in both.iter_mut().zip(*placed) {
+                let Some(place) = place else {
+                    sums.unpooled = sums.unpooled.saturating_add(bytes);
+                    continue;
+                };
+                for index in place.into_iter().flatten() {
+                    sums.bytes[index] = sums.bytes[index].saturating_add(bytes);
+                }
+            }
+        }
+        both
+    }
+}

@@ -1,0 +1,222 @@
+//! Elasticsearch's license: a JSON object whose signature covers a canonical form of its fields.
+//!
+//! ```text
+//! signature = base64( i32 version | i32 length, magic | i32 length, fingerprint | i32 length, RSA signature )
+//! ```
+//!
+//! All integers are big-endian. The signature is RSASSA-PKCS1-v1_5 with SHA-512 over [`Spec::canonical`]; the magic is
+//! random and ignored. From version 4 on, the fingerprint is the SHA-256 of the key's SubjectPublicKeyInfo. Earlier
+//! fingerprints are ignored, and every trusted RSA key is tried.
+
+use std::sync::Arc;
+
+use aws_lc_rs::rand::{SecureRandom as _, SystemRandom};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Map, Value};
+
+use super::claims::{ClaimsFile, bad};
+use super::elastic_spec::{LATEST_VERSION, Spec};
+use super::keys::{KeyError, PublicKey, SigningKey, key_id};
+use super::{LicenseError, SignError, Signer, json as strict};
+use crate::domain::license::issuer_key::Algorithm;
+use crate::domain::license::{Format, License};
+use crate::domain::name::{Name, sha256};
+use crate::domain::time::Moment;
+
+/// The oldest version whose signature is checked: version 1 signs fields that no license has any more.
+const OLDEST_VERSION: u32 = 2;
+/// From this version on, the fingerprint identifies the key.
+const FINGERPRINT_VERSION: u32 = 4;
+/// Length of the random magic, in bytes.
+const MAGIC_BYTES: usize = 13;
+/// Most licenses in one upload: the product's own files hold one or two.
+const MAX_LICENSES: usize = 100;
+
+/// A parsed license whose signature is not verified yet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Envelope {
+    /// Its fields.
+    pub spec: Spec,
+    fingerprint: Vec<u8>,
+    signature: Vec<u8>,
+    encoded: String,
+}
+
+/// Parses a document with exactly one license.
+///
+/// # Errors
+/// When it has no license or several, or is not valid.
+pub fn parse_one(text: &str) -> Result<Envelope, LicenseError> {
+    let mut all = parse_all(text)?;
+    match (all.len(), all.pop()) {
+        (1, Some(one)) => Ok(one),
+        (0, _) => Err(unreadable("it has no `license`, and begins like no other format that is known here")),
+        (count, _) => Err(unreadable(format!("it holds {count} licenses; give one at a time"))),
+    }
+}
+
+/// Parses the licenses of a document, in order: `{"license": …}` or `{"licenses": […]}`. Empty when it has neither.
+///
+/// # Errors
+/// When it is not such JSON, or a license in it is not valid. The messages follow the product's.
+pub fn parse_all(text: &str) -> Result<Vec<Envelope>, LicenseError> {
+    let parse = |text: &str| strict::parse(text.as_bytes()).map_err(|error| unreadable(format!("not JSON: {error}")));
+    let mut value = parse(text)?;
+    // the example in the product's documentation sends the document as a string
+    if let Value::String(document) = &value {
+        value = parse(document)?;
+    }
+    let mut top = match value {
+        Value::Object(top) => top,
+        other => return Err(unreadable(format!("expected an object, and this is {}", kind(&other)))),
+    };
+    if top.is_empty() {
+        return Err(unreadable("expected a field, and the object is empty"));
+    }
+    match (top.remove("licenses"), top.remove("license")) {
+        (Some(_), Some(_)) => Err(unreadable("both `license` and `licenses` are given; send one of them")),
+        (Some(Value::Array(items)), None) if items.len() <= MAX_LICENSES => {
+            items.into_iter().map(parse_license).collect()
+        }
+        (Some(Value::Array(items)), None) => {
+            Err(unreadable(format!("{} licenses, at most {MAX_LICENSES}", items.len())))
+        }
+        (Some(other), None) => Err(unreadable(format!("licenses is a list, and this is {}", kind(&other)))),
+        (None, Some(license)) => parse_license(license).map(|envelope| vec![envelope]),
+        (None, None) => Ok(Vec::new()),
+    }
+}
+
+fn parse_license(value: Value) -> Result<Envelope, LicenseError> {
+    match value {
+        Value::Object(map) => Envelope::parse(map),
+        other => Err(unreadable(format!("a license is an object, and this is {}", kind(&other)))),
+    }
+}
+
+impl Envelope {
+    /// Parses one license. Keys that the product does not know are ignored, as in the product.
+    fn parse(map: Map<String, Value>) -> Result<Envelope, LicenseError> {
+        let uid = map.get("uid").and_then(Value::as_str).unwrap_or_default().to_owned();
+        let encoded = match map.get("signature") {
+            Some(Value::String(text)) => text.clone(),
+            None | Some(Value::Null) => return Err(bad("signature", "signature can not be null")),
+            Some(_) => return Err(malformed(&uid)),
+        };
+        let bytes = STANDARD.decode(&encoded).map_err(|_not_base64| malformed(&uid))?;
+        let (first, rest) = bytes.split_first_chunk::<4>().ok_or_else(|| malformed(&uid))?;
+        let version = i32::from_be_bytes(*first);
+        if version.unsigned_abs() > LATEST_VERSION {
+            return Err(unreadable(format!(
+                "Unknown license version found, version {version}, at most {LATEST_VERSION}"
+            )));
+        }
+        let layout = match version {
+            0 => return Err(malformed(&uid)),
+            // a license that the product generated itself: encrypted without authentication, and not signed
+            i32::MIN..0 => None,
+            1.. => Some(parts(rest).ok_or_else(|| malformed(&uid))?),
+        };
+        let (fingerprint, signature) = layout.unwrap_or_default();
+        let version = u32::try_from(version).unwrap_or(0);
+        Ok(Envelope { spec: Spec::parse(map, version)?, fingerprint, signature, encoded })
+    }
+
+    /// The key that it names as its signer.
+    pub(super) fn signer(&self) -> Signer {
+        if self.spec.version < FINGERPRINT_VERSION {
+            return Signer::Any(Algorithm::Rsa2048);
+        }
+        Signer::Named(key_id(Algorithm::Rsa2048, &self.fingerprint))
+    }
+
+    /// Verifies the signature over the canonical form of the fields with `key`.
+    pub(super) fn verify(&self, key: &PublicKey) -> Result<(), LicenseError> {
+        if key.algorithm != Algorithm::Rsa2048 {
+            return Err(unreadable(format!("key {} is not RSA, and this format takes RSA only", key.id())));
+        }
+        let named = self.spec.version < FINGERPRINT_VERSION || self.fingerprint == sha256(&[&key.bytes]);
+        let known = self.spec.version >= OLDEST_VERSION && named;
+        if known && key.verifies(self.spec.canonical().as_bytes(), &self.signature) {
+            return Ok(());
+        }
+        Err(LicenseError::BadSignature { key: key.id() })
+    }
+
+    /// The license that the fields describe. Its text has only the known fields, in the product's order.
+    pub(super) fn license(&self, key: &Name) -> Result<License, LicenseError> {
+        let spec = &self.spec;
+        Ok(License {
+            id: sha256(&[spec.canonical().as_bytes()]),
+            format: Format::Elastic,
+            key: Some(key.clone()),
+            text: Arc::from(spec.document(&self.encoded)),
+            label: spec.uid.as_str().into(),
+            owner: spec.issued_to.as_str().into(),
+            kind: spec.kind.as_str().into(),
+            issue: spec.uid.as_str().into(),
+            created: spec.created(),
+            starts: spec.starts(),
+            expires: spec.expires(),
+            terms: spec.terms(),
+            installed: Moment(0),
+            expired: false,
+        })
+    }
+}
+
+/// The fingerprint and the signature in the bytes after the version; `None` if any bytes are left over.
+fn parts(rest: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
+    let (_magic, rest) = part(rest)?;
+    let (fingerprint, rest) = part(rest)?;
+    let (signature, rest) = part(rest)?;
+    rest.is_empty().then(|| (fingerprint.to_vec(), signature.to_vec()))
+}
+
+/// Splits off one length-prefixed part; `None` if `bytes` is too short for it.
+fn part(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (length, rest) = bytes.split_first_chunk::<4>()?;
+    rest.split_at_checked(usize::try_from(i32::from_be_bytes(*length)).ok()?)
+}
+
+/// Signs claims with the product's own field names. The claim `version`, 2 to 5, chooses the layout.
+pub(super) fn sign(key: &SigningKey, file: ClaimsFile, now: Moment) -> Result<String, SignError> {
+    if let SigningKey::Ed25519(_) = key {
+        return Err(SignError::WrongKey { format: "elastic", expected: "RSA-2048", given: "Ed25519" });
+    }
+    let spec = Spec::from_claims(file, now)?;
+    let public = key.public()?.bytes;
+    let fingerprint = match spec.version {
+        FINGERPRINT_VERSION.. => sha256(&[&public]).to_vec(),
+        _older => STANDARD.encode(&public).into_bytes(),
+    };
+    let mut magic = [0; MAGIC_BYTES];
+    SystemRandom::new().fill(&mut magic).map_err(|_unspecified| KeyError::Failed("used: no randomness"))?;
+    let signature = key.sign(spec.canonical().as_bytes())?;
+    let mut bytes = spec.version.to_be_bytes().to_vec();
+    for part in [&magic[..], &fingerprint, &signature] {
+        bytes.extend(u32::try_from(part.len()).unwrap_or(u32::MAX).to_be_bytes());
+        bytes.extend(part);
+    }
+    Ok(spec.document(&STANDARD.encode(bytes)) + "\n")
+}
+
+fn malformed(uid: &str) -> LicenseError {
+    unreadable(format!("malformed signature for license [{}]", uid.escape_debug()))
+}
+
+fn unreadable(why: impl Into<String>) -> LicenseError {
+    LicenseError::Unreadable(why.into())
+}
+
+pub(super) const fn kind(value: &Value) -> &'static str {
+    match value {
+        Value::Null => "null",
+        Value::Bool(_) => "true or false",
+        Value::Number(_) => "a number",
+        Value::String(_) => "a string",
+        Value::Array(_) => "a list",
+        Value::Object(_) => "an object",
+    }
+}

@@ -1,0 +1,99 @@
+//! A JSON parser for license documents. It refuses duplicate keys in an object, because two parsers could otherwise see
+//! two licenses in one signed text.
+
+use std::fmt;
+
+use quartermaster_types::text;
+use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use serde_json::{Map, Number, Value};
+
+/// Parses `bytes` as exactly one JSON value.
+///
+/// # Errors
+/// When it is not JSON, or an object in it has a duplicate key.
+pub fn parse(bytes: &[u8]) -> Result<Value, serde_json::Error> {
+    let named = |error| text::decode(bytes).err().map_or(error, serde_json::Error::custom);
+    serde_json::from_slice::<Strict>(bytes).map(|strict| strict.0).map_err(named)
+}
+
+/// A JSON value without duplicate keys.
+struct Strict(Value);
+
+impl<'de> Deserialize<'de> for Strict {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Strict, D::Error> {
+        deserializer.deserialize_any(StrictVisitor).map(Strict)
+    }
+}
+
+struct StrictVisitor;
+
+impl<'de> Visitor<'de> for StrictVisitor {
+    type Value = Value;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a JSON value")
+    }
+
+    fn visit_bool<E: Error>(self, value: bool) -> Result<Value, E> {
+        Ok(Value::Bool(value))
+    }
+
+    fn visit_i64<E: Error>(self, value: i64) -> Result<Value, E> {
+        Ok(Value::from(value))
+    }
+
+    fn visit_u64<E: Error>(self, value: u64) -> Result<Value, E> {
+        Ok(Value::from(value))
+    }
+
+    fn visit_f64<E: Error>(self, value: f64) -> Result<Value, E> {
+        Number::from_f64(value).map(Value::Number).ok_or_else(|| E::custom("a number out of range"))
+    }
+
+    fn visit_str<E: Error>(self, value: &str) -> Result<Value, E> {
+        Ok(Value::String(value.to_owned()))
+    }
+
+    fn visit_unit<E: Error>(self) -> Result<Value, E> {
+        Ok(Value::Null)
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Value, A::Error> {
+        let mut list = Vec::new();
+        while let Some(Strict(item)) = items.next_element()? {
+            list.push(item);
+        }
+        Ok(Value::Array(list))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Value, A::Error> {
+        let mut map = Map::new();
+        while let Some(key) = entries.next_key::<String>()? {
+            if map.contains_key(&key) {
+                return Err(A::Error::custom(format!("key `{key}` stands twice in one object")));
+            }
+            let Strict(value) = entries.next_value()?;
+            map.insert(key, value);
+        }
+        Ok(Value::Object(map))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_doubled_key_is_refused_at_any_depth() {
+        assert!(parse(br#"{"a":1,"b":[{"c":1}]}"#).is_ok());
+        let doubled = parse(br#"{"a":1,"b":[{"c":1,"c":2}]}"#).expect_err("c stands twice");
+        assert!(doubled.to_string().contains("`c` stands twice"));
+        assert!(parse(br#"{"a":1,"\u0061":2}"#).is_err());
+    }
+
+    #[test]
+    fn what_is_deep_or_left_over_is_refused() {
+        assert!(parse(b"{} x").is_err());
+        assert!(parse("[".repeat(100_000).as_bytes()).is_err());
+    }
+}

@@ -1,0 +1,259 @@
+//! License documents: read and verified on a node, signed offline by the operator's own issuer.
+//!
+//! The claims of a document are used only after the signature over exactly those bytes was verified with a key that the
+//! operator trusts. The signature algorithm comes from the trusted key, never from the document.
+//!
+//! Each format has its own file, and one match arm in `document` for everything that reads it.
+
+pub mod claims;
+mod compact;
+pub mod document;
+pub mod elastic;
+pub mod elastic_spec;
+mod immuta;
+pub mod json;
+pub mod keys;
+pub mod native;
+mod nuix;
+mod pem;
+mod redis;
+mod splunk;
+mod unwrap;
+
+use claims::ClaimsFile;
+pub use document::{Document, Signer};
+use keys::{KeyError, SigningKey};
+
+use crate::domain::license::issuer_key::TrustedKey;
+use crate::domain::license::{Format, License};
+use crate::domain::name::{Map, Name};
+use crate::domain::time::Moment;
+
+/// Largest license document that is read, in bytes: what Splunk's own upload form takes (32 reads of 8 KiB).
+pub const DOCUMENT_BYTES: usize = 256 << 10;
+
+/// Why a license document is refused. Add new variants only at the end.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum LicenseError {
+    /// It is too large, of no known format, or not valid in its format.
+    #[error("the document cannot be read: {0}")]
+    Unreadable(String),
+    /// Its key is not trusted.
+    #[error("signed by a key that is not trusted here: {key}")]
+    UnknownKey {
+        /// The key's id.
+        key: Name,
+    },
+    /// Its key is no longer trusted.
+    #[error("signed by a key that is no longer trusted: {key}")]
+    DistrustedKey {
+        /// The key's id.
+        key: Name,
+    },
+    /// The signature does not match the signed bytes.
+    #[error(
+        "the signature is not valid for key {key}: the document was changed or re-formatted, or another key signed it"
+    )]
+    BadSignature {
+        /// The key's id.
+        key: Name,
+    },
+    /// It is signed, but its claims do not make a valid license.
+    #[error("claim {field}: {why}")]
+    BadClaims {
+        /// The claim's name.
+        field: String,
+        /// What is wrong with it.
+        why: String,
+    },
+}
+
+impl LicenseError {
+    /// The error code in the API's responses.
+    #[must_use]
+    pub const fn code(&self) -> &'static str {
+        match self {
+            LicenseError::Unreadable(_) => "license_unreadable",
+            LicenseError::UnknownKey { .. } => "license_key_unknown",
+            LicenseError::DistrustedKey { .. } => "license_key_distrusted",
+            LicenseError::BadSignature { .. } => "license_signature_bad",
+            LicenseError::BadClaims { .. } => "license_claims_bad",
+        }
+    }
+
+    /// What the user can do about it.
+    #[must_use]
+    pub const fn hint(&self) -> &'static str {
+        match self {
+            LicenseError::Unreadable(_) => "give the file exactly as `quartermaster license sign` wrote it",
+            LicenseError::UnknownKey { .. } => "trust the issuer's public key first: quartermaster key trust FILE",
+            LicenseError::DistrustedKey { .. } => "have the license signed again with a key that is trusted",
+            LicenseError::BadSignature { .. } => "ask its issuer for the file again, and copy it unchanged",
+            LicenseError::BadClaims { .. } => "ask its issuer to correct the claim and to sign again",
+        }
+    }
+}
+
+/// Why signing failed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum SignError {
+    /// This release knows the format but cannot sign it.
+    #[error("format {0} cannot be signed by this release")]
+    FormatNotBuilt(&'static str),
+    /// The format requires another kind of key.
+    #[error("format {format} is signed with {expected} keys, and this one is {given}")]
+    WrongKey {
+        format: &'static str,
+        /// The kind of key that it requires.
+        expected: &'static str,
+        /// The kind of key that was given.
+        given: &'static str,
+    },
+    /// The claims do not make a valid license.
+    #[error(transparent)]
+    Claims(#[from] LicenseError),
+    /// The key could not be used.
+    #[error(transparent)]
+    Key(#[from] KeyError),
+}
+
+/// The document formats by their names on the command line.
+pub const FORMATS: [(&str, Format); 6] = [
+    ("native", Format::Native),
+    ("splunk", Format::Splunk),
+    ("elastic", Format::Elastic),
+    ("redis", Format::Redis),
+    ("immuta", Format::Immuta),
+    ("nuix", Format::Nuix),
+];
+
+/// A format's name.
+#[must_use]
+pub const fn format_name(format: Format) -> &'static str {
+    match format {
+        Format::Native => "native",
+        Format::Splunk => "splunk",
+        Format::Elastic => "elastic",
+        Format::Redis => "redis",
+        Format::Immuta => "immuta",
+        Format::Nuix => "nuix",
+        Format::Builtin => "builtin",
+    }
+}
+
+/// Parses a license document of any supported format and verifies it with the `trusted` keys. A document that mail or an
+/// editor changed is restored first, if that gives a valid signature.
+///
+/// # Errors
+/// When it is unreadable, not signed by a trusted key, or its claims do not make a valid license.
+pub fn read_license(text: &str, trusted: &Map<Name, TrustedKey>) -> Result<License, LicenseError> {
+    let read = |text: &str| Document::parse(text)?.read(trusted);
+    let mut problem = match read(text) {
+        Err(problem @ (LicenseError::Unreadable(_) | LicenseError::BadSignature { .. })) => problem,
+        other => return other,
+    };
+    for proposal in unwrap::proposals(text) {
+        match read(&proposal) {
+            Ok(license) => return Ok(license),
+            Err(closer) if matches!(problem, LicenseError::Unreadable(_)) => problem = closer,
+            Err(_) => {}
+        }
+    }
+    Err(named(problem, text))
+}
+
+/// The problem of a text that no format can read, with what the text is instead.
+fn named(problem: LicenseError, text: &str) -> LicenseError {
+    match problem {
+        LicenseError::Unreadable(_) => unwrap::mistake(text).unwrap_or(problem),
+        other => other,
+    }
+}
+
+/// Signs `claims` as a document of `format`. `now` is the issue date when the claims have none.
+///
+/// # Errors
+/// When the format cannot be signed, the key is of the wrong kind, or the claims do not make a valid license.
+pub fn sign(format: Format, key: &SigningKey, claims: ClaimsFile, now: Moment) -> Result<String, SignError> {
+    match format {
+        Format::Native => native::sign(key, claims, now),
+        Format::Immuta => immuta::sign(key, claims, now),
+        Format::Nuix => nuix::sign(key, claims, now),
+        Format::Splunk => splunk::sign(key, claims, now),
+        Format::Elastic => elastic::sign(key, claims, now),
+        Format::Redis => redis::sign(key, claims, now),
+        Format::Builtin => Err(SignError::FormatNotBuilt(format_name(format))),
+    }
+}
+
+/// The state of a document's signature.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Signature {
+    /// Valid for the key with this label.
+    Valid {
+        /// The label that the key was given.
+        label: Name,
+    },
+    /// Not valid for the key that the document names.
+    Invalid,
+    /// Not checked, because the document's key was not given.
+    NotChecked,
+}
+
+/// The result of inspecting a document.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Verdict {
+    pub format: Format,
+    /// The key that it names as its signer.
+    pub key: Name,
+    /// The state of its signature.
+    pub signature: Signature,
+    /// The license that it describes. Trust it only with a valid signature.
+    pub license: Result<License, LicenseError>,
+}
+
+impl Verdict {
+    /// Whether a cluster that trusts the given keys would accept it.
+    #[must_use]
+    pub fn is_valid(&self) -> bool {
+        matches!(self.signature, Signature::Valid { .. }) && self.license.is_ok()
+    }
+}
+
+/// Inspects a document offline, with the given keys.
+///
+/// # Errors
+/// When it is not a document of a known format.
+pub fn inspect(text: &str, keys: &Map<Name, TrustedKey>) -> Result<Verdict, LicenseError> {
+    let is_signed = |document: &Document| document.signer_among(keys).is_ok();
+    let document = match Document::parse(text) {
+        Ok(document) if is_signed(&document) => document,
+        given => {
+            let mut restored = unwrap::proposals(text).into_iter().filter_map(|text| Document::parse(&text).ok());
+            let first = given.or_else(|problem| restored.next().ok_or_else(|| named(problem, text)))?;
+            if is_signed(&first) { first } else { restored.find(is_signed).unwrap_or(first) }
+        }
+    };
+    let (key, signature) = match document.signer_among(keys) {
+        Ok(key) => (key.id.clone(), Signature::Valid { label: key.label.clone() }),
+        Err(LicenseError::UnknownKey { key }) => {
+            // a document that names no key was tried with every key of its algorithm
+            let tried = |kind| keys.values().any(|key| key.algorithm == kind);
+            let wrong = matches!(document.signer(), Signer::Any(kind) if tried(kind));
+            (key, if wrong { Signature::Invalid } else { Signature::NotChecked })
+        }
+        Err(LicenseError::DistrustedKey { key } | LicenseError::BadSignature { key }) => (key, Signature::Invalid),
+        Err(LicenseError::Unreadable(_) | LicenseError::BadClaims { .. }) => {
+            (document.signer().id(), Signature::Invalid)
+        }
+    };
+    let license = document.license(&key);
+    Ok(Verdict { format: document.format(), key, signature, license })
+}
+
+#[cfg(test)]
+mod formats_test;
+#[cfg(test)]
+mod tests;
+#[cfg(test)]
+mod unwrap_test;

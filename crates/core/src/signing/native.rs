@@ -1,0 +1,376 @@
+//! Our own license format: armored text that survives mail and copying, with one signed payload.
+//!
+//! ```text
+//! -----BEGIN QUARTERMASTER LICENSE-----
+//! Key: ed25519:0123456789abcdef
+//! Signature: (base64 of 64 bytes, on one line)
+//!
+//! (base64 of the payload, 64 characters a line)
+//! -----END QUARTERMASTER LICENSE-----
+//! ```
+//!
+//! The payload is a JSON object of claims. The signature is Ed25519 over the payload's bytes, exactly as received; only
+//! those bytes are parsed, and only after they were verified.
+
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Map, Value, json};
+
+use super::claims::{Bound, ClaimsFile, Fields, bad, missing};
+use super::keys::{PublicKey, SigningKey};
+use super::pem::{self, LINE_CHARS};
+use super::{LicenseError, SignError, json as strict, unwrap};
+use crate::domain::license::issuer_key::Algorithm;
+use crate::domain::license::stack::GROUPS;
+use crate::domain::license::{Format, License, Meter, SeatGrant, Term};
+use crate::domain::name::{NAME_CHARS, Name, Set, sha256};
+use crate::domain::time::{Moment, NEVER};
+
+/// How every document of this format begins.
+pub(super) const BEGIN: &str = "-----BEGIN QUARTERMASTER LICENSE-----";
+const END: &str = "-----END QUARTERMASTER LICENSE-----";
+/// The words in the first and the last line.
+pub(super) const BEGIN_MARK: &str = "BEGIN QUARTERMASTER LICENSE";
+pub(super) const END_MARK: &str = "END QUARTERMASTER LICENSE";
+/// Characters of a signature in base64.
+const SIGNATURE_CHARS: usize = 88;
+
+/// Largest volume of one license, in bytes a day: an exabyte, so that thousands of them still add up in 64 bits.
+pub(super) const MAX_QUOTA_BYTES: u64 = 1 << 60;
+/// Largest `max_violations`: more than there are days in the largest window means "never".
+pub(super) const MAX_VIOLATIONS: u32 = 1_000;
+/// Largest `window_period`, in days: the journal's day totals are kept this long.
+const MAX_WINDOW_DAYS: u32 = 366;
+
+/// Most seat types in one license. With its volume or its features they are all terms of a license.
+const MAX_SEAT_TYPES: usize = 15;
+/// Most seats, and most workers, of one type in one license.
+const MAX_SEATS: u32 = 1_000_000_000;
+
+/// Claims that describe a volume, and mean nothing without `quota`.
+const VOLUME_CLAIMS: [&str; 5] = ["group", "stack", "max_violations", "window_period", "sourcetypes"];
+
+/// The features of a volume license that lists none, as in Splunk Enterprise.
+pub(super) const FEATURES: [&str; 15] = [
+    "Alerting",
+    "AllowDuplicateKeys",
+    "Auth",
+    "CanBeRemoteMaster",
+    "DeployClient",
+    "DeployServer",
+    "DistSearch",
+    "FwdData",
+    "LocalSearch",
+    "RcvData",
+    "RcvSearch",
+    "ScheduledSearch",
+    "SigningProcessor",
+    "SplunkWeb",
+    "SyslogOutputProcessor",
+];
+
+/// A parsed document whose signature is not verified yet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Envelope {
+    /// The key that it names as its signer.
+    pub key: Name,
+    signature: Vec<u8>,
+    payload: Vec<u8>,
+    text: Arc<str>,
+}
+
+impl Envelope {
+    /// Parses a document strictly: no other text is allowed before, between or after its parts.
+    ///
+    /// # Errors
+    /// When it does not follow the format.
+    pub fn parse(text: &str) -> Result<Envelope, LicenseError> {
+        let trimmed = text.trim_end_matches(['\n', '\r', ' ', '\0']);
+        let mut lines = trimmed.split('\n').map(|line| line.strip_suffix('\r').unwrap_or(line));
+        if lines.next() != Some(BEGIN) {
+            return Err(unreadable(format!("the first line is not `{BEGIN}`")));
+        }
+        let key = header(lines.next(), "Key: ")?;
+        let signature = base64(header(lines.next(), "Signature: ")?)?;
+        if lines.next() != Some("") {
+            return Err(unreadable("an empty line is missing after the signature"));
+        }
+        let body: Vec<&str> = lines.collect();
+        let [armor @ .., END] = body.as_slice() else {
+            return Err(unreadable(format!("the last line is not `{END}`")));
+        };
+        if key.chars().count() > NAME_CHARS {
+            return Err(unreadable("the key's id is too long"));
+        }
+        Ok(Envelope { key: key.into(), signature, payload: base64(&join_armor(armor)?)?, text: text.into() })
+    }
+
+    /// Verifies the signature over the payload with `key`.
+    ///
+    /// # Errors
+    /// When the signature does not match, or the key is not Ed25519.
+    pub fn verify(&self, key: &PublicKey) -> Result<(), LicenseError> {
+        match key.algorithm {
+            Algorithm::Ed25519 if key.verifies(&self.payload, &self.signature) => Ok(()),
+            Algorithm::Ed25519 => Err(LicenseError::BadSignature { key: self.key.clone() }),
+            Algorithm::Rsa2048 => {
+                Err(unreadable(format!("key {} is RSA, and this format takes Ed25519 only", self.key)))
+            }
+        }
+    }
+
+    /// The license that the signed claims describe. Its text is the document as received.
+    ///
+    /// # Errors
+    /// When the claims do not make a valid license.
+    pub fn license(&self, key: &Name) -> Result<License, LicenseError> {
+        let claims = match strict::parse(&self.payload) {
+            Ok(Value::Object(map)) => Claims::parse(map)?,
+            Ok(_) => return Err(unreadable("the payload is JSON, but not an object")),
+            Err(error) => return Err(unreadable(format!("the payload is not the JSON of a license: {error}"))),
+        };
+        let features = claims.has_own_features().then(|| Term::Features(claims.features.clone()));
+        let meter = claims.quota_bytes.map(|quota_bytes| {
+            Term::Meter(Meter {
+                group: claims.group,
+                stack: claims.stack,
+                quota_bytes,
+                max_violations: claims.max_violations,
+                window_days: claims.window_days,
+                features: claims.features,
+                sourcetypes: claims.sourcetypes,
+            })
+        });
+        Ok(License {
+            id: sha256(&[&self.payload]),
+            format: Format::Native,
+            key: Some(key.clone()),
+            text: self.text.clone(),
+            label: claims.label,
+            owner: claims.owner,
+            kind: claims.kind,
+            issue: claims.id,
+            created: claims.issued,
+            starts: claims.starts,
+            expires: claims.expires,
+            terms: meter.into_iter().chain(claims.seats.into_iter().map(Term::Seats)).chain(features).collect(),
+            installed: Moment(0),
+            expired: false,
+        })
+    }
+}
+
+/// The document as it was written, from one whose lines or surroundings were changed.
+pub(super) fn restore(text: &str) -> Option<String> {
+    let parts = unwrap::between(text, BEGIN_MARK, END_MARK)?;
+    let (key, rest) = parts.strip_prefix("Key:")?.split_once("Signature:")?;
+    let (signature, payload) = rest.split_at_checked(SIGNATURE_CHARS)?;
+    Some(document(key, signature, &pem::lines(payload, LINE_CHARS)))
+}
+
+fn document(key: &str, signature: &str, armor: &str) -> String {
+    format!("{BEGIN}\nKey: {key}\nSignature: {signature}\n\n{armor}{END}\n")
+}
+
+/// Signs claims. A missing id and issue date are filled in.
+///
+/// # Errors
+/// When the key is not Ed25519, or the claims do not make a valid license.
+pub(super) fn sign(key: &SigningKey, file: ClaimsFile, now: Moment) -> Result<String, SignError> {
+    if let SigningKey::Rsa2048(_) = key {
+        return Err(SignError::WrongKey { format: "native", expected: "Ed25519", given: "RSA" });
+    }
+    let ClaimsFile(mut map) = file;
+    map.entry("id").or_insert_with(|| Value::String(uuid::Uuid::new_v4().to_string()));
+    map.entry("issued").or_insert_with(|| Value::String(rfc3339(now)));
+    let unused = VOLUME_CLAIMS.into_iter().find(|claim| map.contains_key(*claim) && !map.contains_key("quota"));
+    let payload = Claims::parse(map)?.payload();
+    if let Some(claim) = unused {
+        return Err(bad(claim, "it has no effect without `quota`: add a quota, or leave it out").into());
+    }
+    let id = key.public()?.id();
+    let signature = STANDARD.encode(key.sign(payload.as_bytes())?);
+    Ok(document(&id, &signature, &pem::wrap(payload.as_bytes())))
+}
+
+/// The claims of this format, with defaults filled in.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Claims {
+    id: Name,
+    label: Name,
+    owner: Name,
+    kind: Name,
+    issued: Moment,
+    starts: Moment,
+    expires: Moment,
+    group: Name,
+    stack: Name,
+    /// Absent when the license grants seats only.
+    quota_bytes: Option<u64>,
+    max_violations: u32,
+    window_days: u32,
+    features: Set<Name>,
+    sourcetypes: Set<Name>,
+    seats: Vec<SeatGrant>,
+}
+
+impl Claims {
+    fn parse(map: Map<String, Value>) -> Result<Claims, LicenseError> {
+        let mut fields = Fields::new(map);
+        let id = fields.text("id")?.ok_or_else(|| missing("id"))?;
+        let id: Name = match uuid::Uuid::try_parse(&id) {
+            Ok(uuid) => uuid.to_string().into(),
+            Err(_) => return Err(bad("id", format!("`{}` is not a UUID", id.escape_debug()))),
+        };
+        let label = fields.line("label")?;
+        let owner = fields.line("owner")?;
+        let kind = match (fields.line("kind")?, fields.line("type")?) {
+            (Some(_), Some(_)) => return Err(bad("type", "the same as kind; give one of them")),
+            (kind, other) => kind.or(other),
+        };
+        let issued = fields.moment("issued", Bound::First)?;
+        let starts = fields.moment("starts", Bound::First)?;
+        let expires = fields.moment("expires", Bound::Last)?.unwrap_or(NEVER);
+        let group = fields.name("group")?.map_or(Ok("Enterprise"), |group| known_group(&group))?;
+        let stack = fields.name("stack")?.unwrap_or_else(|| "enterprise".into());
+        let quota_bytes = fields.bytes("quota")?;
+        let max_violations = fields.number("max_violations", MAX_VIOLATIONS)?.unwrap_or(5);
+        let window_days = fields.number("window_period", MAX_WINDOW_DAYS)?.unwrap_or(30);
+        let features = fields.names("features")?;
+        let sourcetypes = fields.names("sourcetypes")?.unwrap_or_default();
+        let seats =
+            fields.tables("seats", MAX_SEAT_TYPES)?.into_iter().map(seat_grant).collect::<Result<Vec<_>, _>>()?;
+        fields.finish()?;
+
+        if quota_bytes.is_none() && seats.is_empty() {
+            return Err(missing("quota"));
+        }
+        if let Some(quota_bytes) = quota_bytes.filter(|bytes| *bytes > MAX_QUOTA_BYTES) {
+            return Err(bad("quota", format!("{quota_bytes} bytes a day, at most {MAX_QUOTA_BYTES}")));
+        }
+        let starts = starts.or(issued).unwrap_or_default();
+        if expires <= starts {
+            return Err(bad("expires", format!("{} is not after its start, {}", rfc3339(expires), rfc3339(starts))));
+        }
+        Ok(Claims {
+            label: label.unwrap_or_else(|| id.clone()),
+            owner: owner.unwrap_or_default(),
+            kind: kind.unwrap_or_else(|| "enterprise".into()),
+            issued: issued.unwrap_or(starts),
+            starts,
+            expires,
+            group: group.into(),
+            stack: stack.to_lowercase().into(),
+            quota_bytes,
+            max_violations,
+            window_days,
+            features: features
+                .or_else(|| quota_bytes.map(|_| FEATURES.into_iter().map(Name::from).collect()))
+                .unwrap_or_default(),
+            sourcetypes,
+            seats,
+            id,
+        })
+    }
+
+    /// Whether it has features that belong to no stack.
+    fn has_own_features(&self) -> bool {
+        self.quota_bytes.is_none() && !self.features.is_empty()
+    }
+
+    /// The bytes that are signed.
+    fn payload(&self) -> String {
+        let names = |set: &Set<Name>| set.iter().map(|name| Value::from(name.as_str())).collect::<Vec<_>>();
+        let mut payload = json!({
+            "id": self.id.as_str(),
+            "label": self.label.as_str(),
+            "kind": self.kind.as_str(),
+            "issued": rfc3339(self.issued),
+            "starts": rfc3339(self.starts),
+        });
+        if let Some(quota_bytes) = self.quota_bytes {
+            payload["group"] = Value::from(self.group.as_str());
+            payload["stack"] = Value::from(self.stack.as_str());
+            payload["quota"] = Value::from(quota_bytes);
+            payload["max_violations"] = Value::from(self.max_violations);
+            payload["window_period"] = Value::from(self.window_days);
+            payload["features"] = Value::from(names(&self.features));
+            payload["sourcetypes"] = Value::from(names(&self.sourcetypes));
+        }
+        if self.has_own_features() {
+            payload["features"] = Value::from(names(&self.features));
+        }
+        if !self.seats.is_empty() {
+            payload["seats"] = self.seats.iter().map(seat_claims).collect();
+        }
+        if !self.owner.is_empty() {
+            payload["owner"] = Value::from(self.owner.as_str());
+        }
+        if self.expires != NEVER {
+            payload["expires"] = Value::from(rfc3339(self.expires));
+        }
+        format!("{payload:#}\n")
+    }
+}
+
+/// Parses one table of `seats`.
+fn seat_grant(map: Map<String, Value>) -> Result<SeatGrant, LicenseError> {
+    let mut fields = Fields::new(map);
+    let product = fields.name("type")?.ok_or_else(|| missing("seats.type"))?;
+    let description = fields.line("description")?.unwrap_or_else(|| product.clone());
+    let count = fields.number("count", MAX_SEATS)?.filter(|count| *count > 0);
+    let count = u64::from(count.ok_or_else(|| bad("seats.count", "how many seats, at least 1"))?);
+    let workers = u64::from(fields.number("workers", MAX_SEATS)?.unwrap_or(0));
+    let can_choose_workers = fields.flag("can_choose_workers")?.unwrap_or(true);
+    let audited = fields.flag("audited")?.unwrap_or(false);
+    let audit_threshold_bytes = fields.bytes("audit_threshold")?.unwrap_or(0);
+    fields.finish()?;
+    Ok(SeatGrant { product, description, count, workers, can_choose_workers, audited, audit_threshold_bytes })
+}
+
+fn seat_claims(grant: &SeatGrant) -> Value {
+    json!({
+        "type": grant.product.as_str(),
+        "description": grant.description.as_str(),
+        "count": grant.count,
+        "workers": grant.workers,
+        "can_choose_workers": grant.can_choose_workers,
+        "audited": grant.audited,
+        "audit_threshold": grant.audit_threshold_bytes,
+    })
+}
+
+pub(super) fn known_group(group: &str) -> Result<&'static str, LicenseError> {
+    let known = GROUPS.iter().find(|known| known.eq_ignore_ascii_case(group));
+    known.copied().ok_or_else(|| bad("group", format!("`{group}` is not one of {}", GROUPS.join(", "))))
+}
+
+/// Formats a moment in RFC 3339, or as `never` when it is beyond the calendar.
+#[must_use]
+pub fn rfc3339(moment: Moment) -> String {
+    let time = i64::try_from(moment.0).ok().and_then(chrono::DateTime::from_timestamp_millis);
+    time.map_or_else(|| "never".to_owned(), |time| time.to_rfc3339_opts(chrono::SecondsFormat::AutoSi, true))
+}
+
+fn header<'a>(line: Option<&'a str>, name: &str) -> Result<&'a str, LicenseError> {
+    line.and_then(|line| line.strip_prefix(name)).ok_or_else(|| unreadable(format!("a line `{name}…` is missing")))
+}
+
+/// Joins the armor lines. All but the last must be full.
+fn join_armor(armor: &[&str]) -> Result<String, LicenseError> {
+    let Some((last, full)) = armor.split_last() else { return Err(unreadable("there is no payload")) };
+    if full.iter().any(|line| line.len() != LINE_CHARS) || !(1..=LINE_CHARS).contains(&last.len()) {
+        return Err(unreadable(format!("the payload is not in lines of {LINE_CHARS} characters")));
+    }
+    Ok(armor.concat())
+}
+
+fn base64(text: &str) -> Result<Vec<u8>, LicenseError> {
+    STANDARD.decode(text).map_err(|error| unreadable(format!("not in canonical base64: {error}")))
+}
+
+fn unreadable(why: impl Into<String>) -> LicenseError {
+    LicenseError::Unreadable(why.into())
+}

@@ -1,0 +1,181 @@
+//! Restores license documents that mail, a web form or an editor changed: quoted, indented, wrapped or joined lines,
+//! text around them, or one more encoding.
+//!
+//! All that comes out is a proposal. It is parsed and verified like any document, so the signature decides.
+
+use std::borrow::Cow;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use quartermaster_types::text;
+use serde_json::Value;
+
+use super::{DOCUMENT_BYTES, LicenseError, compact, immuta, native, nuix, redis, splunk};
+
+/// The documents from which `text` may have been made, the most likely ones first.
+pub(super) fn proposals(text: &str) -> Vec<String> {
+    if text.len() > DOCUMENT_BYTES {
+        return Vec::new();
+    }
+    let mut found: Vec<String> = Vec::new();
+    for form in std::iter::once(text.to_owned()).chain(unwrapped(text)) {
+        found.extend(native::restore(&form));
+        found.extend(redis::restore(&form));
+        found.extend([immuta::NAME, nuix::NAME].into_iter().filter_map(|name| compact::restore(name, &form)));
+        for joined in [joined_words(&form), joined_lines(&form)] {
+            found.extend(the_only(elements(&joined).filter_map(|license| splunk::restore(&license))));
+            found.extend(the_only(objects(&joined)).map(|object| object.to_string()));
+        }
+        found.push(form);
+    }
+    found
+}
+
+/// What was put into a JSON string, escaped, or encoded in base64 or for mail.
+fn unwrapped(text: &str) -> Vec<String> {
+    let mut found = Vec::new();
+    match serde_json::from_str(text) {
+        Ok(Value::String(inner)) => found.push(inner),
+        Ok(Value::Object(mut members)) => {
+            if let Some(Value::String(inner)) = members.remove("license") {
+                found.push(inner);
+            }
+        }
+        Ok(_) | Err(_) => {}
+    }
+    if text.contains("\\n") {
+        found.push(text.replace("\\r", "").replace("\\n", "\n").replace("\\\"", "\"").replace("\\/", "/"));
+    }
+    if text.contains('=') {
+        found.extend(decoded(&quoted_printable(text)).filter(|decoded| decoded != text));
+    }
+    found.extend(base64_parts(text).filter_map(|part| decoded(&STANDARD.decode(part).ok()?)));
+    found
+}
+
+fn decoded(bytes: &[u8]) -> Option<String> {
+    text::decode(bytes).ok().map(Cow::into_owned)
+}
+
+/// Decodes the quoted-printable encoding of mail.
+fn quoted_printable(text: &str) -> Vec<u8> {
+    let joined = text.replace("=\r\n", "").replace("=\n", "");
+    let mut parts = joined.split('=');
+    let mut out = parts.next().unwrap_or_default().as_bytes().to_vec();
+    for part in parts {
+        match part.get(..2).and_then(|code| u8::from_str_radix(code, 16).ok()) {
+            Some(byte) => out.extend([&[byte], &part.as_bytes()[2..]].concat()),
+            None => out.extend([b"=", part.as_bytes()].concat()),
+        }
+    }
+    out
+}
+
+/// What may be base64 in a text: all of it, and each part of a saved mail.
+fn base64_parts(text: &str) -> impl Iterator<Item = String> {
+    let is_base64 = |line: &&str| {
+        let line = line.trim_matches(is_added);
+        !line.is_empty() && line.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+/=".contains(&byte))
+    };
+    let lines: Vec<&str> = text.lines().collect();
+    let parts = lines.split(|line| !is_base64(line)).filter(|part| !part.is_empty() && part.len() < lines.len());
+    let parts: Vec<String> = parts.map(|part| squeezed(&part.concat())).collect();
+    std::iter::once(squeezed(text)).chain(parts)
+}
+
+/// Whether mail adds this character to a text: white space, marks of quoted lines, and characters without a width.
+fn is_added(letter: char) -> bool {
+    letter.is_whitespace() || matches!(letter, '>' | '|' | '\u{200b}' | '\u{2060}' | '\u{feff}')
+}
+
+/// The text without what mail adds.
+pub(super) fn squeezed(text: &str) -> String {
+    text.chars().filter(|letter| !is_added(*letter)).collect()
+}
+
+/// The text on one line, if its lines were broken at blanks.
+fn joined_words(text: &str) -> String {
+    let lines: Vec<&str> = text.lines().map(|line| line.trim_start_matches(is_added).trim_end()).collect();
+    lines.join(" ")
+}
+
+/// The text on one line, if its lines were broken anywhere. Quoted lines begin with `> `.
+fn joined_lines(text: &str) -> String {
+    let is_quoted = |line: &&str| line.trim_start().starts_with('>');
+    let quoted = text.lines().filter(is_quoted).count() * 2 > text.lines().count();
+    let without_mark = |mut line: &str| {
+        while let Some(rest) = line.trim_start().strip_prefix('>').filter(|_| quoted) {
+            line = rest.strip_prefix(' ').unwrap_or(rest);
+        }
+        line.to_owned()
+    };
+    text.lines().map(without_mark).collect()
+}
+
+/// What was found, if it is the same each time: a reply quotes the license, and mail may hold a text twice.
+pub(super) fn the_only<T: PartialEq>(mut found: impl Iterator<Item = T>) -> Option<T> {
+    let first = found.next()?;
+    found.all(|other| other == first).then_some(first)
+}
+
+/// The XML of each license.
+fn elements(text: &str) -> impl Iterator<Item = String> {
+    let ends = text.split("<license>").skip(1).filter_map(|rest| rest.split_once("</license>"));
+    ends.map(|(license, _)| format!("<license>{license}</license>"))
+}
+
+/// Most texts that begin like the JSON of a license and are none: each may be read to its end.
+const NO_OBJECTS: usize = 8;
+
+/// The JSON objects that begin with a license.
+fn objects(mut text: &str) -> impl Iterator<Item = Value> {
+    let mut none = 0;
+    std::iter::from_fn(move || {
+        while none < NO_OBJECTS {
+            text = &text[text.find('{')?..];
+            if text[1..].trim_start().starts_with("\"license") {
+                let mut values = serde_json::Deserializer::from_str(text).into_iter();
+                if let Some(Ok(value)) = values.next() {
+                    text = &text[values.byte_offset()..];
+                    return Some(value);
+                }
+                none += 1;
+            }
+            text = &text[1..];
+        }
+        None
+    })
+}
+
+/// The characters between two marks such as `BEGIN LICENSE` and `END LICENSE`, without what mail adds and without the
+/// dashes around the marks, which editors like to change.
+pub(super) fn between(text: &str, begin: &str, end: &str) -> Option<String> {
+    let blocks = text.split(begin).skip(1).filter_map(|rest| rest.split_once(end));
+    let bare = |block: &str| -> String {
+        squeezed(block).chars().filter(|letter| !matches!(letter, '-' | '\u{2013}' | '\u{2014}')).collect()
+    };
+    the_only(blocks.map(|(block, _)| bare(block))).filter(|block| block.is_ascii())
+}
+
+/// What a text is that people take for a license, or what happened to one.
+pub(super) fn mistake(text: &str) -> Option<LicenseError> {
+    let armored = text.matches(native::BEGIN_MARK).count() + text.matches(redis::BEGIN_MARK).count();
+    let keys = [immuta::NAME, nuix::NAME].iter().map(|name| text.matches(&compact::begin(name)).count());
+    let count = armored + keys.sum::<usize>() + elements(text).count() + objects(text).count();
+    let ends = text.contains(native::END_MARK) || text.contains(redis::END_MARK);
+    let start: String = text.trim_start().chars().take(14).collect::<String>().to_lowercase();
+    let why = if count > 1 {
+        format!("it holds {count} licenses; give one at a time")
+    } else if armored == 1 && !ends {
+        "it is cut off: its last line is missing".to_owned()
+    } else if text.contains("PRIVATE KEY-----") {
+        "it is a private key, not a license; keep it offline".to_owned()
+    } else if text.contains("-----BEGIN PUBLIC KEY") {
+        "it is a public key, not a license; to trust it: quartermaster key trust FILE".to_owned()
+    } else if start.starts_with("<!doctype html") || start.starts_with("<html") {
+        "it is a web page, not a license; save the license itself".to_owned()
+    } else {
+        return None;
+    };
+    Some(LicenseError::Unreadable(why))
+}

@@ -1,0 +1,107 @@
+//! The checkpoint of a state with something of every kind: what was written once is loaded for ever.
+
+use quartermaster_core::domain::account::user::{TokenKind, UserCommand};
+use quartermaster_core::domain::checkpoint::{Loader, encode_chunks};
+use quartermaster_core::domain::command::{Command, IdempotencyKey};
+use quartermaster_core::domain::name::{Name, Set};
+use quartermaster_core::domain::record::Outcome;
+use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
+use quartermaster_core::domain::seat::{Checkout, Overask, SeatCommand};
+use quartermaster_core::domain::slave::Level;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_testkit::world::{DAY_MS, World, report};
+
+use crate::golden::{golden_lines, list};
+
+/// A state with something of every kind.
+fn state() -> World {
+    let mut world = World::licensed(100);
+    let token = UserCommand::CreateToken {
+        user: "admin".into(),
+        hash: [8; 32],
+        kind: TokenKind::Session,
+        label: "".into(),
+        ttl_ms: DAY_MS,
+    };
+    let key = IdempotencyKey { key: "k".into(), body: [1; 32] };
+    world.run_keyed(world.admin(), Some(key), Command::User(token));
+    world.run(world.admin(), Command::ReportUsage { reports: [report("s1", 9, 200), report("s2", 1, 5)].into() });
+    world.now += DAY_MS;
+    let mut by_id = report("s3", 0, 7);
+    by_id.sequence = None;
+    by_id.report_id = Name::from("r");
+    by_id.time = Some(Moment(world.now));
+    by_id.levels = vec![Level { name: "shards".into(), value: 3 }];
+    world.run(world.admin(), Command::ReportUsage { reports: [by_id, report("s1", 10, 1)].into() });
+    seats(&mut world);
+    group(&mut world);
+    crate::script::jobs::add_jobs(&mut world);
+    world
+}
+
+/// Seats held, borrowed, reserved and waited for.
+fn seats(world: &mut World) {
+    let license = quartermaster_testkit::world::seats("seats", "review", 2, 4);
+    world.run(world.admin(), Command::InstallLicense(Box::new(license)));
+    let changes = ChangeSeatRules { borrow_seats: Some(1), per_user: Some(Some(9)), ..ChangeSeatRules::default() };
+    let rules = SeatCommand::SetRules { product: "review".into(), changes: Box::new(changes) };
+    let reserve =
+        SeatCommand::Reserve { product: "review".into(), principal: Principal::User("admin".into()), seats: 1 };
+    let take = |byte: u8| {
+        SeatCommand::Checkout(Checkout {
+            product: None,
+            workers: Some(2),
+            overask: Overask::Refuse,
+            hash: Some([byte; 32]),
+            queue: true,
+            address: "::1".into(),
+            client: "golden".into(),
+        })
+    };
+    let borrow = SeatCommand::Borrow { id: 1, for_ms: DAY_MS };
+    for command in [rules, reserve, take(21), take(22), take(23), borrow] {
+        let outcome = world.run(world.admin(), Command::Seat(command));
+        assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
+    }
+}
+
+fn group(world: &mut World) {
+    let (roles, members) = (Set::unit("viewer".into()), Set::unit("admin".into()));
+    let command = UserCommand::PutUserGroup { name: "team".into(), roles, members };
+    world.run(world.admin(), Command::User(command));
+}
+
+/// The first release's checkpoint. Earlier numbers were of builds before it.
+const FIRST_CHECKPOINT: usize = 8;
+
+/// The checkpoints that releases wrote, oldest first: `checkpoint-8`, `checkpoint-9`, …
+fn checkpoints() -> Vec<Vec<Vec<u8>>> {
+    let file = |number: usize| list(&format!("checkpoint-{number}")).1;
+    let chunks = |file: Vec<(String, Vec<u8>)>| file.into_iter().map(|(_, bytes)| bytes).collect();
+    (FIRST_CHECKPOINT..).map(file).take_while(|lines| !lines.is_empty()).map(chunks).collect()
+}
+
+fn load(chunks: &[Vec<u8>]) -> State {
+    let mut loader = Loader::default();
+    chunks.iter().for_each(|chunk| loader.take(chunk).unwrap_or_else(|error| panic!("{error}")));
+    loader.finish().expect("the checkpoint is whole")
+}
+
+#[test]
+fn every_checkpoint_that_was_ever_written_is_loaded_and_written_again_unchanged() {
+    let state = state().ledger.state;
+    let today: Vec<Vec<u8>> = encode_chunks(&state).collect();
+    let mut known = checkpoints();
+    if known.last() != Some(&today) {
+        let name = format!("checkpoint-{}", FIRST_CHECKPOINT + known.len());
+        assert!(std::env::var_os("UPDATE").is_some(), "there is no {name}, and today's is another than the last one");
+        golden_lines(&name, &today.iter().map(|chunk| ("Chunk", chunk.clone())).collect::<Vec<_>>());
+        known.push(today);
+    }
+    for chunks in &known {
+        assert_eq!(encode_chunks(&load(chunks)).collect::<Vec<_>>(), *chunks);
+    }
+    let last = load(known.last().expect("there are checkpoints"));
+    assert!(last == state, "the checkpoint is of the state that it was written from");
+}

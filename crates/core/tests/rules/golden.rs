@@ -1,0 +1,451 @@
+//! Bytes that were written once stay readable for ever: every event, records, intents and batches, a checkpoint.
+//! A file is a list of `name hex`. `UPDATE=1` adds missing lines and takes none out. A new format needs a new number.
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+use std::fs;
+use std::path::PathBuf;
+
+use bytes::Bytes;
+use quartermaster_core::codec;
+use quartermaster_core::domain::account::user::{Right, Token, TokenKind, User};
+use quartermaster_core::domain::cluster::backup::{Backup, BackupEvent};
+use quartermaster_core::domain::cluster::node::{NodeAddress, Ticket};
+use quartermaster_core::domain::cluster::policy::{Choice, Policy};
+use quartermaster_core::domain::cluster::settings::Settings;
+use quartermaster_core::domain::command::{Command, CommandKind, IdempotencyKey, Intent, IntentId};
+use quartermaster_core::domain::event::{DayClosed, DayTotals, DayUse, Event, ReportCounted};
+use quartermaster_core::domain::job::JobEvent;
+use quartermaster_core::domain::ledger::encode_batch;
+use quartermaster_core::domain::license::term::{IssueOrder, LevelLimit};
+use quartermaster_core::domain::license::{Format, License, Term};
+use quartermaster_core::domain::name::{Map, Name, Set, hex};
+use quartermaster_core::domain::pool::{Members, Quota};
+use quartermaster_core::domain::record::{Outcome, RECORD_FORMAT, Record};
+use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::seat::event::{EndCause, SeatEvent};
+use quartermaster_core::domain::seat::rules::{Principal, SeatRules};
+use quartermaster_core::domain::seat::{Need, QueueEntry, Session};
+use quartermaster_core::domain::slave::{Level, Range, ReportRefusal, ReportStatus, Row};
+use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
+use quartermaster_core::domain::time::{Day, Moment, WrongDays};
+use quartermaster_core::domain::usage::batch::{CountedBatch, ReportBatch};
+use quartermaster_testkit::world::{START, decode_batch, init, issuer, license, report, restore, stamp, system};
+use smallvec::smallvec;
+
+/// Every event, once. [`named`] has no `_` arm: a new event stops the build until it is here.
+#[expect(clippy::too_many_lines, reason = "one line for each event there is")]
+fn events() -> Vec<Event> {
+    let counted = |status| ReportCounted {
+        slave: "S1".into(),
+        sequence: Some(7),
+        epoch: "e".into(),
+        report_id: "r".into(),
+        status,
+        pool: Some(1),
+        stack: "enterprise".into(),
+        requested_pool: "".into(),
+        bytes: 5,
+        disallowed: 1,
+        rows: smallvec![Row {
+            bytes: 5,
+            sourcetype: "syslog".into(),
+            host: "h".into(),
+            source: "/x".into(),
+            index: "main".into(),
+        }],
+        levels: vec![Level { name: "shards".into(), value: 3 }],
+    };
+    let calendar = stamp(START).calendar;
+    let members = Members { all: true, named: Set::unit("S1".into()) };
+    let address = NodeAddress { name: "n1".into(), peer: "h:1".into(), api: "http://h:2".into() };
+    let used = DayUse { used_bytes: 5, quota_bytes: 4 };
+    let totals = DayTotals {
+        bytes: 5,
+        unpooled_bytes: 0,
+        reports: 1,
+        pools: Map::unit(1, used),
+        stacks: Map::unit("enterprise".into(), used),
+    };
+    let user = User {
+        password: "$argon2id".into(),
+        password_version: 2,
+        roles: Set::unit("viewer".into()),
+        disabled: false,
+        slave: Some("S1".into()),
+        created: Moment(1),
+    };
+    let token = Token {
+        id: 1,
+        version: 1,
+        user: "ann".into(),
+        hash: [3; 32],
+        kind: TokenKind::Api,
+        label: "ci".into(),
+        created: Moment(1),
+        expires: Moment(2),
+    };
+    let settings = Settings::new("Europe/Berlin".into());
+    let id = [9; 32];
+    vec![
+        Event::ClusterInitialized {
+            cluster_id: "c".into(),
+            name: "test".into(),
+            settings: settings.clone(),
+            calendar,
+            rules: 1,
+        },
+        Event::SettingsChanged { settings },
+        Event::RulesAdopted { rules: 2 },
+        Event::KeyTrusted { key: issuer() },
+        Event::KeyDistrusted { key: issuer().id },
+        Event::LicenseInstalled { license: Box::new(license("one", 100)) },
+        Event::LicenseRemoved { license: id },
+        Event::LicenseStarted { license: id },
+        Event::LicenseExpired { license: id },
+        Event::WarningsReset { stack: "enterprise".into(), through: Day(3) },
+        Event::GroupActivated { group: "Free".into() },
+        Event::PoolCreated {
+            uid: 1,
+            name: "p".into(),
+            stack: "enterprise".into(),
+            quota: Quota::Max,
+            members: members.clone(),
+            description: "d".into(),
+            fixed: false,
+        },
+        Event::PoolEdited { name: "p".into(), quota: Quota::Bytes(300), members, description: "d".into() },
+        Event::PoolDeleted { name: "p".into() },
+        Event::ReportCounted(counted(ReportStatus::Accepted)),
+        Event::ReportCounted(counted(ReportStatus::Duplicate)),
+        Event::ReportCounted(counted(ReportStatus::Late(Day(3)))),
+        Event::ReportCounted(counted(ReportStatus::Refused(ReportRefusal::TooOld))),
+        Event::ReportCounted(counted(ReportStatus::Refused(ReportRefusal::Malformed))),
+        Event::DayClosed(Box::new(DayClosed { day: Day(3), totals: totals.clone(), bulk_head: [5; 32], calendar })),
+        Event::SlaveEdited { slave: "S1".into(), label: "web".into() },
+        Event::SlaveForgotten { slave: "S1".into() },
+        Event::UserPut { name: "ann".into(), user },
+        Event::UserDeleted { name: "ann".into() },
+        Event::RolePut { name: "r".into(), rights: Right::ALL.into_iter().collect(), builtin: true },
+        Event::RoleDeleted { name: "r".into() },
+        Event::TokenPut { token },
+        Event::TokensEnded { ids: vec![1, 300] },
+        Event::LockedOut { user: "ann".into(), address: "::1".into(), until: Moment(5) },
+        Event::LocksEnded { locks: vec![("ann".into(), "::1".into())] },
+        Event::TicketCreated { ticket: Ticket { node: 2, hash: [4; 32], expires: Moment(9) } },
+        Event::TicketsEnded { nodes: vec![2] },
+        Event::NodeJoined { node: 2, address },
+        Event::NodeRemoved { node: 2 },
+        Event::StateMarked,
+        Event::GapClosed { slave: "S1".into(), epoch: "e".into(), range: Range { first: 1, last: 4 } },
+        Event::EpochClosed { slave: "S1".into(), epoch: "e".into() },
+        Event::CalendarChanged { calendar },
+        Event::UserGroupPut { name: "team".into(), roles: Set::unit("viewer".into()) },
+        Event::UserGroupMembers { name: "team".into(), joined: vec!["ann".into()], left: vec!["bob".into()] },
+        Event::UserGroupDeleted { name: "team".into() },
+        Event::PolicySet { policy: Policy::WorkersBeyondFree, choice: Choice::Clamp },
+        Event::LicenseRevoked { license: id, series: None },
+        Event::LicenseRevoked { license: id, series: Some((Format::Nuix, "i".into())) },
+        Event::LicenseInstalled { license: Box::new(of_every_term()) },
+        Event::UserUnlocked { name: "ann".into() },
+        Event::AdminReset { request: [7; 32] },
+        Event::TimeSet { to: Moment(START), calendar, wrong: Some(WrongDays { from: calendar.today, by: 3 }) },
+        Event::Backup(BackupEvent::Scheduled { every_ms: 300, keep: 14 }),
+        Event::Backup(BackupEvent::Began { node: 2 }),
+        Event::Backup(BackupEvent::Ended(Box::new(backup()))),
+        Event::ClusterRestored(Box::new(restore())),
+        Event::DaySettled { day: Day(3), totals: Box::new(totals) },
+    ]
+    .into_iter()
+    .chain(seat_events())
+    .chain(crate::script::jobs::events())
+    .collect()
+}
+
+/// Every event about seats, and a license that grants some.
+fn seat_events() -> Vec<Event> {
+    let (product, until) = (Name::from("review"), Moment(9));
+    let reserved_for = Some(Principal::Group("lab".into()));
+    let session = Session {
+        id: 7,
+        product: product.clone(),
+        user: "ann".into(),
+        address: "::1".into(),
+        client: "job 4".into(),
+        workers: 2,
+        reservation: reserved_for,
+        since: Moment(3),
+        waited_ms: 2,
+        last_heartbeat: Moment(4),
+        ends: until,
+        borrowed: true,
+        token: Some(5),
+    };
+    let queue_entry = QueueEntry {
+        id: 8,
+        product: product.clone(),
+        user: "bob".into(),
+        address: "::1".into(),
+        client: "".into(),
+        need: Need { least: 1, most: 3 },
+        rank: 255,
+        principals: vec![Principal::User("bob".into())],
+        since: Moment(3),
+        ends: until,
+    };
+    let rules = SeatRules {
+        allow: Some(Set::unit(Principal::User("ann".into()))),
+        per_user: Some(2),
+        priorities: Map::unit(Principal::Group("lab".into()), 9),
+        ..SeatRules::default()
+    };
+    let causes = [
+        EndCause::Returned,
+        EndCause::LeaseEnded,
+        EndCause::Released,
+        EndCause::CredentialEnded,
+        EndCause::HolderGone,
+        EndCause::Hopeless,
+        EndCause::LeaseEndedEarlier,
+    ];
+    let ended = causes.map(|cause| SeatEvent::Ended { ids: vec![7, 300], cause });
+    let principal = Principal::User("ann".into());
+    let events = [
+        SeatEvent::Taken { session: Box::new(session), hash: Some([3; 32]) },
+        SeatEvent::Queued { entry: Box::new(queue_entry) },
+        SeatEvent::Kept { id: 7, until },
+        SeatEvent::Claimed { id: 7, token: 5, version: 2, hash: [4; 32], until },
+        SeatEvent::Borrowed { id: 7, until },
+        SeatEvent::Reserved { product: product.clone(), principal, seats: 3 },
+        SeatEvent::RulesSet { product, rules: Box::new(rules) },
+    ];
+    let license =
+        Event::LicenseInstalled { license: Box::new(quartermaster_testkit::world::seats("seats", "review", 10, 6)) };
+    let token = Token {
+        id: 5,
+        version: 1,
+        user: "ann".into(),
+        hash: [3; 32],
+        kind: TokenKind::Seat,
+        label: "review".into(),
+        created: Moment(1),
+        expires: Moment(2),
+    };
+    let put = Event::TokenPut { token };
+    [license, put].into_iter().chain(events.into_iter().chain(ended).map(Event::Seat)).collect()
+}
+
+/// A license with one of each term that is no meter, and of the last format and grant.
+fn of_every_term() -> License {
+    let mut license = License { kind: "enterprise".into(), ..license("every term", 100) };
+    let limits = [Some(7), None].map(|limit| Term::Level(LevelLimit { level: "nodes".into(), limit }));
+    license.terms.extend(limits);
+    license.terms.push(Term::Features(Set::unit("bigstore".into())));
+    license.terms.push(Term::Cluster("test".into()));
+    license.terms.push(Term::Issue(IssueOrder { series: "s".into(), number: 3 }));
+    license
+}
+
+/// A backup that failed.
+pub(crate) fn backup() -> Backup {
+    Backup {
+        node: 2,
+        began: Moment(1),
+        ended: Moment(2),
+        seq: 300,
+        bytes: 5,
+        error: "disk full".into(),
+        scheduled: true,
+    }
+}
+
+/// How many variants [`named`] names.
+const EVENTS: usize = 60;
+
+fn variant_name(event: &Event) -> &'static str {
+    match event {
+        Event::ClusterInitialized { .. } => "ClusterInitialized",
+        Event::SettingsChanged { .. } => "SettingsChanged",
+        Event::RulesAdopted { .. } => "RulesAdopted",
+        Event::KeyTrusted { .. } => "KeyTrusted",
+        Event::KeyDistrusted { .. } => "KeyDistrusted",
+        Event::LicenseInstalled { .. } => "LicenseInstalled",
+        Event::LicenseRemoved { .. } => "LicenseRemoved",
+        Event::LicenseStarted { .. } => "LicenseStarted",
+        Event::LicenseExpired { .. } => "LicenseExpired",
+        Event::WarningsReset { .. } => "WarningsReset",
+        Event::GroupActivated { .. } => "GroupActivated",
+        Event::PoolCreated { .. } => "PoolCreated",
+        Event::PoolEdited { .. } => "PoolEdited",
+        Event::PoolDeleted { .. } => "PoolDeleted",
+        Event::ReportCounted(_) => "ReportJudged",
+        Event::DayClosed(_) => "DayClosed",
+        Event::SlaveEdited { .. } => "SlaveEdited",
+        Event::SlaveForgotten { .. } => "SlaveForgotten",
+        Event::UserPut { .. } => "UserPut",
+        Event::UserDeleted { .. } => "UserDeleted",
+        Event::RolePut { .. } => "RolePut",
+        Event::RoleDeleted { .. } => "RoleDeleted",
+        Event::TokenPut { .. } => "TokenPut",
+        Event::TokensEnded { .. } => "TokensEnded",
+        Event::LockedOut { .. } => "LockedOut",
+        Event::LocksEnded { .. } => "LocksEnded",
+        Event::TicketCreated { .. } => "TicketCreated",
+        Event::TicketsEnded { .. } => "TicketsEnded",
+        Event::NodeJoined { .. } => "NodeJoined",
+        Event::NodeRemoved { .. } => "NodeRemoved",
+        Event::StateMarked => "StateMarked",
+        Event::GapClosed { .. } => "GapClosed",
+        Event::EpochClosed { .. } => "EpochClosed",
+        Event::CalendarChanged { .. } => "CalendarChanged",
+        Event::Seat(SeatEvent::Taken { .. }) => "SeatTaken",
+        Event::Seat(SeatEvent::Queued { .. }) => "SeatQueued",
+        Event::Seat(SeatEvent::Kept { .. }) => "SeatKept",
+        Event::Seat(SeatEvent::Claimed { .. }) => "SeatClaimed",
+        Event::Seat(SeatEvent::Ended { .. }) => "SeatsEnded",
+        Event::Seat(SeatEvent::Borrowed { .. }) => "SeatBorrowed",
+        Event::Seat(SeatEvent::Reserved { .. }) => "SeatsReserved",
+        Event::Seat(SeatEvent::RulesSet { .. }) => "SeatRulesSet",
+        Event::UserGroupPut { .. } => "UserGroupPut",
+        Event::UserGroupMembers { .. } => "UserGroupMembers",
+        Event::UserGroupDeleted { .. } => "UserGroupDeleted",
+        Event::Job(JobEvent::Asked { .. }) => "WorkAsked",
+        Event::Job(JobEvent::Begun { .. }) => "WorkBegun",
+        Event::Job(JobEvent::Ended { .. }) => "WorkEnded",
+        Event::Job(JobEvent::Forgotten { .. }) => "WorkForgotten",
+        Event::Job(JobEvent::Closing { .. }) => "SessionClosing",
+        Event::PolicySet { .. } => "PolicySet",
+        Event::LicenseRevoked { .. } => "LicenseRevoked",
+        Event::UserUnlocked { .. } => "UserUnlocked",
+        Event::AdminReset { .. } => "AdminReset",
+        Event::TimeSet { .. } => "TimeSet",
+        Event::Backup(BackupEvent::Scheduled { .. }) => "BackupsScheduled",
+        Event::Backup(BackupEvent::Began { .. }) => "BackupBegan",
+        Event::Backup(BackupEvent::Ended(_)) => "BackupEnded",
+        Event::ClusterRestored(_) => "ClusterRestored",
+        Event::DaySettled { .. } => "DaySettled",
+    }
+}
+
+/// One of each outcome, and refusals up to the end of the enum: a variant that is put in between changes their bytes.
+fn records() -> Vec<(&'static str, Record)> {
+    let refused = [
+        Refusal::RuleBroken { what: "x".into() },
+        Refusal::QuotaBeyondStack { asked_bytes: 71, free_bytes: 70 },
+        Refusal::NodeWasRemoved { node: 2 },
+        Refusal::SlaveReportedToday { slave: "S1".into() },
+        Refusal::NoSuchSeatType { product: "review".into() },
+        Refusal::ReservedBeyondCount { product: "review".into(), asked: 3, free: 2, count: 9 },
+        Refusal::RoleInGroup { role: "viewer".into(), group: "team".into() },
+        Refusal::NoAccountSeat { taken: 3, seats: 2 },
+        Refusal::AuditThreshold { product: "review".into(), read: 1, asked: 2, threshold: 2 },
+        Refusal::SignedBasicRefused,
+        Refusal::NoSuchChoice { policy: Policy::SignedBasic, choice: Choice::Clamp },
+        Refusal::AdminResetUsed,
+    ];
+    let counted =
+        Outcome::Done(events().into_iter().filter(|event| matches!(event, Event::ReportCounted(_))).collect());
+    let batch = Outcome::Counted(CountedBatch::new(&ReportBatch::default(), &counted.reports()));
+    let reports = ReportBatch::from([report("s1", 1, 5)]);
+    let mut uniform = reports.reports();
+    (uniform[0].status, uniform[0].pool, uniform[0].stack) = (ReportStatus::Accepted, Some(1), "enterprise".into());
+    let repeated = Outcome::Counted(CountedBatch::new(&reports, &uniform));
+    let outcomes = [Outcome::Done(vec![Event::StateMarked]), counted, batch, repeated, Outcome::Repeated { seq: 3 }];
+    let outcomes = outcomes.into_iter().chain(refused.map(Outcome::Refused));
+    let record = |outcome| Record {
+        seq: 17,
+        at: Moment(START),
+        actor: system(),
+        intent: IntentId { node: 1, run: 2, number: 3 },
+        key: Some(IdempotencyKey { key: "k".into(), body: [6; 32] }),
+        kind: CommandKind::ExpireLicense,
+        outcome,
+        details: None,
+    };
+    outcomes.map(|outcome| ("Record", record(outcome))).collect()
+}
+
+fn batch() -> Bytes {
+    let commands = [init(), Command::ReportUsage { reports: [report("s1", 1, 5)].into() }, Command::Mark];
+    let intents = commands.into_iter().zip(0..).map(|(command, number)| {
+        Intent { id: IntentId { node: 1, run: 2, number }, actor: system(), key: None, command, origin: None }
+            .encode(NEWEST_RULES)
+    });
+    encode_batch(&stamp(START), &intents.collect::<Vec<_>>())
+}
+
+pub(crate) fn list(file: &str) -> (PathBuf, Vec<(String, Vec<u8>)>) {
+    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/golden").join(file);
+    let text = fs::read_to_string(&path).unwrap_or_default();
+    let line = |line: &str| {
+        let (name, hex) = line.split_once(' ').expect("a line is a name and its bytes");
+        let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).expect("hexadecimal");
+        (name.to_owned(), (0..hex.len()).step_by(2).map(byte).collect())
+    };
+    let lines = text.lines().map(line).collect();
+    (path, lines)
+}
+
+/// The lines of a golden file, after a check that it holds the bytes that are written today.
+pub(crate) fn golden_lines(file: &str, today: &[(&str, Vec<u8>)]) -> Vec<(String, Vec<u8>)> {
+    let (path, mut lines) = list(file);
+    for (name, bytes) in today {
+        if lines.iter().any(|(known, old)| known == name && old == bytes) {
+            continue;
+        }
+        assert!(std::env::var_os("UPDATE").is_some(), "{file} has no such {name}: {}", hex(bytes));
+        lines.push(((*name).to_owned(), bytes.clone()));
+    }
+    if std::env::var_os("UPDATE").is_some() {
+        let text = lines.iter().fold(String::new(), |mut text, (name, bytes)| {
+            writeln!(text, "{name} {}", hex(bytes)).expect("writing to a string cannot fail");
+            text
+        });
+        fs::write(path, text).expect("a golden file is written");
+    }
+    lines
+}
+
+#[test]
+fn every_event_that_was_ever_written_is_read_and_written_again_unchanged() {
+    let events = events();
+    let names: BTreeSet<&str> = events.iter().map(variant_name).collect();
+    assert_eq!(names.len(), EVENTS, "every event has its line");
+    let today: Vec<_> = events.iter().map(|event| (variant_name(event), codec::encode(RECORD_FORMAT, event))).collect();
+    for (name, bytes) in golden_lines("events", &today) {
+        let event: Event = codec::decode(RECORD_FORMAT, &bytes).unwrap_or_else(|error| panic!("{name}: {error}"));
+        assert_eq!(variant_name(&event), name);
+        assert_eq!(codec::encode(RECORD_FORMAT, &event), bytes, "{name}");
+    }
+}
+
+#[test]
+fn every_record_and_batch_that_was_ever_written_is_read_and_written_again_unchanged() {
+    let records = records();
+    let today: Vec<_> = records.iter().map(|(name, record)| (*name, record.encode().to_vec())).collect();
+    for (name, bytes) in golden_lines("records", &today) {
+        let record = Record::decode(&bytes).unwrap_or_else(|error| panic!("{name}: {error}"));
+        assert_eq!(record.encode(), bytes, "{name}");
+    }
+    for (name, bytes) in golden_lines("batches", &[("Batch", batch().to_vec())]) {
+        let (stamp, intents) = decode_batch(&bytes).unwrap_or_else(|error| panic!("{name}: {error}"));
+        let encode =
+            |rules| encode_batch(&stamp, &intents.iter().map(|intent| intent.encode(rules)).collect::<Vec<_>>());
+        assert!(
+            (FIRST_RULES..=NEWEST_RULES).any(|rules| encode(rules) == bytes),
+            "{name}: some rules write these bytes"
+        );
+    }
+}
+
+/// A decoder that believed the length would end the process.
+#[test]
+fn a_huge_length_anywhere_in_an_event_takes_no_memory() {
+    for event in events() {
+        let bytes = codec::encode(1, &event);
+        for at in 1..bytes.len() {
+            let forged = [&bytes[..at], &[253], &(1_u64 << 60).to_le_bytes(), &bytes[at + 1..]].concat();
+            assert_ne!(codec::decode::<Event>(1, &forged).as_ref(), Ok(&event));
+        }
+    }
+}

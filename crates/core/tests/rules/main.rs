@@ -1,0 +1,16 @@
+//! The rules: as scripts, as properties of any history, and as bytes that stay readable.
+
+mod accounts;
+mod admin_reset;
+mod batches;
+mod bounds;
+mod checkpoints;
+mod golden;
+mod projection_properties;
+mod properties;
+mod restored;
+mod script;
+mod scripts;
+mod seat_properties;
+mod set_time;
+mod upgrade;

@@ -1,0 +1,75 @@
+//! The shortcuts of projections give what the plain way gives, in any history.
+
+use std::collections::BTreeMap;
+
+use proptest::collection::vec;
+use proptest::prelude::*;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::ledger::Ledger;
+use quartermaster_core::domain::slave::ReportStatus;
+use quartermaster_core::domain::state::{NEWEST_RULES, State};
+use quartermaster_core::projection::hours::{HOUR_MS, HOURS, Volume};
+use quartermaster_core::projection::messages::{self, Category};
+use quartermaster_core::projection::slave_search::SlaveFilter;
+use quartermaster_core::projection::slaves::{self, SlaveStatus, SlaveView};
+use quartermaster_core::projection::usage::UsageHistory;
+use quartermaster_core::projection::{forecast, pools};
+use quartermaster_testkit::history::{Step, Who, run, step};
+
+fn check_lists(state: &State) {
+    for view in pools::pools(state) {
+        assert_eq!(pools::pool(state, &view.pool.name), Some(view));
+    }
+    for after in [None, Some("AA-9")] {
+        let agrees = |filter: SlaveFilter, fits: &dyn Fn(&SlaveView<'_>) -> bool| {
+            let expected = slaves::slaves(state, after).filter(|view| fits(view)).map(|view| view.slave);
+            assert!(filter.slaves(state, after).map(|view| view.slave).eq(expected), "{filter:?}");
+        };
+        for status in SlaveStatus::ALL {
+            let filter = SlaveFilter { status: Some(status.name().into()), ..SlaveFilter::default() };
+            agrees(filter, &|view| view.status == status);
+        }
+        for pool in state.pools.by_name.keys() {
+            let filter = SlaveFilter { pool: Some(pool.clone()), ..SlaveFilter::default() };
+            agrees(filter, &|view| view.pools.contains(&pool));
+        }
+    }
+    let (worst, total) = messages::worst(state, &Category::ALL, usize::MAX);
+    assert_eq!([worst.len(), messages::messages(state).count()], [total; 2]);
+    assert!(
+        worst.is_sorted_by_key(|one| ["ERROR", "INFO", "WARN"].iter().position(|is| *is == one.category.severity()))
+    );
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 100, failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn hours_and_lists_agree_with_the_plain_way(steps in vec(step(), 1..60)) {
+        check(&steps);
+    }
+}
+
+fn check(steps: &[Step]) {
+    let intents = vec![(Who::System, None, Command::UpgradeRules { rules: NEWEST_RULES })];
+    let (world, _) = run(&[&[Step { clock: 0, intents, again: false }], steps].concat());
+    let (mut ledger, mut history, mut sums) = (Ledger::new(), UsageHistory::default(), BTreeMap::<u64, Volume>::new());
+    for stored in &world.journal {
+        let record = ledger.replay(stored.bytes.clone()).expect("it was applied").record;
+        let state = &ledger.state;
+        history.read_counters(&record, state);
+        for report in record.outcome.reports().iter().filter(|report| report.status == ReportStatus::Accepted) {
+            let sum = sums.entry(record.at.0 / HOUR_MS).or_default();
+            sum.bytes += report.bytes;
+            if report.pool.is_some() && report.bytes > 0 {
+                *sum.stacks.entry((*report.stack).into()).or_default() += report.bytes;
+            }
+        }
+        for (start, volume) in history.hours.last(HOURS, state) {
+            assert_eq!(volume, sums.get(&(start.0 / HOUR_MS)).cloned().unwrap_or_default(), "{start}");
+        }
+        assert!(forecast::forecast(state, &history).is_sorted_by_key(|item| item.at));
+        check_lists(state);
+    }
+    assert!(history.hours.since().is_some());
+}

@@ -1,0 +1,224 @@
+//! Any history: two machines agree, a replay agrees, a checkpoint in the middle agrees, the invariants hold, nothing
+//! panics, and each report counts once.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::strategy::ValueTree as _;
+use quartermaster_core::domain::checkpoint::Loader;
+use quartermaster_core::domain::command::Class;
+use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::ledger::Ledger;
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::record::{Outcome, Record};
+use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::slave::ReportStatus;
+use quartermaster_core::domain::state::Heads;
+use quartermaster_core::domain::time::{Day, Moment};
+use quartermaster_core::projection;
+use quartermaster_core::projection::usage::UsageHistory;
+use quartermaster_testkit::history::{Step, run, step};
+use quartermaster_testkit::world::{World, decode_batch};
+
+fn load(mut bytes: &[u8]) -> Ledger {
+    let mut loader = Loader::default();
+    while let Some((length, rest)) = bytes.split_first_chunk::<4>() {
+        let (chunk, rest) = rest.split_at(usize::try_from(u32::from_le_bytes(*length)).expect("small"));
+        loader.take(chunk).expect("a chunk that was encoded is taken");
+        bytes = rest;
+    }
+    Ledger { state: loader.finish().expect("all chunks are there") }
+}
+
+pub(crate) fn check_history(steps: &[Step]) {
+    let (world, halfway) = run(steps);
+    let digest = world.ledger.state_digest();
+
+    let mut second = Ledger::new();
+    let mut journal = Vec::new();
+    for batch in &world.batches {
+        let (stamp, intents) = decode_batch(batch).expect("it was decoded before");
+        second.apply(&stamp, intents, |_, applied, _| journal.push(applied.stored));
+    }
+    assert_eq!(journal, world.journal, "two machines write the same journal");
+    assert_eq!(second.state_digest(), digest, "two machines have the same state");
+
+    let mut replayed = Ledger::new();
+    for stored in &world.journal {
+        let again = replayed.replay(stored.bytes.clone()).expect("a record that was applied is replayed");
+        assert_eq!(again.stored, *stored);
+    }
+    assert!(replayed.state == world.ledger.state, "a replay gives the same state");
+    assert_eq!(replayed.state_digest(), digest);
+
+    if !halfway.is_empty() {
+        let mut resumed = load(&halfway);
+        for stored in world.journal.iter().skip(usize::try_from(resumed.state.heads.seq).expect("small")) {
+            resumed.replay(stored.bytes.clone()).expect("the journal goes on where the checkpoint ends");
+        }
+        assert!(resumed.state == world.ledger.state, "a checkpoint and what came after it give the same state");
+    }
+    chain(&world);
+    counted_once(&world);
+    crate::seat_properties::check(&world);
+    for message in projection::messages::messages(&world.ledger.state) {
+        assert_eq!(projection::messages::message(&world.ledger.state, &message.id), Some(message));
+    }
+    assert!(projection::slaves::slaves(&world.ledger.state, None).count() == world.ledger.state.slaves.len());
+}
+
+/// Records are numbered from 1 without gaps, each continues the hash chain, and no rule panicked.
+fn chain(world: &World) {
+    let (mut heads, rules) = (Heads::default(), world.ledger.state.rules);
+    let mut at = Moment(0);
+    for (stored, seq) in world.journal.iter().zip(1..) {
+        let record = Record::decode(&stored.bytes).expect("the journal holds records");
+        assert_eq!((stored.seq, record.seq), (seq, seq));
+        assert!(record.at >= at, "time never goes back");
+        at = record.at;
+        assert!(!matches!(record.outcome, Outcome::Refused(Refusal::RuleBroken { .. })), "{record:?}");
+        heads = heads.after(rules, stored.class, &stored.bytes);
+        if let Outcome::Done(events) = &record.outcome
+            && events.iter().any(|event| matches!(event, Event::DayClosed(_)))
+        {
+            assert_eq!(stored.class, Class::Audit);
+            heads.bulk = [0; 32];
+        }
+        assert_eq!(heads.digest(), stored.digest, "record {seq}");
+    }
+}
+
+/// Each sequence counts at most once, and what was counted is what the days hold.
+fn counted_once(world: &World) {
+    let mut keys = BTreeSet::new();
+    let mut days: BTreeMap<Day, u64> = BTreeMap::new();
+    let mut today = Day(0);
+    let mut history = UsageHistory::default();
+    for stored in &world.journal {
+        let record = Record::decode(&stored.bytes).expect("the journal holds records");
+        history.fold([&record]);
+        for event in record.outcome.events().iter() {
+            match event {
+                Event::ClusterInitialized { calendar, .. } => today = calendar.today,
+                Event::DayClosed(closed) => {
+                    assert_eq!(closed.totals.bytes, days.get(&closed.day).copied().unwrap_or(0), "a closed day");
+                    today = closed.calendar.today;
+                }
+                Event::SlaveForgotten { slave } => keys.retain(|(owner, ..): &(Name, Name, u64)| owner != slave),
+                Event::ReportCounted(report) => {
+                    let day = match report.status {
+                        ReportStatus::Accepted => today,
+                        ReportStatus::Late(day) => day,
+                        ReportStatus::Duplicate | ReportStatus::Refused(_) => continue,
+                    };
+                    assert_eq!(report.rows.iter().map(|row| row.bytes).sum::<u64>(), report.bytes);
+                    *days.entry(day).or_default() += report.bytes;
+                    if let Some(sequence) = report.sequence {
+                        let fresh = keys.insert((report.slave.clone(), report.epoch.clone(), sequence));
+                        assert!(fresh, "{report:?} counted twice");
+                    }
+                }
+                _other => {}
+            }
+        }
+    }
+    let state = &world.ledger.state;
+    assert_eq!(state.usage.today.bytes, days.get(&state.calendar.today).copied().unwrap_or(0));
+    for (day, totals) in &state.usage.days {
+        assert_eq!(totals.bytes, days.get(day).copied().unwrap_or(0), "the sum of {day}");
+        let named: u64 = history.on(*day, projection::usage::Dimension::Sourcetype).values().sum();
+        assert_eq!(totals.bytes, named, "the history by sourcetype adds up on {day}");
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 200, max_shrink_iters: 2_000, failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn any_history_is_the_same_on_every_node_and_after_every_restart(steps in vec(step(), 1..60)) {
+        check_history(&steps);
+    }
+
+    #[test]
+    fn bytes_that_are_no_batch_are_an_error_and_never_a_panic(bytes in vec(any::<u8>(), 0..300), cut in 0_usize..200) {
+        prop_assert!(bytes.first() == Some(&1) || decode_batch(&bytes).is_err());
+        drop(decode_batch(&bytes));
+        let world = World::new();
+        let batch = &world.batches[1];
+        let cut = cut.min(batch.len() - 1);
+        drop(decode_batch(&batch[..cut]));
+        prop_assert!(Ledger::new().replay(bytes::Bytes::from(bytes)).is_err());
+    }
+}
+
+/// The properties above prove something only if the histories reach every event.
+#[test]
+fn histories_reach_every_event_and_most_refusals() {
+    let mut runner = proptest::test_runner::TestRunner::deterministic();
+    let mut facts: BTreeMap<String, usize> = BTreeMap::new();
+    let mut refusals = BTreeSet::new();
+    for _ in 0..800 {
+        let steps = vec(step(), 1..60).new_tree(&mut runner).expect("a history is made").current();
+        let (world, _) = run(&steps);
+        for stored in &world.journal {
+            let outcome = Record::decode(&stored.bytes).expect("the journal holds records").outcome;
+            match &outcome {
+                Outcome::Done(_) | Outcome::Counted(_) => {
+                    for event in outcome.events().iter() {
+                        let name = match event {
+                            Event::ReportCounted(report) => format!("{:?}", report.status),
+                            other => format!("{other:?}"),
+                        };
+                        let word = name.split(['(', ' ']).next().unwrap_or_default().to_owned();
+                        let word = if word == "Refused" { name } else { word };
+                        *facts.entry(word).or_default() += 1;
+                    }
+                }
+                Outcome::Refused(refusal) => {
+                    refusals.insert(format!("{refusal:?}").split(' ').next().unwrap_or_default().to_owned());
+                }
+                Outcome::Repeated { .. } => *facts.entry("Repeated".to_owned()).or_default() += 1,
+            }
+        }
+    }
+    for fact in [
+        "Accepted",
+        "Duplicate",
+        "Late",
+        "Refused(TooOld)",
+        "Refused(Overflow)",
+        "Refused(TimeRequired)",
+        "Refused(Unidentified)",
+        "Refused(NotYourSlave)",
+        "Refused(EpochClosed)",
+        "GapClosed",
+        "EpochClosed",
+        "DayClosed",
+        "LicenseStarted",
+        "LicenseExpired",
+        "WarningsReset",
+        "GroupActivated",
+        "PoolCreated",
+        "PoolEdited",
+        "PoolDeleted",
+        "SlaveEdited",
+        "SlaveForgotten",
+        "TokensEnded",
+        "LocksEnded",
+        "TicketsEnded",
+        "UserDeleted",
+        "RoleDeleted",
+        "KeyDistrusted",
+        "NodeJoined",
+        "NodeRemoved",
+        "Repeated",
+        "StateMarked",
+        "UserGroupPut",
+        "UserGroupMembers",
+        "UserGroupDeleted",
+    ] {
+        assert!(facts.contains_key(fact), "no history reaches {fact}: {facts:?}");
+    }
+    assert!(refusals.len() > 30, "{refusals:?}");
+}

@@ -1,0 +1,199 @@
+//! What holds for seats after any history. It is computed from the journal, not from the state, so that each checks the
+//! other.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use proptest::prelude::*;
+use proptest::strategy::ValueTree as _;
+use quartermaster_core::domain::command::CommandKind;
+use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::record::{Outcome, Record};
+use quartermaster_core::domain::seat::event::SeatEvent;
+use quartermaster_core::projection;
+use quartermaster_testkit::history::run;
+use quartermaster_testkit::history::seats::history;
+use quartermaster_testkit::world::World;
+
+use crate::properties::check_history;
+
+/// The names of an event for the test that histories reach every event.
+pub(crate) fn event_names(event: &SeatEvent, kind: CommandKind) -> Vec<String> {
+    let word = format!("{event:?}").split(' ').next().unwrap_or_default().to_owned();
+    let cause = if let SeatEvent::Ended { cause, .. } = event { Some(format!("{cause:?}")) } else { None };
+    let served = (kind == CommandKind::GrantSeats).then(|| "served".to_owned());
+    [Some(word), cause, served].into_iter().flatten().collect()
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 200, max_shrink_iters: 2_000, failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn any_history_of_seats_keeps_the_invariants_property(steps in history()) {
+        check_history(&steps);
+    }
+}
+
+/// The property above proves something only if the histories reach every event.
+#[test]
+fn histories_of_seats_reach_every_event() {
+    let mut runner = proptest::test_runner::TestRunner::deterministic();
+    let mut facts: BTreeSet<String> = BTreeSet::new();
+    let mut refusals = BTreeSet::new();
+    for _ in 0..1_500 {
+        let steps = history().new_tree(&mut runner).expect("a history is made").current();
+        let (world, _) = run(&steps);
+        for stored in &world.journal {
+            let Record { outcome, kind, .. } = Record::decode(&stored.bytes).expect("the journal holds records");
+            match outcome {
+                Outcome::Done(events) => {
+                    for event in &events {
+                        if let Event::Seat(event) = event {
+                            facts.extend(event_names(event, kind));
+                        }
+                    }
+                }
+                Outcome::Refused(refusal) => {
+                    refusals.insert(format!("{refusal:?}").split(' ').next().unwrap_or_default().to_owned());
+                }
+                Outcome::Repeated { .. } | Outcome::Counted(_) => {}
+            }
+        }
+    }
+    for fact in [
+        "Taken",
+        "Queued",
+        "Kept",
+        "Claimed",
+        "Ended",
+        "Borrowed",
+        "Reserved",
+        "RulesSet",
+        "Returned",
+        "LeaseEnded",
+        "Released",
+        "served",
+    ] {
+        assert!(facts.contains(fact), "no history reaches {fact}: {facts:?}");
+    }
+    for refusal in [
+        "NoSuchSeatType",
+        "SeatTypeExpired",
+        "NoSeatLeft",
+        "NoWorkersLeft",
+        "SeatNotAllowed",
+        "SeatsPerUser",
+        "SeatsPerAddress",
+        "NoSuchSeat",
+        "SeatEnded",
+        "NotYourSeat",
+        "SeatNotGranted",
+        "BorrowBeyondLimit",
+        "SeatIsBorrowed",
+        "ReservedBeyondCount",
+    ] {
+        assert!(refusals.contains(refusal), "no history is refused by {refusal}: {refusals:?}");
+    }
+}
+
+/// Who holds and who waits for a seat, computed from the journal alone.
+#[derive(Default)]
+struct Holdings {
+    /// By id: type, workers.
+    held: BTreeMap<u64, (Name, u64)>,
+    waiting: BTreeMap<u64, (Name, u8)>,
+    /// Valid tokens, and the seats that they belong to.
+    hashes: BTreeMap<[u8; 32], u64>,
+    seen: BTreeSet<u64>,
+}
+
+/// There are never more seats than were bought, each token is issued once, each seat is returned once, queues are
+/// served in order, and the journal agrees with the state.
+pub(crate) fn check(world: &World) {
+    let mut holdings = Holdings::default();
+    let mut ledger = quartermaster_core::domain::ledger::Ledger::new();
+    for stored in &world.journal {
+        let before = ledger.state.clone();
+        let record = Record::decode(&stored.bytes).expect("the journal holds records");
+        ledger.replay(stored.bytes.clone()).expect("a record that was applied is replayed");
+        let Outcome::Done(events) = &record.outcome else { continue };
+        for event in events {
+            match event {
+                Event::Seat(event) => holdings.apply(event, &ledger.state),
+                Event::TokensEnded { .. } | Event::UserDeleted { .. } => {
+                    holdings.held.retain(|id, _| ledger.state.seats.sessions.contains_key(id));
+                    holdings.waiting.retain(|id, _| ledger.state.seats.queue_entries.contains_key(id));
+                    holdings.hashes.retain(|_, id| ledger.state.seats.sessions.contains_key(id));
+                }
+                _other => {}
+            }
+        }
+        let (now, held) = (&ledger.state.seats, &before.seats);
+        for (product, tally) in &now.tallies {
+            let (kind, was) = (now.types.get(product), held.tally(product));
+            let (count, workers) = kind.map_or((0, 0), |kind| (kind.count, kind.workers));
+            assert!(tally.held <= was.held.max(count), "seats of {product} in record {}", record.seq);
+            assert!(tally.workers <= was.workers.max(workers), "workers of {product} in record {}", record.seq);
+        }
+        holdings.check_counts(&ledger.state);
+    }
+    let seats = &world.ledger.state.seats;
+    assert!(holdings.held.keys().eq(seats.sessions.keys()), "the journal tells who holds a seat");
+    assert!(holdings.waiting.keys().eq(seats.queue_entries.keys()), "the journal tells who waits");
+}
+
+impl Holdings {
+    /// Free and held seats add up to all seats, and so do workers. None is free if licenses allow fewer than are held.
+    fn check_counts(&self, state: &quartermaster_core::domain::state::State) {
+        for view in projection::seats::types(state) {
+            let of_type = self.held.values().filter(|(product, _)| *product == view.kind.name);
+            let (held, workers) = of_type.fold((0, 0), |sum, (_, workers)| (sum.0 + 1, sum.1 + workers));
+            assert_eq!(view.free + held, view.kind.count.max(held), "seats of {}", view.kind.name);
+            assert_eq!(view.free_workers + workers, view.kind.workers.max(workers), "workers of {}", view.kind.name);
+        }
+    }
+
+    fn apply(&mut self, event: &SeatEvent, after: &quartermaster_core::domain::state::State) {
+        match event {
+            SeatEvent::Taken { session, hash } => {
+                let queued = self.waiting.remove(&session.id);
+                assert_eq!(queued.is_some(), !self.seen.insert(session.id), "an id is given once");
+                if let Some((product, rank)) = queued
+                    && session.reservation.is_none()
+                {
+                    let passed = self
+                        .waiting
+                        .iter()
+                        .any(|(id, (queued_for, other))| *queued_for == product && (*other, *id) < (rank, session.id));
+                    assert!(!passed, "somebody in the queue was passed over for {}", session.id);
+                }
+                if let Some(kind) = after.seats.types.get(&session.product) {
+                    assert!(session.workers > 0 || kind.workers == 0, "a seat with workers has at least one");
+                }
+                if let Some(hash) = hash {
+                    assert!(self.hashes.insert(*hash, session.id).is_none(), "a token is issued once");
+                }
+                self.held.insert(session.id, (session.product.clone(), session.workers));
+            }
+            SeatEvent::Queued { entry } => {
+                assert!(self.seen.insert(entry.id), "an id is given once");
+                self.waiting.insert(entry.id, (entry.product.clone(), entry.rank));
+            }
+            SeatEvent::Ended { ids, .. } => {
+                for id in ids {
+                    let once = self.held.remove(id).is_some() | self.waiting.remove(id).is_some();
+                    assert!(once, "{id} ends once");
+                    self.hashes.retain(|_, holder| holder != id);
+                }
+            }
+            SeatEvent::Claimed { id, hash, .. } => {
+                self.hashes.retain(|_, holder| holder != id);
+                assert!(self.hashes.insert(*hash, *id).is_none(), "a token is issued once");
+                assert!(self.held.contains_key(id));
+            }
+            SeatEvent::Kept { id, .. } => assert!(self.held.contains_key(id) || self.waiting.contains_key(id)),
+            SeatEvent::Borrowed { id, .. } => assert!(self.held.contains_key(id)),
+            SeatEvent::Reserved { .. } | SeatEvent::RulesSet { .. } => {}
+        }
+    }
+}

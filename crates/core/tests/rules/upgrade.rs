@@ -1,0 +1,189 @@
+//! Newer rules apply from the record that adopts them, and not before: until then nodes of the first release may be
+//! members.
+
+use quartermaster_core::codec::{self, Malformed};
+use quartermaster_core::domain::account::user::UserCommand;
+use quartermaster_core::domain::checkpoint::{Loader, encode_chunks};
+use quartermaster_core::domain::cluster::backup::{BackupCommand, ChangeSchedule};
+use quartermaster_core::domain::cluster::settings::ChangeSettings;
+use quartermaster_core::domain::cluster::time::SetTime;
+use quartermaster_core::domain::command::{Class, Command, Intent, IntentId};
+use quartermaster_core::domain::ledger::encode_batch;
+use quartermaster_core::domain::name::blake3;
+use quartermaster_core::domain::origin::{Details, Origin, RefusedRequest};
+use quartermaster_core::domain::pool::{CreatePool, Members, Quota};
+use quartermaster_core::domain::record::{Outcome, Record};
+use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::seat::rules::ChangeSeatRules;
+use quartermaster_core::domain::seat::{Checkout, Overask, SeatCommand};
+use quartermaster_core::domain::state::RULES_6;
+use quartermaster_core::domain::state::{FIRST_RULES, Heads, NEWEST_RULES};
+use quartermaster_core::domain::time::Stamp;
+use quartermaster_testkit::world::restore;
+use quartermaster_testkit::world::{START, World, decode_batch, report, seats, stamp, system};
+
+use crate::golden::{backup, golden_lines};
+
+fn origin() -> Origin {
+    Origin { request: "r1".into(), address: "10.0.0.5".into(), client: "curl/8".into(), reason: "order 4711".into() }
+}
+
+/// Pools of 71 bytes where there are 70 are refused.
+fn too_large() -> Command {
+    let (pool, stack) = ("p1".into(), "enterprise".into());
+    let (members, description) = (Members::default(), "".into());
+    Command::CreatePool(CreatePool { pool, stack, quota: Quota::Bytes(71), members, description })
+}
+
+/// Applies a command that came from a request, and returns its record.
+fn requested(world: &mut World, command: Command) -> Record {
+    let intent = world.intent(world.admin(), None, command);
+    let intent = Intent { origin: Some(Box::new(origin())), ..intent };
+    let applied = world.batch(&[intent]).pop().expect("a record");
+    assert_eq!(Record::decode(&applied.stored.bytes).as_ref(), Ok(&applied.record), "it is read as it was written");
+    applied.record
+}
+
+fn upgraded() -> World {
+    upgraded_to(NEWEST_RULES)
+}
+
+fn upgraded_to(rules: u32) -> World {
+    let mut world = World::licensed(70);
+    assert_eq!(world.ledger.state.rules, FIRST_RULES, "a cluster begins as the first release begins it");
+    let upgrade = world.run(system(), Command::UpgradeRules { rules });
+    assert!(matches!(upgrade, Outcome::Done(events) if events.len() == 1));
+    world
+}
+
+#[test]
+fn audit_records_hold_the_origin_the_reason_and_the_refused_request() {
+    let mut world = World::licensed(70);
+    assert_eq!(requested(&mut world, too_large()).details, None, "the first release could not read it");
+
+    let mut world = upgraded();
+    let refused = requested(&mut world, too_large());
+    let asked = RefusedRequest { object: "p1".into(), numbers: vec![("quota_bytes".into(), 71)] };
+    assert!(matches!(refused.outcome, Outcome::Refused(Refusal::QuotaBeyondStack { .. })), "{refused:?}");
+    assert_eq!(refused.details, Some(Box::new(Details { origin: origin(), refused_request: Some(asked) })));
+    let done = requested(&mut world, Command::ActivateGroup { group: "Enterprise".into() });
+    assert_eq!(done.details, Some(Box::new(Details { origin: origin(), refused_request: None })));
+    let usage = requested(&mut world, Command::ReportUsage { reports: [report("s1", 1, 5)].into() });
+    assert_eq!(usage.details, None, "usage records are too many to hold it");
+}
+
+#[test]
+fn no_secret_is_in_what_was_asked() {
+    let mut world = upgraded();
+    let command = UserCommand::ChangePassword { name: "nobody".into(), password: "$argon2id$secret".into() };
+    let refused = requested(&mut world, Command::User(command));
+    assert!(matches!(refused.outcome, Outcome::Refused(_)));
+    let bytes = refused.encode();
+    assert!(!bytes.windows(6).any(|window| window == b"secret"));
+}
+
+#[test]
+fn a_record_can_be_left_out_of_the_audit_chain_and_the_rest_still_be_checked() {
+    let mut world = upgraded();
+    let before = world.ledger.state.heads;
+    let (first, last) = (world.journal.len(), requested(&mut world, too_large()));
+    requested(&mut world, Command::ActivateGroup { group: "Enterprise".into() });
+    let audit = |heads: [u8; 32], hash: [u8; 32]| blake3(&[&heads, &hash]);
+    let hidden = blake3(&[&last.encode()]);
+    let shown = blake3(&[&world.journal.last().expect("a record").bytes]);
+    assert_eq!(world.journal.len(), first + 2);
+    assert_eq!(audit(audit(before.audit, hidden), shown), world.ledger.state.heads.audit);
+    let old = Heads::default().after(FIRST_RULES, Class::Audit, b"bytes");
+    assert_eq!(old.audit, blake3(&[&[0; 32], b"bytes"]), "as the first release chains");
+}
+
+#[test]
+fn what_the_first_release_refused_is_refused_in_its_words() {
+    let mut world = World::new();
+    let asked = world.run(world.admin(), Command::AdoptRules { rules: 6 });
+    assert_eq!(asked, Outcome::Refused(Refusal::RulesUnknown { asked: 6, current: 5, newest: 5 }));
+    assert_eq!(world.ledger.state.rules, 5);
+}
+
+#[test]
+fn rules_that_are_newer_than_this_build_stop_it_with_a_message() {
+    let newer = |error: Malformed| assert!(error.to_string().contains("install the newer build"), "{error}");
+    let command = Command::UpgradeRules { rules: NEWEST_RULES + 1 };
+    let id = IntentId { node: 1, run: 2, number: 3 };
+    let intent = Intent { id, actor: system(), key: None, command, origin: None };
+    newer(Intent::decode(&intent.encode(NEWEST_RULES)).expect_err("it may not be decided"));
+
+    let mut state = World::new().ledger.state;
+    state.rules = NEWEST_RULES + 1;
+    let first = encode_chunks(&state).next().expect("a chunk");
+    newer(Loader::default().take(&first).expect_err("it may not be loaded"));
+}
+
+#[test]
+fn the_first_release_can_read_no_checkpoint_of_newer_rules() {
+    for (world, format) in [(World::new(), 1), (upgraded(), 2)] {
+        assert!(encode_chunks(&world.ledger.state).all(|chunk| chunk[0] == format));
+        let mut loader = Loader::default();
+        encode_chunks(&world.ledger.state).for_each(|chunk| loader.take(&chunk).expect("a chunk"));
+        assert!(loader.finish().expect("whole") == world.ledger.state);
+    }
+}
+
+#[test]
+fn bytes_of_rules_6_stay_readable_too() {
+    let mut world = upgraded_to(RULES_6);
+    let record = requested(&mut world, too_large()).encode().to_vec();
+    let intent = Intent { origin: Some(Box::new(origin())), ..world.intent(system(), None, too_large()) };
+    let upgrade = codec::encode(1, &Command::UpgradeRules { rules: 6 });
+    let now = Stamp { times_set: 1, ..stamp(START) };
+    let set_time = codec::encode(1, &Command::SetTime(SetTime { to: now.at, calendar: now.calendar }));
+    let schedule = ChangeSchedule { every_ms: Some(300), keep: None };
+    let change = Command::ChangeSchedule { settings: ChangeSettings::default(), schedule };
+    let today = [
+        ("Record", record),
+        ("Intent", intent.encode(RULES_6).to_vec()),
+        ("UpgradeRules", upgrade),
+        ("SetTime", set_time),
+        ("Batch", encode_batch(&now, &[]).to_vec()),
+        ("ChangeSchedule", codec::encode(1, &change)),
+        ("BeginBackup", codec::encode(1, &Command::Backup(BackupCommand::Begin { node: 2 }))),
+        ("EndBackup", codec::encode(1, &Command::Backup(BackupCommand::End(backup())))),
+        ("RestoreCluster", codec::encode(1, &Command::RestoreCluster(Box::new(restore())))),
+    ];
+    for (name, bytes) in golden_lines("rules-6", &today) {
+        match name.as_str() {
+            "Record" => assert_eq!(Record::decode(&bytes).expect("a record").encode(), bytes),
+            "Intent" => assert_eq!(Intent::decode(&bytes).expect("an intent").encode(RULES_6), bytes),
+            "ChangeSchedule" => assert_eq!(codec::decode::<Command>(1, &bytes).expect("a command"), change),
+            "BeginBackup" | "EndBackup" => assert!(matches!(codec::decode(1, &bytes), Ok(Command::Backup(_)))),
+            "RestoreCluster" => assert!(matches!(codec::decode(1, &bytes), Ok(Command::RestoreCluster(_)))),
+            "SetTime" => assert!(matches!(codec::decode(1, &bytes), Ok(Command::SetTime(_)))),
+            "Batch" => assert_eq!(decode_batch(&bytes).expect("a batch").0.times_set, 1),
+            _ => assert!(matches!(codec::decode(1, &bytes), Ok(Command::UpgradeRules { .. }))),
+        }
+    }
+}
+
+#[test]
+fn a_client_has_one_address_before_and_after_the_upgrade() {
+    let mut world = World::new();
+    world.run(world.admin(), Command::InstallLicense(Box::new(seats("seats", "review", 9, 0))));
+    let changes = Box::new(ChangeSeatRules { per_address: Some(Some(2)), ..ChangeSeatRules::default() });
+    world.run(world.admin(), Command::Seat(SeatCommand::SetRules { product: "review".into(), changes }));
+    let take = |address: &str| {
+        Command::Seat(SeatCommand::Checkout(Checkout {
+            product: None,
+            workers: None,
+            overask: Overask::Clamp,
+            hash: None,
+            queue: false,
+            address: address.into(),
+            client: "".into(),
+        }))
+    };
+    assert!(matches!(world.run(world.admin(), take("::ffff:10.0.0.5")), Outcome::Done(_)));
+    world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
+    assert!(matches!(world.run(world.admin(), take("10.0.0.5")), Outcome::Done(_)));
+    let third = world.run(world.admin(), take("10.0.0.5"));
+    assert!(matches!(third, Outcome::Refused(Refusal::SeatsPerAddress { limit: 2, .. })), "{third:?}");
+}

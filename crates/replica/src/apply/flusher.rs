@@ -1,0 +1,363 @@
+//! The flusher: a thread that writes applied records to the state database many times a second, flushes it every few
+//! seconds, and makes checkpoints and snapshots. After a crash, the log is replayed from the last flush on.
+
+use std::path::PathBuf;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use ::metrics::{gauge, histogram};
+use tokio::sync::{oneshot, watch};
+
+use super::journal::{Position, Unreadable};
+use super::kept_checkpoints;
+use crate::ignore;
+use crate::metrics;
+use crate::phase::Phase;
+use crate::shared::Shared;
+
+/// How many orders may be queued. Few are needed, because each comes from one task at a time.
+const ORDERS_WAITING: usize = 64;
+/// How many nodes of a cluster write their checkpoints at different times: the largest usual size of a cluster.
+const PHASES: u64 = 5;
+/// A state whose checkpoint has at most so many bytes is small: it is written in a moment, so it gets extra checkpoints
+/// for questions about the past.
+const SMALL_BYTES: u64 = 32 << 20;
+/// The least log bytes before an extra checkpoint.
+const EXTRA_BYTES: u64 = 16 << 20;
+/// The log also grows by so many times the checkpoint's size before it, so that it costs next to nothing.
+const EXTRA_TIMES: u64 = 32;
+/// And so much time passes: each checkpoint syncs the disk, which the log needs under full load.
+const EXTRA_PAUSE: Duration = Duration::from_secs(20);
+
+/// How often data is written, flushed and checkpointed, and how much of the log is kept.
+#[derive(Debug, Clone, Copy)]
+pub struct FlushPolicy {
+    /// The interval between two writes of the journal's tail. It is short so that the memory of written records is
+    /// reused while it is in the CPU's caches, and before the allocator returns it to the system.
+    pub write: Duration,
+    /// The longest interval between two flushes.
+    pub flush: Duration,
+    /// A checkpoint is due after this many applied log bytes, or after as many bytes as the last checkpoint has if that
+    /// is more. So both the replay at a restart and the cost of checkpoints follow the size of the state.
+    pub checkpoint_bytes: u64,
+    /// The time after which a checkpoint is due if anything was applied.
+    pub checkpoint: Duration,
+    /// How many bytes of the newest log entries are kept for lagging followers; those that lag more get a snapshot. The
+    /// log is purged when it has twice as many.
+    pub keep_log_bytes: u64,
+}
+
+impl Default for FlushPolicy {
+    fn default() -> FlushPolicy {
+        FlushPolicy {
+            write: Duration::from_millis(50),
+            flush: Duration::from_secs(5),
+            checkpoint_bytes: 256 << 20,
+            checkpoint: Duration::from_secs(600),
+            keep_log_bytes: 64 << 20,
+        }
+    }
+}
+
+impl FlushPolicy {
+    /// Whether a checkpoint is due. `grown` log bytes were applied and `since` has passed since the last one began;
+    /// `newest_bytes` is the size of the newest one.
+    fn is_checkpoint_due(&self, grown: u64, since: Duration, newest_bytes: u64) -> bool {
+        grown > 0 && (since >= self.checkpoint || grown >= self.checkpoint_bytes.max(newest_bytes))
+    }
+}
+
+/// A request to the flusher.
+pub(crate) enum Order {
+    /// Write and flush all applied records, and copy the database by hard links into a new directory.
+    Snapshot(PathBuf, oneshot::Sender<Result<Position, Unreadable>>),
+    /// Begin a checkpoint now, unless one is being written.
+    Checkpoint,
+    /// Write and flush all applied records, and end.
+    Stop,
+    /// End without writing, as if the process had been killed.
+    Abandon,
+}
+
+/// The handle on the flusher's thread.
+pub(crate) struct Flusher {
+    orders: Mutex<SyncSender<Order>>,
+    thread: Mutex<Option<JoinHandle<()>>>,
+    /// The index of the last log entry whose records are flushed to the database.
+    pub flushed: watch::Sender<u64>,
+}
+
+impl Flusher {
+    /// The handle for a database that ends at `position`, and the queue of orders for [`Flusher::start`].
+    #[must_use]
+    pub(crate) fn new(position: &Position) -> (Flusher, Receiver<Order>) {
+        let (orders, received) = sync_channel(ORDERS_WAITING);
+        let flushed = watch::Sender::new(position.log.map_or(0, |log| log.index));
+        (Flusher { orders: Mutex::new(orders), thread: Mutex::default(), flushed }, received)
+    }
+
+    /// Starts the thread.
+    ///
+    /// # Errors
+    /// When the thread cannot be created.
+    pub(crate) fn start(
+        shared: &Arc<Shared>,
+        orders: Receiver<Order>,
+        flush_policy: FlushPolicy,
+    ) -> std::io::Result<()> {
+        let worker = Worker {
+            shared: Arc::clone(shared),
+            flush_policy,
+            written: None,
+            flushed: Instant::now(),
+            last: Instant::now(),
+            // All nodes apply the same bytes. Without different offsets, all would be slow at the same time.
+            checkpoint_offset: flush_policy.checkpoint_bytes / PHASES * (shared.node % PHASES),
+            bytes_at_checkpoint: 0,
+            extra: Extra::from_now(shared),
+            checkpoint: None,
+        };
+        let thread = std::thread::Builder::new().name("write-behind".to_owned()).spawn(move || worker.run(&orders))?;
+        *shared.flusher.thread.lock().unwrap_or_else(PoisonError::into_inner) = Some(thread);
+        Ok(())
+    }
+
+    /// Notes that the database on disk has everything up to `position`. Returns whether that is more than before.
+    pub(crate) fn mark_flushed(&self, position: &Position) -> bool {
+        let (index, mut before) = (position.log.map_or(0, |log| log.index), 0);
+        // A flush may end after a newer snapshot was installed.
+        self.flushed.send_modify(|flushed| before = std::mem::replace(flushed, index.max(*flushed)));
+        index > before
+    }
+
+    /// Sends an order; it is ignored once the thread has ended.
+    pub(crate) fn order(&self, order: Order) {
+        ignore(self.orders.lock().unwrap_or_else(PoisonError::into_inner).send(order));
+    }
+
+    /// Writes and flushes all applied records, copies the database to `dir`, and returns the copy's position.
+    ///
+    /// # Errors
+    /// On an I/O error, or when the journal is closed.
+    pub(crate) async fn snapshot(&self, dir: PathBuf) -> Result<Position, Unreadable> {
+        let (done, wait) = oneshot::channel();
+        self.order(Order::Snapshot(dir, done));
+        wait.await.unwrap_or(Err(Unreadable::Closed))
+    }
+
+    /// Ends the thread with this order and waits until it has ended. Blocks.
+    pub(crate) fn end(&self, order: Order) {
+        self.order(order);
+        let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
+        if let Some(thread) = thread
+            && thread.join().is_err()
+        {
+            tracing::error!("the write-behind thread panicked");
+        }
+    }
+}
+
+struct Worker {
+    shared: Arc<Shared>,
+    flush_policy: FlushPolicy,
+    /// The position up to which the database is written, flushed or not.
+    written: Option<Position>,
+    flushed: Instant,
+    last: Instant,
+    /// Log bytes that this node adds to its count, so that nodes write their checkpoints at different times.
+    checkpoint_offset: u64,
+    /// The counted log bytes when the last checkpoint began.
+    bytes_at_checkpoint: u64,
+    extra: Extra,
+    /// The thread that writes the last checkpoint.
+    checkpoint: Option<JoinHandle<()>>,
+}
+
+/// When the next extra checkpoint is due. They do not move the regular ones, which nodes write at different times.
+struct Extra {
+    /// The applied log bytes at the last checkpoint of either kind.
+    log_bytes: u64,
+    /// When that was.
+    at: Instant,
+    /// Where the last day had been closed then.
+    day_closed: Option<u64>,
+    /// The size of that checkpoint, once it is known.
+    bytes: Option<u64>,
+}
+
+impl Extra {
+    fn from_now(shared: &Shared) -> Extra {
+        let day_closed = shared.journal.position().days.last().map(|(_, seq)| *seq);
+        Extra { log_bytes: shared.counters.log_bytes(), at: Instant::now(), day_closed, bytes: None }
+    }
+
+    /// Whether the state is small, and a day has begun or the log has grown enough.
+    fn is_due(&mut self, shared: &Shared) -> bool {
+        self.bytes = self.bytes.or_else(|| newest_bytes(shared).ok());
+        let Some(bytes) = self.bytes.filter(|bytes| *bytes <= SMALL_BYTES) else { return false };
+        let now = Extra::from_now(shared);
+        let has_grown = now.log_bytes - self.log_bytes >= EXTRA_BYTES.max(EXTRA_TIMES * bytes);
+        now.day_closed != self.day_closed || (has_grown && now.at - self.at >= EXTRA_PAUSE)
+    }
+}
+
+/// The size of the newest checkpoint.
+fn newest_bytes(shared: &Shared) -> Result<u64, Unreadable> {
+    shared.journal.with_db(|db| db.newest_checkpoint()?.map_or(Ok(0), |newest| newest.bytes()))
+}
+
+impl Worker {
+    fn run(mut self, orders: &Receiver<Order>) {
+        loop {
+            match orders.recv_timeout(self.flush_policy.write) {
+                Ok(Order::Snapshot(dir, done)) => {
+                    let made = self.flush().and_then(|position| {
+                        self.shared.journal.with_db(|db| db.snapshot_to(&dir))?;
+                        Ok(position)
+                    });
+                    ignore(done.send(made));
+                }
+                Ok(Order::Checkpoint) => self.checkpoint(),
+                Ok(Order::Stop) => {
+                    if let Err(error) = self.flush() {
+                        tracing::error!(%error, "the last flush failed; the log replays more at the next start");
+                    }
+                    return;
+                }
+                Ok(Order::Abandon) | Err(RecvTimeoutError::Disconnected) => return,
+                Err(RecvTimeoutError::Timeout) => self.tick(),
+            }
+        }
+    }
+
+    fn tick(&mut self) {
+        let done =
+            if self.flushed.elapsed() >= self.flush_policy.flush { self.flush().map(|_| ()) } else { self.write() };
+        let failed = |what: &str, error: Unreadable| match error {
+            // A snapshot is being installed: the new database includes these records.
+            Unreadable::Closed => {}
+            error => self.shared.fail(&format!("{what}: {error}")),
+        };
+        match done.map(|()| self.checkpoint_due()) {
+            Ok(Ok(true)) => self.checkpoint(),
+            Ok(Ok(false)) if !self.is_writing_checkpoint() && self.extra.is_due(&self.shared) => {
+                self.write_checkpoint()
+            }
+            Ok(Ok(false)) => {}
+            Ok(Err(error)) => failed("the last checkpoint cannot be read", error),
+            Err(error) => failed("the journal cannot be written", error),
+        }
+    }
+
+    fn is_writing_checkpoint(&self) -> bool {
+        self.checkpoint.as_ref().is_some_and(|thread| !thread.is_finished())
+    }
+
+    fn checkpoint_due(&self) -> Result<bool, Unreadable> {
+        if self.is_writing_checkpoint() {
+            return Ok(false);
+        }
+        let (grown, since) = (self.counted() - self.bytes_at_checkpoint, self.last.elapsed());
+        // If none is due even after an empty checkpoint, the size of the newest one does not matter.
+        if !self.flush_policy.is_checkpoint_due(grown, since, 0) {
+            return Ok(false);
+        }
+        Ok(self.flush_policy.is_checkpoint_due(grown, since, newest_bytes(&self.shared)?))
+    }
+
+    fn counted(&self) -> u64 {
+        self.shared.counters.log_bytes() + self.checkpoint_offset
+    }
+
+    fn write(&mut self) -> Result<(), Unreadable> {
+        if self.written.as_ref().is_none_or(|written| written.log != self.shared.journal.position().log) {
+            self.written = Some(self.shared.journal.write_tail()?);
+        }
+        Ok(())
+    }
+
+    fn flush(&mut self) -> Result<Position, Unreadable> {
+        self.write()?;
+        let begun = Instant::now();
+        #[cfg(test)]
+        crate::store::slow_disk_test::wait(&self.shared.dirs.root);
+        self.shared.journal.with_db(|db| db.flush())?;
+        self.flushed = Instant::now();
+        let position = self.written.clone().unwrap_or_else(|| self.shared.journal.position());
+        if self.shared.flusher.mark_flushed(&position) {
+            histogram!(metrics::DB_FLUSH).record(begun.elapsed());
+        }
+        Ok(position)
+    }
+
+    /// Begins a regular checkpoint.
+    fn checkpoint(&mut self) {
+        // two would write to the same file
+        if self.is_writing_checkpoint() {
+            return;
+        }
+        self.last = Instant::now();
+        self.bytes_at_checkpoint = self.counted();
+        self.write_checkpoint();
+    }
+
+    /// Writes a checkpoint of the published state in a thread of its own, because a large state takes seconds.
+    fn write_checkpoint(&mut self) {
+        self.extra = Extra::from_now(&self.shared);
+        let shared = Arc::clone(&self.shared);
+        let work = move || {
+            let frozen = shared.published.newest();
+            if matches!(*shared.phase.borrow(), Phase::Failed(_)) {
+                // Apply may have stopped in the middle of a record, which leaves no valid state.
+                return;
+            }
+            let seq = frozen.state.heads.seq;
+            // The rows up to the checkpoint must be in the database before it becomes valid.
+            let done = shared.journal.write_tail().and_then(|position| {
+                shared.journal.with_db(|db| {
+                    let mut writer = db.begin_checkpoint(seq)?;
+                    super::state::chunks(&frozen, |chunk| writer.put(chunk))?;
+                    writer.finish()?;
+                    kept_checkpoints::thin_out(db, &position.days, &frozen.state.settings)
+                })
+            });
+            match done {
+                Ok(()) => {
+                    gauge!(metrics::SNAPSHOT_LAST_SUCCESS).set(metrics::value(crate::cluster::clock::wall().0 / 1000))
+                }
+                Err(Unreadable::Closed) => {}
+                Err(error) => shared.fail(&format!("a checkpoint cannot be written: {error}")),
+            }
+        };
+        match std::thread::Builder::new().name("checkpoint".to_owned()).spawn(work) {
+            Ok(thread) => self.checkpoint = Some(thread),
+            Err(error) => tracing::warn!(%error, "cannot start a thread for a checkpoint; will retry"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_checkpoint_is_due_after_as_many_bytes_as_the_last_one_has() {
+        let flush_policy =
+            FlushPolicy { checkpoint_bytes: 100, checkpoint: Duration::from_secs(60), ..FlushPolicy::default() };
+        let soon = Duration::from_secs(59);
+        for (grown, newest, due) in
+            [(99, 0, false), (100, 0, true), (100, 250, false), (249, 250, false), (250, 250, true)]
+        {
+            assert_eq!(flush_policy.is_checkpoint_due(grown, soon, newest), due, "{grown} bytes after one of {newest}");
+        }
+    }
+
+    #[test]
+    fn a_checkpoint_is_due_after_its_time_if_there_is_anything_in_it() {
+        let flush_policy = FlushPolicy { checkpoint: Duration::from_secs(60), ..FlushPolicy::default() };
+        assert!(flush_policy.is_checkpoint_due(1, flush_policy.checkpoint, u64::MAX));
+        assert!(!flush_policy.is_checkpoint_due(0, flush_policy.checkpoint, 0));
+    }
+}

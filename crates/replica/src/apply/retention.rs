@@ -1,0 +1,120 @@
+//! Retention of bulk records. They are kept up to a number of days and of bytes, whichever is reached first; then whole
+//! days are dropped. The chain head of each day remains in the audit chain and still proves its records.
+
+use quartermaster_core::domain::cluster::settings::Settings;
+use quartermaster_core::domain::time::Day;
+
+use super::flusher::Order;
+use super::journal::{Position, Unreadable};
+use super::kept_checkpoints;
+use crate::health::ShortPast;
+use crate::shared::Shared;
+use crate::store::{Retention, StateDb, StoreError};
+
+/// The meta row with the position up to which bulk rows were dropped.
+const DROPPED_KEY: &str = "dropped";
+
+/// Drops the bulk records that exceed the retention settings, in whole days.
+///
+/// # Errors
+/// On an I/O error.
+pub(crate) fn sweep(shared: &Shared) -> Result<(), Unreadable> {
+    let published = shared.published.newest();
+    let (settings, today) = (&published.state.settings, published.state.calendar.today);
+    let position = shared.journal.position();
+    if shared.journal.with_db(|db| sweep_db(db, &position, settings, today))? {
+        // the next sweep finds it
+        shared.flusher.order(Order::Checkpoint);
+    }
+    let (dropped, audit_bytes) = shared.journal.with_db(|db| Ok((dropped(db)?, db.bytes_of(Retention::Audit))))?;
+    let short_past = days_if_short(&position, settings, today, dropped).map(|days| ShortPast { days, audit_bytes });
+    shared.upkeep.findings().short_past = short_past;
+    Ok(())
+}
+
+/// Drops what is due. Returns whether that has to wait for a checkpoint: a restart replays the rows after the newest one,
+/// so only rows before it may be dropped.
+pub(crate) fn sweep_db(db: &StateDb, position: &Position, settings: &Settings, today: Day) -> Result<bool, StoreError> {
+    let dropped = dropped(db)?;
+    let bytes = db.sizes().tables + kept_checkpoints::bytes(db)?;
+    let Some(upto) = due(position, settings, today, dropped, bytes) else { return Ok(false) };
+    if db.newest_checkpoint()?.is_none_or(|checkpoint| checkpoint.seq() < upto) {
+        return Ok(true);
+    }
+    tracing::info!(first = dropped + 1, last = upto, "dropping expired bulk records; their days' chain heads stay");
+    // From the start, so that a table which an earlier day shared with these goes, too.
+    db.drop_range(Retention::Bulk, 0, upto, &[(DROPPED_KEY, &upto.to_be_bytes())])?;
+    kept_checkpoints::thin_out(db, &position.days, settings)?;
+    Ok(false)
+}
+
+/// The position up to which bulk rows were dropped.
+///
+/// # Errors
+/// On an I/O error.
+pub(crate) fn dropped(db: &StateDb) -> Result<u64, StoreError> {
+    Ok(db.meta(DROPPED_KEY)?.and_then(|bytes| bytes.try_into().ok()).map_or(0, u64::from_be_bytes))
+}
+
+/// The position up to which bulk rows should be dropped now: the end of the newest day that is too old, or else of the
+/// oldest day when the rows take too many bytes.
+fn due(position: &Position, settings: &Settings, today: Day, dropped: u64, bytes: u64) -> Option<u64> {
+    let kept = || position.days.iter().filter(|(_, end)| *end > dropped);
+    let oldest = today.back(settings.retention_days);
+    // by their number, too: a wrong clock must not delete what was used before
+    let surplus = kept().count().saturating_sub(settings.retention_days as usize);
+    let too_old = kept().take(surplus).filter(|(day, _)| *day < oldest).map(|(_, end)| *end).max();
+    let too_many = kept().map(|(_, end)| *end).min().filter(|_| bytes > settings.retention_bytes);
+    too_old.or(too_many)
+}
+
+/// How many closed days are kept, if one was dropped that is not too old.
+fn days_if_short(position: &Position, settings: &Settings, today: Day, dropped: u64) -> Option<u32> {
+    let (gone, kept) = position.days.split_at(position.days.partition_point(|(_, end)| *end <= dropped));
+    let is_short = gone.last().is_some_and(|(day, _)| *day >= today.back(settings.retention_days));
+    u32::try_from(kept.len()).ok().filter(|days| is_short && *days < settings.retention_days)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+
+    fn position() -> Position {
+        let days = (10..20).map(|day| (Day(day), u64::from(day) * 100)).collect();
+        Position { days: Arc::new(days), ..Position::default() }
+    }
+
+    #[test]
+    fn days_beyond_the_retention_go_and_the_others_stay() {
+        let settings = Settings { retention_days: 5, ..Settings::default() };
+        assert_eq!(due(&position(), &settings, Day(20), 0, 0), Some(1_400));
+        assert_eq!(due(&position(), &settings, Day(20), 1_400, 0), None);
+        assert_eq!(due(&position(), &settings, Day(90_000), 1_400, 0), None, "the clock is wrong");
+    }
+
+    #[test]
+    fn too_many_bytes_take_the_oldest_day_only() {
+        let settings = Settings { retention_days: 50, retention_bytes: 1_000, ..Settings::default() };
+        assert_eq!(due(&position(), &settings, Day(20), 1_100, 1_001), Some(1_200));
+        assert_eq!(due(&position(), &settings, Day(20), 1_100, 1_000), None);
+    }
+
+    #[test]
+    fn the_past_is_short_when_a_day_within_the_retention_is_gone() {
+        let settings = Settings { retention_days: 5, ..Settings::default() };
+        let short = |dropped| days_if_short(&position(), &settings, Day(20), dropped);
+        assert_eq!([0, 1_400, 1_500, 1_900].map(short), [None, None, Some(4), Some(0)]);
+    }
+
+    #[test]
+    fn a_day_that_no_checkpoint_has_passed_asks_for_one() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let db = StateDb::create(&dir.path().join("state")).expect("a database");
+        let (position, settings) = (position(), Settings { retention_days: 5, ..Settings::default() });
+        assert_eq!(sweep_db(&db, &position, &settings, Day(20)), Ok(true));
+        assert_eq!(sweep_db(&db, &position, &settings, Day(10)), Ok(false));
+        assert_eq!(dropped(&db), Ok(0));
+    }
+}

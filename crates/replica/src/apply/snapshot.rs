@@ -1,0 +1,209 @@
+//! Snapshots for peers: copies of the state database by hard links, which are installed by swapping directories.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use ::metrics::histogram;
+use openraft::RaftSnapshotBuilder;
+use openraft::alias::{SnapshotMetaOf, SnapshotOf};
+use openraft::async_runtime::WatchReceiver;
+
+use super::journal::Position;
+use super::state::{self, AppliedState, Unloadable};
+use crate::metrics;
+use crate::shared::Shared;
+use crate::store::{StateDb, StoreError};
+use crate::types::{OwnedDir, SnapshotFiles, TypeConfig};
+
+type Meta = SnapshotMetaOf<TypeConfig>;
+
+/// The newest snapshot of this node, and the numbering of snapshot directories.
+#[derive(Default)]
+pub(crate) struct Snapshots {
+    /// The last log entry in the newest snapshot.
+    index: Mutex<Option<u64>>,
+    /// Its files, for a short while.
+    current: Mutex<Option<Arc<(OwnedDir, Meta)>>>,
+    next: AtomicU64,
+}
+
+impl Snapshots {
+    /// A new directory for a snapshot.
+    #[must_use]
+    pub(crate) fn fresh_dir(&self, root: &Path, what: &str) -> PathBuf {
+        root.join(format!("{what}-{}", self.next.fetch_add(1, Ordering::Relaxed)))
+    }
+
+    /// Makes this the newest snapshot and removes the previous one.
+    fn replace(&self, dir: PathBuf, meta: Meta) -> Arc<(OwnedDir, Meta)> {
+        *lock(&self.index) = meta.last_log_id.map(|log| log.index);
+        Arc::clone(lock(&self.current).insert(Arc::new((OwnedDir(dir), meta))))
+    }
+
+    /// Removes the files of the newest snapshot: their links would keep merged tables and dropped days on the disk. A
+    /// peer that needs a snapshot gets a new one.
+    pub(crate) fn release(&self) {
+        lock(&self.current).take();
+    }
+
+    /// The index of the last log entry in the newest snapshot.
+    #[must_use]
+    pub(crate) fn index(&self) -> Option<u64> {
+        *lock(&self.index)
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Builds a snapshot while apply goes on.
+pub(crate) struct Builder {
+    shared: Arc<Shared>,
+}
+
+impl Builder {
+    /// A builder for this replica.
+    #[must_use]
+    pub(crate) const fn new(shared: Arc<Shared>) -> Builder {
+        Builder { shared }
+    }
+}
+
+impl RaftSnapshotBuilder<TypeConfig> for Builder {
+    type SnapshotData = SnapshotFiles;
+
+    async fn build_snapshot(&mut self) -> Result<SnapshotOf<TypeConfig, SnapshotFiles>, io::Error> {
+        let built = build(&self.shared).await?;
+        let (dir, meta) = (built.0.0.clone(), built.1.clone());
+        // openraft keeps only the metadata; `for_peer` provides the files.
+        Ok(SnapshotOf::<TypeConfig, SnapshotFiles> { meta, snapshot: SnapshotFiles { dir } })
+    }
+}
+
+/// Makes a new snapshot, the newest from now on.
+async fn build(shared: &Shared) -> Result<Arc<(OwnedDir, Meta)>, io::Error> {
+    let begun = Instant::now();
+    let dir = shared.snapshots.fresh_dir(&shared.dirs.snapshots(), "own");
+    let position = shared.flusher.snapshot(dir.clone()).await.map_err(io::Error::other)?;
+    histogram!(metrics::RAFT_SNAPSHOT_BUILD).record(begun.elapsed());
+    Ok(shared.snapshots.replace(dir, meta(&position)))
+}
+
+/// A snapshot from which a peer can go on with the entries that the log still has, as a directory of hard links that the
+/// caller owns. `None` while the log is whole.
+///
+/// # Errors
+/// On an I/O error.
+pub(crate) async fn for_peer(shared: &Shared) -> Result<Option<SnapshotOf<TypeConfig, SnapshotFiles>>, io::Error> {
+    let purged = shared.raft().and_then(|raft| raft.metrics().borrow_watched().purged.map(|log| log.index));
+    let mut current = lock(&shared.snapshots.current).clone().filter(|_| shared.snapshots.index() >= purged);
+    if !shared.peers.snapshot_errors().is_empty() {
+        // It may have been refused for damage, or for tables that are merged by now.
+        shared.upkeep.scrub_soon();
+        current = None;
+    }
+    let current = match current {
+        Some(current) => current,
+        None if purged.is_none() && shared.snapshots.index().is_none() => return Ok(None),
+        None => build(shared).await?,
+    };
+    let (dir, meta) = (shared.snapshots.fresh_dir(&shared.dirs.snapshots(), "sent"), current.1.clone());
+    let linked = tokio::task::spawn_blocking(move || link_all(&current.0.0, &dir).map(|()| dir));
+    let dir = linked.await.map_err(io::Error::other)??;
+    Ok(Some(SnapshotOf::<TypeConfig, SnapshotFiles> { meta, snapshot: SnapshotFiles { dir } }))
+}
+
+fn meta(position: &Position) -> Meta {
+    let membership = openraft::alias::StoredMembershipOf::<TypeConfig>::clone(&position.membership);
+    Meta { last_log_id: position.log, last_membership: membership }
+}
+
+fn link_all(from: &Path, to: &Path) -> io::Result<()> {
+    std::fs::create_dir_all(to)?;
+    for file in std::fs::read_dir(from)? {
+        let file = file?;
+        std::fs::hard_link(file.path(), to.join(file.file_name()))?;
+    }
+    Ok(())
+}
+
+/// Verifies the checksums of a snapshot that was received, before openraft gets it: an error while it is installed
+/// would end this node.
+///
+/// # Errors
+/// What is damaged.
+pub(crate) async fn verify(dir: PathBuf) -> io::Result<()> {
+    match tokio::task::spawn_blocking(move || StateDb::verify_files(&dir)).await? {
+        Ok(()) => Ok(()),
+        Err(StoreError::Damaged { what, detail, .. }) => {
+            Err(io::Error::other(format!("the sender's {what} is damaged: {detail}")))
+        }
+        Err(error) => Err(io::Error::other(error)),
+    }
+}
+
+/// Verifies a snapshot, replaces the state database with it, and returns its state. Blocks: it reads all of it.
+///
+/// # Errors
+/// When the snapshot is not valid, or on an I/O error. Before the replacement, nothing has changed.
+pub(crate) fn install(
+    shared: &Shared,
+    expected: &Meta,
+    files: &SnapshotFiles,
+) -> Result<(AppliedState, Position), Unloadable> {
+    let begun = Instant::now();
+    tracing::info!(snapshot = %files.dir.display(), "installing a snapshot, as this node lags; it keeps running");
+    let (loaded, position) = {
+        let db = StateDb::open(&files.dir)?;
+        let (loaded, position, _) = state::load(&db, |_, _| {})?;
+        (loaded, position)
+    };
+    check(shared, expected, &loaded, &position)?;
+    let state = shared.dirs.state();
+    shared.journal.replace(|| {
+        StateDb::replace(&state, &files.dir)?;
+        let db = StateDb::open(&state)?;
+        Ok::<_, StoreError>((db, position.clone()))
+    })?;
+    shared.flusher.mark_flushed(&position);
+    histogram!(metrics::RAFT_SNAPSHOT_INSTALL).record(begun.elapsed());
+    tracing::info!(seq = position.seq, took = ?begun.elapsed(), "the snapshot is installed");
+    Ok((loaded, position))
+}
+
+fn check(shared: &Shared, expected: &Meta, loaded: &AppliedState, position: &Position) -> Result<(), Unloadable> {
+    let ours = shared.published.newest();
+    let (ours, theirs) = (&ours.state.cluster_id, &loaded.ledger.state.cluster_id);
+    if !ours.is_empty() && ours != theirs {
+        return Err(Unloadable::Damaged("the snapshot belongs to another cluster".to_owned()));
+    }
+    if position.log != expected.last_log_id {
+        let found = position.log.map_or(0, |log| log.index);
+        return Err(Unloadable::Damaged(format!("the snapshot ends at log entry {found}, unlike its metadata")));
+    }
+    Ok(())
+}
+
+/// Removes the directory of an old snapshot.
+pub(crate) fn remove(dir: &Path) {
+    if let Err(error) = std::fs::remove_dir_all(dir)
+        && error.kind() != io::ErrorKind::NotFound
+    {
+        tracing::warn!(%error, dir = %dir.display(), "cannot remove an old snapshot");
+    }
+}
+
+/// Removes the snapshots of an earlier run.
+///
+/// # Errors
+/// On an I/O error.
+pub(crate) fn clear(root: &Path) -> io::Result<()> {
+    if root.exists() {
+        std::fs::remove_dir_all(root)?;
+    }
+    std::fs::create_dir_all(root)
+}

@@ -1,0 +1,247 @@
+//! The applied state: the ledger and its projections, which are applied, written as a checkpoint and loaded together.
+
+use std::sync::Arc;
+
+use quartermaster_core::codec;
+use quartermaster_core::codec::Malformed;
+use quartermaster_core::domain::checkpoint::{Loader, encode_chunks, is_about_slaves};
+use quartermaster_core::domain::command::Intent;
+use quartermaster_core::domain::ledger::{Applied, Ledger};
+use quartermaster_core::domain::record::{Record, Stored};
+use quartermaster_core::domain::state::RULES_6;
+use quartermaster_core::domain::time::Stamp;
+use quartermaster_core::domain::usage::squash;
+use quartermaster_core::projection::usage::{Sums, UsageHistory};
+
+use super::journal::{POSITION_KEY, Position, stored};
+use crate::past::Scope;
+use crate::read::published_state::FrozenState;
+use crate::store::{Checkpoint, REPLACE, StateDb, StoreError};
+
+/// The tag of the state's chunks in a checkpoint.
+const STATE: u8 = 0;
+/// The tag of the projection's chunks.
+const USAGE: u8 = 1;
+/// The tag of the projection's chunks with usage by slave. The first release does not know them, so they are written
+/// since [`RULES_6`] only.
+const SLAVES: u8 = 2;
+/// The tag of the projection's chunks with usage by hour, which is counted since [`RULES_6`] only.
+const HOURS: u8 = 3;
+/// The tag of the projection's chunks with recent usage by pool, which is counted since rules 7 only.
+const POOL_HOURS: u8 = 4;
+/// The format of the projection in a checkpoint.
+const USAGE_FORMAT: u8 = 1;
+/// The size of the projection's chunks in bytes.
+const CHUNK_BYTES: usize = 1 << 20;
+/// How many rows are read at a time during a replay.
+const ROWS_AT_A_TIME: usize = 4_096;
+/// How many bytes of rows are read at a time during a replay.
+const ROW_BYTES_AT_A_TIME: usize = 8 << 20;
+
+/// The ledger and its projections, which always change together.
+#[derive(Clone, Default)]
+pub(crate) struct AppliedState {
+    /// The state and its rules.
+    pub ledger: Ledger,
+    /// Usage by day and dimension.
+    pub usage: UsageHistory,
+}
+
+/// Why the state cannot be loaded from a database.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Unloadable {
+    /// The database reports an error.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// The data is damaged, and the node must be replaced.
+    #[error("{0}; {replace}", replace = REPLACE)]
+    Damaged(String),
+}
+
+/// A row of the journal that cannot be applied.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ReplayError {
+    #[error("row {0} of the journal {1}")]
+    Malformed(u64, Malformed),
+    #[error("row {0} of the journal does not continue the chain before it")]
+    BrokenChain(u64),
+}
+
+impl AppliedState {
+    /// Decides intents and applies their records, as [`Ledger::apply`] does.
+    pub(crate) fn apply(
+        &mut self,
+        stamp: &Stamp,
+        intents: impl IntoIterator<Item = Intent>,
+        mut each: impl FnMut(Applied),
+    ) {
+        let AppliedState { ledger, usage } = self;
+        let mut sums = Sums::default();
+        ledger.apply(stamp, intents, |state, applied, counted| {
+            usage.fold_record(&applied.record, counted, &mut sums);
+            usage.read_counters(&applied.record, state);
+            each(applied);
+        });
+        usage.add(&mut sums);
+    }
+
+    /// An immutable copy for readers.
+    #[must_use]
+    pub(crate) fn publish(&self, position: &Position) -> FrozenState {
+        FrozenState {
+            state: Arc::new(self.ledger.state.clone()),
+            usage: Arc::new(self.usage.clone()),
+            log: position.log,
+            membership: Arc::clone(&position.membership),
+        }
+    }
+
+    /// Applies a stored row, and verifies that it continues the journal's chain.
+    pub(crate) fn replay_row(&mut self, row: crate::store::StoredRow) -> Result<(), Unloadable> {
+        let stored = stored(row).map_err(|error| Unloadable::Damaged(error.to_string()))?;
+        self.replay(&[stored], Scope::Everything).map_err(|error| Unloadable::Damaged(error.to_string()))
+    }
+
+    /// Applies stored records. With [`Scope::Everything`], verifies that they continue the journal's chain.
+    pub(crate) fn replay(&mut self, records: &[Stored], scope: Scope) -> Result<(), ReplayError> {
+        let mut sums = Sums::default();
+        for stored in records {
+            let malformed = |error| ReplayError::Malformed(stored.seq, error);
+            match scope {
+                Scope::Everything => self.replay_one(stored, &mut sums)?,
+                Scope::WithoutUsage => self.ledger.replay_without_usage(stored).map_err(malformed)?,
+            }
+        }
+        self.usage.add(&mut sums);
+        Ok(())
+    }
+
+    fn replay_one(&mut self, stored: &Stored, sums: &mut Sums) -> Result<(), ReplayError> {
+        let malformed = |error| ReplayError::Malformed(stored.seq, error);
+        let record = Record::decode(&stored.bytes).map_err(malformed)?;
+        let mut reports = record.outcome.reports();
+        let replayed = self.ledger.replay_decoded(&record, &reports, stored.bytes.clone());
+        if replayed.map_err(malformed)? != *stored {
+            return Err(ReplayError::BrokenChain(stored.seq));
+        }
+        // The record may hold the request's own rows, with more names than a history takes.
+        squash(&mut reports, self.ledger.state.settings.squash_threshold);
+        self.usage.fold_record(&record, &reports, sums);
+        self.usage.read_counters(&record, &self.ledger.state);
+        Ok(())
+    }
+}
+
+/// Writes a checkpoint in chunks: first those of the state itself, then those of the projection.
+///
+/// # Errors
+/// The error of `put`.
+pub(crate) fn chunks<E>(frozen: &FrozenState, mut put: impl FnMut(&[u8]) -> Result<(), E>) -> Result<(), E> {
+    let mut tagged = |tag: u8, chunk: &[u8]| put(&[&[tag], chunk].concat());
+    for chunk in encode_chunks(&frozen.state) {
+        tagged(STATE, &chunk)?;
+    }
+    let usage = codec::encode(USAGE_FORMAT, &*frozen.usage);
+    usage.chunks(CHUNK_BYTES).try_for_each(|chunk| tagged(USAGE, chunk))?;
+    if frozen.usage.hours.since().is_some() {
+        let hours = codec::encode(USAGE_FORMAT, &frozen.usage.hours);
+        hours.chunks(CHUNK_BYTES).try_for_each(|chunk| tagged(HOURS, chunk))?;
+    }
+    if frozen.usage.pool_hours.is_counted() {
+        let hours = codec::encode(USAGE_FORMAT, &frozen.usage.pool_hours);
+        hours.chunks(CHUNK_BYTES).try_for_each(|chunk| tagged(POOL_HOURS, chunk))?;
+    }
+    if frozen.state.rules < RULES_6 || frozen.usage.slaves.is_empty() {
+        return Ok(());
+    }
+    let slaves = codec::encode(USAGE_FORMAT, &frozen.usage.slaves);
+    slaves.chunks(CHUNK_BYTES).try_for_each(|chunk| tagged(SLAVES, chunk))
+}
+
+/// Reads a checkpoint.
+pub(crate) fn read(checkpoint: &Checkpoint, scope: Scope) -> Result<AppliedState, Unloadable> {
+    from_chunks(checkpoint.seq(), checkpoint.chunks()?, scope)
+}
+
+/// Reads the chunks of the checkpoint at `seq`.
+pub(crate) fn from_chunks(
+    seq: u64,
+    chunks: impl Iterator<Item = Result<Vec<u8>, StoreError>>,
+    scope: Scope,
+) -> Result<AppliedState, Unloadable> {
+    let damaged = |what: &str| Unloadable::Damaged(format!("the checkpoint at record {seq} {what}"));
+    let broken = |error: codec::Malformed| damaged(&format!("does not decode: {error}"));
+    let (mut state, mut usage, mut slaves, mut hours) = (Loader::default(), Vec::new(), Vec::new(), Vec::new());
+    let mut pool_hours = Vec::new();
+    for chunk in chunks {
+        let chunk = chunk?;
+        match chunk.split_first() {
+            Some((&tag, chunk)) if scope == Scope::WithoutUsage && (tag != STATE || is_about_slaves(chunk)) => {}
+            Some((&STATE, chunk)) => state.take(chunk).map_err(broken)?,
+            Some((&USAGE, chunk)) => usage.extend_from_slice(chunk),
+            Some((&SLAVES, chunk)) => slaves.extend_from_slice(chunk),
+            Some((&HOURS, chunk)) => hours.extend_from_slice(chunk),
+            Some((&POOL_HOURS, chunk)) => pool_hours.extend_from_slice(chunk),
+            Some(_) | None => return Err(damaged("has a chunk of an unknown kind")),
+        }
+    }
+    let state = state.finish().map_err(broken)?;
+    if state.heads.seq != seq {
+        return Err(damaged("belongs to another position"));
+    }
+    if scope == Scope::WithoutUsage {
+        return Ok(AppliedState { ledger: Ledger { state }, usage: UsageHistory::default() });
+    }
+    let mut usage: UsageHistory = codec::decode(USAGE_FORMAT, &usage).map_err(broken)?;
+    if !hours.is_empty() {
+        usage.hours = codec::decode(USAGE_FORMAT, &hours).map_err(broken)?;
+    }
+    if !pool_hours.is_empty() {
+        usage.pool_hours = codec::decode(USAGE_FORMAT, &pool_hours).map_err(broken)?;
+    }
+    if !slaves.is_empty() {
+        usage.slaves = codec::decode(USAGE_FORMAT, &slaves).map_err(broken)?;
+    }
+    Ok(AppliedState { ledger: Ledger { state }, usage })
+}
+
+/// Loads the state from a database: the newest readable checkpoint, and the rows after it. `progress` is called with
+/// the number of replayed rows and of all rows. Also returns the database's position and the number of rows.
+///
+/// # Errors
+/// When a row is missing, malformed, or not the one that comes next.
+pub(crate) fn load(
+    db: &StateDb,
+    mut progress: impl FnMut(u64, u64),
+) -> Result<(AppliedState, Position, u64), Unloadable> {
+    let Some(position) = db.meta(POSITION_KEY)? else {
+        return Ok((AppliedState::default(), Position::default(), 0));
+    };
+    let position = Position::decode(&position)
+        .map_err(|error| Unloadable::Damaged(format!("the state database's position does not decode: {error}")))?;
+    let mut applied_state = AppliedState::default();
+    for checkpoint in db.checkpoints()?.iter().filter(|checkpoint| checkpoint.seq() <= position.seq) {
+        match read(checkpoint, Scope::Everything) {
+            Ok(read) => {
+                applied_state = read;
+                break;
+            }
+            Err(error) => tracing::error!(%error, "a checkpoint cannot be read; the one before it is used"),
+        }
+    }
+    let from = applied_state.ledger.state.heads.seq;
+    let total = position.seq - from;
+    while applied_state.ledger.state.heads.seq < position.seq {
+        let after = applied_state.ledger.state.heads.seq;
+        progress(after - from, total);
+        let rows = db.range(after, ROWS_AT_A_TIME, ROW_BYTES_AT_A_TIME)?;
+        if rows.is_empty() {
+            return Err(Unloadable::Damaged(format!("the journal has no row after {after}")));
+        }
+        for row in rows.into_iter().filter(|row| row.seq <= position.seq) {
+            applied_state.replay_row(row)?;
+        }
+    }
+    progress(total, total);
+    Ok((applied_state, position, total))
+}

@@ -1,0 +1,100 @@
+//! Digests of the whole state at agreed positions, which are computed in the background to compare nodes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use quartermaster_core::domain::ledger::Ledger;
+use quartermaster_core::domain::name::Hash;
+use quartermaster_core::domain::state::State;
+
+/// How many digests are kept, so that a peer that lags by some hours can still be compared.
+const KEPT: usize = 8;
+
+/// The newest digests of this node's state, and which nodes' digests differed.
+#[derive(Clone, Default)]
+pub(crate) struct StateDigests {
+    inner: Arc<Mutex<Known>>,
+}
+
+#[derive(Default)]
+struct Known {
+    digests: BTreeMap<u64, Hash>,
+    /// The nodes whose newest digest differed.
+    differing: BTreeSet<u64>,
+}
+
+impl StateDigests {
+    fn lock(&self) -> MutexGuard<'_, Known> {
+        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Computes the digest of this state in a thread of its own, because a large state takes seconds.
+    pub(crate) fn compute(&self, seq: u64, state: Arc<State>) {
+        let digests = self.clone();
+        let work = move || {
+            let digest = Ledger { state: State::clone(&state) }.state_digest();
+            let mut known = digests.lock();
+            known.digests.insert(seq, digest);
+            while known.digests.len() > KEPT {
+                known.digests.pop_first();
+            }
+        };
+        if let Err(error) = std::thread::Builder::new().name("state-digest".to_owned()).spawn(work) {
+            tracing::warn!(%error, "cannot start a thread for the state digest; this digest is skipped");
+        }
+    }
+
+    /// The digests with their positions, oldest first.
+    #[must_use]
+    pub(crate) fn digests(&self) -> Vec<(u64, Hash)> {
+        self.lock().digests.iter().map(|(&seq, &digest)| (seq, digest)).collect()
+    }
+
+    /// Compares the newest digest that both nodes have.
+    pub(crate) fn compare(&self, node: u64, theirs: &[(u64, Hash)]) {
+        let mut known = self.lock();
+        let common = theirs.iter().rev().find_map(|(seq, digest)| Some((seq, known.digests.get(seq)? != digest)));
+        match common {
+            Some((seq, true)) if known.differing.insert(node) => {
+                tracing::error!(
+                    "the state at record {seq} differs from node {node}'s: one of the two must be replaced"
+                );
+            }
+            Some((_, false)) => _ = known.differing.remove(&node),
+            Some(_) | None => {}
+        }
+    }
+
+    /// Forgets the nodes that are no members any more.
+    pub(crate) fn keep(&self, is_member: impl Fn(u64) -> bool) {
+        self.lock().differing.retain(|&node| is_member(node));
+    }
+
+    /// Whether another node's state differs from this one's.
+    #[must_use]
+    pub(crate) fn differ(&self) -> bool {
+        !self.lock().differing.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_differs_from_its_digest_until_a_later_one_is_equal_or_it_is_removed() {
+        let digests = StateDigests::default();
+        digests.lock().digests.extend([(10, [1; 32]), (20, [2; 32])]);
+        digests.compare(2, &[(9, [9; 32]), (10, [1; 32])]);
+        assert!(!digests.differ());
+        digests.compare(2, &[(10, [2; 32])]);
+        assert!(digests.differ());
+        digests.compare(2, &[(10, [2; 32]), (20, [2; 32]), (30, [3; 32])]);
+        assert!(!digests.differ());
+        digests.compare(3, &[(20, [1; 32])]);
+        digests.keep(|node| node == 3);
+        assert!(digests.differ());
+        digests.keep(|node| node == 2);
+        assert!(!digests.differ());
+    }
+}

@@ -1,0 +1,311 @@
+//! The state machine for openraft: applies log entries in order, publishes the new state and answers waiting callers.
+
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::thread;
+use std::time::Instant;
+
+use futures_util::{Stream, TryStreamExt};
+use openraft::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf};
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::{EntryPayload, OptionalSend};
+use quartermaster_core::codec::Malformed;
+use quartermaster_core::domain::command::Intent;
+use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::ledger::{self, Applied};
+use quartermaster_core::domain::record::{Outcome, Record, Stored};
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::{Day, Stamp};
+
+use super::journal::Position;
+use super::snapshot::{self, Builder};
+use super::state::AppliedState;
+use crate::metrics;
+use crate::phase::Phase;
+use crate::read::published_state::StateUpdate;
+use crate::shared::Shared;
+use crate::types::{Batch, SnapshotFiles, TypeConfig};
+use crate::write::pending::PendingProposals;
+
+/// After this many records, a long apply publishes its progress, so that responses do not wait for the rest of it.
+const PUBLISH_AFTER_RECORDS: usize = 4_096;
+/// After this many bytes of entries, a long apply publishes its progress, too. One record may hold thousands of
+/// reports, and a node that catches up must not keep its leader waiting for all of them.
+const PUBLISH_AFTER_BYTES: usize = 512 << 10;
+/// How many closed days are kept with their end positions: a bound that is larger than any retention needs.
+const DAYS_KNOWN: usize = 4_000;
+
+/// The state machine. Nothing else changes the state.
+pub(crate) struct Machine {
+    shared: Arc<Shared>,
+    applied_state: AppliedState,
+    position: Position,
+    /// The number of the rules that the node was last notified of.
+    rules: u32,
+}
+
+/// The results of an apply that are not published yet.
+#[derive(Default)]
+struct Unpublished {
+    rows: Vec<Stored>,
+    own_records: Vec<Record>,
+    /// The position of a [`Event::StateMarked`] in the entry that is being applied.
+    mark_seq: Option<u64>,
+    /// The last such position, with the state at the end of its entry. All nodes compare their digests of this state.
+    marked_state: Option<(u64, Arc<State>)>,
+    log_bytes: u64,
+    /// Whether the settings changed, and the time zone perhaps.
+    settings_changed: bool,
+}
+
+impl Unpublished {
+    /// Keeps the parts of a record that are needed later; most of it is dropped at once.
+    fn take(&mut self, applied: Applied, waiters: &PendingProposals, days: &mut Arc<Vec<(Day, u64)>>) {
+        let Applied { record, stored } = applied;
+        self.rows.push(stored);
+        if let Outcome::Done(events) = &record.outcome {
+            events.iter().for_each(|event| self.notice(event, record.seq, days));
+        }
+        if waiters.is_own(&record.intent) {
+            self.own_records.push(record);
+        }
+    }
+
+    /// Handles the events that concern the replica itself.
+    fn notice(&mut self, event: &Event, seq: u64, days: &mut Arc<Vec<(Day, u64)>>) {
+        if let Event::DayClosed(closed) = event {
+            let days = Arc::make_mut(days);
+            days.push((closed.day, seq));
+            days.drain(..days.len().saturating_sub(DAYS_KNOWN));
+        }
+        if matches!(event, Event::StateMarked) {
+            self.mark_seq = Some(seq);
+        }
+        self.settings_changed |= matches!(event, Event::SettingsChanged { .. });
+    }
+}
+
+impl Machine {
+    /// A state machine that continues from the loaded state.
+    #[must_use]
+    pub(crate) fn new(shared: Arc<Shared>, applied_state: AppliedState, position: Position) -> Machine {
+        let rules = applied_state.ledger.state.rules;
+        Machine { shared, applied_state, position, rules }
+    }
+
+    /// Notifies the node when the rules have changed.
+    fn notify_rules(&mut self, rules: u32) -> io::Result<()> {
+        if std::mem::replace(&mut self.rules, rules) == rules {
+            return Ok(());
+        }
+        match &self.shared.on_rules {
+            Some(on_rules) => on_rules(rules).map_err(|error| self.fatal(&error.to_string())),
+            None => Ok(()),
+        }
+    }
+
+    /// Replaces the state with that of an installed snapshot.
+    pub(crate) fn restart_from(&mut self, loaded: AppliedState, position: Position) {
+        let published = Arc::new(loaded.publish(&position));
+        self.applied_state = loaded;
+        self.position = position;
+        self.shared.clock.observe(&published.state);
+        self.shared.published.begin_update().publish(published);
+    }
+
+    fn entry(&mut self, entry: EntryOf<TypeConfig>, unpublished: &mut Unpublished) -> io::Result<()> {
+        match entry.payload {
+            EntryPayload::Blank => {}
+            EntryPayload::Normal(batch) => self.batch(&batch, entry.log_id, unpublished)?,
+            EntryPayload::Membership(membership) => {
+                let membership = StoredMembershipOf::<TypeConfig>::new(Some(entry.log_id), membership);
+                self.shared.members_changed(&membership);
+                self.position.membership = Arc::new(membership);
+            }
+        }
+        self.position.log = Some(entry.log_id);
+        Ok(())
+    }
+
+    fn batch(&mut self, batch: &Batch, at: LogIdOf<TypeConfig>, unpublished: &mut Unpublished) -> io::Result<()> {
+        unpublished.log_bytes += batch.0.len() as u64;
+        let opened = ledger::open_batch(&batch.0).map_err(EntryError::Malformed);
+        let decided = opened.and_then(|(stamp, intents)| self.decide(&stamp, intents, unpublished));
+        decided.map_err(|reason| self.fatal(&format!("log entry {}: {reason}", at.index)))?;
+        self.notify_rules(self.applied_state.ledger.state.rules)?;
+        self.position.seq = self.applied_state.ledger.state.heads.seq;
+        if let Some(seq) = unpublished.mark_seq.take() {
+            // The state at the end of the entry is the same on every node, no matter how many entries an apply covers.
+            unpublished.marked_state = Some((seq, Arc::new(self.applied_state.ledger.state.clone())));
+        }
+        Ok(())
+    }
+
+    /// Decides and applies the intents.
+    fn decide(
+        &mut self,
+        stamp: &Stamp,
+        intents: impl Iterator<Item = Result<Intent, Malformed>>,
+        unpublished: &mut Unpublished,
+    ) -> Result<(), EntryError> {
+        let Machine { shared, applied_state: state, position, rules: _ } = self;
+        let mut broken = None;
+        let intents =
+            intents.map_while(|intent| intent.map_err(|error| broken = Some(EntryError::Malformed(error))).ok());
+        // A panic in a rule would recur on every node and after every restart, so report the entry and stop.
+        catch_unwind(AssertUnwindSafe(|| {
+            state.apply(stamp, intents, |applied| unpublished.take(applied, &shared.waiters, &mut position.days));
+        }))
+        .map_err(|_gone| EntryError::Panic)?;
+        broken.map_or(Ok(()), Err)
+    }
+
+    /// Applies entries until the progress should be published, and publishes it.
+    fn apply_until_publish(
+        &mut self,
+        entries: &mut impl Iterator<Item = EntryResponder<TypeConfig>>,
+    ) -> io::Result<()> {
+        let shared = Arc::clone(&self.shared);
+        // Threads that this one has just woken may wait for its core while another core is idle: let them run first.
+        thread::yield_now();
+        let update = shared.published.begin_update();
+        let (mut unpublished, mut responders) = (Unpublished::default(), Vec::new());
+        for (entry, responder) in entries {
+            self.entry(entry, &mut unpublished)?;
+            responders.extend(responder);
+            if unpublished.rows.len() >= PUBLISH_AFTER_RECORDS {
+                break;
+            }
+        }
+        self.publish(unpublished, update);
+        responders.into_iter().for_each(|responder| responder.send(()));
+        Ok(())
+    }
+
+    fn publish(&self, unpublished: Unpublished, update: StateUpdate<'_>) {
+        let Unpublished { rows, own_records, marked_state, log_bytes, settings_changed, .. } = unpublished;
+        let published = Arc::new(self.applied_state.publish(&self.position));
+        self.shared.clock.observe(&published.state);
+        self.shared.counters.applied(rows.len(), published.index(), log_bytes);
+        self.shared.journal.append(rows, self.position.clone());
+        update.publish(Arc::clone(&published));
+        self.shared.waiters.answer(own_records, &published);
+        if settings_changed {
+            // The next stamp has the open day's end in the new time zone.
+            self.shared.proposals.tick();
+        }
+        if let Some((seq, state)) = marked_state {
+            self.shared.state_digests.compute(seq, state);
+        }
+    }
+
+    fn fatal(&self, reason: &str) -> io::Error {
+        let reason =
+            format!("{reason}; this node stops, because going on would make its state differ from the others'");
+        self.shared.fail(&reason);
+        io::Error::new(io::ErrorKind::InvalidData, reason)
+    }
+}
+
+/// Why this node cannot apply a log entry, and so cannot go on.
+#[derive(Debug, thiserror::Error)]
+enum EntryError {
+    #[error("it does not decode: {0}; if other nodes run a newer build, install it here too")]
+    Malformed(Malformed),
+    #[error("a rule panicked")]
+    Panic,
+}
+
+/// The next entries, up to the number of bytes that are published at once; none at the end.
+async fn next_entries<Strm>(entries: &mut Strm) -> io::Result<Vec<EntryResponder<TypeConfig>>>
+where
+    Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin,
+{
+    let (mut some, mut bytes) = (Vec::new(), 0);
+    while bytes < PUBLISH_AFTER_BYTES
+        && let Some(next) = entries.try_next().await?
+    {
+        if let EntryPayload::Normal(batch) = &next.0.payload {
+            bytes += batch.0.len();
+        }
+        some.push(next);
+    }
+    Ok(some)
+}
+
+impl RaftStateMachine<TypeConfig> for Machine {
+    type SnapshotData = SnapshotFiles;
+    type SnapshotBuilder = Builder;
+
+    async fn applied_state(
+        &mut self,
+    ) -> Result<(Option<LogIdOf<TypeConfig>>, StoredMembershipOf<TypeConfig>), io::Error> {
+        Ok((self.position.log, StoredMembershipOf::<TypeConfig>::clone(&self.position.membership)))
+    }
+
+    async fn apply<Strm>(&mut self, mut entries: Strm) -> Result<(), io::Error>
+    where
+        Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
+    {
+        let (begun, from) = (Instant::now(), self.position.seq);
+        let mut shown = false;
+        loop {
+            let mut some = next_entries(&mut entries).await?.into_iter();
+            if some.len() == 0 {
+                break;
+            }
+            while some.len() > 0 {
+                if std::mem::replace(&mut shown, true) {
+                    // Let the tasks whose callers were answered run before more entries are applied.
+                    tokio::task::yield_now().await;
+                }
+                self.apply_until_publish(&mut some)?;
+            }
+        }
+        let counters = &self.shared.counters;
+        counters.apply_duration.record(begun.elapsed());
+        counters.apply_batch.record(metrics::value(self.position.seq - from));
+        Ok(())
+    }
+
+    async fn get_snapshot_builder(&mut self) -> Builder {
+        Builder::new(Arc::clone(&self.shared))
+    }
+
+    async fn install_snapshot(
+        &mut self,
+        meta: &SnapshotMetaOf<TypeConfig>,
+        snapshot: SnapshotFiles,
+    ) -> Result<(), io::Error> {
+        let shared = Arc::clone(&self.shared);
+        let was_serving = shared.phase.send_if_modified(|phase| {
+            let serves = phase.serves();
+            if serves {
+                *phase = Phase::CatchingUp;
+            }
+            serves
+        });
+        let wanted = meta.clone();
+        let installed = tokio::task::spawn_blocking(move || snapshot::install(&shared, &wanted, &snapshot));
+        let (loaded, position) = installed.await.map_err(io::Error::other)?.map_err(io::Error::other)?;
+        self.notify_rules(loaded.ledger.state.rules)?;
+        self.shared.members_changed(&position.membership);
+        self.restart_from(loaded, position);
+        self.shared.propose_again();
+        if was_serving {
+            self.shared.phase.send_if_modified(|phase| {
+                let back = *phase == Phase::CatchingUp;
+                if back {
+                    *phase = Phase::Serving;
+                }
+                back
+            });
+        }
+        Ok(())
+    }
+
+    async fn get_current_snapshot(&mut self) -> Result<Option<SnapshotOf<TypeConfig, SnapshotFiles>>, io::Error> {
+        snapshot::for_peer(&self.shared).await
+    }
+}

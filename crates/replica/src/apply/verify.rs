@@ -1,0 +1,324 @@
+//! Verifies a stopped node's journal: computes both hash chains again from the stored bytes, and compares them with the
+//! stored digests and with the chain head that is recorded at the end of each day.
+//!
+//! Someone who can write the files can also compute matching chains. The journal is only proved unchanged when its last
+//! digest equals that of other nodes at the same position, or one that was recorded elsewhere.
+
+use std::path::Path;
+
+use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::name::Hash;
+use quartermaster_core::domain::record::{Outcome, Record, Stored};
+use quartermaster_core::domain::state::Heads;
+
+use super::journal::{POSITION_KEY, Position, Unreadable, stored};
+use super::retention::dropped;
+use crate::shared::Dirs;
+use crate::store::{StateDb, StoreError};
+
+/// Rows read at a time.
+const PAGE_ROWS: usize = 4_096;
+/// Bytes read at a time.
+const PAGE_BYTES: usize = 4 << 20;
+
+/// The result of a successful verification.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Verified {
+    /// The last record's position.
+    pub seq: u64,
+    /// The journal's digest at it.
+    pub digest: Hash,
+    /// Records that were checked.
+    pub records: u64,
+    /// Records of old days that were dropped; the chain heads of their days in the audit chain still prove them.
+    pub dropped: u64,
+    /// The audit chain's head at the position that was asked for, and the digest unless that day's records were dropped.
+    pub asked: Option<(Hash, Option<Hash>)>,
+}
+
+/// Why a journal is not valid.
+#[derive(Debug, thiserror::Error)]
+pub enum Broken {
+    /// The database cannot be read; a running node locks it.
+    #[error("{0}; stop the node first")]
+    Store(#[from] StoreError),
+    /// A row cannot be read.
+    #[error(transparent)]
+    Row(#[from] Unreadable),
+    /// The bytes do not decode as a record.
+    #[error("record {seq} does not decode: {why}")]
+    NoRecord {
+        /// Its position.
+        seq: u64,
+        /// Why.
+        why: String,
+    },
+    /// The record states another position, or belongs to the other chain.
+    #[error("record {0} is stored at the wrong position or in the wrong chain")]
+    Misplaced(u64),
+    /// A record is missing.
+    #[error("record {0} is missing")]
+    Missing(u64),
+    /// The stored digest differs from the computed one.
+    #[error("record {0} or one before it was changed: its digest does not match")]
+    Changed(u64),
+    /// The chain head that is recorded at a day's end differs from the computed one.
+    #[error("a record of the day that record {0} closed was changed")]
+    DayChanged(u64),
+    /// The journal ends before the position that the database states.
+    #[error("the journal ends at record {last} and should end at {position}")]
+    Short {
+        /// The last record that exists.
+        last: u64,
+        /// The last record that should exist.
+        position: u64,
+    },
+}
+
+/// Recomputes the chains of the journal in `data_dir`. `seen` is called with the current and the last position.
+///
+/// # Errors
+/// When the journal cannot be read, or is not valid.
+pub fn verify(data_dir: &Path, asked: Option<u64>, seen: impl FnMut(u64, u64)) -> Result<Verified, Broken> {
+    verify_database(&StateDb::open_read_only(&Dirs { root: data_dir.to_owned() }.state())?, asked, seen)
+}
+
+/// Recomputes the chains of the journal in a database.
+pub(crate) fn verify_database(
+    db: &StateDb,
+    asked: Option<u64>,
+    mut seen: impl FnMut(u64, u64),
+) -> Result<Verified, Broken> {
+    let position = match db.meta(POSITION_KEY)? {
+        Some(bytes) => {
+            Position::decode(&bytes).map_err(|error| Broken::NoRecord { seq: 0, why: error.to_string() })?.seq
+        }
+        None => 0,
+    };
+    let mut chains = Chains { asked, ..Chains::new(dropped(db)?) };
+    loop {
+        let rows = db.range(chains.heads.seq, PAGE_ROWS, PAGE_BYTES)?;
+        if rows.is_empty() {
+            break;
+        }
+        for row in rows {
+            chains.take(&stored(row)?)?;
+        }
+        seen(chains.heads.seq, position);
+    }
+    if chains.heads.seq < position {
+        return Err(Broken::Short { last: chains.heads.seq, position });
+    }
+    let digest = chains.last;
+    Ok(Verified {
+        seq: chains.heads.seq,
+        digest,
+        records: chains.records,
+        dropped: chains.dropped,
+        asked: chains.found,
+    })
+}
+
+/// The chains as far as they were computed.
+struct Chains {
+    heads: Heads,
+    /// The rules after the last record.
+    rules: u32,
+    /// Whether the bulk chain's head is known. It is not within a day whose records were dropped.
+    bulk_head_known: bool,
+    /// Bulk records up to this position may have been dropped.
+    droppable: u64,
+    /// A position, and what [`Verified::asked`] says about it.
+    asked: Option<u64>,
+    found: Option<(Hash, Option<Hash>)>,
+    last: Hash,
+    records: u64,
+    dropped: u64,
+}
+
+impl Chains {
+    fn new(droppable: u64) -> Chains {
+        Chains {
+            heads: Heads::default(),
+            rules: 0,
+            bulk_head_known: true,
+            droppable,
+            asked: None,
+            found: None,
+            last: Hash::default(),
+            records: 0,
+            dropped: 0,
+        }
+    }
+
+    fn take(&mut self, stored: &Stored) -> Result<(), Broken> {
+        let seq = stored.seq;
+        let missing = seq - self.heads.seq - 1;
+        if missing > 0 {
+            if seq - 1 > self.droppable {
+                return Err(Broken::Missing(self.heads.seq.max(self.droppable) + 1));
+            }
+            if self.asked.is_some_and(|asked| self.heads.seq < asked && asked < seq) {
+                self.found = Some((self.heads.audit, None));
+            }
+            self.dropped += missing;
+            self.bulk_head_known = false;
+            self.heads.seq = seq - 1;
+        }
+        let record = Record::decode(&stored.bytes).map_err(|error| Broken::NoRecord { seq, why: error.to_string() })?;
+        if record.seq != seq || record.kind.class() != stored.class {
+            return Err(Broken::Misplaced(seq));
+        }
+        let bulk = self.heads.bulk;
+        self.rules = rules_of(&record).unwrap_or(self.rules);
+        self.heads = self.heads.after(self.rules, stored.class, &stored.bytes);
+        if let Some(head) = day_closed(&record) {
+            if self.bulk_head_known && head != bulk {
+                return Err(Broken::DayChanged(seq));
+            }
+            self.heads.bulk = Hash::default();
+            self.bulk_head_known = true;
+        }
+        if self.bulk_head_known && self.heads.digest() != stored.digest {
+            return Err(Broken::Changed(seq));
+        }
+        if self.asked == Some(seq) {
+            self.found = Some((self.heads.audit, self.bulk_head_known.then_some(stored.digest)));
+        }
+        self.last = stored.digest;
+        self.records += 1;
+        Ok(())
+    }
+}
+
+/// The number of the rules that apply from this record on, if it changes them.
+fn rules_of(record: &Record) -> Option<u32> {
+    let Outcome::Done(events) = &record.outcome else { return None };
+    events.iter().find_map(|event| match event {
+        Event::ClusterInitialized { rules, .. } | Event::RulesAdopted { rules } => Some(*rules),
+        _other => None,
+    })
+}
+
+/// The bulk chain's head for the day that a record closes.
+fn day_closed(record: &Record) -> Option<Hash> {
+    let Outcome::Done(events) = &record.outcome else { return None };
+    events.iter().find_map(|event| if let Event::DayClosed(closed) = event { Some(closed.bulk_head) } else { None })
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use quartermaster_core::domain::account::user::{Actor, Credential};
+    use quartermaster_core::domain::command::{CommandKind, IntentId};
+    use quartermaster_core::domain::event::DayClosed;
+    use quartermaster_core::domain::state::NEWEST_RULES;
+    use quartermaster_core::domain::time::{Calendar, Day, Moment};
+
+    use super::*;
+
+    /// A journal with three bulk records, the end of their day, and one more record of each class. The first of these
+    /// adopts newer rules.
+    fn journal() -> Vec<Stored> {
+        let mut heads = Heads::default();
+        let kinds = [
+            CommandKind::Mark,
+            CommandKind::Mark,
+            CommandKind::Mark,
+            CommandKind::CloseDay,
+            CommandKind::AdoptRules,
+            CommandKind::Mark,
+        ];
+        kinds
+            .iter()
+            .zip([0, 0, 0, 0, NEWEST_RULES, NEWEST_RULES])
+            .map(|(kind, rules)| next(&mut heads, rules, *kind))
+            .collect()
+    }
+
+    fn next(heads: &mut Heads, rules: u32, kind: CommandKind) -> Stored {
+        let closed =
+            DayClosed { day: Day(1), totals: Default::default(), bulk_head: heads.bulk, calendar: Calendar::default() };
+        let events = match kind {
+            CommandKind::CloseDay => vec![Event::DayClosed(Box::new(closed))],
+            CommandKind::AdoptRules => vec![Event::RulesAdopted { rules }],
+            _other => vec![],
+        };
+        let record = Record {
+            seq: heads.seq + 1,
+            at: Moment(5),
+            actor: Actor { user: "system".into(), credential: Credential::System },
+            intent: IntentId { node: 0, run: 0, number: 0 },
+            key: None,
+            kind,
+            outcome: Outcome::Done(events),
+            details: None,
+        };
+        let bytes = record.encode();
+        *heads = heads.after(rules, kind.class(), &bytes);
+        if kind == CommandKind::CloseDay {
+            heads.bulk = Hash::default();
+        }
+        Stored { seq: record.seq, class: kind.class(), bytes, digest: heads.digest() }
+    }
+
+    fn check(journal: &[Stored], droppable: u64) -> Result<Chains, Broken> {
+        let mut chains = Chains::new(droppable);
+        journal.iter().try_for_each(|stored| chains.take(stored)).map(|()| chains)
+    }
+
+    #[test]
+    fn a_whole_journal_holds_and_ends_in_its_digest() {
+        let journal = journal();
+        let chains = check(&journal, 0).expect("untouched");
+        assert_eq!((chains.records, chains.dropped, chains.last), (6, 0, journal[5].digest));
+    }
+
+    #[test]
+    fn any_flipped_bit_is_found() {
+        for (at, stored) in journal().iter().enumerate() {
+            for bit in 0..8 * (stored.digest.len() + stored.bytes.len()) {
+                let (mut journal, mut row) = (journal(), [&stored.digest[..], &stored.bytes].concat());
+                row[bit / 8] ^= 1 << (bit % 8);
+                journal[at].bytes = Bytes::from(row.split_off(stored.digest.len()));
+                journal[at].digest.copy_from_slice(&row);
+                assert!(check(&journal, 0).is_err(), "bit {bit} of record {}", at + 1);
+            }
+        }
+    }
+
+    #[test]
+    fn a_dropped_record_has_an_audit_head_but_no_digest() {
+        let journal = journal();
+        let found = |journal: &[Stored], seq| {
+            let mut chains = Chains { asked: Some(seq), ..Chains::new(4) };
+            journal.iter().try_for_each(|stored| chains.take(stored)).expect("untouched");
+            chains.found
+        };
+        assert_eq!(found(&journal, 2), Some((Hash::default(), Some(journal[1].digest))));
+        assert_eq!(found(&journal[3..], 2), Some((Hash::default(), None)));
+        assert_eq!(found(&journal[3..], 6), found(&journal, 6));
+        assert_eq!(found(&journal, 7), None);
+    }
+
+    #[test]
+    fn records_of_an_old_day_may_be_gone_and_others_may_not() {
+        let mut old = journal();
+        old.drain(0..3);
+        let chains = check(&old, 4).expect("the day's head stands for them");
+        assert_eq!((chains.records, chains.dropped), (3, 3));
+        assert!(matches!(check(&old, 2), Err(Broken::Missing(3))));
+        let mut young = journal();
+        young.remove(4);
+        assert!(matches!(check(&young, 4), Err(Broken::Missing(5))));
+    }
+
+    #[test]
+    fn a_day_s_head_that_does_not_fit_is_found() {
+        let mut journal = journal();
+        journal.truncate(2);
+        let mut heads = Heads { seq: 2, bulk: [7; 32], ..Heads::default() };
+        journal.push(next(&mut heads, 0, CommandKind::CloseDay));
+        assert!(matches!(check(&journal, 0), Err(Broken::DayChanged(3))));
+    }
+}

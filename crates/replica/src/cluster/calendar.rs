@@ -1,0 +1,196 @@
+//! License days in the cluster's time zone. The leader computes them for its stamps, so the rules need no time zones.
+
+use jiff::civil::Date;
+use jiff::tz::{AmbiguousOffset, TimeZone};
+use jiff::{SignedDuration, Timestamp};
+use quartermaster_core::domain::state::{RULES_7, State};
+use quartermaster_core::domain::time::{Calendar, Day, LATE_DAYS, Moment};
+
+use super::zone::zone_or_utc;
+
+/// How far into a day its first moment is searched for when midnight does not exist: longer than any gap in a zone's
+/// history (a whole day was skipped in Apia in 2011).
+const LONGEST_GAP_MINUTES: i64 = 26 * 60;
+/// How many days the open day may be ahead of the date: reports of the time until it begins still count.
+const MOST_AHEAD: u32 = LATE_DAYS as u32;
+
+/// The license days around `moment`, while `open` is the open day. That one goes on until its own end, even if it has
+/// not begun yet: because the cluster got another zone, or because its time was set back.
+#[must_use]
+pub(crate) fn calendar(zone: &TimeZone, moment: Moment, open: Day) -> Calendar {
+    let today = day_of(zone, moment);
+    let ahead = open.0.saturating_sub(number(today));
+    around(zone, later(today, if ahead <= MOST_AHEAD { ahead } else { 0 }))
+}
+
+/// The license days at `moment` once the state's open day has ended; `None` until then. Since rules 7 the next day
+/// follows even if a new zone further west still has the old date.
+#[must_use]
+pub fn next_calendar(state: &State, moment: Moment) -> Option<Calendar> {
+    let open = Day(state.calendar.today.0 + u32::from(state.rules >= RULES_7));
+    let has_ended = !state.cluster_id.is_empty() && moment >= state.calendar.ends;
+    has_ended.then(|| calendar(&zone_or_utc(&state.settings.zone), moment, open))
+}
+
+/// The license days after cluster time is set back to `moment`. A day that was closed early, when time
+/// jumped ahead, stays closed. Later ones were closed under wrong dates and do not count.
+#[must_use]
+pub(crate) fn calendar_back(zone: &TimeZone, moment: Moment, closed: impl Fn(Day) -> bool) -> Calendar {
+    let today = number(day_of(zone, moment));
+    let first = (today..=today + MOST_AHEAD).map(Day).find(|day| !closed(*day));
+    calendar(zone, moment, first.unwrap_or(Day(today)))
+}
+
+/// The license days around the open one.
+fn around(zone: &TimeZone, today: Date) -> Calendar {
+    let mut starts = [Moment(0); LATE_DAYS + 1];
+    let mut day = today;
+    for start in &mut starts {
+        *start = start_of(zone, day);
+        day = day.yesterday().unwrap_or(day);
+    }
+    Calendar { today: Day(number(today)), starts, ends: start_of(zone, later(today, 1)) }
+}
+
+/// The last day that has begun at `moment`. This is not always the local date: when clocks are set back over midnight,
+/// the old date comes again, but the license day that has begun goes on.
+fn day_of(zone: &TimeZone, moment: Moment) -> Date {
+    let ms = i64::try_from(moment.0).unwrap_or(i64::MAX);
+    let local = zone.to_datetime(Timestamp::from_millisecond(ms).unwrap_or(Timestamp::MAX)).date();
+    let next = later(local, 1);
+    if start_of(zone, next) <= moment { next } else { local }
+}
+
+/// The first moment of a day: midnight, or the earlier one if there are two, or the first moment after it if there is
+/// none.
+fn start_of(zone: &TimeZone, day: Date) -> Moment {
+    let midnight = day.at(0, 0, 0, 0);
+    let found = (0..=LONGEST_GAP_MINUTES).find_map(|minute| {
+        let local = midnight.checked_add(SignedDuration::from_mins(minute)).ok()?;
+        match zone.to_ambiguous_timestamp(local).offset() {
+            AmbiguousOffset::Unambiguous { offset } | AmbiguousOffset::Fold { before: offset, .. } => {
+                offset.to_timestamp(local).ok()
+            }
+            AmbiguousOffset::Gap { .. } => None,
+        }
+    });
+    Moment(found.and_then(|at| u64::try_from(at.as_millisecond()).ok()).unwrap_or(0))
+}
+
+/// The day so many days later, up to the last one there is.
+fn later(day: Date, days: u32) -> Date {
+    day.checked_add(SignedDuration::from_hours(24 * i64::from(days))).unwrap_or(day)
+}
+
+/// Days since 1970-01-01.
+fn number(day: Date) -> u32 {
+    u32::try_from(day.duration_since(Date::constant(1970, 1, 1)).as_hours() / 24).unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::zone::zone;
+    use super::*;
+
+    fn at(text: &str) -> Moment {
+        let at: Timestamp = text.parse().expect("a moment");
+        Moment(u64::try_from(at.as_millisecond()).expect("after 1970"))
+    }
+
+    fn around(name: &str, text: &str) -> (String, Moment, Moment) {
+        let calendar = calendar(&zone(name).expect("a zone"), at(text), Day(0));
+        (calendar.today.to_string(), calendar.starts[0], calendar.ends)
+    }
+
+    #[test]
+    fn a_day_runs_from_local_midnight_to_the_next() {
+        let (today, start, ends) = around("Europe/Berlin", "2026-11-22T23:30:00Z");
+        assert_eq!(today, "2026-11-23");
+        assert_eq!(start, at("2026-11-23T00:00:00+01:00"));
+        assert_eq!(ends, at("2026-11-24T00:00:00+01:00"));
+    }
+
+    #[test]
+    fn the_day_that_opens_when_time_is_set_back_is_no_closed_one() {
+        let (zone, noon) = (TimeZone::UTC, at("2026-12-21T12:00:00Z"));
+        let today = number(Date::constant(2026, 12, 21));
+        let open = |closed: &[u32]| {
+            let calendar = calendar_back(&zone, noon, |day| closed.contains(&(day.0 - today)));
+            assert!(calendar.day_of(noon).is_some(), "a report of now is not too old");
+            calendar.today.0 - today
+        };
+        assert_eq!(open(&[]), 0);
+        assert_eq!(open(&[0, 1798, 1799]), 1, "today was closed when time jumped");
+        assert_eq!(open(&[2, 3]), 0, "a jump of four days, two days ago: those were closed under wrong dates");
+        assert_eq!(open(&[0, 1, 10, 11]), 2);
+        assert_eq!(open(&[0, 1, 2, 3]), 0);
+    }
+
+    #[test]
+    fn the_open_day_of_a_zone_further_east_ends_when_it_does_in_the_new_zone() {
+        let (tokyo, lima) = (zone("Asia/Tokyo").expect("a zone"), zone("America/Lima").expect("a zone"));
+        let now = at("2026-12-21T20:00:00Z");
+        let open = calendar(&tokyo, now, Day(0)).today;
+        let calendar = calendar(&lima, now, open);
+        assert_eq!((calendar.today.to_string().as_str(), calendar.ends), ("2026-12-22", at("2026-12-23T05:00:00Z")));
+    }
+
+    #[test]
+    fn days_of_a_clock_change_have_23_and_25_hours() {
+        let (_, start, ends) = around("Europe/Berlin", "2026-03-29T12:00:00Z");
+        assert_eq!(ends.0 - start.0, 23 * 3_600_000);
+        let (_, start, ends) = around("Europe/Berlin", "2026-10-25T12:00:00Z");
+        assert_eq!(ends.0 - start.0, 25 * 3_600_000);
+    }
+
+    #[test]
+    fn a_day_without_midnight_starts_at_its_first_moment() {
+        let (today, start, _) = around("America/Sao_Paulo", "2018-11-04T12:00:00Z");
+        assert_eq!((today.as_str(), start), ("2018-11-04", at("2018-11-04T01:00:00-02:00")));
+        let (today, start, ends) = around("Africa/Cairo", "2026-04-24T08:00:00Z");
+        assert_eq!((today.as_str(), start), ("2026-04-24", at("2026-04-24T01:00:00+03:00")));
+        assert_eq!(ends, at("2026-04-25T00:00:00+03:00"));
+    }
+
+    #[test]
+    fn a_midnight_that_comes_twice_counts_once_and_the_day_never_goes_back() {
+        // St. John's put its clocks back at 00:01, so that 23:01 to 24:00 of the day before came again.
+        let zone = zone("America/St_Johns").expect("a zone");
+        let first = at("2010-11-07T00:00:00-02:30");
+        let mut last = (Day(0), Moment(0));
+        for minute in 0..180 {
+            let moment = Moment(first.0 - 3_600_000 + minute * 60_000);
+            let calendar = calendar(&zone, moment, Day(0));
+            assert!(calendar.starts[0] <= moment && moment < calendar.ends, "minute {minute}");
+            assert!((calendar.today, calendar.starts[0]) >= last, "minute {minute} goes back");
+            assert_eq!(calendar.today.to_string(), if moment < first { "2010-11-06" } else { "2010-11-07" });
+            last = (calendar.today, calendar.starts[0]);
+        }
+    }
+
+    #[test]
+    fn a_day_that_a_zone_skipped_holds_no_moment() {
+        let zone = zone("Pacific/Apia").expect("a zone");
+        let calendar = calendar(&zone, at("2011-12-31T12:00:00+14:00"), Day(0));
+        assert_eq!(calendar.today.to_string(), "2011-12-31");
+        assert_eq!(calendar.starts[0], calendar.starts[1]);
+        assert_eq!(calendar.day_of(at("2011-12-29T12:00:00-10:00")).expect("two days back").to_string(), "2011-12-29");
+    }
+
+    #[test]
+    fn every_moment_of_ten_years_lies_in_its_day_in_awkward_zones() {
+        for name in ["Africa/Cairo", "America/Havana", "Asia/Beirut", "Australia/Lord_Howe", "Asia/Gaza", "Asia/Tehran"]
+        {
+            let zone = zone(name).expect("a zone");
+            let mut moment = at("2020-01-01T00:00:00Z");
+            while moment < at("2030-01-01T00:00:00Z") {
+                let calendar = calendar(&zone, moment, Day(0));
+                assert!(calendar.starts[0] <= moment && moment < calendar.ends, "{name} at {moment:?}");
+                let next = super::calendar(&zone, calendar.ends, calendar.today);
+                assert_eq!(next.today.0, calendar.today.0 + 1, "{name} at {moment:?}");
+                assert_eq!(next.starts[0], calendar.ends, "{name} at {moment:?}");
+                moment = calendar.ends.plus_ms(35 * 60_000);
+            }
+        }
+    }
+}

@@ -1,0 +1,488 @@
+//! Cluster time, which the leader stamps on batches: monotonic time since the last stamp, slewed to the wall clock. It
+//! never goes back, and makes a large step forward only when a majority agrees. Only this file reads the wall clock.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use jiff::tz::TimeZone;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::{Calendar, Day, Moment, Stamp};
+use tokio::sync::Notify;
+
+use super::calendar::calendar;
+use super::time::must_be_set;
+use super::zone::zone_or_utc;
+
+/// A larger step forward than this needs a majority whose wall clocks agree: a wrong clock must not expire licenses.
+pub(crate) const FREE_STEP_MS: u64 = 60_000;
+
+/// A step forward by more than this waits for an administrator, because it drops usage records and ends licenses.
+pub(crate) const LARGEST_STEP_MS: u64 = 40 * DAY_MS;
+
+/// How far cluster time may be ahead of the wall clock and still wait for it. If it is further ahead, an administrator
+/// has to set it.
+pub(crate) const LARGEST_WAIT_MS: u64 = DAY_MS;
+
+const DAY_MS: u64 = 24 * 3_600_000;
+
+/// How exactly clocks can be compared. A wall clock that moves by more against the monotonic one has jumped.
+const PRECISION_MS: u64 = 3_000;
+
+/// The wall clock, in milliseconds since 1970.
+#[must_use]
+#[expect(clippy::disallowed_methods, reason = "the only place that reads the wall clock, for the leader's stamps")]
+pub(crate) fn wall() -> Moment {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
+    Moment(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
+}
+
+/// What the voters' wall clocks said.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Clocks {
+    /// A majority agrees, and is so many milliseconds ahead of this node's wall clock.
+    Agree(i64),
+    /// No majority agrees, but a majority has reached the time of this node's wall clock.
+    NoEarlier,
+    /// Neither.
+    Disagree,
+}
+
+/// Both clocks of this machine at one instant.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Reading {
+    monotonic: Instant,
+    wall: Moment,
+}
+
+impl Reading {
+    pub(super) fn now() -> Reading {
+        Reading { monotonic: Instant::now(), wall: wall() }
+    }
+
+    fn ms_since(self, earlier: Instant) -> u64 {
+        ms(self.monotonic.saturating_duration_since(earlier))
+    }
+}
+
+/// Whether requests may be judged by cluster time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum TimeStatus {
+    /// The clocks were not asked since this node started, or since its wall clock jumped.
+    Unasked,
+    /// A step forward is due, or not applied yet.
+    Behind,
+    /// A step forward waits for an administrator.
+    MustBeSet,
+    /// No step forward is due.
+    Settled,
+}
+
+/// The clock for cluster time, as this node would stamp it.
+#[derive(Debug)]
+pub(crate) struct Clock {
+    inner: Mutex<ClockState>,
+    /// Whether this node's wall clock is far behind those of a majority.
+    is_slow: AtomicBool,
+    /// Notified when a request waits for time to be settled.
+    pub(super) awaited: Notify,
+}
+
+#[derive(Debug)]
+struct ClockState {
+    last: Moment,
+    read: Instant,
+    /// How often an administrator has set cluster time, as far as this node has applied the log.
+    times_set: u32,
+    /// Whether the next reading may step to the wall clock within [`FREE_STEP_MS`]; true when this node begins to lead.
+    fresh: bool,
+    /// Whether time stands still, because the cluster is being restored.
+    held: bool,
+    rules: u32,
+    /// What the clocks said last, and when they were asked.
+    asked: Option<(Clocks, Reading)>,
+    /// The time of a step that has begun, until a batch with that time is applied.
+    stepping: Option<Moment>,
+    zone: Option<(String, TimeZone)>,
+    calendar: Calendar,
+}
+
+impl Clock {
+    /// A clock without any stamp so far.
+    #[must_use]
+    pub(crate) fn new() -> Clock {
+        let inner = ClockState {
+            last: Moment(0),
+            read: Instant::now(),
+            times_set: 0,
+            fresh: true,
+            held: false,
+            rules: 0,
+            asked: None,
+            stepping: None,
+            zone: None,
+            calendar: Calendar::default(),
+        };
+        Clock { inner: Mutex::new(inner), is_slow: AtomicBool::new(false), awaited: Notify::new() }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, ClockState> {
+        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Notes the time of the last applied record: cluster time is not before it, and goes back to it if an
+    /// administrator has set the time since.
+    pub(crate) fn observe(&self, state: &State) {
+        let mut inner = self.lock();
+        let was_set = state.times_set > inner.times_set;
+        inner.rules = state.rules;
+        inner.stepping.take_if(|to| was_set || *to <= state.now.plus_ms(FREE_STEP_MS));
+        if was_set && state.now >= state.calendar.ends {
+            // Only the next batch closes the day.
+            inner.stepping = Some(state.now);
+        }
+        if state.now > inner.last || was_set {
+            inner.last = state.now;
+            inner.times_set = state.times_set;
+            inner.read = Instant::now();
+        }
+    }
+
+    /// Notes that the batch with this stamp is applied. It need not have made a record.
+    pub(crate) fn stamp_applied(&self, stamp: &Stamp) {
+        self.lock().stepping.take_if(|to| *to <= stamp.at);
+    }
+
+    /// Goes back to the last record if a step is unfinished: another node leads now, and may not make it.
+    pub(super) fn abandon_step(&self, state: &State) {
+        let mut inner = self.lock();
+        if inner.stepping.take().is_some() {
+            (inner.last, inner.read) = (state.now, Instant::now());
+        }
+    }
+
+    /// Notes that this node begins to lead: its first stamp may step to its wall clock by at most [`FREE_STEP_MS`].
+    pub(crate) fn leadership_began(&self) {
+        self.lock().fresh = true;
+    }
+
+    /// A clock that goes on from this state. If `held`, the time of this node's stamps stands still until
+    /// [`Clock::release`].
+    #[must_use]
+    pub(crate) fn beginning(state: &State, held: bool) -> Clock {
+        let clock = Clock::new();
+        clock.observe(state);
+        clock.lock().held = held;
+        clock
+    }
+
+    /// Lets time go on from now.
+    pub(crate) fn release(&self) {
+        let mut inner = self.lock();
+        (inner.held, inner.fresh, inner.read) = (false, true, Instant::now());
+    }
+
+    /// The stamp for a new batch: the current cluster time, and the calendar in the time zone with this name while this
+    /// day is open.
+    pub(crate) fn stamp(&self, zone: &str, open: Day) -> Stamp {
+        let mut inner = self.lock();
+        let at = if inner.held { inner.last } else { inner.advance(Reading::now()) };
+        Stamp { at, calendar: inner.calendar(zone, at, open), times_set: inner.times_set }
+    }
+
+    /// The current cluster time. Does not advance the clock.
+    pub(crate) fn now(&self) -> Moment {
+        let inner = self.lock();
+        inner.last.plus_ms(ms(inner.read.elapsed()))
+    }
+
+    /// What the clocks said; `None` if they must be asked.
+    pub(super) fn clocks(&self) -> Option<Clocks> {
+        self.lock().clocks(Reading::now())
+    }
+
+    /// Notes what the clocks said when they were asked at `when`.
+    pub(super) fn note(&self, clocks: Clocks, when: Reading) {
+        self.lock().note(clocks, when);
+        let is_slow = matches!(clocks, Clocks::Agree(ahead) if ahead > FREE_STEP_MS.cast_signed());
+        self.is_slow.store(is_slow, Ordering::Relaxed);
+    }
+
+    /// Whether a node that leads, or does not, may judge requests by cluster time.
+    pub(super) fn status(&self, leads: bool) -> TimeStatus {
+        self.lock().status(Reading::now(), leads)
+    }
+
+    /// The step that cluster time still has to make, in milliseconds; mostly 0. Until the clocks were asked, this
+    /// node's own counts.
+    pub(crate) fn pending_step_ms(&self) -> u64 {
+        Some(self.lock().lag_ms(Reading::now())).filter(|lag| *lag > FREE_STEP_MS).unwrap_or(0)
+    }
+
+    /// Whether a moment has passed once the pending step is made. Takes no lock for a moment that is still to come.
+    pub(crate) fn has_passed(&self, moment: Moment) -> bool {
+        (moment <= wall() || self.is_slow.load(Ordering::Relaxed))
+            && moment <= self.now().plus_ms(self.pending_step_ms())
+    }
+
+    /// Wall clock minus cluster time, in milliseconds: what slewing has not corrected yet.
+    pub(crate) fn behind_ms(&self) -> i64 {
+        let difference = i128::from(wall().0) - i128::from(self.now().0);
+        i64::try_from(difference).unwrap_or(0)
+    }
+}
+
+impl Default for Clock {
+    fn default() -> Clock {
+        Clock::new()
+    }
+}
+
+impl ClockState {
+    fn natural(&self, now: Reading) -> Moment {
+        self.last.plus_ms(now.ms_since(self.read))
+    }
+
+    /// What the clocks said, unless the wall clock has jumped since, as it does when a paused machine resumes.
+    fn clocks(&self, now: Reading) -> Option<Clocks> {
+        let (clocks, then) = self.asked?;
+        (then.wall.plus_ms(now.ms_since(then.monotonic)).0.abs_diff(now.wall.0) <= PRECISION_MS).then_some(clocks)
+    }
+
+    fn note(&mut self, clocks: Clocks, when: Reading) {
+        let is_first = self.asked.replace((clocks, when)).is_none();
+        // After a short stop, reads must not go by the time of the last record either.
+        let lag = self.lag_ms(when);
+        if is_first && !self.held && (PRECISION_MS..=FREE_STEP_MS).contains(&lag) {
+            self.last = self.last.plus_ms(lag);
+        }
+    }
+
+    /// How far cluster time is behind the clocks of a majority, or behind this node's until they were asked.
+    fn lag_ms(&self, now: Reading) -> u64 {
+        let ahead = match self.clocks(now) {
+            None => 0,
+            Some(Clocks::Agree(ahead)) => ahead,
+            Some(Clocks::NoEarlier | Clocks::Disagree) => return 0,
+        };
+        now.wall.0.saturating_add_signed(ahead).saturating_sub(self.natural(now).0)
+    }
+
+    /// The time that stamps are drawn to: this node's wall clock, unless a majority agrees on another time.
+    fn target(&self, now: Reading) -> Moment {
+        match self.clocks(now) {
+            Some(Clocks::Agree(ahead)) if ahead.unsigned_abs() > FREE_STEP_MS => {
+                Moment(now.wall.0.saturating_add_signed(ahead))
+            }
+            Some(_) | None => now.wall,
+        }
+    }
+
+    /// How far the next stamp would have to step, if that is far and a majority supports it.
+    fn step_ms(&self, now: Reading) -> Option<u64> {
+        let ahead = self.target(now).0.saturating_sub(self.natural(now).0);
+        (ahead > FREE_STEP_MS && self.clocks(now)? != Clocks::Disagree).then_some(ahead)
+    }
+
+    fn is_too_far(&self, step_ms: u64) -> bool {
+        must_be_set(i64::try_from(step_ms).unwrap_or(i64::MAX), self.rules)
+    }
+
+    fn status(&self, now: Reading, leads: bool) -> TimeStatus {
+        if self.held || self.last == Moment(0) {
+            return TimeStatus::Settled;
+        }
+        let Some(clocks) = self.clocks(now) else { return TimeStatus::Unasked };
+        // A follower waits only for a step that the leader is sure to see, too.
+        let step = if leads {
+            self.step_ms(now)
+        } else {
+            Some(self.lag_ms(now)).filter(|lag| *lag > FREE_STEP_MS + PRECISION_MS)
+        };
+        match step {
+            Some(step) if !self.is_too_far(step) => TimeStatus::Behind,
+            Some(_) if matches!(clocks, Clocks::Agree(_)) => TimeStatus::MustBeSet,
+            _ if self.stepping.is_some() => TimeStatus::Behind,
+            _ => TimeStatus::Settled,
+        }
+    }
+
+    fn advance(&mut self, now: Reading) -> Moment {
+        let (elapsed, natural, wall) = (now.ms_since(self.read), self.natural(now), self.target(now));
+        let ahead = wall.0.saturating_sub(natural.0);
+        let at = if self.last == Moment(0) || (self.fresh && ahead <= FREE_STEP_MS) {
+            wall.max(natural_or_slower(self.last, elapsed, wall))
+        } else if wall < natural {
+            natural_or_slower(self.last, elapsed, wall)
+        } else if self.step_ms(now).is_some_and(|step| !self.is_too_far(step)) {
+            tracing::warn!(cluster = %natural, clock = %wall, "cluster time steps to the clocks of a majority");
+            self.stepping = Some(wall);
+            wall
+        } else if ahead > FREE_STEP_MS {
+            natural
+        } else {
+            natural.plus_ms(ahead.min(elapsed / 2))
+        };
+        self.last = at;
+        // Advance by whole milliseconds, so that the remainder counts at the next reading.
+        self.read += Duration::from_millis(elapsed);
+        self.fresh = false;
+        at
+    }
+
+    /// The license days, with the zone's data as they are when a day begins.
+    fn calendar(&mut self, name: &str, at: Moment, open: Day) -> Calendar {
+        let known = self.zone.take().filter(|(known, _)| known == name);
+        if let Some(known) = known.filter(|_| open == self.calendar.today && at < self.calendar.ends) {
+            self.zone = Some(known);
+            return self.calendar;
+        }
+        let zone = zone_or_utc(name);
+        self.calendar = calendar(&zone, at, open);
+        self.zone = Some((name.to_owned(), zone));
+        self.calendar
+    }
+}
+
+/// When cluster time is ahead of the wall clock, it runs at half speed until the wall clock has caught up, unless that
+/// would take for ever. It never stops or goes back.
+fn natural_or_slower(last: Moment, elapsed: u64, wall: Moment) -> Moment {
+    let natural = last.plus_ms(elapsed);
+    let waits = wall < natural && natural.0 - wall.0 <= LARGEST_WAIT_MS;
+    if waits { last.plus_ms(elapsed / 2).max(wall.min(natural)) } else { natural }
+}
+
+fn ms(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use quartermaster_core::domain::state::NEWEST_RULES;
+
+    use super::*;
+
+    fn running(last: u64, fresh: bool) -> (ClockState, Instant) {
+        let clock = Clock::new().inner.into_inner().unwrap();
+        let read = clock.read;
+        (ClockState { last: Moment(last), fresh, rules: NEWEST_RULES, ..clock }, read)
+    }
+
+    fn after(start: Instant, ms: u64, wall: u64) -> Reading {
+        Reading { monotonic: start + Duration::from_millis(ms), wall: Moment(wall) }
+    }
+
+    #[test]
+    fn what_the_clocks_say_decides_who_waits_and_what_is_stamped() {
+        use TimeStatus::{Behind, MustBeSet, Settled};
+        let days = |days: i64| Clocks::Agree(days * DAY_MS.cast_signed());
+        // Cluster time is day 1. This node's day, the clocks, the status of a leader and a follower, the stamp's day.
+        for (own, clocks, leader, follower, stamped) in [
+            (1, days(0), Settled, Settled, 1),
+            (3, days(0), Behind, Behind, 3),
+            (1, days(2), Behind, Behind, 3),
+            (99, days(-96), Behind, Behind, 3),
+            (99, days(-98), Settled, Settled, 1),
+            (99, days(0), MustBeSet, MustBeSet, 1),
+            (1, days(98), MustBeSet, MustBeSet, 1),
+            (3, Clocks::NoEarlier, Behind, Settled, 3),
+            (99, Clocks::NoEarlier, Settled, Settled, 1),
+            (3, Clocks::Disagree, Settled, Settled, 1),
+        ] {
+            let (mut clock, start) = running(DAY_MS, true);
+            let now = after(start, 0, own * DAY_MS);
+            assert_eq!(clock.status(now, true), TimeStatus::Unasked);
+            clock.note(clocks, now);
+            let found = (clock.status(now, true), clock.status(now, false), clock.advance(now));
+            assert_eq!(found, (leader, follower, Moment(stamped * DAY_MS)), "{own} {clocks:?}");
+            assert_eq!(clock.status(now, true), leader, "a step counts once it is applied");
+        }
+    }
+
+    #[test]
+    fn a_new_leader_need_not_ask_again_but_a_machine_that_was_paused_must() {
+        let (mut clock, start) = running(DAY_MS, true);
+        clock.note(Clocks::Agree(0), after(start, 0, DAY_MS));
+        assert_eq!(clock.status(after(start, 90_000, DAY_MS + 90_000), true), TimeStatus::Settled);
+        assert_eq!(clock.status(after(start, 10, DAY_MS + 90_000), true), TimeStatus::Unasked);
+    }
+
+    #[test]
+    fn a_short_stop_is_made_up_before_anything_is_written() {
+        let (mut clock, start) = running(1_000_000, true);
+        clock.note(Clocks::Agree(0), after(start, 0, 1_040_000));
+        assert_eq!(clock.natural(after(start, 5, 1_040_005)), Moment(1_040_005));
+    }
+
+    #[test]
+    fn the_first_stamp_of_a_cluster_is_the_wall_clock() {
+        let (mut clock, start) = running(0, true);
+        assert_eq!(clock.advance(after(start, 0, 1_700_000_000_000)), Moment(1_700_000_000_000));
+    }
+
+    #[test]
+    fn a_new_leader_steps_a_little_but_not_far() {
+        let (mut clock, start) = running(1_000_000, true);
+        assert_eq!(clock.advance(after(start, 10, 1_050_000)), Moment(1_050_000));
+        let (mut clock, start) = running(1_000_000, true);
+        assert_eq!(clock.advance(after(start, 10, 9_000_000)), Moment(1_000_010));
+    }
+
+    #[test]
+    fn a_far_step_is_taken_when_a_majority_agrees_and_only_then() {
+        let (mut clock, start) = running(1_000_000, false);
+        assert_eq!(clock.advance(after(start, 1_000, 9_000_000)), Moment(1_001_000));
+        clock.note(Clocks::Agree(0), after(start, 1_000, 9_000_000));
+        assert_eq!(clock.advance(after(start, 2_000, 9_001_000)), Moment(9_001_000));
+    }
+
+    #[test]
+    fn an_agreement_does_not_cover_a_wall_clock_that_jumped_since() {
+        let (mut clock, start) = running(1_000_000, false);
+        clock.note(Clocks::Agree(0), after(start, 1_000, 9_000_000));
+        assert_eq!(clock.advance(after(start, 1_000, 99_000_000)), Moment(1_001_000));
+    }
+
+    #[test]
+    fn a_small_difference_is_slewed() {
+        let (mut clock, start) = running(1_000_000, false);
+        assert_eq!(clock.advance(after(start, 1_000, 1_011_000)), Moment(1_001_500));
+        assert_eq!(clock.advance(after(start, 2_000, 1_012_000)), Moment(1_003_000));
+        assert_eq!(clock.advance(after(start, 102_000, 1_112_000)), Moment(1_112_000));
+    }
+
+    #[test]
+    fn a_wall_clock_that_is_set_back_slows_time_but_never_turns_it() {
+        let (mut clock, start) = running(1_000_000, false);
+        assert_eq!(clock.advance(after(start, 1_000, 500_000)), Moment(1_000_500));
+        assert_eq!(clock.advance(after(start, 2_000, 501_000)), Moment(1_001_000));
+        assert!(clock.advance(after(start, 2_000, 0)) >= Moment(1_001_000));
+    }
+
+    #[test]
+    fn an_applied_stamp_of_another_leader_moves_the_clock_forward_only() {
+        let clock = Clock::new();
+        let applied = |ms, times_set| State { now: Moment(ms), times_set, ..State::default() };
+        clock.observe(&applied(5_000_000, 0));
+        clock.observe(&applied(4_000_000, 0));
+        assert!(clock.now() >= Moment(5_000_000));
+        clock.observe(&applied(1_000_000, 1));
+        assert!(clock.now() < Moment(2_000_000), "an administrator set it back");
+        assert_eq!(clock.stamp("UTC", Day(0)).times_set, 1);
+    }
+
+    #[test]
+    fn time_that_is_days_ahead_does_not_wait_for_the_wall_clock() {
+        let (mut clock, start) = running(20 * DAY_MS, false);
+        assert_eq!(clock.advance(after(start, 1_000, 18 * DAY_MS)), Moment(20 * DAY_MS + 1_000));
+    }
+
+    #[test]
+    fn a_stamp_carries_the_calendar_of_the_zone_it_is_asked_for() {
+        let clock = Clock::new();
+        let utc = clock.stamp("UTC", Day(0));
+        let kiritimati = clock.stamp("Pacific/Kiritimati", Day(0));
+        assert!(utc.calendar.starts[0] <= utc.at && utc.at < utc.calendar.ends);
+        assert_ne!(utc.calendar.ends, kiritimati.calendar.ends);
+    }
+}

@@ -1,0 +1,380 @@
+//! Changes of the membership: adding a learner, promoting it to a voter, removing a node, and transferring leadership.
+//! Any node accepts such a request, and the leader carries it out.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::async_runtime::WatchReceiver;
+use openraft::errors::{ClientWriteError, RaftError};
+use openraft::{ChangeMembers, Instant as _};
+use quartermaster_core::domain::account::user::{Actor, Credential};
+use quartermaster_core::domain::cluster::node::{JoinNode, NodeAddress, NodeCommand};
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::name::sha256;
+use quartermaster_core::domain::record::Outcome;
+use quartermaster_core::domain::state::RULES_7;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::health::commits;
+use crate::peers::messages::{MembersCall, PeerCall, PeerReply};
+use crate::shared::{Raft, Shared};
+use crate::types::{Member, TypeConfig};
+use crate::write::submit;
+use crate::{SubmitWhen, Unavailable};
+
+/// A learner that lags by more log entries than this is not promoted, because writes might wait for it.
+const PROMOTE_LAG: u64 = 1_000;
+/// How long the leader may work on a change; the caller's deadline may be sooner.
+const CHANGE: Duration = Duration::from_secs(30);
+/// How old the last status of a peer may be.
+const STATUS_AGE: Duration = Duration::from_secs(3);
+/// The pause before a request is sent again.
+const AGAIN: Duration = Duration::from_millis(50);
+
+/// The cluster itself, as an actor.
+#[must_use]
+pub(crate) fn system() -> Actor {
+    Actor { user: "system".into(), credential: Credential::System }
+}
+
+/// Has the leader change the membership, on whichever node it is.
+///
+/// # Errors
+/// When the change is not possible, or no leader carries it out before `deadline`.
+pub(crate) async fn change(shared: &Arc<Shared>, change: MembersCall, deadline: Instant) -> Result<(), Unavailable> {
+    let (mut maybe_done, mut leadership) = (false, shared.leadership.subscribe());
+    let work = async {
+        loop {
+            // Not borrowed in the match itself: that would hold the lock during the wait, and block the Raft thread.
+            let leader = shared.leadership.borrow().leader;
+            let attempt = async {
+                match leader {
+                    Some(leader) if leader == shared.node => change_as_leader(shared, change.clone()).await,
+                    Some(leader) => ask_leader(shared, leader, change.clone(), deadline).await,
+                    None => Err(Unavailable::NoLeader),
+                }
+            };
+            // If the deadline ends this attempt, it may still take effect.
+            let before = std::mem::replace(&mut maybe_done, true);
+            let done = tokio::select! {
+                done = attempt => done,
+                // A leader whose disk hangs may never answer.
+                Ok(_) = leadership.wait_for(|now| now.leader.is_some() && now.leader != leader) => Err(Unavailable::Unknown),
+            };
+            match done {
+                Err(Unavailable::NoLeader | Unavailable::Busy) => maybe_done = before,
+                // All of the changes are idempotent, so they can be requested again.
+                Err(Unavailable::Unknown) => {}
+                done => return done,
+            }
+            sleep(AGAIN).await;
+        }
+    };
+    match timeout_at(deadline, work).await {
+        Ok(done) => done,
+        Err(_) if maybe_done => Err(Unavailable::Unknown),
+        Err(_) => Err(Unavailable::NoLeader),
+    }
+}
+
+async fn ask_leader(shared: &Shared, leader: u64, change: MembersCall, deadline: Instant) -> Result<(), Unavailable> {
+    match shared.peers.call(leader, PeerCall::Members(change), deadline).await {
+        Ok(PeerReply::Done) => Ok(()),
+        Ok(PeerReply::Refused(why)) => Err(Unavailable::Membership(why)),
+        Ok(PeerReply::NotLeader { .. } | PeerReply::Busy) => Err(Unavailable::NoLeader),
+        Err(failed) if failed.surely_not_sent() => Err(Unavailable::NoLeader),
+        Ok(_) | Err(_) => Err(Unavailable::Unknown),
+    }
+}
+
+/// Changes the membership as the leader.
+///
+/// # Errors
+/// When the change is not possible, or this node does not lead.
+pub(crate) async fn change_as_leader(shared: &Arc<Shared>, change: MembersCall) -> Result<(), Unavailable> {
+    let raft = shared.raft().ok_or(Unavailable::NoLeader)?;
+    let work = async {
+        settled(shared, raft).await?;
+        match change {
+            MembersCall::Promote(node) => promote(raft, node).await,
+            MembersCall::Remove(node) => remove(shared, raft, node).await,
+            MembersCall::Transfer(node) => transfer(shared, raft, node).await,
+            MembersCall::Update { node, peer, api } => update(shared, raft, node, peer, api).await,
+        }
+    };
+    timeout_at(Instant::now() + CHANGE, work).await.unwrap_or(Err(Unavailable::Unknown))
+}
+
+/// Waits until an earlier change is committed and complete. Until then, the members in the log are only a proposal.
+async fn settled(shared: &Shared, raft: &Raft) -> Result<(), Unavailable> {
+    while shared.leads() {
+        let newest = Arc::clone(&raft.metrics().borrow_watched().membership_config);
+        let is_joint = newest.membership().get_joint_config().len() > 1;
+        if !is_joint && shared.published.newest().membership.log_id() >= newest.log_id() {
+            return Ok(());
+        }
+        sleep(AGAIN).await;
+    }
+    Err(Unavailable::NoLeader)
+}
+
+/// The voters, the learners, and by how many log entries each node lags, as the leader knows it.
+struct MemberRoles {
+    voters: BTreeSet<u64>,
+    learners: BTreeSet<u64>,
+    lag: BTreeMap<u64, u64>,
+}
+
+fn member_roles(raft: &Raft) -> MemberRoles {
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let membership = metrics.membership_config.membership();
+    let last = metrics.last_log_index.map_or(0, |index| index + 1);
+    let lag = |matched: &Option<openraft::alias::LogIdOf<TypeConfig>>| {
+        last - matched.map_or(0, |log| log.index + 1).min(last)
+    };
+    let replication = metrics.replication.iter().flatten();
+    MemberRoles {
+        voters: membership.voter_ids().collect(),
+        learners: membership.learner_ids().collect(),
+        lag: replication.map(|(&node, matched)| (node, lag(matched))).collect(),
+    }
+}
+
+async fn promote(raft: &Raft, node: u64) -> Result<(), Unavailable> {
+    let roles = member_roles(raft);
+    if roles.voters.contains(&node) {
+        return Ok(());
+    }
+    if !roles.learners.contains(&node) {
+        return Err(refused(format!("node {node} is no learner; let it join first")));
+    }
+    let lag = roles.lag.get(&node).copied().unwrap_or(u64::MAX);
+    if lag > PROMOTE_LAG {
+        return Err(refused(format!("node {node} lags by {lag} log entries; wait until it has caught up")));
+    }
+    let mut after = roles.voters.clone();
+    after.insert(node);
+    check_harmless(raft, Some(node), &roles.voters, &after).await?;
+    change_result(raft.change_membership(ChangeMembers::AddVoterIds(BTreeSet::from([node])), true).await)
+}
+
+async fn remove(shared: &Arc<Shared>, raft: &Raft, node: u64) -> Result<(), Unavailable> {
+    let roles = member_roles(raft);
+    let mut rest = roles.voters.clone();
+    rest.remove(&node);
+    if rest.is_empty() {
+        return Err(refused(format!("node {node} is the only voter; promote another node first")));
+    }
+    if roles.voters.contains(&node) {
+        let synced = check_harmless(raft, None, &roles.voters, &rest).await?;
+        if node == shared.node {
+            let successor =
+                rest.intersection(&synced).copied().find(|&voter| can_be_elected(shared, voter, &roles.voters));
+            let successor = successor.ok_or_else(|| refused("no other live voter can lead".to_owned()))?;
+            return hand_over(shared, raft, successor).await;
+        }
+    }
+    if roles.voters.contains(&node) {
+        change_result(raft.change_membership(ChangeMembers::RemoveVoters(BTreeSet::from([node])), false).await)?;
+    } else if roles.learners.contains(&node) {
+        change_result(raft.change_membership(ChangeMembers::RemoveNodes(BTreeSet::from([node])), false).await)?;
+    }
+    record_removal(shared, node).await
+}
+
+/// Checks that the cluster commits during a change of the voters and after it, and that the node `needed` takes part.
+/// Only a log entry that a node has just synced shows that. Returns the nodes that did.
+async fn check_harmless(
+    raft: &Raft,
+    needed: Option<u64>,
+    before: &BTreeSet<u64>,
+    after: &BTreeSet<u64>,
+) -> Result<BTreeSet<u64>, Unavailable> {
+    let harm = |synced: &BTreeSet<u64>| {
+        if let Some(node) = needed.filter(|node| !synced.contains(node)) {
+            return Some(format!("node {node} does not acknowledge writes: it is down, behind, or its disk hangs"));
+        }
+        [(before, "are"), (after, "would be")].into_iter().find_map(|(voters, are)| {
+            let (live, count) = (voters.intersection(synced).count(), voters.len());
+            (live * 2 <= count)
+                .then(|| format!("only {live} of {count} voters {are} live, which is no quorum; start one first"))
+        })
+    };
+    let synced = commits::probe(raft, |synced| harm(synced).is_none()).await.ok_or(Unavailable::NoLeader)?;
+    harm(&synced).map_or(Ok(synced), |why| Err(refused(why)))
+}
+
+/// Whether nothing says that a node is cut off from most voters.
+fn can_be_elected(shared: &Shared, node: u64, voters: &BTreeSet<u64>) -> bool {
+    shared.peer_statuses.health(node).is_none_or(|health| health.reaches_majority(node, voters))
+}
+
+/// Whether a node recently acknowledged a heartbeat of this leader, or reported its status, and its disk does not
+/// hang.
+pub(crate) fn is_live(shared: &Shared, raft: &Raft, node: u64) -> bool {
+    let recent = Duration::from_millis(2 * shared.timing.election_max_ms);
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let acked = metrics.heartbeat.as_ref().and_then(|acked| acked.get(&node).copied().flatten());
+    let responds = acked.is_some_and(|acked| acked.elapsed() < recent) || shared.peer_statuses.is_live(node);
+    let hangs = shared.peer_statuses.health(node).is_some_and(|health| health.disk_hangs().is_some());
+    node == shared.node || (responds && !hangs)
+}
+
+/// Records the removal in the replicated state, so that the id is never used again.
+async fn record_removal(shared: &Arc<Shared>, node: u64) -> Result<(), Unavailable> {
+    let known = shared.published.newest().state.nodes.by_id.get(&node).map(|node| node.removed.is_some());
+    match known {
+        None => Err(refused(format!("node {node} is no member"))),
+        Some(true) => Ok(()),
+        Some(false) => {
+            let command = Command::Node(NodeCommand::Remove { node });
+            submit::submit(shared, &system(), None, &command, Instant::now() + CHANGE, SubmitWhen::CatchingUpOrServing)
+                .await
+                .map(|_| ())
+        }
+    }
+}
+
+async fn transfer(shared: &Arc<Shared>, raft: &Raft, node: u64) -> Result<(), Unavailable> {
+    let voters = member_roles(raft).voters;
+    if !voters.contains(&node) {
+        return Err(refused(format!("node {node} is no voter")));
+    }
+    if node == shared.node {
+        // It is only the leader if it commits.
+        return change_result(raft.write_blank().await);
+    }
+    if !is_live(shared, raft, node) {
+        return Err(refused(format!("node {node} is down, or its disk hangs")));
+    }
+    check_harmless(raft, Some(node), &voters, &voters).await?;
+    // What a node that has just started says of its peers may be out of date.
+    let until = Instant::now() + STATUS_AGE;
+    while !can_be_elected(shared, node, &voters) {
+        if Instant::now() >= until {
+            return Err(refused(format!("node {node} does not reach a majority of the voters")));
+        }
+        sleep(AGAIN).await;
+    }
+    hand_over(shared, raft, node).await
+}
+
+/// Hands leadership to a voter. Never succeeds: the caller sends its request to the new leader.
+async fn hand_over(shared: &Shared, raft: &Raft, node: u64) -> Result<(), Unavailable> {
+    let mut leadership = shared.leadership.subscribe();
+    // openraft drops an attempt when the successor is not up to date at that moment, so it is repeated.
+    loop {
+        raft.trigger().transfer_leader(node).await.map_err(|_gone| Unavailable::NoLeader)?;
+        let within = Instant::now() + Duration::from_millis(2 * shared.timing.election_max_ms);
+        let moved =
+            timeout_at(within, leadership.wait_for(|lead| lead.leader.is_some_and(|now| now != shared.node))).await;
+        match moved.map(|moved| moved.map(|lead| lead.leader)) {
+            Ok(Ok(Some(_))) => return Err(Unavailable::Unknown),
+            Ok(Ok(None)) | Err(_) => {}
+            Ok(Err(_)) => return Err(Unavailable::NotServing("it is stopping".to_owned())),
+        }
+    }
+}
+
+/// Changes a member's addresses. Its peers use the new one for their next connection.
+async fn update(
+    shared: &Arc<Shared>,
+    raft: &Raft,
+    node: u64,
+    peer: Option<String>,
+    api: Option<String>,
+) -> Result<(), Unavailable> {
+    let members: BTreeMap<u64, Member> = {
+        let metrics = raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let members = metrics.membership_config.membership().nodes();
+        members.map(|(&node, member)| (node, member.clone())).collect()
+    };
+    let known = members.get(&node).ok_or_else(|| refused(format!("node {node} is no member")))?;
+    if let Some((other, _)) = members.iter().find(|(id, member)| **id != node && Some(&member.peer) == peer.as_ref()) {
+        return Err(refused(format!("node {other} has that peer address")));
+    }
+    let member = Member {
+        name: known.name.clone(),
+        peer: peer.unwrap_or_else(|| known.peer.clone()),
+        api: api.unwrap_or_else(|| known.api.clone()),
+    };
+    let command = Command::Node(NodeCommand::Update { node, address: address_of(&member) });
+    if member != *known {
+        change_result(raft.change_membership(ChangeMembers::SetNodes(BTreeMap::from([(node, member)])), true).await)?;
+    }
+    if shared.published.newest().state.rules < RULES_7 {
+        return Ok(());
+    }
+    // The past and a restore know only the addresses that are in the journal.
+    let deadline = Instant::now() + CHANGE;
+    submit::submit(shared, &system(), None, &command, deadline, SubmitWhen::CatchingUpOrServing).await.map(drop)
+}
+
+fn address_of(member: &Member) -> NodeAddress {
+    NodeAddress {
+        name: member.name.as_str().into(),
+        peer: member.peer.as_str().into(),
+        api: member.api.as_str().into(),
+    }
+}
+
+/// Adds a node that has a valid ticket as a learner.
+pub(crate) async fn join(shared: &Arc<Shared>, node: u64, secret: &str, member: Member) -> PeerReply {
+    let Some(raft) = shared.raft().filter(|_| shared.leads()) else {
+        return PeerReply::NotLeader { leader: shared.leadership.borrow().leader };
+    };
+    let address = address_of(&member);
+    let command = Command::Node(NodeCommand::Join(JoinNode { node, hash: sha256(&[secret.as_bytes()]), address }));
+    let deadline = Instant::now() + CHANGE;
+    let answer = submit::submit(shared, &system(), None, &command, deadline, SubmitWhen::CatchingUpOrServing).await;
+    match answer.map(|answer| answer.outcome) {
+        Ok(Outcome::Done(_) | Outcome::Counted(_) | Outcome::Repeated { .. }) => {}
+        Ok(Outcome::Refused(refusal)) => return PeerReply::Refused(format!("the ticket is not valid: {refusal:?}")),
+        Err(Unavailable::NoLeader | Unavailable::Unknown) => {
+            return PeerReply::NotLeader { leader: shared.leadership.borrow().leader };
+        }
+        Err(other) => return PeerReply::Refused(other.to_string()),
+    }
+    match add_or_update_learner(raft, node, member).await {
+        Ok(()) => {
+            let metrics = raft.metrics();
+            let metrics = metrics.borrow_watched();
+            let members = metrics.membership_config.membership().nodes();
+            PeerReply::Joined { members: members.map(|(&node, member)| (node, member.clone())).collect() }
+        }
+        Err(Unavailable::NoLeader | Unavailable::Unknown) => {
+            PeerReply::NotLeader { leader: shared.leadership.borrow().leader }
+        }
+        Err(other) => PeerReply::Refused(other.to_string()),
+    }
+}
+
+/// Adds a new learner, or updates the address of a node that joins again.
+async fn add_or_update_learner(raft: &Raft, node: u64, member: Member) -> Result<(), Unavailable> {
+    let roles = member_roles(raft);
+    if roles.voters.contains(&node) || roles.learners.contains(&node) {
+        return change_result(
+            raft.change_membership(ChangeMembers::SetNodes(BTreeMap::from([(node, member)])), true).await,
+        );
+    }
+    change_result(raft.add_learner(node, member, false).await)
+}
+
+fn change_result<T>(result: Result<T, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>) -> Result<(), Unavailable> {
+    match result {
+        Ok(_) => Ok(()),
+        Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Err(Unavailable::NoLeader),
+        Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_))) => Err(Unavailable::Unknown),
+        Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(error))) => Err(refused(error.to_string())),
+        Err(RaftError::APIError(error)) => Err(refused(error.to_string())),
+        Err(RaftError::Fatal(fatal)) => Err(Unavailable::NotServing(fatal.to_string())),
+    }
+}
+
+fn refused(why: String) -> Unavailable {
+    Unavailable::Membership(why)
+}

@@ -1,0 +1,153 @@
+//! The last known status of the other nodes: their applied position, build and wall clock.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use super::clock;
+use crate::NodeHealth;
+use crate::peers::messages::{Build, Disk, PeerStatus};
+
+/// A status that is older than this is ignored.
+const RECENT: Duration = Duration::from_secs(5);
+
+/// The last status of one node.
+#[derive(Debug, Clone)]
+pub(crate) struct LastStatus {
+    /// The reported status.
+    pub status: PeerStatus,
+    /// Which build it runs.
+    pub build: Option<Build>,
+    /// Its health, if it tells it.
+    pub health: Option<NodeHealth>,
+    /// The last record that this node had applied when it asked.
+    pub own_seq: u64,
+    /// When the status was received.
+    pub at: Instant,
+    /// Its wall clock minus this node's, in milliseconds.
+    pub skew_ms: i64,
+}
+
+/// The last status of each peer.
+#[derive(Default)]
+pub(crate) struct PeerStatuses {
+    /// When this node first asked each peer.
+    first_asked: Mutex<BTreeMap<u64, Instant>>,
+    /// When each peer last asked this node for its status, over a connection that the peer made.
+    asked_by: Mutex<BTreeMap<u64, Instant>>,
+    by_node: Mutex<BTreeMap<u64, LastStatus>>,
+    /// What this node tells its peers of its own disk.
+    own_disk: Mutex<Option<Disk>>,
+}
+
+impl PeerStatuses {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, LastStatus>> {
+        self.by_node.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Stores the status that a node has just reported.
+    pub(crate) fn update(
+        &self,
+        node: u64,
+        status: PeerStatus,
+        build: Option<Build>,
+        health: Option<NodeHealth>,
+        own_seq: u64,
+    ) {
+        let ours = i64::try_from(clock::wall().0).unwrap_or(i64::MAX);
+        let skew_ms = status.wall_ms.saturating_sub(ours);
+        self.lock().insert(node, LastStatus { status, build, health, own_seq, at: Instant::now(), skew_ms });
+    }
+
+    /// The last record that any peer is known to have applied.
+    #[must_use]
+    pub(crate) fn furthest(&self) -> u64 {
+        self.lock().values().map(|heard| heard.status.applied_seq).max().unwrap_or(0)
+    }
+
+    /// Measures the file system of one of this node's directories.
+    pub(crate) fn measure_disk(&self, dir: &Path) {
+        let disk = rustix::fs::statvfs(dir).ok().map(|disk| Disk {
+            free_bytes: disk.f_bavail.saturating_mul(disk.f_frsize),
+            total_bytes: disk.f_blocks.saturating_mul(disk.f_frsize),
+        });
+        *self.own_disk.lock().unwrap_or_else(PoisonError::into_inner) = disk;
+    }
+
+    /// This node's disk, as it was last measured.
+    #[must_use]
+    pub(crate) fn own_disk(&self) -> Option<Disk> {
+        *self.own_disk.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Notes that a node has reached this one.
+    pub(crate) fn reached_by(&self, node: u64) {
+        self.asked_by.lock().unwrap_or_else(PoisonError::into_inner).insert(node, Instant::now());
+    }
+
+    /// Whether a node has reached this one `within` this time.
+    #[must_use]
+    pub(crate) fn is_reached_by(&self, node: u64, within: Duration) -> bool {
+        let asked = self.asked_by.lock().unwrap_or_else(PoisonError::into_inner);
+        asked.get(&node).is_some_and(|at| at.elapsed() < within)
+    }
+
+    /// Notes that these peers are asked now, and removes those that are no members any more.
+    pub(crate) fn begin_poll(&self, peers: &[u64]) {
+        self.lock().retain(|node, _| peers.contains(node));
+        let mut first_asked = self.first_asked.lock().unwrap_or_else(PoisonError::into_inner);
+        first_asked.retain(|node, _| peers.contains(node));
+        for &peer in peers {
+            first_asked.entry(peer).or_insert_with(Instant::now);
+        }
+    }
+
+    /// When this node first asked a peer for its status.
+    #[must_use]
+    pub(crate) fn first_asked(&self, node: u64) -> Option<Instant> {
+        self.first_asked.lock().unwrap_or_else(PoisonError::into_inner).get(&node).copied()
+    }
+
+    /// The last status of a node.
+    #[must_use]
+    pub(crate) fn get(&self, node: u64) -> Option<LastStatus> {
+        self.lock().get(&node).cloned()
+    }
+
+    /// Whether a node reported its status recently.
+    #[must_use]
+    pub(crate) fn is_live(&self, node: u64) -> bool {
+        self.lock().get(&node).is_some_and(|heard| heard.at.elapsed() < RECENT)
+    }
+
+    /// The nodes that reported their status recently.
+    #[must_use]
+    pub(crate) fn live(&self) -> BTreeSet<u64> {
+        self.lock().iter().filter(|(_, heard)| heard.at.elapsed() < RECENT).map(|(&node, _)| node).collect()
+    }
+
+    /// A node's recently reported health.
+    #[must_use]
+    pub(crate) fn health(&self, node: u64) -> Option<NodeHealth> {
+        self.lock().get(&node).filter(|heard| heard.at.elapsed() < RECENT)?.health.clone()
+    }
+
+    /// A node's recently reported wall clock minus this node's, in milliseconds.
+    #[must_use]
+    pub(crate) fn skew_ms(&self, node: u64) -> Option<i64> {
+        self.lock().get(&node).filter(|heard| heard.at.elapsed() < RECENT).map(|heard| heard.skew_ms)
+    }
+
+    /// The largest difference between another node's wall clock and this one's, in milliseconds.
+    #[must_use]
+    pub(crate) fn largest_skew_ms(&self) -> u64 {
+        let heard = self.lock();
+        heard
+            .values()
+            .filter(|heard| heard.at.elapsed() < RECENT)
+            .map(|heard| heard.skew_ms.unsigned_abs())
+            .max()
+            .unwrap_or(0)
+    }
+}

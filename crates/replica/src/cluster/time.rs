@@ -1,0 +1,124 @@
+//! How far cluster time is from the nodes' wall clocks, and what an administrator would set it to.
+
+use quartermaster_core::domain::cluster::time::SetTime;
+use quartermaster_core::domain::state::RULES_6;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_types::api::MemberRole;
+
+use super::calendar::calendar_back;
+use super::clock::{self, Clock, FREE_STEP_MS, LARGEST_STEP_MS, LARGEST_WAIT_MS};
+use super::zone::zone_or_utc;
+use crate::shared::Shared;
+use crate::{MemberStatus, Replica, Unavailable};
+
+impl Replica {
+    /// The step forward that cluster time still has to make, in milliseconds; mostly 0.
+    #[must_use]
+    pub fn pending_step_ms(&self) -> u64 {
+        self.clock().map_or(0, Clock::pending_step_ms)
+    }
+
+    /// Whether a moment has passed by the nodes' clocks, even if cluster time has not stepped there yet.
+    #[must_use]
+    pub fn has_passed(&self, moment: Moment) -> bool {
+        self.clock().is_some_and(|clock| clock.has_passed(moment))
+    }
+
+    fn clock(&self) -> Option<&Clock> {
+        match self {
+            Replica::InMemory(_) => None,
+            Replica::Cluster(cluster) => cluster.shared().ok().map(|shared| &shared.clock),
+        }
+    }
+}
+
+/// A node's wall clock minus cluster time, in milliseconds; `None` if it was not heard of lately.
+#[must_use]
+pub(crate) fn clock_ahead_ms(shared: &Shared, node: u64) -> Option<i64> {
+    let own = shared.clock.behind_ms();
+    if node == shared.node { Some(own) } else { Some(own.saturating_add(shared.peer_statuses.skew_ms(node)?)) }
+}
+
+/// By how much the wall clocks of a majority of voters are ahead of cluster time, in milliseconds; `None` if no
+/// majority agrees.
+#[must_use]
+pub(crate) fn clocks_ahead_ms(members: &[MemberStatus]) -> Option<i64> {
+    let voters = members.iter().filter(|member| member.role != MemberRole::Learner);
+    majority(&voters.map(|member| member.clock_ahead_ms).collect::<Vec<_>>())
+}
+
+/// What a majority of clocks agrees on: the latest time that all of them have reached.
+pub(super) fn majority(clocks: &[Option<i64>]) -> Option<i64> {
+    let mut known: Vec<i64> = clocks.iter().copied().flatten().collect();
+    known.sort_unstable();
+    let half = clocks.len() / 2;
+    known.windows(half + 1).rfind(|most| most[0].abs_diff(most[half]) <= FREE_STEP_MS).map(|most| most[0])
+}
+
+/// Whether cluster time does not get right by itself.
+#[must_use]
+pub(crate) fn must_be_set(clocks_ahead_ms: i64, rules: u32) -> bool {
+    let far = clocks_ahead_ms.unsigned_abs();
+    if clocks_ahead_ms > 0 { far > LARGEST_STEP_MS && rules >= RULES_6 } else { far > LARGEST_WAIT_MS }
+}
+
+/// The time by the wall clocks of a majority, and the license days around it.
+///
+/// # Errors
+/// When no majority agrees.
+pub(crate) fn right_time(shared: &Shared, members: &[MemberStatus]) -> Result<SetTime, Unavailable> {
+    let ahead = clocks_ahead_ms(members).ok_or_else(|| Unavailable::Membership(disagreement(shared.node, members)))?;
+    // relative to this node's wall clock, because cluster time may have been set since the members were asked
+    let own = own_ahead(shared.node, members).unwrap_or_default();
+    let to = Moment(clock::wall().0.saturating_add_signed(ahead.saturating_sub(own)));
+    let state = &shared.published.newest().state;
+    let zone = zone_or_utc(&state.settings.zone);
+    let closed = |day| state.usage.days.contains_key(&day);
+    Ok(SetTime { to, calendar: calendar_back(&zone, to, closed) })
+}
+
+fn own_ahead(node: u64, members: &[MemberStatus]) -> Option<i64> {
+    members.iter().find(|member| member.id == node)?.clock_ahead_ms
+}
+
+fn disagreement(node: u64, members: &[MemberStatus]) -> String {
+    let wall = clock::wall();
+    let own = own_ahead(node, members);
+    let clocks = members.iter().filter_map(|member| {
+        let ahead = member.clock_ahead_ms? - own?;
+        Some(format!("{} has {}", member.member.name, Moment(wall.0.saturating_add_signed(ahead))))
+    });
+    let clocks: Vec<String> = clocks.collect();
+    format!("the clocks of no majority of nodes agree; correct them first: {}", clocks.join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn members(clocks: &[Option<i64>]) -> Vec<MemberStatus> {
+        let member = |(ahead, id)| MemberStatus {
+            id,
+            role: MemberRole::Follower,
+            clock_ahead_ms: ahead,
+            ..MemberStatus::default()
+        };
+        clocks.iter().copied().zip(1..).map(member).collect()
+    }
+
+    #[test]
+    fn the_clocks_of_a_majority_count() {
+        assert_eq!(clocks_ahead_ms(&members(&[Some(5)])), Some(5));
+        assert_eq!(clocks_ahead_ms(&members(&[Some(-900_000_000), Some(-900_000_900), Some(70)])), Some(-900_000_900));
+        assert_eq!(clocks_ahead_ms(&members(&[Some(5), Some(900_000_000)])), None);
+        assert_eq!(clocks_ahead_ms(&members(&[Some(5), None, None])), None);
+    }
+
+    #[test]
+    fn time_must_be_set_when_it_does_not_get_right_by_itself() {
+        let day = 24 * 3_600_000;
+        assert!(must_be_set(41 * day, RULES_6) && !must_be_set(39 * day, RULES_6));
+        assert!(must_be_set(-2 * day, 5) && !must_be_set(-day / 2, RULES_6));
+        assert!(!must_be_set(41 * day, 5), "older rules know no such command, so the leader takes the step");
+    }
+}

@@ -1,0 +1,183 @@
+//! Heartbeats, election timeouts and leases.
+//!
+//! openraft takes all of these from three fixed numbers, and drops answers that are later than they allow. Numbers that
+//! find a dead leader quickly then stop a cluster with distant nodes or slow disks. So openraft gets wide limits, and
+//! this module tells it when to send heartbeats and when to campaign. Safety depends on none of it: openraft still
+//! decides every vote by terms and logs.
+
+mod standing;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::errors::Fatal;
+use openraft::{Instant as _, RaftState, ServerState};
+use standing::{Role, Standing};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
+
+use super::health::{NodeHealth, commits};
+use super::log::LogHandle;
+use super::peers::messages::{TransferRequest, VoteRequest, VoteResponse};
+use super::shared::{Raft, Shared};
+use super::timing::Delays;
+use super::types::TypeConfig;
+
+/// openraft has stopped.
+type Ended = Fatal<TypeConfig>;
+
+/// A node's part in elections.
+#[derive(Clone, Copy)]
+pub(crate) struct Elections<'a> {
+    pub shared: &'a Shared,
+    pub raft: &'a Raft,
+    pub log: &'a LogHandle,
+}
+
+/// Runs the timers until openraft stops.
+pub(crate) async fn run(shared: Arc<Shared>, raft: Raft, log: LogHandle) {
+    if let Err(ended) = (Elections { shared: &shared, raft: &raft, log: &log }).run().await {
+        tracing::debug!(%ended, "the election timers stop");
+    }
+}
+
+/// Whether a majority has answered this leader of late. If not, a write would probably stay in its log with an unknown
+/// outcome, so it is better not proposed.
+pub(crate) fn has_lease(shared: &Shared, raft: &Raft) -> bool {
+    acknowledged_ago(shared, raft)
+        .is_some_and(|ago| ago < shared.timing.lease() || ago < shared.timing.leader_lease(shared.network_delays()))
+}
+
+/// How long ago this leader sent what a majority has acknowledged last; `None` before the first time.
+fn acknowledged_ago(shared: &Shared, raft: &Raft) -> Option<Duration> {
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+    if metrics.membership_config.membership().get_joint_config().iter().flatten().all(|&voter| voter == shared.node) {
+        return Some(Duration::ZERO);
+    }
+    metrics.last_quorum_acked.map(|acked| acked.elapsed())
+}
+
+/// Whether a majority of the voters have answered this leader `within` this time, and have no disk that hangs.
+fn can_commit(shared: &Shared, within: Duration) -> bool {
+    let syncs = |health: NodeHealth| health.disk_hangs().is_none();
+    let works = |node: u64| {
+        if node == shared.node {
+            return syncs(NodeHealth::own(shared));
+        }
+        shared.peer_statuses.get(node).is_some_and(|last| last.at.elapsed() < within && last.health.is_none_or(syncs))
+    };
+    let voters: Vec<u64> = shared.published.newest().membership.voter_ids().collect();
+    voters.iter().filter(|&&node| works(node)).count() * 2 > voters.len()
+}
+
+fn random() -> u64 {
+    uuid::Uuid::new_v4().as_u64_pair().1
+}
+
+impl Elections<'_> {
+    async fn run(self) -> Result<(), Ended> {
+        let node = self.shared.node;
+        let is_alone = move |state: &RaftState<TypeConfig>| {
+            state.server_state == ServerState::Follower && state.membership_state.effective().voter_ids().eq([node])
+        };
+        if self.raft.with_raft_state(is_alone).await? {
+            self.raft.trigger().elect(false).await?;
+        }
+        let mut leadership = self.shared.leadership.subscribe();
+        loop {
+            let leads = leadership.borrow_and_update().leader == Some(node);
+            tokio::select! {
+                _ = leadership.changed() => {}
+                ended = self.send_heartbeats(), if leads => return ended,
+                ended = self.campaign_after_silence(), if !leads => return ended,
+            }
+        }
+    }
+
+    /// As the leader. Without a majority it mostly keeps quiet: a follower that hears it votes for nobody else, and
+    /// that vote may be needed. A heartbeat now and then finds out whether there is a newer term.
+    async fn send_heartbeats(self) -> Result<(), Ended> {
+        let Elections { shared, raft, .. } = self;
+        let mut ticks = interval(Duration::from_millis(shared.timing.heartbeat_ms));
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let (elected, mut sent) = (Instant::now(), Instant::now());
+        loop {
+            ticks.tick().await;
+            // The confirmations of reads count, too: they do not wait for the followers' disks.
+            let confirmed = shared.published.age().min(elected.elapsed());
+            let unconfirmed = acknowledged_ago(shared, raft).map_or(confirmed, |ago| ago.min(confirmed));
+            let limit = shared.timing.quorum_loss(self.delays());
+            let has_majority = unconfirmed < limit && (commits::stalled(shared) < limit || can_commit(shared, limit));
+            if has_majority || sent.elapsed() >= limit {
+                sent = Instant::now();
+                shared.peers.repeat_heartbeats();
+                raft.trigger().heartbeat().await?;
+            }
+        }
+    }
+
+    /// As any other node. A pre-vote comes first, so that a node that was cut off deposes no leader with a majority.
+    /// openraft ignores a learner's campaign.
+    async fn campaign_after_silence(self) -> Result<(), Ended> {
+        let timing = self.shared.timing;
+        let mut picked = random();
+        loop {
+            let standing = self.standing().await?;
+            let left = standing.until_campaign(picked);
+            if !left.is_zero() {
+                sleep(left).await;
+                continue;
+            }
+            let vote = standing.vote;
+            if standing.role == Role::Follower {
+                // Ends openraft's own, long lease: a leader that hands over to itself releases its followers.
+                let release = TransferRequest::new(vote, vote.leader_id.node_id, None);
+                super::ignore(self.raft.handle_transfer_leader(release).await?);
+            }
+            self.raft.trigger().elect(true).await?;
+            picked = random();
+            sleep(standing.delays.round_trip() + timing.election_timeout(picked, 0)).await;
+        }
+    }
+
+    /// Answers a candidate that asks whether it would get this node's vote.
+    pub(crate) async fn pre_vote(self, request: VoteRequest) -> Result<VoteResponse, Ended> {
+        let standing = self.standing().await?;
+        Ok(VoteResponse::new(standing.vote, standing.last_log, standing.would_vote_for(&request)))
+    }
+
+    /// Answers a candidate that asks for this node's vote.
+    pub(crate) async fn vote(self, request: VoteRequest) -> Result<VoteResponse, Ended> {
+        if !request.leadership_transfer {
+            let standing = self.standing().await?;
+            if standing.has_leader() {
+                return Ok(VoteResponse::new(standing.vote, standing.last_log, false));
+            }
+        }
+        // The lease is checked. This flag only makes openraft skip its own.
+        let answer = self.raft.vote(VoteRequest { leadership_transfer: true, ..request }).await;
+        answer.map_err(|error| error.into_fatal().unwrap_or(Fatal::Stopped))
+    }
+
+    fn delays(self) -> Delays {
+        let vote = self.log.vote_sync().map_or(Duration::ZERO, |sync| sync.took);
+        Delays::new(self.shared.peers.longest_round_trip(), vote)
+    }
+
+    async fn standing(self) -> Result<Standing, Ended> {
+        let read = |state: &RaftState<TypeConfig>| {
+            (*state.vote_ref(), state.log_ids.last().copied(), state.vote_last_modified(), state.server_state)
+        };
+        let (vote, last_log, heard, server_state) = self.raft.with_raft_state(read).await?;
+        let role = match server_state {
+            ServerState::Leader => Role::Leader { acknowledged_ago: acknowledged_ago(self.shared, self.raft) },
+            _ if vote.committed && vote.leader_id.node_id != self.shared.node => Role::Follower,
+            _ => Role::Undecided,
+        };
+        // openraft hears nothing while it saves a vote.
+        let saved = self.log.vote_sync().map_or(Duration::MAX, |sync| sync.ended.elapsed());
+        let silence = heard.map_or(saved, |heard| heard.elapsed().min(saved));
+        Ok(Standing { role, vote, last_log, silence, timing: self.shared.timing, delays: self.delays() })
+    }
+}

@@ -1,0 +1,252 @@
+//! The cluster's own certificate authority. Its key is the operator's: it is written to the operator's directory only.
+
+use std::path::Path;
+
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
+use chrono::{DateTime, Datelike as _, TimeDelta, Utc};
+use rcgen::{
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
+    KeyUsagePurpose, SigningKey as _, date_time_ymd,
+};
+
+use super::certificate::{PeerName, SUFFIX, common_name, public_key};
+use super::files::{make_private_dir, read, replace, write_new};
+use super::tls::certificates;
+use super::{IdentityError, Secret};
+
+/// How long the authority is valid, in days: a cluster outlives people's memory of how it was set up.
+const AUTHORITY_DAYS: i64 = 20 * 365;
+/// How long a certificate is valid, in days: the longest that every common client accepts for a server's.
+const CERTIFICATE_DAYS: i64 = 825;
+/// Certificates are valid from so many days before they are made, for machines whose clock is behind.
+const BACKDATED_DAYS: i64 = 1;
+/// Prefix of the authority's common name. The cluster's id follows.
+const AUTHORITY_NAME: &str = "Quartermaster cluster ";
+
+/// The authority's certificate in the operator's directory.
+const CA_FILE: &str = "ca.pem";
+/// The authority's key in the operator's directory.
+const CA_KEY_FILE: &str = "ca-key.pem";
+/// The ids of the clusters that were restored with this authority, one a line. Its own name has the first one's.
+const CLUSTERS_FILE: &str = "clusters";
+
+/// A certificate and its private key, as PEM.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CertifiedKey {
+    pub certificate: String,
+    pub key: Secret,
+}
+
+/// The authority, with its key.
+pub struct ClusterCa {
+    cluster: String,
+    /// The clusters that were restored.
+    restored: Vec<String>,
+    certificate: String,
+    issuer: Issuer<'static, KeyPair>,
+}
+
+impl ClusterCa {
+    /// A new authority for the cluster `cluster`.
+    ///
+    /// # Errors
+    /// When no key can be made.
+    pub fn create(cluster: &str) -> Result<Self, IdentityError> {
+        let key = new_key()?;
+        let mut params = params(format!("{AUTHORITY_NAME}{cluster}"), AUTHORITY_DAYS);
+        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+        let certificate = params.self_signed(&key).map_err(|error| IdentityError::unusable("authority", error))?.pem();
+        let (cluster, issuer) = (cluster.to_owned(), Issuer::new(params, key));
+        Ok(Self { cluster, restored: Vec::new(), certificate, issuer })
+    }
+
+    /// Writes the authority into the operator's directory, which is made if it is missing.
+    ///
+    /// # Errors
+    /// When there is one already, or the files cannot be written.
+    pub fn write(&self, operator_dir: &Path) -> Result<(), IdentityError> {
+        make_private_dir(operator_dir)?;
+        write_new(&operator_dir.join(CA_KEY_FILE), &self.issuer.key().serialize_pem())?;
+        self.write_restored(operator_dir)?;
+        write_new(&operator_dir.join(CA_FILE), &self.certificate)
+    }
+
+    fn write_restored(&self, operator_dir: &Path) -> Result<(), IdentityError> {
+        if self.restored.is_empty() {
+            return Ok(());
+        }
+        replace(&operator_dir.join(CLUSTERS_FILE), &format!("{}\n", self.restored.join("\n")))
+    }
+
+    /// Notes in the operator's directory that this authority is also that of a restored cluster.
+    ///
+    /// # Errors
+    /// When the file cannot be written.
+    pub fn add_cluster(&mut self, operator_dir: &Path, cluster: &str) -> Result<(), IdentityError> {
+        self.restored.push(cluster.to_owned());
+        self.write_restored(operator_dir)
+    }
+
+    /// Loads the authority from the operator's directory.
+    ///
+    /// # Errors
+    /// When the files cannot be read or are not what they should be.
+    pub fn load(operator_dir: &Path) -> Result<Self, IdentityError> {
+        let certificate = read(&operator_dir.join(CA_FILE))?;
+        let key = KeyPair::from_pem(&read(&operator_dir.join(CA_KEY_FILE))?)
+            .map_err(|error| IdentityError::unusable("authority's key", error))?;
+        let name = common_name(&certificate)?;
+        let cluster = name
+            .strip_prefix(AUTHORITY_NAME)
+            .ok_or_else(|| IdentityError::unusable("authority", "its certificate names no cluster"))?
+            .to_owned();
+        let issuer =
+            Issuer::from_ca_cert_pem(&certificate, key).map_err(|error| IdentityError::unusable("authority", error))?;
+        let clusters = operator_dir.join(CLUSTERS_FILE);
+        let restored = if clusters.exists() { read(&clusters)? } else { String::new() };
+        let restored = restored.split_whitespace().map(str::to_owned).collect();
+        Ok(Self { cluster, restored, certificate, issuer })
+    }
+
+    /// A new authority for the same cluster. Whoever trusts it trusts this one, too, until [`ClusterCa::forget_old`].
+    ///
+    /// # Errors
+    /// When no key can be made.
+    pub fn successor(&self) -> Result<Self, IdentityError> {
+        let new = ClusterCa::create(&self.cluster)?;
+        let certificate = format!("{}{}", new.certificate, self.certificate);
+        Ok(Self { certificate, restored: self.restored.clone(), ..new })
+    }
+
+    /// Removes all other authorities from `ca.pem` in the operator's directory.
+    ///
+    /// # Errors
+    /// When the file cannot be written.
+    pub fn forget_old(&mut self, operator_dir: &Path) -> Result<(), IdentityError> {
+        const END: &str = "-----END CERTIFICATE-----";
+        if let Some(end) = self.certificate.find(END) {
+            self.certificate.truncate(end + END.len());
+            self.certificate.push('\n');
+        }
+        replace(&operator_dir.join(CA_FILE), &self.certificate)
+    }
+
+    /// The id that the cluster began with, which certificates carry.
+    #[must_use]
+    pub fn cluster(&self) -> &str {
+        &self.cluster
+    }
+
+    /// Whether this is the authority of the cluster with this id.
+    #[must_use]
+    pub fn is_of(&self, cluster: &str) -> bool {
+        self.cluster == cluster || self.restored.iter().any(|restored| restored == cluster)
+    }
+
+    /// The authority's certificate as PEM, and those before it: what clients and nodes trust.
+    #[must_use]
+    pub fn certificate(&self) -> &str {
+        &self.certificate
+    }
+
+    /// Signs bytes that are no certificate. `verify_by_authority` checks them.
+    ///
+    /// # Errors
+    /// When the key cannot sign.
+    pub fn sign(&self, statement: &[u8]) -> Result<Vec<u8>, IdentityError> {
+        self.issuer.key().sign(statement).map_err(|error| IdentityError::unusable("authority's key", error))
+    }
+
+    /// A certificate for `node`'s connections to its peers, as server and as client. It is not valid for anything else.
+    ///
+    /// # Errors
+    /// When no key can be made.
+    pub fn issue_node(&self, node: u64) -> Result<CertifiedKey, IdentityError> {
+        let name = PeerName { cluster: self.cluster.clone(), node }.dns();
+        self.issue(
+            &name,
+            vec![name.clone()],
+            &[ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth],
+        )
+    }
+
+    /// A certificate for `node`'s API, which clients reach under `hosts` (DNS names or IP addresses). Peers do not
+    /// accept it.
+    ///
+    /// # Errors
+    /// When `hosts` is empty, or one of them is not a host or looks like a node's name.
+    pub fn issue_api(&self, node: u64, hosts: &[String]) -> Result<CertifiedKey, IdentityError> {
+        if hosts.is_empty() {
+            return Err(IdentityError::unusable("API certificate", "it needs at least one host"));
+        }
+        if let Some(host) = hosts.iter().find(|host| is_reserved(host)) {
+            return Err(IdentityError::Host(host.clone()));
+        }
+        let name = format!("Quartermaster API of node {node}");
+        self.issue(&name, hosts.to_vec(), &[ExtendedKeyUsagePurpose::ServerAuth])
+    }
+
+    fn issue(
+        &self,
+        name: &str,
+        hosts: Vec<String>,
+        uses: &[ExtendedKeyUsagePurpose],
+    ) -> Result<CertifiedKey, IdentityError> {
+        let key = new_key()?;
+        let mut params = params(name.to_owned(), CERTIFICATE_DAYS);
+        params.subject_alt_names = CertificateParams::new(hosts.clone())
+            .map_err(|_no_host| IdentityError::Host(hosts.join(", ")))?
+            .subject_alt_names;
+        params.is_ca = IsCa::ExplicitNoCa;
+        params.use_authority_key_identifier_extension = true;
+        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        params.extended_key_usages = uses.to_vec();
+        let certificate =
+            params.signed_by(&key, &self.issuer).map_err(|error| IdentityError::unusable("certificate", error))?.pem();
+        Ok(CertifiedKey { certificate, key: Secret::new(key.serialize_pem()) })
+    }
+}
+
+/// Checks that the key of one of the `authorities` (certificates as PEM) signed `statement`.
+///
+/// # Errors
+/// When it did not.
+pub(super) fn verify_by_authority(authorities: &str, statement: &[u8], signature: &[u8]) -> Result<(), IdentityError> {
+    for authority in certificates(authorities)? {
+        let key = UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, public_key(&authority)?);
+        if key.verify(statement, signature).is_ok() {
+            return Ok(());
+        }
+    }
+    Err(IdentityError::unusable("signature", "it is not of this cluster's authority"))
+}
+
+fn is_reserved(host: &str) -> bool {
+    let host = host.trim_end_matches('.').to_ascii_lowercase();
+    host.is_empty() || host == SUFFIX || host.ends_with(&format!(".{SUFFIX}"))
+}
+
+/// ECDSA on P-256, which every client of the API supports.
+fn new_key() -> Result<KeyPair, IdentityError> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(|error| IdentityError::unusable("key", error))
+}
+
+fn params(name: String, days: i64) -> CertificateParams {
+    let mut params = CertificateParams::default();
+    let mut subject = DistinguishedName::new();
+    subject.push(DnType::CommonName, name);
+    params.distinguished_name = subject;
+    let today = crate::identity::wall_clock();
+    let (year, month, day) = date(today - TimeDelta::days(BACKDATED_DAYS));
+    params.not_before = date_time_ymd(year, month, day);
+    let (year, month, day) = date(today + TimeDelta::days(days));
+    params.not_after = date_time_ymd(year, month, day);
+    params
+}
+
+fn date(day: DateTime<Utc>) -> (i32, u8, u8) {
+    let month = u8::try_from(day.month()).expect("months end at 12");
+    let date = u8::try_from(day.day()).expect("days of a month end at 31");
+    (day.year(), month, date)
+}

@@ -1,0 +1,101 @@
+//! The files of an identity. Only their owner can read the secret ones, from the first byte on.
+
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::Path;
+
+use super::certificate::{PeerName, first_certificate, peer_name};
+use super::{CertifiedKey, IdentityError, Secret};
+use crate::durable::{self, PRIVATE};
+
+/// Only the owner can list or change the directory.
+const PRIVATE_DIR: u32 = 0o700;
+
+/// The cluster's authority, without its key.
+const CA_FILE: &str = "ca.pem";
+const NODE_FILE: &str = "node.pem";
+const NODE_KEY_FILE: &str = "node-key.pem";
+const API_FILE: &str = "api.pem";
+const API_KEY_FILE: &str = "api-key.pem";
+
+/// A node's identity: the files in `identity/` of its data directory.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeIdentity {
+    /// The certificates of the authorities that count, as PEM.
+    pub ca: String,
+    /// The certificate and key that the node uses towards its peers.
+    pub node: CertifiedKey,
+    /// The certificate and key of the node's API.
+    pub api: CertifiedKey,
+}
+
+impl NodeIdentity {
+    /// Writes the files into `dir`, which is made if it is missing. Each file replaces an older one atomically.
+    ///
+    /// # Errors
+    /// When they cannot be written.
+    pub fn write(&self, dir: &Path) -> Result<(), IdentityError> {
+        make_private_dir(dir)?;
+        for (file, text) in [
+            (NODE_KEY_FILE, self.node.key.reveal()),
+            (NODE_FILE, &self.node.certificate),
+            (API_KEY_FILE, self.api.key.reveal()),
+            (API_FILE, &self.api.certificate),
+            (CA_FILE, &self.ca),
+        ] {
+            replace(&dir.join(file), text)?;
+        }
+        sync_dir(dir)
+    }
+
+    /// Loads the files in `dir`.
+    ///
+    /// # Errors
+    /// When a file is missing.
+    pub fn load(dir: &Path) -> Result<Self, IdentityError> {
+        let pair = |certificate: &str, key: &str| {
+            let certificate = read(&dir.join(certificate))?;
+            Ok::<_, IdentityError>(CertifiedKey { certificate, key: Secret::new(read(&dir.join(key))?) })
+        };
+        Ok(Self {
+            ca: read(&dir.join(CA_FILE))?,
+            node: pair(NODE_FILE, NODE_KEY_FILE)?,
+            api: pair(API_FILE, API_KEY_FILE)?,
+        })
+    }
+
+    /// The cluster and the id that the node's certificate names.
+    ///
+    /// # Errors
+    /// When it names none.
+    pub fn name(&self) -> Result<PeerName, IdentityError> {
+        peer_name(&first_certificate(&self.node.certificate)?)
+    }
+}
+
+fn file_error(verb: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> IdentityError {
+    let path = path.to_owned();
+    move |source| IdentityError::File { verb, path, source }
+}
+
+pub(super) fn make_private_dir(dir: &Path) -> Result<(), IdentityError> {
+    DirBuilder::new().recursive(true).mode(PRIVATE_DIR).create(dir).map_err(file_error("make", dir))
+}
+
+pub(super) fn read(path: &Path) -> Result<String, IdentityError> {
+    quartermaster_types::text::read(path).map_err(file_error("read", path))
+}
+
+/// Writes a private file that must not exist yet.
+pub(super) fn write_new(path: &Path, text: &str) -> Result<(), IdentityError> {
+    durable::create(path, text.as_bytes(), PRIVATE).map_err(file_error("write", path))
+}
+
+/// Replaces a private file atomically.
+pub(super) fn replace(path: &Path, text: &str) -> Result<(), IdentityError> {
+    durable::replace(path, text.as_bytes(), PRIVATE).map_err(file_error("write", path))
+}
+
+fn sync_dir(dir: &Path) -> Result<(), IdentityError> {
+    durable::sync_dir(dir).map_err(file_error("sync", dir))
+}

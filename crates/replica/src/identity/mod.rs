@@ -1,0 +1,107 @@
+//! The identity of nodes: the cluster's own certificate authority, the nodes' certificates, the tickets with which a
+//! node joins, and the TLS configurations made of them.
+//!
+//! The authority's key stays with the operator and is never stored on a node. A node's certificate names its cluster
+//! and its id; both are checked on every connection between peers.
+
+mod admin_reset;
+mod authority;
+mod certificate;
+mod files;
+mod statement;
+mod ticket;
+mod tls;
+
+use std::fmt;
+use std::path::PathBuf;
+
+pub use admin_reset::AdminReset;
+pub use authority::{CertifiedKey, ClusterCa};
+pub use certificate::{PeerName, check_dates, days_left, expires, hosts, is_older_authority, peer_name};
+pub use files::NodeIdentity;
+use serde::{Deserialize, Serialize};
+pub use statement::{CurrentSigner, Signer, verify_signature, verify_statement};
+pub use ticket::{Ticket, TicketMember};
+pub use tls::{api_server, peer_client, peer_server};
+
+/// What can go wrong with keys and certificates.
+#[derive(Debug, thiserror::Error)]
+pub enum IdentityError {
+    /// A file cannot be read or written.
+    #[error("cannot {verb} {}: {source}", path.display())]
+    File {
+        /// What was tried.
+        verb: &'static str,
+        /// The file.
+        path: PathBuf,
+        /// The system's error.
+        source: std::io::Error,
+    },
+    /// A key or certificate is not usable.
+    #[error("{what}: {reason}")]
+    Unusable {
+        /// Which one.
+        what: &'static str,
+        /// Why.
+        reason: String,
+    },
+    /// The node's certificate is not valid yet.
+    #[error("the node's certificate is not valid before {0}")]
+    NotYetValid(chrono::NaiveDate),
+    /// The node's certificate has expired.
+    #[error("the node's certificate expired on {0}")]
+    Expired(chrono::NaiveDate),
+    /// For this reason, the node cannot sign.
+    #[error(
+        "{0}, so it cannot sign: if the time is right, renew it by `quartermaster cluster cert`, see \
+         docs/operations.md#certificates"
+    )]
+    CannotSign(Box<IdentityError>),
+    /// A name that a certificate cannot carry.
+    #[error("`{0}` cannot be a host in a certificate: give a DNS name or an IP address")]
+    Host(String),
+    /// A file that is not a valid ticket.
+    #[error("this is not a valid ticket: {0}; ask for a new one with `quartermaster cluster ticket`")]
+    Ticket(String),
+}
+
+impl IdentityError {
+    fn unusable(what: &'static str, reason: impl fmt::Display) -> Self {
+        IdentityError::Unusable { what, reason: reason.to_string() }
+    }
+}
+
+/// Text that must not be shown: a private key, or a ticket's secret.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Secret(String);
+
+impl Secret {
+    /// Wraps `text`, so that it is not printed by accident.
+    #[must_use]
+    pub fn new(text: String) -> Self {
+        Self(text)
+    }
+
+    /// The text itself.
+    #[must_use]
+    pub fn reveal(&self) -> &str {
+        &self.0
+    }
+}
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Secret(hidden)")
+    }
+}
+
+/// This machine's time, for the dates of certificates and of what is signed with them.
+#[must_use]
+#[expect(clippy::disallowed_methods, reason = "TLS judges certificates by the machine's clock, not by cluster time")]
+pub fn wall_clock() -> chrono::DateTime<chrono::Utc> {
+    chrono::Utc::now()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,164 @@
+//! Statements that a node signs with its own key. Anyone who has the authority's certificate can check them without the
+//! cluster. A cluster has no other signing key: license issuers keep theirs.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair, UnparsedPublicKey};
+use rustls::client::WebPkiServerVerifier;
+use rustls::client::danger::ServerCertVerifier as _;
+use rustls::crypto::aws_lc_rs as provider;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{PrivateKeyDer, ServerName, UnixTime};
+
+use super::certificate::{PeerName, check_dates, first_certificate, peer_name, public_key};
+use super::tls::roots;
+use super::{IdentityError, NodeIdentity};
+
+/// A node's key, for signing only.
+pub struct Signer {
+    key: EcdsaKeyPair,
+    certificate: String,
+}
+
+impl std::fmt::Debug for Signer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Signer(…)")
+    }
+}
+
+impl Signer {
+    /// The signer of a node. It uses the key of the certificate that the node shows to its peers.
+    ///
+    /// # Errors
+    /// When the key is not the ECDSA P-256 key that identities are made with.
+    pub fn new(identity: &NodeIdentity) -> Result<Signer, IdentityError> {
+        let unusable = |error: &dyn std::fmt::Display| IdentityError::unusable("node's key", error);
+        let key = PrivateKeyDer::from_pem_slice(identity.node.key.reveal().as_bytes()).map_err(|e| unusable(&e))?;
+        let key = EcdsaKeyPair::from_private_key_der(&ECDSA_P256_SHA256_ASN1_SIGNING, key.secret_der());
+        Ok(Signer { key: key.map_err(|e| unusable(&e))?, certificate: identity.node.certificate.clone() })
+    }
+
+    /// Signs these bytes.
+    ///
+    /// # Errors
+    /// When the system cannot provide random numbers.
+    pub fn sign(&self, statement: &[u8]) -> Result<Vec<u8>, IdentityError> {
+        let signature = self.key.sign(&SystemRandom::new(), statement);
+        Ok(signature.map_err(|error| IdentityError::unusable("node's key", error))?.as_ref().to_vec())
+    }
+
+    /// The certificate that goes with its signatures, as PEM.
+    #[must_use]
+    pub fn certificate(&self) -> &str {
+        &self.certificate
+    }
+}
+
+/// A node's signer, which changes when its certificate is renewed. Clones share it.
+#[derive(Debug, Clone)]
+pub struct CurrentSigner(Arc<Mutex<Arc<Signer>>>);
+
+impl CurrentSigner {
+    /// Begins with this signer.
+    #[must_use]
+    pub fn new(signer: Arc<Signer>) -> CurrentSigner {
+        CurrentSigner(Arc::new(Mutex::new(signer)))
+    }
+
+    /// Uses this signer from now on.
+    pub fn replace(&self, signer: Signer) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(signer);
+    }
+
+    /// The signer for statements of a time, in seconds since 1970.
+    ///
+    /// # Errors
+    /// If its certificate is not valid then: the statements would never verify.
+    pub fn at(&self, seconds: u64) -> Result<Arc<Signer>, IdentityError> {
+        let signer = Arc::clone(&self.0.lock().unwrap_or_else(PoisonError::into_inner));
+        check_dates(signer.certificate(), seconds).map_err(|why| IdentityError::CannotSign(Box::new(why)))?;
+        Ok(signer)
+    }
+}
+
+/// Checks that a node of the authority's cluster signed `statement`, with a certificate that was valid at the time `at`
+/// (seconds since 1970). Returns which node it was.
+///
+/// # Errors
+/// When the authority did not issue the certificate, it was not valid then, or its key did not sign `statement`.
+pub fn verify_statement(
+    authority: &str,
+    certificate: &str,
+    statement: &[u8],
+    signature: &[u8],
+    at: u64,
+) -> Result<PeerName, IdentityError> {
+    let unusable = |error: &dyn std::fmt::Display| IdentityError::unusable("certificate", error);
+    let node = first_certificate(certificate)?;
+    let name = peer_name(&node)?;
+    let verifier = WebPkiServerVerifier::builder_with_provider(
+        Arc::new(roots(authority)?),
+        Arc::new(provider::default_provider()),
+    )
+    .build()
+    .map_err(|error| IdentityError::unusable("authority", error))?;
+    let dns = ServerName::try_from(name.dns()).map_err(|error| unusable(&error))?;
+    let then = UnixTime::since_unix_epoch(Duration::from_secs(at));
+    verifier.verify_server_cert(&node, &[], &dns, &[], then).map_err(|error| unusable(&error))?;
+    verify_signature(certificate, statement, signature).map(|()| name)
+}
+
+/// Checks that the key of a certificate signed `statement`, whoever issued that certificate.
+///
+/// # Errors
+/// When it did not.
+pub fn verify_signature(certificate: &str, statement: &[u8], signature: &[u8]) -> Result<(), IdentityError> {
+    UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, public_key(&first_certificate(certificate)?)?)
+        .verify(statement, signature)
+        .map_err(|_unspecified| IdentityError::unusable("signature", "the node did not sign these bytes"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::identity::{ClusterCa, NodeIdentity};
+
+    fn node(ca: &ClusterCa) -> NodeIdentity {
+        NodeIdentity {
+            ca: ca.certificate().to_owned(),
+            node: ca.issue_node(3).expect("a node's certificate"),
+            api: ca.issue_api(3, &["localhost".to_owned()]).expect("an API certificate"),
+        }
+    }
+
+    #[test]
+    fn a_statement_is_checked_with_the_authority_s_certificate_alone() {
+        let ca = ClusterCa::create("c-1").expect("an authority");
+        let signer = Signer::new(&node(&ca)).expect("a signer");
+        let now = u64::try_from(crate::identity::wall_clock().timestamp()).expect("after 1970");
+        let signature = signer.sign(b"seat 7 until noon").expect("a signature");
+        let check = |authority: &str, statement: &[u8], signature: &[u8], at| {
+            verify_statement(authority, signer.certificate(), statement, signature, at)
+        };
+        let name = check(ca.certificate(), b"seat 7 until noon", &signature, now).expect("a good statement");
+        assert_eq!((name.cluster.as_str(), name.node), ("c-1", 3));
+        assert!(check(ca.certificate(), b"seat 7 until midnight", &signature, now).is_err());
+        assert!(check(ca.certificate(), b"seat 7 until noon", &signature[1..], now).is_err());
+        assert!(check(ca.certificate(), b"seat 7 until noon", &signature, 0).is_err(), "not good in 1970");
+        let other = ClusterCa::create("c-1").expect("another authority of the same name");
+        assert!(check(other.certificate(), b"seat 7 until noon", &signature, now).is_err());
+    }
+
+    #[test]
+    fn an_api_certificate_signs_no_statements() {
+        let ca = ClusterCa::create("c-1").expect("an authority");
+        let mut mixed = node(&ca);
+        mixed.node = mixed.api.clone();
+        let signer = Signer::new(&mixed).expect("a signer");
+        let signature = signer.sign(b"seat").expect("a signature");
+        let now = u64::try_from(crate::identity::wall_clock().timestamp()).expect("after 1970");
+        assert!(verify_statement(ca.certificate(), signer.certificate(), b"seat", &signature, now).is_err());
+    }
+}

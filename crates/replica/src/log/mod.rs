@@ -1,0 +1,324 @@
+//! The Raft log on disk: openraft's log storage over the write-ahead log (WAL) and the `log` database.
+//!
+//! - **Sync** (`writer.rs`): one thread, the log writer, does all writes, in the order of openraft's calls. It takes
+//!   everything that waits, writes it to the WAL with one sync, and then acknowledges it.
+//! - **Recovery** (`recovery.rs`): at start, the newest entries are read from the WAL, and the database is compared
+//!   with it. A node that lost anything it acknowledged does not start.
+//! - **File format**: `store/wal.rs` describes the WAL file, and `WalRecord` in `recovery.rs` what a record contains.
+//! - **Reads** (`reader.rs`): new entries are readable at once, from the cache; older ones come from the database.
+//!
+//! After a failed write or sync, the log refuses all further writes.
+
+mod cache;
+mod reader;
+mod recovery;
+mod state;
+mod sync_times;
+mod writer;
+
+#[cfg(test)]
+mod crash_test;
+#[cfg(test)]
+mod fault_test;
+#[cfg(test)]
+mod fixture_test;
+#[cfg(test)]
+mod order_test;
+#[cfg(test)]
+mod power_test;
+#[cfg(test)]
+mod suite_test;
+
+use std::fmt;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use openraft::OptionalSend;
+use openraft::alias::{EntryOf, LeaderIdOf, LogIdOf, VoteOf};
+use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
+pub use reader::LogReader;
+use recovery::WalEntry;
+use state::Shared;
+pub use sync_times::SyncTimes;
+use writer::{Change, Completion, Job, LogWriter};
+
+use super::types::TypeConfig;
+use crate::store::{LogDb, Shape, StoreError, Wal};
+
+/// A log id: leader and index.
+pub type LogId = LogIdOf<TypeConfig>;
+type Entry = EntryOf<TypeConfig>;
+type Vote = VoteOf<TypeConfig>;
+
+/// Called with the time it took to make each group of writes durable.
+pub type SyncObserver = Arc<dyn Fn(Duration) + Send + Sync>;
+
+/// How a vote was made durable.
+#[derive(Debug, Clone, Copy)]
+pub struct VoteSync {
+    /// When that was done.
+    pub ended: Instant,
+    /// How long it took.
+    pub took: Duration,
+}
+
+/// How a log store is opened.
+#[derive(Clone)]
+pub struct LogOptions {
+    /// Cache limit in bytes. Entries that only the WAL holds stay in memory even beyond it.
+    pub cache_bytes: usize,
+    /// Gives the WAL a random mark, which version 0.1 cannot read.
+    pub is_wal_marked: bool,
+    /// Called after each sync with the time it took; for the metrics.
+    pub on_sync: Option<SyncObserver>,
+}
+
+impl Default for LogOptions {
+    fn default() -> Self {
+        Self { cache_bytes: cache::CACHE_BYTES, is_wal_marked: false, on_sync: None }
+    }
+}
+
+/// Counters of the log store since it was opened.
+#[derive(Debug, Default)]
+pub struct LogStats {
+    /// Syncs of the `log` database: of its named values, or to flush entries into a file.
+    pub log_syncs: AtomicU64,
+    /// Syncs of the WAL: one for each group of acknowledgements.
+    pub syncs: AtomicU64,
+    /// Entries appended.
+    pub entries: AtomicU64,
+    /// Bytes appended.
+    pub bytes: AtomicU64,
+    /// Entries that were read from the database because they were not in the cache.
+    pub read_from_disk: AtomicU64,
+}
+
+impl LogStats {
+    fn count(&self, entries: &[(Entry, usize)]) {
+        let bytes: usize = entries.iter().map(|(_, bytes)| bytes).sum();
+        self.entries.fetch_add(entries.len() as u64, Relaxed);
+        self.bytes.fetch_add(bytes as u64, Relaxed);
+    }
+}
+
+/// openraft's log storage. There is one per node. It cannot be cloned, because the order of its calls matters.
+pub struct LogStore {
+    shared: Arc<Shared>,
+    writer: Arc<LogWriter>,
+}
+
+/// A handle to the log store, for callers other than openraft, which owns it.
+#[derive(Clone)]
+pub struct LogHandle {
+    shared: Arc<Shared>,
+    writer: Arc<LogWriter>,
+}
+
+impl LogStore {
+    /// Creates an empty log with its WAL. Only for `cluster init` and `cluster join`.
+    ///
+    /// # Errors
+    /// When one of them exists already, or cannot be written.
+    pub fn create(log_dir: &Path, wal_path: &Path) -> Result<(), StoreError> {
+        LogDb::create(log_dir)?.sync()?;
+        Wal::create(wal_path, Shape::USUAL, &recovery::WalRecord::default().encode())?;
+        Ok(())
+    }
+
+    /// Opens and recovers the log, before any election.
+    ///
+    /// # Errors
+    /// When something is missing or damaged, or the log lacks something that this node acknowledged.
+    pub fn open(log_dir: &Path, wal_path: &Path, options: LogOptions) -> Result<Self, StoreError> {
+        let (db, wal) = (LogDb::open(log_dir)?, Wal::open(wal_path, Shape::USUAL)?);
+        Self::start(db, if options.is_wal_marked { wal.marked()? } else { wal }, options)
+    }
+
+    fn start(db: LogDb, mut wal: Wal, options: LogOptions) -> Result<Self, StoreError> {
+        let (mut found, last_record) = recovery::recover(&db, &mut wal)?;
+        found.cache.limit(options.cache_bytes);
+        let shared = Arc::new(Shared::new(db, found, last_record.last));
+        let writer = Arc::new(LogWriter::start(Arc::clone(&shared), wal, last_record, options)?);
+        Ok(Self { shared, writer })
+    }
+
+    /// A handle for callers other than openraft.
+    #[must_use]
+    pub fn handle(&self) -> LogHandle {
+        LogHandle { shared: Arc::clone(&self.shared), writer: Arc::clone(&self.writer) }
+    }
+}
+
+impl Drop for LogStore {
+    fn drop(&mut self) {
+        self.writer.shutdown();
+    }
+}
+
+impl fmt::Debug for LogStore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("LogStore").field("dir", &self.shared.db.dir()).finish_non_exhaustive()
+    }
+}
+
+impl RaftLogStorage<TypeConfig> for LogStore {
+    type LogReader = LogReader;
+
+    async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
+        let view = self.shared.view();
+        Ok(LogState { last_purged_log_id: view.purged, last_log_id: view.last })
+    }
+
+    async fn get_log_reader(&mut self) -> LogReader {
+        LogReader::new(Arc::clone(&self.shared))
+    }
+
+    async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        self.shared.refuse_after_failure()?;
+        let before = self.shared.view_mut().vote.replace(*vote);
+        // That the candidate has won is no new promise, and the leader says so again after a restart. Not writing it
+        // saves each node two syncs before the new leader's first entry.
+        if vote.committed && before == Some(Vote { committed: false, ..*vote }) {
+            return Ok(());
+        }
+        let begin = Instant::now();
+        self.writer.wait(|done| Job::Commit { change: Change::Vote(*vote), done }).await?;
+        self.shared.view_mut().vote_sync = Some(VoteSync { ended: Instant::now(), took: begin.elapsed() });
+        Ok(())
+    }
+
+    async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
+        // Written to the database at shutdown. After a crash, the leader tells the node what is committed.
+        self.shared.view_mut().committed = committed;
+        Ok(())
+    }
+
+    async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
+        let view = self.shared.view();
+        Ok(view.committed.min(view.last))
+    }
+
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> io::Result<()>
+    where
+        I: IntoIterator<Item = Entry> + OptionalSend,
+        I::IntoIter: OptionalSend,
+    {
+        self.shared.refuse_after_failure()?;
+        let (mut added, mut wal_entries) = (Vec::new(), Vec::new());
+        let mut last = self.shared.view().last;
+        for entry in entries {
+            state::refuse_gap(last, entry.log_id)?;
+            last = Some(entry.log_id);
+            let bytes = state::encode_entry(&entry);
+            let index = entry.log_id.index;
+            added.push((entry, bytes.len()));
+            wal_entries.push(WalEntry { index, bytes: bytes.into() });
+        }
+        if !added.is_empty() {
+            self.shared.stats.count(&added);
+            self.shared.view_mut().append(added);
+        }
+        let change = Change::Entries { last, entries: wal_entries };
+        self.writer.send(Job::Commit { change, done: Completion::Openraft(callback) });
+        Ok(())
+    }
+
+    async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> io::Result<()> {
+        if state::next_index(last_log_id) >= state::next_index(self.shared.view().last) {
+            return Ok(());
+        }
+        self.writer.wait(|done| Job::Truncate { to: last_log_id, done }).await
+    }
+
+    async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
+        let (first, last) = {
+            let view = self.shared.view();
+            (state::next_index(view.purged), view.last)
+        };
+        let end = state::next_index(Some(log_id));
+        if first >= end {
+            return Ok(());
+        }
+        self.shared.refuse_after_failure()?;
+        self.shared.view_mut().purge(log_id);
+        if state::next_index(last) <= end {
+            // A snapshot replaces the whole log, and this node will acknowledge its last entry.
+            self.writer.wait(|done| Job::Commit { change: Change::Snapshot(log_id), done }).await?;
+        }
+        self.writer.send(Job::Purge);
+        Ok(())
+    }
+}
+
+impl LogHandle {
+    /// The counters.
+    #[must_use]
+    pub fn stats(&self) -> &LogStats {
+        &self.shared.stats
+    }
+
+    /// How long the disk takes.
+    #[must_use]
+    pub fn sync_times(&self) -> Arc<SyncTimes> {
+        Arc::clone(&self.shared.sync_times)
+    }
+
+    /// The size of the `log` database, for the metrics.
+    #[must_use]
+    pub fn sizes(&self) -> crate::store::Sizes {
+        self.shared.db.sizes()
+    }
+
+    /// The candidate that this node last voted for, or the leader it has accepted since. A new vote is visible here
+    /// before it is sent.
+    #[must_use]
+    pub fn voted_leader(&self) -> Option<LeaderIdOf<TypeConfig>> {
+        self.shared.view().vote.map(|vote| vote.leader_id)
+    }
+
+    /// How the last vote since the start was made durable.
+    #[must_use]
+    pub fn vote_sync(&self) -> Option<VoteSync> {
+        self.shared.view().vote_sync
+    }
+
+    /// The last entry, durable or not.
+    #[must_use]
+    pub fn last(&self) -> Option<LogId> {
+        self.shared.view().last
+    }
+
+    /// The last entry that this node acknowledged as durable, and that was not truncated since.
+    #[must_use]
+    pub fn acknowledged(&self) -> Option<LogId> {
+        self.shared.acknowledged()
+    }
+
+    /// The last purged entry.
+    #[must_use]
+    pub fn purged(&self) -> Option<LogId> {
+        self.shared.view().purged
+    }
+
+    /// The approximate size in bytes of all entries that are not purged.
+    #[must_use]
+    pub fn live_bytes(&self) -> u64 {
+        self.shared.view().live_bytes
+    }
+
+    /// The error after which the store refuses all writes, if any.
+    #[must_use]
+    pub fn failure(&self) -> Option<String> {
+        self.shared.failure()
+    }
+
+    /// Syncs all waiting writes, ends the log writer, and waits for it. Call it after `Raft::shutdown`; dropping the
+    /// [`LogStore`] does the same.
+    pub fn shutdown(&self) {
+        self.writer.shutdown();
+    }
+}

@@ -1,0 +1,185 @@
+//! Recovery at start: reads the write-ahead log (WAL), and checks that the log holds everything that this node
+//! acknowledged. Only then may the node vote.
+//!
+//! Only the WAL holds the newest entries. They are read into the cache, where they were before. The database must hold
+//! all entries before them.
+
+use std::path::Path;
+
+use bytes::Bytes;
+use quartermaster_core::codec;
+use serde::{Deserialize, Serialize};
+
+use super::cache::Cache;
+use super::state::{self, COMMITTED, ENTRY_FORMAT, LSN, PURGED, VALUE_FORMAT, VOTE, View, damaged, gap, next_index};
+use super::{Entry, LogId, Vote};
+use crate::encoding::{self, Encodable};
+use crate::store::{LogDb, StoreError, Wal};
+
+/// Maximum size of an entry in a WAL record, besides its bytes: index and length.
+const ENTRY_BYTES: usize = 18;
+
+/// The payload of a WAL record. From its sync on, the node must not lose the entry `last` or a snapshot that replaced
+/// it, and must keep this vote or a higher one.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct WalRecord {
+    #[serde(with = "encoding")]
+    pub(super) last: Option<LogId>,
+    #[serde(with = "encoding")]
+    pub(super) vote: Option<Vote>,
+    /// The entries that were appended since the record before. If `last` is neither among them nor in an earlier
+    /// record, the database holds it and all entries before it.
+    pub(super) entries: Vec<WalEntry>,
+}
+
+/// A log entry in its stored form.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct WalEntry {
+    pub(super) index: u64,
+    pub(super) bytes: Bytes,
+}
+
+impl WalRecord {
+    pub(super) fn encode(&self) -> Vec<u8> {
+        codec::encode(VALUE_FORMAT, self)
+    }
+
+    /// Appends its encoded bytes.
+    pub(super) fn put(&self, to: &mut Vec<u8>) {
+        codec::encode_into(VALUE_FORMAT, self, to);
+    }
+}
+
+/// How many bytes these entries take in a WAL record, at most.
+pub(super) fn bytes_of(entries: &[WalEntry]) -> usize {
+    entries.iter().map(|entry| entry.bytes.len() + ENTRY_BYTES).sum()
+}
+
+/// Recovers the log. Returns what it holds, and the last WAL record without its entries. It is an error if the log
+/// lacks anything that was acknowledged.
+pub(super) fn recover(db: &LogDb, wal: &mut Wal) -> Result<(View, WalRecord), StoreError> {
+    if value(db, LSN)?.is_some_and(|seen: u64| seen > wal.lsn()) {
+        let detail = format!("it ends with record {}, and the log has seen later ones", wal.lsn());
+        return Err(damaged_wal(wal.path(), detail));
+    }
+    let mut view = View {
+        vote: value(db, VOTE)?,
+        committed: value::<Option<LogId>>(db, COMMITTED)?.flatten(),
+        purged: value(db, PURGED)?,
+        ..View::default()
+    };
+    view.first = next_index(view.purged);
+    let last_record = replay(db, wal, &mut view)?;
+    check_vote(db, view.vote, &last_record)?;
+    check_database(db, &mut view, &last_record)?;
+    wal.release(view.cache.first_unwritten());
+    Ok((view, last_record))
+}
+
+/// Reads all WAL records that count. Puts their entries into the view's cache, except those that a later record
+/// truncated, and returns the last record without its entries.
+fn replay(db: &LogDb, wal: &mut Wal, view: &mut View) -> Result<WalRecord, StoreError> {
+    let mut last_record = WalRecord::default();
+    let path = wal.path().to_owned();
+    wal.replay(|payload| {
+        let next: WalRecord =
+            codec::decode(VALUE_FORMAT, payload).map_err(|error| damaged_wal(&path, error.to_string()))?;
+        for WalEntry { index, bytes } in next.entries.into_iter().filter(|entry| entry.index >= view.first) {
+            truncate_cache(&mut view.cache, index);
+            view.cache.push(entry(db, index, &bytes)?, bytes.len());
+        }
+        let end = next_index(next.last);
+        truncate_cache(&mut view.cache, end);
+        last_record = WalRecord { last: next.last, vote: next.vote, entries: Vec::new() };
+        Ok(end)
+    })?;
+    let end = view.cache.first().unwrap_or_else(|| next_index(last_record.last).max(view.first));
+    view.cache.set_written(end);
+    Ok(last_record)
+}
+
+/// Drops the entries from `end` on. If the others do not reach up to `end`, drops them too: the database holds them.
+fn truncate_cache(cache: &mut Cache, end: u64) {
+    cache.truncate(end.checked_sub(1));
+    if next_index(cache.last()) != end {
+        cache.truncate(None);
+    }
+}
+
+/// Checks that the database holds all entries before those in the cache, and that the last acknowledged entry is there.
+fn check_database(db: &LogDb, view: &mut View, last_record: &WalRecord) -> Result<(), StoreError> {
+    let end = view.cache.first_unwritten();
+    // Every entry is read once, so that a gap or a damaged table is found now, and not when a follower needs the entry.
+    let mut next = view.first;
+    let mut missing = None;
+    view.live_bytes = view.cache.entry_bytes();
+    db.each_entry(view.first..end, |index, bytes| {
+        missing = (index != next).then_some(next);
+        next = index.saturating_add(1);
+        view.live_bytes += bytes.len() as u64;
+        missing.is_none()
+    })?;
+    if let Some(missing) = missing {
+        return Err(gap(db, missing));
+    }
+    let held = if next == view.first { view.purged } else { Some(log_id_at(db, next - 1)?) };
+    view.last = view.cache.last().or(held);
+    let Some(acknowledged) = last_record.last else { return Ok(()) };
+    let found = match held {
+        None if next < end => "is empty".to_owned(),
+        Some(held) if next < end => format!("ends at {held}"),
+        _ => match view.last {
+            Some(last) if last != acknowledged && last.index == acknowledged.index => format!("holds {last} instead"),
+            _ => return Ok(()),
+        },
+    };
+    Err(StoreError::Forgotten { path: db.dir().to_owned(), found, acknowledged: acknowledged.to_string() })
+}
+
+fn check_vote(db: &LogDb, found: Option<Vote>, last_record: &WalRecord) -> Result<(), StoreError> {
+    let Some(acknowledged) = last_record.vote else { return Ok(()) };
+    let found = match found {
+        Some(vote) if vote >= acknowledged => return Ok(()),
+        Some(vote) => format!("holds the vote {vote}"),
+        None => "holds no vote".to_owned(),
+    };
+    Err(StoreError::VoteGone { path: db.dir().to_owned(), found, acknowledged: acknowledged.to_string() })
+}
+
+fn log_id_at(db: &LogDb, index: u64) -> Result<LogId, StoreError> {
+    let bytes = db.entry(index)?.ok_or_else(|| gap(db, index))?;
+    Ok(entry(db, index, &bytes)?.log_id)
+}
+
+fn entry(db: &LogDb, index: u64, bytes: &[u8]) -> Result<Entry, StoreError> {
+    encoding::decode(ENTRY_FORMAT, bytes).map_err(|error| damaged(db, index, &error))
+}
+
+fn value<T: Encodable>(db: &LogDb, name: &str) -> Result<Option<T>, StoreError> {
+    let Some(bytes) = db.meta(name)? else { return Ok(None) };
+    let value = encoding::decode(state::VALUE_FORMAT, &bytes).map_err(|error| StoreError::Damaged {
+        what: "log",
+        path: db.dir().to_owned(),
+        detail: format!("its {name} cannot be read: {error}"),
+    })?;
+    Ok(Some(value))
+}
+
+fn damaged_wal(path: &Path, detail: String) -> StoreError {
+    StoreError::Damaged { what: "write-ahead log", path: path.to_owned(), detail }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_is_stored_as_released() {
+        let vote = Vote::new_committed(7, 2);
+        let entries = vec![WalEntry { index: 9, bytes: Bytes::from_static(&[0xaa]) }];
+        let record = WalRecord { last: Some(LogId::new(vote.leader_id, 9)), vote: Some(vote), entries };
+        let golden = [1, 1, 7, 2, 9, 1, 7, 2, 1, 1, 9, 1, 0xaa];
+        assert_eq!(record.encode(), golden);
+        assert_eq!(codec::decode(VALUE_FORMAT, &golden), Ok(record));
+    }
+}

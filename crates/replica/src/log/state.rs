@@ -1,0 +1,178 @@
+//! State that the log store, its readers and the log writer share: the database, and an in-memory view of the log.
+
+use std::io;
+use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+
+use quartermaster_core::codec::Malformed;
+
+use super::cache::Cache;
+use super::{Entry, LogId, LogStats, SyncTimes, Vote, VoteSync};
+use crate::encoding;
+use crate::store::{LogBatch, LogDb, StoreError};
+
+/// Format of an entry in the database.
+pub(super) const ENTRY_FORMAT: u8 = 1;
+/// Format of the named values, and of WAL records.
+pub(super) const VALUE_FORMAT: u8 = 1;
+/// Key of the vote.
+pub(super) const VOTE: &str = "vote";
+/// Key of the last entry known to be committed.
+pub(super) const COMMITTED: &str = "committed";
+/// Key of the last purged entry.
+pub(super) const PURGED: &str = "purged";
+/// Key of the log sequence number that the last WAL record had when the values were synced. A WAL that ends before it
+/// is an older copy.
+pub(super) const LSN: &str = "turn";
+
+/// The log as openraft sees it.
+#[derive(Default)]
+pub(super) struct View {
+    pub(super) vote: Option<Vote>,
+    pub(super) vote_sync: Option<VoteSync>,
+    pub(super) committed: Option<LogId>,
+    pub(super) purged: Option<LogId>,
+    /// Index of the first entry: the one after the purged ones, or the first one that was ever appended.
+    pub(super) first: u64,
+    /// The last entry; the last purged one when there is none.
+    pub(super) last: Option<LogId>,
+    pub(super) live_bytes: u64,
+    /// How often the log was truncated. A reader that sees it change starts again.
+    pub(super) truncations: u64,
+    pub(super) cache: Cache,
+}
+
+pub(super) struct Shared {
+    pub(super) db: LogDb,
+    pub(super) stats: LogStats,
+    pub(super) sync_times: Arc<SyncTimes>,
+    view: RwLock<View>,
+    acknowledged: RwLock<Option<LogId>>,
+    failure: OnceLock<String>,
+}
+
+impl Shared {
+    pub(super) fn new(db: LogDb, view: View, acknowledged: Option<LogId>) -> Self {
+        Self {
+            db,
+            stats: LogStats::default(),
+            sync_times: Arc::default(),
+            view: RwLock::new(view),
+            acknowledged: RwLock::new(acknowledged),
+            failure: OnceLock::new(),
+        }
+    }
+
+    pub(super) fn view(&self) -> RwLockReadGuard<'_, View> {
+        self.view.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn view_mut(&self) -> RwLockWriteGuard<'_, View> {
+        self.view.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn write(&self, batch: LogBatch) -> Result<(), StoreError> {
+        self.refuse_after_failure()?;
+        self.db.write(batch).map_err(|error| self.fail(&error))
+    }
+
+    pub(super) fn acknowledged(&self) -> Option<LogId> {
+        *self.acknowledged.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn acknowledge(&self, last: Option<LogId>) {
+        *self.acknowledged.write().unwrap_or_else(PoisonError::into_inner) = last;
+    }
+
+    /// Records the first failure. What is durable is unknown from then on, so nothing more is written or acknowledged.
+    pub(super) fn fail(&self, error: &StoreError) -> StoreError {
+        let first = self.failure.get_or_init(|| error.to_string());
+        tracing::error!(error = %error, %first, "the log store stops");
+        error.clone()
+    }
+
+    pub(super) fn failure(&self) -> Option<String> {
+        self.failure.get().cloned()
+    }
+
+    pub(super) fn refuse_after_failure(&self) -> Result<(), StoreError> {
+        match self.failure.get() {
+            None => Ok(()),
+            Some(detail) => Err(StoreError::Stopped { what: "log", detail: detail.clone() }),
+        }
+    }
+
+    pub(super) fn decode_entry(&self, index: u64, bytes: &[u8]) -> Result<Entry, StoreError> {
+        let entry: Entry = encoding::decode(ENTRY_FORMAT, bytes).map_err(|error| damaged(&self.db, index, &error))?;
+        if entry.log_id.index != index {
+            return Err(gap(&self.db, index));
+        }
+        Ok(entry)
+    }
+}
+
+impl View {
+    pub(super) fn append(&mut self, entries: Vec<(Entry, usize)>) {
+        for (entry, bytes) in entries {
+            if self.last == self.purged {
+                self.first = entry.log_id.index;
+            }
+            self.last = Some(entry.log_id);
+            self.live_bytes += bytes as u64;
+            self.cache.push(entry, bytes);
+        }
+    }
+
+    pub(super) fn truncate(&mut self, last: Option<LogId>) {
+        self.forget(next_index(self.last) - next_index(last));
+        self.cache.truncate(last.map(|last| last.index));
+        self.truncations += 1;
+        self.last = last.max(self.purged);
+    }
+
+    pub(super) fn purge(&mut self, upto: LogId) {
+        self.forget(next_index(Some(upto)).min(next_index(self.last)) - next_index(self.purged));
+        self.cache.purge(upto.index);
+        self.purged = Some(upto);
+        self.first = next_index(self.purged);
+        if next_index(self.last) <= next_index(Some(upto)) {
+            self.last = Some(upto);
+        }
+    }
+
+    /// Subtracts the average size of so many entries from `live_bytes`. This is an estimate that needs no disk read,
+    /// and reaches 0 when all entries are gone.
+    fn forget(&mut self, entries: u64) {
+        let all = (next_index(self.last) - next_index(self.purged)).max(1);
+        let share = u128::from(self.live_bytes) * u128::from(entries.min(all)) / u128::from(all);
+        self.live_bytes = self.live_bytes.saturating_sub(u64::try_from(share).unwrap_or(u64::MAX));
+    }
+}
+
+pub(super) fn encode_entry(entry: &Entry) -> Vec<u8> {
+    encoding::encode(ENTRY_FORMAT, entry)
+}
+
+/// The index after a log id's.
+pub(super) fn next_index(log_id: Option<LogId>) -> u64 {
+    log_id.map_or(0, |log_id| log_id.index + 1)
+}
+
+/// Refuses an entry that does not follow the last one: it would leave a gap, or hide an entry that was never truncated.
+pub(super) fn refuse_gap(last: Option<LogId>, next: LogId) -> io::Result<()> {
+    match last {
+        Some(last) if last.index + 1 != next.index => {
+            Err(io::Error::other(format!("the entry {next} does not follow the last one, {last}")))
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+pub(super) fn gap(db: &LogDb, index: u64) -> StoreError {
+    let detail = format!("the entry at index {index} is missing");
+    StoreError::Damaged { what: "log", path: db.dir().to_owned(), detail }
+}
+
+pub(super) fn damaged(db: &LogDb, index: u64, error: &Malformed) -> StoreError {
+    let detail = format!("the entry at index {index} cannot be read: {error}");
+    StoreError::Damaged { what: "log", path: db.dir().to_owned(), detail }
+}

@@ -1,0 +1,348 @@
+//! The log writer: a thread that writes everything that waits to the write-ahead log (WAL), syncs it, and acknowledges
+//! it. Syncing on the leader's own thread cost 11 to 15 % of all reports, and a slow disk would also stop readers.
+//!
+//! WAL records contain the entries themselves, which normally stay there until they are purged; the cache holds them
+//! too. Only when the WAL is nearly full, because there was no purge for long, the oldest entries are written to the
+//! database. The WAL releases them once a file of the database has them. After a crash, the log is read from the WAL
+//! ([`super::recovery`]).
+
+use std::io;
+use std::mem;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::mpsc::{self, Receiver, SyncSender};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::{self, JoinHandle};
+use std::time::Instant;
+
+use openraft::storage::IOFlushed;
+use tokio::sync::oneshot;
+
+use super::recovery::{WalEntry, WalRecord, bytes_of};
+use super::state::{self, COMMITTED, LSN, PURGED, Shared, VALUE_FORMAT, VOTE};
+use super::{LogId, LogOptions, SyncObserver, Vote};
+use crate::encoding;
+use crate::store::{LogBatch, LogDb, StoreError, Wal};
+use crate::types::TypeConfig;
+
+/// Maximum size of a WAL record without its entries.
+const RECORD_OVERHEAD_BYTES: usize = 512;
+
+/// How many bytes of entries are written to the database at once when the WAL is nearly full. Callers wait meanwhile.
+const DATABASE_WRITE_BYTES: usize = 4 << 20;
+
+/// How many jobs may wait: more than openraft has in flight, so that callers are blocked only when the disk hangs.
+const WAITING_JOBS: usize = 4096;
+
+/// A job for the thread. Jobs are done in the order of openraft's calls.
+pub(super) enum Job {
+    /// Make a change and all earlier ones durable, and acknowledge it.
+    Commit { change: Change, done: Completion },
+    /// Truncate the log after this entry. The WAL records this first.
+    Truncate { to: Option<LogId>, done: Completion },
+    /// Free the disk space of purged entries.
+    Purge,
+    /// Do all waiting jobs, and end.
+    Stop,
+}
+
+/// A change to be made durable.
+pub(super) enum Change {
+    /// Entries up to this one.
+    Entries { last: Option<LogId>, entries: Vec<WalEntry> },
+    /// A vote.
+    Vote(Vote),
+    /// A snapshot that replaced the log up to this entry.
+    Snapshot(LogId),
+}
+
+/// Who is notified when a job is done.
+pub(super) enum Completion {
+    Openraft(IOFlushed<TypeConfig>),
+    Waiter(oneshot::Sender<io::Result<()>>),
+}
+
+impl Completion {
+    fn complete(self, result: Result<(), StoreError>) {
+        let result = result.map_err(io::Error::from);
+        match self {
+            Completion::Openraft(callback) => callback.io_completed(result),
+            // A caller that no longer waits was shut down, and needs no result.
+            Completion::Waiter(waiter) => drop(waiter.send(result)),
+        }
+    }
+}
+
+/// The thread's handle.
+pub(super) struct LogWriter {
+    jobs: SyncSender<Job>,
+    thread: Mutex<Option<JoinHandle<()>>>,
+}
+
+impl LogWriter {
+    pub(super) fn start(
+        shared: Arc<Shared>,
+        wal: Wal,
+        last_record: WalRecord,
+        options: LogOptions,
+    ) -> Result<Self, StoreError> {
+        let (jobs, inbox) = mpsc::sync_channel(WAITING_JOBS);
+        let path = wal.path().to_owned();
+        let mut worker = Worker { shared, wal, last_record, is_flushing: false, on_sync: options.on_sync };
+        let thread = thread::Builder::new().name("log-sync".to_owned()).spawn(move || worker.run(&inbox));
+        let thread = thread.map_err(|error| StoreError::Refused {
+            doing: "start a thread for",
+            what: "log",
+            path,
+            detail: error.to_string(),
+        })?;
+        Ok(Self { jobs, thread: Mutex::new(Some(thread)) })
+    }
+
+    pub(super) fn send(&self, job: Job) {
+        if let Err(mpsc::SendError(job)) = self.jobs.send(job) {
+            match job {
+                Job::Commit { done, .. } | Job::Truncate { done, .. } => done.complete(Err(ended())),
+                Job::Purge | Job::Stop => {}
+            }
+        }
+    }
+
+    pub(super) async fn wait(&self, job: impl FnOnce(Completion) -> Job) -> io::Result<()> {
+        let (done, result) = oneshot::channel();
+        self.send(job(Completion::Waiter(done)));
+        result.await.unwrap_or_else(|_| Err(ended().into()))
+    }
+
+    pub(super) fn shutdown(&self) {
+        let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let Some(thread) = thread else { return };
+        self.send(Job::Stop);
+        if thread.join().is_err() {
+            tracing::error!("the log writer thread had panicked");
+        }
+    }
+}
+
+fn ended() -> StoreError {
+    StoreError::Stopped { what: "log", detail: "it was shut down".to_owned() }
+}
+
+struct Worker {
+    shared: Arc<Shared>,
+    wal: Wal,
+    /// The last record in the WAL, without its entries.
+    last_record: WalRecord,
+    /// Whether the database is flushing entries that the WAL can release afterwards.
+    is_flushing: bool,
+    on_sync: Option<SyncObserver>,
+}
+
+/// Commits that are made durable together.
+#[derive(Default)]
+struct Group {
+    changes: Vec<Change>,
+    completions: Vec<Completion>,
+}
+
+impl Worker {
+    fn run(&mut self, inbox: &Receiver<Job>) {
+        let mut group = Group::default();
+        while let Ok(first) = inbox.try_recv().or_else(|_| {
+            self.free_wal_space();
+            self.shared.sync_times.end();
+            inbox.recv()
+        }) {
+            self.shared.sync_times.begin();
+            let mut stop = false;
+            for job in std::iter::once(first).chain(inbox.try_iter()) {
+                match job {
+                    Job::Commit { change, done } => {
+                        group.changes.push(change);
+                        group.completions.push(done);
+                    }
+                    Job::Truncate { to, done } => {
+                        self.commit(mem::take(&mut group));
+                        done.complete(self.truncate(to));
+                    }
+                    Job::Purge => {
+                        self.commit(mem::take(&mut group));
+                        self.purge();
+                    }
+                    Job::Stop => stop = true,
+                }
+            }
+            self.commit(mem::take(&mut group));
+            if stop {
+                break;
+            }
+        }
+        self.save_committed();
+    }
+
+    fn commit(&mut self, group: Group) {
+        if group.completions.is_empty() {
+            return;
+        }
+        let begin = Instant::now();
+        let result = self.make_durable(group.changes);
+        if result.is_ok() {
+            let took = begin.elapsed();
+            self.shared.sync_times.record(took);
+            self.on_sync.iter().for_each(|observe| observe(took));
+        }
+        for done in group.completions {
+            done.complete(result.clone());
+        }
+    }
+
+    fn make_durable(&mut self, group: Vec<Change>) -> Result<(), StoreError> {
+        self.shared.refuse_after_failure()?;
+        let mut values = LogBatch::default();
+        for change in &group {
+            match change {
+                Change::Entries { .. } => {}
+                Change::Vote(vote) => values.put_meta(VOTE, &encoding::encode(VALUE_FORMAT, vote)),
+                Change::Snapshot(last) => values.put_meta(PURGED, &encoding::encode(VALUE_FORMAT, last)),
+            }
+        }
+        if !values.is_empty() {
+            self.sync(values)?;
+        }
+        let mut record = self.last_record.clone();
+        for change in group {
+            match change {
+                Change::Entries { last, entries } => {
+                    if !self.fits_one_record(bytes_of(&record.entries) + bytes_of(&entries)) {
+                        record = self.append_record(record)?;
+                    }
+                    record.last = last.or(record.last);
+                    record.entries.extend(entries);
+                }
+                Change::Vote(vote) => record.vote = Some(vote),
+                Change::Snapshot(last) => record.last = Some(last),
+            }
+        }
+        self.append_record(record).map(drop)
+    }
+
+    fn fits_one_record(&self, bytes: usize) -> bool {
+        bytes + RECORD_OVERHEAD_BYTES <= self.wal.payload_bytes()
+    }
+
+    /// Appends a record to the WAL, unless it is equal to the last one. Returns it without its entries, as the start of
+    /// the next one.
+    fn append_record(&mut self, mut record: WalRecord) -> Result<WalRecord, StoreError> {
+        if record == self.last_record {
+            return Ok(record);
+        }
+        if !self.fits_one_record(bytes_of(&record.entries)) {
+            // Too large for any record: it and all entries before it are flushed to the database first.
+            record.entries.clear();
+            while self.write_oldest()? {}
+            self.flush(LogDb::flush)?;
+        }
+        while self.wal.is_full() {
+            self.write_oldest()?;
+            self.flush(LogDb::flush)?;
+            self.release_flushed();
+        }
+        let appended = self.wal.append(state::next_index(record.last), |pages| record.put(pages));
+        appended.map_err(|error| self.shared.fail(&error))?;
+        self.shared.stats.syncs.fetch_add(1, Relaxed);
+        self.shared.acknowledge(record.last);
+        record.entries.clear();
+        self.last_record = record.clone();
+        Ok(record)
+    }
+
+    /// Records the truncation in the WAL first: after a crash between the two steps, recovery truncates the log.
+    fn truncate(&mut self, to: Option<LogId>) -> Result<(), StoreError> {
+        self.shared.refuse_after_failure()?;
+        let end = to.max(self.shared.view().purged);
+        self.append_record(WalRecord { last: self.last_record.last.min(end), ..self.last_record.clone() })?;
+        self.shared.view_mut().truncate(to);
+        Ok(())
+    }
+
+    /// Frees space in the WAL while no job waits, so that no caller has to wait for it later. After a failure, all
+    /// further writes are refused.
+    fn free_wal_space(&mut self) {
+        if self.shared.refuse_after_failure().is_err() || (self.is_flushing && self.shared.db.is_flushing()) {
+            return;
+        }
+        if mem::take(&mut self.is_flushing) {
+            self.release_flushed();
+        }
+        if self.wal.is_filling() {
+            self.is_flushing = self.write_oldest().and_then(|_| self.flush(LogDb::begin_flush)).is_ok();
+        }
+    }
+
+    /// Writes some of the oldest entries that the database lacks to it. Returns false if there are none.
+    fn write_oldest(&self) -> Result<bool, StoreError> {
+        let (entries, purged) = {
+            let view = self.shared.view();
+            (view.cache.read_unwritten(DATABASE_WRITE_BYTES), view.purged)
+        };
+        let Some(last) = entries.last() else { return Ok(false) };
+        let mut batch = LogBatch::default();
+        // Purged entries are not among them, and the job of that purge may still wait. The database must know of the
+        // purge before the WAL releases those entries.
+        if let Some(purged) = purged {
+            batch.put_meta(PURGED, &encoding::encode(VALUE_FORMAT, &purged));
+        }
+        for entry in &entries {
+            batch.put_entry(entry.log_id.index, &state::encode_entry(entry));
+        }
+        self.shared.write(batch)?;
+        self.shared.view_mut().cache.set_written(last.log_id.index + 1);
+        Ok(true)
+    }
+
+    /// Flushes the database; `flush` decides whether to wait for it.
+    fn flush(&self, flush: impl FnOnce(&LogDb) -> Result<(), StoreError>) -> Result<(), StoreError> {
+        flush(&self.shared.db).map_err(|error| self.shared.fail(&error))?;
+        self.shared.stats.log_syncs.fetch_add(1, Relaxed);
+        Ok(())
+    }
+
+    /// Lets the WAL release the entries that a file of the database holds.
+    fn release_flushed(&mut self) {
+        let end = self.shared.view().cache.first_unwritten();
+        self.wal.release(end);
+    }
+
+    /// Makes the purge durable, and then deletes the purged entries. If that fails, the next purge deletes them.
+    fn purge(&mut self) {
+        // The newest purge, which may be later than that of this job: the value in the database must never go back.
+        let Some(purged) = self.shared.view().purged else { return };
+        let mut values = LogBatch::default();
+        values.put_meta(PURGED, &encoding::encode(VALUE_FORMAT, &purged));
+        if self.sync(values).is_err() {
+            return;
+        }
+        let end = state::next_index(Some(purged));
+        self.wal.release(end);
+        if let Err(error) = self.shared.db.drop_before(end) {
+            tracing::warn!(%error, "purged entries stay on disk until the next purge");
+        }
+    }
+
+    /// At shutdown: saves what is committed, so that the next start need not ask the leader. Entries stay in the WAL.
+    fn save_committed(&self) {
+        let mut values = LogBatch::default();
+        values.put_meta(COMMITTED, &encoding::encode(VALUE_FORMAT, &self.shared.view().committed));
+        if let Err(error) = self.sync(values) {
+            tracing::warn!(%error, "the last committed entry was not saved at shutdown; the leader will send it");
+        }
+    }
+
+    /// Writes these values to the database, and syncs it.
+    fn sync(&self, mut values: LogBatch) -> Result<(), StoreError> {
+        values.put_meta(LSN, &encoding::encode(VALUE_FORMAT, &self.wal.lsn()));
+        self.shared.write(values)?;
+        self.shared.db.sync().map_err(|error| self.shared.fail(&error))?;
+        self.shared.stats.log_syncs.fetch_add(1, Relaxed);
+        Ok(())
+    }
+}

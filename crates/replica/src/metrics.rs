@@ -1,0 +1,497 @@
+//! The table of all metrics with name, kind and help text, the recorder, and the text format for scrapes.
+//!
+//! The metrics follow Prometheus' conventions: base units, `_total` for counters, and labels with a limited set of
+//! values (never text chosen by a user or slave). Known series exist from the start, with the value 0.
+
+use std::fmt::Write as _;
+
+use ::metrics::{Key, KeyName, Label, SharedString};
+use metrics_exporter_prometheus::BuildError;
+use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
+
+/// The type of a metric.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    /// Only increases while the process runs.
+    Counter,
+    /// Increases and decreases.
+    Gauge,
+    /// Counts values in buckets, in seconds or entries.
+    Histogram,
+}
+
+/// Where a metric's value comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Source {
+    /// Recorded by this process when the event happens.
+    Recorded,
+    /// Read from the replicated state or the node's status at each scrape, so that a series ends with the object it
+    /// describes.
+    Scraped,
+}
+
+/// One entry of the table.
+#[derive(Debug)]
+pub struct Metric {
+    /// The full name, including the unit.
+    pub name: &'static str,
+    /// The metric's type.
+    pub kind: Kind,
+    /// Where the value comes from.
+    pub source: Source,
+    /// The help text, one sentence.
+    pub help: &'static str,
+    /// The names of the labels.
+    pub labels: &'static [&'static str],
+    /// The label values of the series that exist from the start. If empty, only a metric without labels has one.
+    pub series: &'static [&'static [&'static str]],
+}
+
+/// Buckets for latencies that clients see, in seconds.
+const LATENCY_BUCKETS: [f64; 12] = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0];
+/// Buckets for disk and apply times, in seconds: from 50 microseconds, mostly doubling.
+const FAST_BUCKETS: [f64; 14] =
+    [0.00005, 0.0001, 0.0002, 0.0004, 0.0008, 0.0016, 0.0032, 0.0064, 0.0128, 0.0256, 0.0512, 0.1024, 0.5, 2.0];
+/// Buckets for operations that may take minutes, in seconds.
+const SLOW_BUCKETS: [f64; 9] = [0.01, 0.1, 0.5, 1.0, 5.0, 10.0, 30.0, 60.0, 300.0];
+/// Buckets for the duration of sessions, in seconds: from a minute to a day.
+const SESSION_BUCKETS: [f64; 9] = [60.0, 300.0, 900.0, 1_800.0, 3_600.0, 7_200.0, 14_400.0, 28_800.0, 86_400.0];
+/// Buckets for the number of intents in one log entry.
+const ENTRY_BUCKETS: [f64; 9] = [1.0, 2.0, 5.0, 10.0, 50.0, 100.0, 500.0, 1000.0, 5000.0];
+
+macro_rules! names {
+    ($($constant:ident = $name:literal;)*) => {
+        $(#[doc = concat!("`", $name, "`: see [`ALL`].")] pub const $constant: &str = $name;)*
+    };
+}
+
+names! {
+    LICENSE_INSTALLS = "quartermaster_license_installs_total";
+    USAGE_REPORTS = "quartermaster_usage_reports_total";
+    USAGE_BYTES = "quartermaster_usage_reported_bytes_total";
+    RAFT_LEADER_CHANGES = "quartermaster_raft_leader_changes_total";
+    RAFT_LAST_LOG_INDEX = "quartermaster_raft_last_log_index";
+    RAFT_COMMITTED_INDEX = "quartermaster_raft_committed_index";
+    RAFT_APPLIED_INDEX = "quartermaster_raft_applied_index";
+    RAFT_SNAPSHOT_INDEX = "quartermaster_raft_snapshot_index";
+    RAFT_PURGED_INDEX = "quartermaster_raft_purged_index";
+    RAFT_QUORUM_ACK_AGE = "quartermaster_raft_quorum_ack_age_seconds";
+    RAFT_PEER_LAG = "quartermaster_raft_peer_lag_entries";
+    RAFT_PROPOSALS = "quartermaster_raft_proposals_total";
+    RAFT_PROPOSALS_PENDING = "quartermaster_raft_proposals_pending";
+    RAFT_PEER_SEND_FAILURES = "quartermaster_raft_peer_send_failures_total";
+    RAFT_PEER_SENT_BYTES = "quartermaster_raft_peer_sent_bytes_total";
+    RAFT_PEER_RECEIVED_BYTES = "quartermaster_raft_peer_received_bytes_total";
+    RAFT_SNAPSHOT_BUILD = "quartermaster_raft_snapshot_build_duration_seconds";
+    RAFT_SNAPSHOT_INSTALL = "quartermaster_raft_snapshot_install_duration_seconds";
+    PROPOSAL_DURATION = "quartermaster_proposal_duration_seconds";
+    APPLY_DURATION = "quartermaster_apply_duration_seconds";
+    APPLY_BATCH = "quartermaster_apply_batch_entries";
+    STATE_DIFFERS = "quartermaster_state_differs";
+    CLOCK_SKEW = "quartermaster_clock_skew_seconds";
+    CLOCKS_AGREE = "quartermaster_clocks_agree";
+    CLUSTER_TIME_AHEAD = "quartermaster_cluster_time_ahead_seconds";
+    LOG_FSYNC = "quartermaster_log_fsync_duration_seconds";
+    LOG_FSYNC_PENDING = "quartermaster_log_fsync_pending_seconds";
+    LOG_APPEND_BYTES = "quartermaster_log_append_bytes_total";
+    DB_SIZE = "quartermaster_db_size_bytes";
+    DB_TABLES = "quartermaster_db_tables";
+    DB_FLUSH = "quartermaster_db_flush_duration_seconds";
+    DB_DAMAGED_FILES = "quartermaster_db_damaged_files";
+    DB_PENDING_COMPACTION = "quartermaster_db_pending_compaction_bytes";
+    DB_WRITE_STALL = "quartermaster_db_write_stall";
+    DATA_DIR_SIZE = "quartermaster_data_dir_size_bytes";
+    DATA_DIR_FREE = "quartermaster_data_dir_free_bytes";
+    DATA_DIR_TOTAL = "quartermaster_data_dir_total_bytes";
+    SNAPSHOT_LAST_SUCCESS = "quartermaster_snapshot_last_success_timestamp_seconds";
+    BACKUP_LAST_SUCCESS = "quartermaster_backup_last_success_timestamp_seconds";
+    BACKUP_INTERVAL = "quartermaster_backup_interval_seconds";
+    HTTP_REQUESTS = "quartermaster_http_requests_total";
+    HTTP_REQUEST_DURATION = "quartermaster_http_request_duration_seconds";
+    HTTP_IN_FLIGHT = "quartermaster_http_requests_in_flight";
+    HTTP_CONNECTIONS = "quartermaster_http_connections";
+    HTTP_REFUSED_CONNECTIONS = "quartermaster_http_refused_connections_total";
+    AUTH_FAILURES = "quartermaster_auth_failures_total";
+    RATE_LIMITED = "quartermaster_rate_limited_total";
+    TLS_EXPIRY = "quartermaster_tls_certificate_expiry_timestamp_seconds";
+    BUILD_INFO = "quartermaster_build_info";
+    NODE_INFO = "quartermaster_node_info";
+    LICENSE_INFO = "quartermaster_license_info";
+    LICENSE_EXPIRY = "quartermaster_license_expiry_timestamp_seconds";
+    LICENSE_START = "quartermaster_license_start_timestamp_seconds";
+    LICENSE_COVERED = "quartermaster_license_covered";
+    LICENSE_LOSS = "quartermaster_license_loss";
+    LIMIT_EXCESS = "quartermaster_limit_excess";
+    LICENSES = "quartermaster_licenses";
+    STACK_QUOTA = "quartermaster_stack_quota_bytes";
+    STACK_USED = "quartermaster_stack_used_bytes";
+    POOL_QUOTA = "quartermaster_pool_quota_bytes";
+    POOL_USED = "quartermaster_pool_used_bytes";
+    POOL_WARNINGS = "quartermaster_pool_warnings";
+    POOL_WARNINGS_LIMIT = "quartermaster_pool_warnings_limit";
+    POOL_VIOLATION = "quartermaster_pool_violation";
+    SLAVES = "quartermaster_slaves";
+    SEATS_LIMIT = "quartermaster_seats_limit";
+    SEATS_IN_USE = "quartermaster_seats_in_use";
+    SEATS_KEPT = "quartermaster_seats_kept";
+    SEATS_BORROWED = "quartermaster_seats_borrowed";
+    SEATS_WAITING = "quartermaster_seats_waiting";
+    WORKERS_LIMIT = "quartermaster_workers_limit";
+    WORKERS_IN_USE = "quartermaster_workers_in_use";
+    SEAT_CHECKOUTS = "quartermaster_seat_checkouts_total";
+    SEAT_RELEASES = "quartermaster_seat_releases_total";
+    SESSION_DURATION = "quartermaster_session_duration_seconds";
+    DAY_ROLLOVER = "quartermaster_day_rollover_timestamp_seconds";
+    DAY_ENDS = "quartermaster_day_ends_timestamp_seconds";
+    MESSAGES = "quartermaster_messages";
+    RAFT_HAS_LEADER = "quartermaster_raft_has_leader";
+    RAFT_QUORUM_LOST = "quartermaster_raft_quorum_lost_seconds";
+    RAFT_IS_LEADER = "quartermaster_raft_is_leader";
+    RAFT_STATE = "quartermaster_raft_state";
+    RAFT_TERM = "quartermaster_raft_term";
+    RAFT_VOTERS = "quartermaster_raft_voters";
+    RAFT_LEARNERS = "quartermaster_raft_learners";
+    JOURNAL_SEQ = "quartermaster_journal_applied_seq";
+    HEALTHCHECK = "quartermaster_healthcheck";
+    CLUSTER_SHARDS_LIMIT = "cluster_shards_limit";
+    LICENSE_SHARDS_LIMIT = "license_shards_limit";
+    BDB_SHARDS_USED = "bdb_shards_used";
+    LICENSE_EXPIRATION_DAYS = "license_expiration_days";
+}
+
+const fn recorded(name: &'static str, kind: Kind, help: &'static str) -> Metric {
+    Metric { name, kind, source: Source::Recorded, help, labels: &[], series: &[] }
+}
+
+const fn scraped(name: &'static str, help: &'static str, labels: &'static [&'static str]) -> Metric {
+    Metric { name, kind: Kind::Gauge, source: Source::Scraped, help, labels, series: &[] }
+}
+
+impl Metric {
+    const fn labelled(self, labels: &'static [&'static str], series: &'static [&'static [&'static str]]) -> Metric {
+        Metric { labels, series, ..self }
+    }
+}
+
+use Kind::{Counter, Gauge, Histogram};
+
+/// Metrics with the names of another product, for its existing dashboards.
+pub const FOREIGN: [&str; 4] = [CLUSTER_SHARDS_LIMIT, LICENSE_SHARDS_LIMIT, BDB_SHARDS_USED, LICENSE_EXPIRATION_DAYS];
+const SHARDS: [&str; 2] = ["cluster", "shard_type"];
+
+/// All metrics except `process_*`, which the metrics-process crate defines.
+pub const ALL: &[Metric] = &[
+    scraped(BUILD_INFO, "What runs; always 1.", &["version", "revision", "rustc", "openraft", "rocksdb"]),
+    scraped(NODE_INFO, "Which node this is; always 1.", &["node", "name", "cluster_id"]),
+    scraped(LICENSE_INFO, "An installed license; always 1.", &["license", "dialect", "stack", "type", "owner"]),
+    scraped(LICENSE_EXPIRY, "When a license ends; absent for perpetual ones.", &["license", "stack"]),
+    scraped(LICENSE_START, "When a license begins to count.", &["license", "stack"]),
+    scraped(LICENSE_COVERED, "Whether nothing drops when a license ends.", &["license"]),
+    scraped(LICENSE_LOSS, "By how much something drops when a license ends.", &["license", "kind", "name"]),
+    scraped(LIMIT_EXCESS, "How much more is in use than licenses allow; absent within the limit.", &["kind", "name"]),
+    scraped(LICENSES, "Installed licenses by where they came from and whether they count.", &["dialect", "state"]),
+    recorded(LICENSE_INSTALLS, Counter, "Licenses that were sent to this node, by what became of them.").labelled(
+        &["dialect", "result"],
+        &[
+            &["native", "installed"],
+            &["native", "duplicate"],
+            &["native", "bad_signature"],
+            &["native", "malformed"],
+            &["native", "refused"],
+            &["elastic", "installed"],
+            &["elastic", "bad_signature"],
+            &["elastic", "malformed"],
+            &["elastic", "refused"],
+            &["redis", "installed"],
+            &["redis", "bad_signature"],
+            &["redis", "malformed"],
+            &["redis", "refused"],
+        ],
+    ),
+    scraped(STACK_QUOTA, "What the licenses of a stack add up to, a day.", &["stack"]),
+    scraped(STACK_USED, "What was used of a stack on the open license day.", &["stack"]),
+    scraped(POOL_QUOTA, "What a pool may use a day; for MAX, what the stack leaves.", &["stack", "pool"]),
+    scraped(POOL_USED, "What a pool used on the open license day.", &["stack", "pool"]),
+    scraped(POOL_WARNINGS, "Days within the window on which a pool was over its quota.", &["stack", "pool"]),
+    scraped(POOL_WARNINGS_LIMIT, "How many such days make a violation.", &["stack", "pool"]),
+    scraped(POOL_VIOLATION, "Whether a pool is in violation.", &["stack", "pool"]),
+    scraped(SLAVES, "Slaves by state; one may be in several.", &["state"]),
+    recorded(USAGE_REPORTS, Counter, "Usage reports that this node answered, by what became of them.")
+        .labelled(&["result"], &[&["accepted"], &["duplicate"], &["late"], &["refused"]]),
+    Metric { kind: Counter, ..scraped(USAGE_BYTES, "Bytes in reports that this node answered.", &["stack", "pool"]) },
+    scraped(SEATS_LIMIT, "Seats that licenses give.", &["product"]),
+    scraped(SEATS_IN_USE, "Seats held.", &["product"]),
+    scraped(SEATS_KEPT, "Free seats that are kept for somebody.", &["product"]),
+    scraped(SEATS_BORROWED, "Held seats that are borrowed for offline use.", &["product"]),
+    scraped(SEATS_WAITING, "Clients in the queue for a seat.", &["product"]),
+    scraped(WORKERS_LIMIT, "Workers that licenses give.", &["product"]),
+    scraped(WORKERS_IN_USE, "Workers held.", &["product"]),
+    recorded(SEAT_CHECKOUTS, Counter, "Checkouts that this node answered, by what became of them.")
+        .labelled(&["product", "result", "reason"], &[]),
+    recorded(SEAT_RELEASES, Counter, "Sessions of the cluster that ended since this node started, by cause.")
+        .labelled(&["product", "cause"], &[]),
+    recorded(SESSION_DURATION, Histogram, "How long sessions were held that this node was told the end of.")
+        .labelled(&["product"], &[]),
+    scraped(DAY_ROLLOVER, "When the open license day began.", &[]),
+    scraped(DAY_ENDS, "When the open license day ends.", &[]),
+    scraped(MESSAGES, "Messages that stand now.", &["category", "severity"]),
+    scraped(RAFT_HAS_LEADER, "Whether a majority confirms this node's leader, so that it takes writes.", &[]),
+    scraped(RAFT_QUORUM_LOST, "How long no majority has confirmed a leader to this node; 0 while one does.", &[]),
+    scraped(RAFT_IS_LEADER, "Whether this node leads.", &[]),
+    scraped(RAFT_STATE, "What this node is; 1 at one of the states.", &["state"]),
+    scraped(RAFT_TERM, "The Raft term.", &[]),
+    scraped(RAFT_VOTERS, "Members that vote.", &[]),
+    scraped(RAFT_LEARNERS, "Members that do not vote yet.", &[]),
+    scraped(JOURNAL_SEQ, "The last journal record that this node has applied.", &[]),
+    recorded(RAFT_LEADER_CHANGES, Counter, "How often this node saw another leader."),
+    recorded(RAFT_LAST_LOG_INDEX, Gauge, "The last entry in this node's log."),
+    recorded(RAFT_COMMITTED_INDEX, Gauge, "The last entry that this node knows to be committed."),
+    recorded(RAFT_APPLIED_INDEX, Gauge, "The last entry that this node has applied."),
+    recorded(RAFT_SNAPSHOT_INDEX, Gauge, "The last entry that is in this node's newest checkpoint."),
+    recorded(RAFT_PURGED_INDEX, Gauge, "The last entry that was dropped from this node's log."),
+    recorded(RAFT_QUORUM_ACK_AGE, Gauge, "How long ago a quorum answered this leader."),
+    scraped(RAFT_PEER_LAG, "Entries that a peer is behind this leader; only the leader knows.", &["peer"]),
+    recorded(RAFT_PROPOSALS, Counter, "Intents that this node took, by what became of them.")
+        .labelled(&["result"], &[&["applied"], &["failed"], &["forwarded"], &["timed_out"]]),
+    recorded(RAFT_PROPOSALS_PENDING, Gauge, "Intents that wait for this node's apply."),
+    recorded(RAFT_PEER_SEND_FAILURES, Counter, "Requests to a peer that failed.").labelled(&["peer"], &[]),
+    recorded(RAFT_PEER_SENT_BYTES, Counter, "Bytes sent to a peer.").labelled(&["peer"], &[]),
+    recorded(RAFT_PEER_RECEIVED_BYTES, Counter, "Bytes received from a peer.").labelled(&["peer"], &[]),
+    recorded(RAFT_SNAPSHOT_BUILD, Histogram, "How long a snapshot took to build."),
+    recorded(RAFT_SNAPSHOT_INSTALL, Histogram, "How long a snapshot took to install."),
+    recorded(PROPOSAL_DURATION, Histogram, "From taking an intent to its record in this node's apply."),
+    recorded(APPLY_DURATION, Histogram, "How long one apply took."),
+    recorded(APPLY_BATCH, Histogram, "Intents in one log entry."),
+    recorded(STATE_DIFFERS, Gauge, "Whether this node's state differs from another node's at the same record."),
+    recorded(CLUSTER_TIME_AHEAD, Gauge, "Cluster time minus this node's wall clock."),
+    recorded(CLOCK_SKEW, Gauge, "The largest difference between another node's wall clock and this one's."),
+    scraped(CLOCKS_AGREE, "Whether the wall clocks of a majority of voters agree within a minute.", &[]),
+    recorded(LOG_FSYNC, Histogram, "How long one sync of the log took."),
+    recorded(LOG_FSYNC_PENDING, Gauge, "How long the sync of the log that is under way has taken."),
+    recorded(LOG_APPEND_BYTES, Counter, "Bytes appended to the log."),
+    recorded(DB_SIZE, Gauge, "Bytes of a database's live files.").labelled(&["db"], &[]),
+    recorded(DB_TABLES, Gauge, "Table files of a database.").labelled(&["db"], &[]),
+    recorded(DB_FLUSH, Histogram, "How long one flush of the journal took."),
+    recorded(DB_DAMAGED_FILES, Gauge, "Files of the journal and checkpoints that are known to be damaged."),
+    recorded(DB_PENDING_COMPACTION, Gauge, "Bytes that compaction still has to rewrite.").labelled(&["db"], &[]),
+    recorded(DB_WRITE_STALL, Gauge, "Whether a database holds its writers back.").labelled(&["db"], &[]),
+    recorded(DATA_DIR_SIZE, Gauge, "Bytes in the data directory."),
+    recorded(DATA_DIR_FREE, Gauge, "Bytes free on the data directory's file system."),
+    recorded(DATA_DIR_TOTAL, Gauge, "Size of the data directory's file system in bytes."),
+    recorded(SNAPSHOT_LAST_SUCCESS, Gauge, "When a checkpoint was last written."),
+    scraped(BACKUP_LAST_SUCCESS, "When the last good backup ended; 0 if there was none.", &[]),
+    scraped(BACKUP_INTERVAL, "Time between two scheduled backups; 0 if there are none.", &[]),
+    recorded(HTTP_REQUESTS, Counter, "Requests answered.").labelled(&["dialect", "route", "method", "code"], &[]),
+    recorded(HTTP_REQUEST_DURATION, Histogram, "From a request's head to its reply's.")
+        .labelled(&["dialect", "route"], &[]),
+    recorded(HTTP_IN_FLIGHT, Gauge, "Requests being answered."),
+    recorded(HTTP_CONNECTIONS, Gauge, "Open client connections."),
+    recorded(HTTP_REFUSED_CONNECTIONS, Counter, "Connections closed at once, by which limit was reached.")
+        .labelled(&["limit"], &[&["total"], &["address"]]),
+    recorded(AUTH_FAILURES, Counter, "Requests whose credential was not taken or did not suffice.").labelled(
+        &["dialect", "reason"],
+        &[
+            &["native", "anonymous"],
+            &["native", "unreadable"],
+            &["native", "bad_credentials"],
+            &["native", "locked_out"],
+            &["native", "forbidden"],
+            &["native", "busy"],
+            &["elastic", "anonymous"],
+            &["elastic", "unreadable"],
+            &["elastic", "bad_credentials"],
+            &["elastic", "locked_out"],
+            &["elastic", "forbidden"],
+            &["elastic", "busy"],
+            &["redis", "anonymous"],
+            &["redis", "unreadable"],
+            &["redis", "bad_credentials"],
+            &["redis", "locked_out"],
+            &["redis", "forbidden"],
+            &["redis", "busy"],
+        ],
+    ),
+    recorded(RATE_LIMITED, Counter, "Requests that were told to come again later.")
+        .labelled(&["dialect"], &[&["native"]]),
+    scraped(CLUSTER_SHARDS_LIMIT, "Shards that the license in force allows, as dashboards of old name it.", &SHARDS),
+    scraped(LICENSE_SHARDS_LIMIT, "Shards that the license in force allows.", &SHARDS),
+    scraped(BDB_SHARDS_USED, "Shards in use, all databases together.", &["bdb", "cluster", "shard_type"]),
+    scraped(LICENSE_EXPIRATION_DAYS, "Whole days until the license in force ends; below 0 since it has.", &["cluster"]),
+    scraped(HEALTHCHECK, "Whether a check of this node passes.", &["type", "name"]),
+    recorded(TLS_EXPIRY, Gauge, "When a certificate ends.").labelled(&["use"], &[]),
+];
+
+/// Converts a number to a metric's value. Numbers above 2^53 are rounded, because Prometheus' values are doubles.
+#[must_use]
+#[expect(clippy::cast_precision_loss, reason = "the exposition format has doubles only")]
+pub fn value(number: u64) -> f64 {
+    number as f64
+}
+
+/// The metrics recorded by this process.
+#[derive(Clone)]
+pub struct Recorder {
+    handle: PrometheusHandle,
+    process: metrics_process::Collector,
+}
+
+impl Recorder {
+    /// Installs the recorder of this process, describes all metrics and creates the series that are known in advance.
+    ///
+    /// # Errors
+    /// If the process already has a recorder.
+    pub fn install() -> Result<Recorder, BuildError> {
+        let recorder = builder()?.build_recorder();
+        describe(&recorder);
+        let handle = recorder.handle();
+        ::metrics::set_global_recorder(recorder)?;
+        let process = metrics_process::Collector::default();
+        process.describe();
+        Ok(Recorder { handle, process })
+    }
+
+    /// Moves samples to their buckets. Call it every few seconds; otherwise memory grows between scrapes.
+    pub fn upkeep(&self) {
+        self.handle.run_upkeep();
+    }
+
+    /// All recorded metrics in Prometheus' text format.
+    #[must_use]
+    pub fn render(&self) -> String {
+        self.process.collect();
+        self.handle.render()
+    }
+}
+
+fn builder() -> Result<PrometheusBuilder, BuildError> {
+    let mut builder = PrometheusBuilder::new();
+    for metric in ALL.iter().filter(|metric| metric.kind == Kind::Histogram) {
+        let buckets: &[f64] = match metric.name {
+            HTTP_REQUEST_DURATION | PROPOSAL_DURATION => &LATENCY_BUCKETS,
+            RAFT_SNAPSHOT_BUILD | RAFT_SNAPSHOT_INSTALL => &SLOW_BUCKETS,
+            SESSION_DURATION => &SESSION_BUCKETS,
+            APPLY_BATCH => &ENTRY_BUCKETS,
+            _ => &FAST_BUCKETS,
+        };
+        let matcher = Matcher::Full(metric.name.to_owned());
+        builder = builder.set_buckets_for_metric(matcher, buckets)?;
+    }
+    Ok(builder)
+}
+
+/// Describes all recorded metrics, and sets the series that are known in advance to 0.
+fn describe(recorder: &dyn ::metrics::Recorder) {
+    const METADATA: ::metrics::Metadata<'static> =
+        ::metrics::Metadata::new("quartermaster", ::metrics::Level::INFO, Some(module_path!()));
+    for metric in ALL.iter().filter(|metric| metric.source == Source::Recorded) {
+        let (name, help) = (KeyName::from(metric.name), SharedString::from(metric.help));
+        match metric.kind {
+            Kind::Counter => recorder.describe_counter(name, None, help),
+            Kind::Gauge => recorder.describe_gauge(name, None, help),
+            Kind::Histogram => recorder.describe_histogram(name, None, help),
+        }
+        for key in first_series(metric) {
+            match metric.kind {
+                Kind::Counter => recorder.register_counter(&key, &METADATA).increment(0),
+                Kind::Gauge => recorder.register_gauge(&key, &METADATA).set(0.0),
+                Kind::Histogram => {}
+            }
+        }
+    }
+}
+
+fn first_series(metric: &Metric) -> Vec<Key> {
+    if metric.labels.is_empty() {
+        return vec![Key::from_name(metric.name)];
+    }
+    let labels = |values: &&[&'static str]| -> Vec<Label> {
+        metric.labels.iter().zip(*values).map(|(name, value)| Label::new(*name, *value)).collect()
+    };
+    metric.series.iter().map(|values| Key::from_parts(metric.name, labels(values))).collect()
+}
+
+/// Builds the text for metrics that are read at each scrape.
+#[derive(Default)]
+pub struct Exposition {
+    text: String,
+}
+
+impl Exposition {
+    /// Adds a gauge or counter with all its series. Label values are in the table's order.
+    ///
+    /// # Panics
+    /// If the table has no scraped metric of this name.
+    pub fn gauge<L: AsRef<str>>(&mut self, name: &str, series: impl IntoIterator<Item = (Vec<L>, f64)>) {
+        let metric = ALL
+            .iter()
+            .find(|metric| metric.name == name && metric.source == Source::Scraped)
+            .expect("the table has every metric");
+        let kind = if metric.kind == Kind::Counter { "counter" } else { "gauge" };
+        self.line(format_args!("# HELP {name} {}\n# TYPE {name} {kind}\n", metric.help));
+        for (values, value) in series {
+            let labels: Vec<String> = metric
+                .labels
+                .iter()
+                .zip(&values)
+                .map(|(label, value)| format!("{label}=\"{}\"", escaped(value.as_ref())))
+                .collect();
+            if labels.is_empty() {
+                self.line(format_args!("{name} {value}\n"));
+            } else {
+                self.line(format_args!("{name}{{{}}} {value}\n", labels.join(",")));
+            }
+        }
+    }
+
+    /// Adds a metric without labels.
+    pub fn one(&mut self, name: &str, value: f64) {
+        self.gauge(name, [(Vec::<String>::new(), value)]);
+    }
+
+    fn line(&mut self, text: std::fmt::Arguments<'_>) {
+        self.text.write_fmt(text).expect("writing to a string cannot fail");
+    }
+
+    /// The text.
+    #[must_use]
+    pub fn text(self) -> String {
+        self.text
+    }
+}
+
+fn escaped(value: &str) -> String {
+    value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_name_stands_once_and_keeps_the_naming_rules() {
+        for (at, metric) in ALL.iter().enumerate() {
+            let foreign = FOREIGN.contains(&metric.name);
+            assert_ne!(metric.name.starts_with("quartermaster_"), foreign, "{}", metric.name);
+            assert_eq!(metric.name.ends_with("_total"), metric.kind == Kind::Counter, "{}", metric.name);
+            assert!(metric.help.ends_with('.'), "{}", metric.name);
+            assert!(ALL[..at].iter().all(|other| other.name != metric.name), "{} stands twice", metric.name);
+            assert!(metric.series.iter().all(|values| values.len() == metric.labels.len()), "{}", metric.name);
+        }
+    }
+
+    #[test]
+    fn a_label_cannot_break_out_of_its_quotes() {
+        let mut text = Exposition::default();
+        text.gauge(STACK_USED, [(vec!["a\"} 1\nb\\"], 7.0)]);
+        assert!(text.text().ends_with("quartermaster_stack_used_bytes{stack=\"a\\\"} 1\\nb\\\\\"} 7\n"));
+    }
+
+    #[test]
+    fn counters_are_there_before_they_count() {
+        let recorder = builder().expect("the buckets are in order").build_recorder();
+        describe(&recorder);
+        let text = recorder.handle().render();
+        assert!(text.contains("quartermaster_usage_reports_total{result=\"refused\"} 0"), "{text}");
+        assert!(text.contains("# HELP quartermaster_raft_leader_changes_total "), "{text}");
+    }
+}

@@ -1,0 +1,49 @@
+//! What the past is read from: a node's journal and its checkpoints.
+
+use quartermaster_core::domain::record::Stored;
+
+use super::Scope;
+use crate::apply::journal::{Journal, Unreadable};
+use crate::apply::retention;
+use crate::apply::state::{self, AppliedState};
+use crate::store::{Checkpoint, StateDb};
+use crate::{Page, PageBack};
+
+/// Records and checkpoints. All methods may block.
+pub(crate) trait Archive: Send + Sync + 'static {
+    /// The position up to which bulk records were dropped.
+    fn dropped(&self) -> Result<u64, Unreadable>;
+    /// The positions of the checkpoints, the newest first.
+    fn checkpoints(&self) -> Result<Vec<u64>, Unreadable>;
+    /// The state in a checkpoint; `None` if that is damaged or was just removed.
+    fn load(&self, seq: u64, scope: Scope) -> Option<AppliedState>;
+    /// Records in order.
+    fn records(&self, page: Page) -> Result<Vec<Stored>, Unreadable>;
+    /// Records, the newest first.
+    fn records_back(&self, page: PageBack) -> Result<Vec<Stored>, Unreadable>;
+}
+
+impl Archive for Journal {
+    fn dropped(&self) -> Result<u64, Unreadable> {
+        self.with_db(retention::dropped)
+    }
+
+    fn checkpoints(&self) -> Result<Vec<u64>, Unreadable> {
+        Ok(self.with_db(StateDb::checkpoints)?.iter().map(Checkpoint::seq).collect())
+    }
+
+    fn load(&self, seq: u64, scope: Scope) -> Option<AppliedState> {
+        let checkpoint = self.with_db(StateDb::checkpoints).ok()?.into_iter().find(|found| found.seq() == seq)?;
+        state::read(&checkpoint, scope)
+            .inspect_err(|error| tracing::warn!(%error, "a checkpoint cannot be read; the one before it is used"))
+            .ok()
+    }
+
+    fn records(&self, page: Page) -> Result<Vec<Stored>, Unreadable> {
+        self.page(page.after, page.limit)
+    }
+
+    fn records_back(&self, page: PageBack) -> Result<Vec<Stored>, Unreadable> {
+        self.page_back(page)
+    }
+}

@@ -1,0 +1,317 @@
+//! Append streams, the sending side: requests are written as they come, answers come back in order, and the connection
+//! outlives the sessions. Heartbeats and read barriers are sessions of one request each, so a session must cost
+//! nothing.
+
+use std::collections::VecDeque;
+use std::future::Future as _;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use futures_util::{FutureExt as _, Stream};
+use openraft::raft::StreamAppendError;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, Sleep};
+
+use super::client::{Peer, Peers, lock};
+use super::framing::{Link, LinkError};
+use super::messages::{Append, AppendRequest, AppendResult, Appended, LogId, Purpose, Vote, WIRE_FORMAT};
+
+/// Most unanswered requests on one connection. The receiver queues as many.
+pub(super) const WINDOW: usize = 64;
+/// A connection is dropped when requests wait and no answer has come for so long: longer than a slow disk takes to
+/// sync, shorter than people are willing to wait.
+pub(crate) const STALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// A request also gets the time that its bytes take at this rate, 256 kbit/s. The sender cannot see them move: they wait
+/// in the buffers of the system and of the network.
+const SLOWEST_BYTES_PER_SECOND: u32 = 32_000;
+/// A connection that was not used for so long is not used again: the receiver closes it soon.
+const IDLE: Duration = Duration::from_secs(120);
+
+/// A request that was sent.
+struct SentRequest {
+    session: u64,
+    vote: Vote,
+    previous: Option<LogId>,
+    /// What the peer was known to have when the request was sent.
+    known: Option<LogId>,
+    /// When it was sent, if it carried no entries: its answer then measures the round trip.
+    heartbeat: Option<Instant>,
+    /// Its size.
+    bytes: u32,
+}
+
+struct OpenLink {
+    link: Link,
+    unanswered: VecDeque<SentRequest>,
+    /// When the peer last answered, or had nothing to answer.
+    last_answer: Instant,
+}
+
+/// The sender's end of one append connection: made when it is needed, kept as long as it works.
+pub(crate) struct Appender {
+    peers: Peers,
+    peer: Arc<Peer>,
+    open: Option<OpenLink>,
+    connecting: Option<JoinHandle<Result<Link, LinkError>>>,
+    session: u64,
+}
+
+impl Drop for Appender {
+    fn drop(&mut self) {
+        if let Some(connecting) = &self.connecting {
+            connecting.abort();
+        }
+    }
+}
+
+impl Appender {
+    pub(crate) fn new(peers: Peers, peer: Arc<Peer>) -> Self {
+        Self { peers, peer, open: None, connecting: None, session: 0 }
+    }
+
+    /// Begins a session: the answers to `requests`, in order. Ends with the requests, after the first conflict or
+    /// higher vote, or with an error.
+    pub(crate) async fn session<S>(&mut self, requests: S) -> Result<Session<'_, S>, LinkError>
+    where
+        S: Stream<Item = AppendRequest> + Send + Unpin + 'static,
+    {
+        self.connect().await?;
+        self.session += 1;
+        Ok(Session { appender: self, requests: Some(requests), unanswered: 0, ended: false, stalled: None })
+    }
+
+    /// Makes sure that there is a connection. When the future is dropped, connecting continues, and the next call finds
+    /// it done: the timeout of a heartbeat is shorter than a handshake may take.
+    async fn connect(&mut self) -> Result<(), LinkError> {
+        if lock(&self.peer.rollback_guard).reverted() {
+            self.open = None;
+            return Err(LinkError::Reverted);
+        }
+        if self.open.as_mut().is_some_and(|open| open.catch_up(&self.peer).is_ok()) {
+            return Ok(());
+        }
+        self.open = None;
+        if self.connecting.is_none() {
+            self.peer.check_pause()?;
+            let (peer, local) = (Arc::clone(&self.peer), self.peers.local().clone());
+            self.connecting = Some(tokio::spawn(async move { peer.connect(local, Purpose::Append).await }));
+        }
+        let Some(connecting) = &mut self.connecting else { return Err(LinkError::Closed) };
+        let connected = connecting.await.map_err(|error| LinkError::Io(error.to_string()));
+        self.connecting = None;
+        self.open = Some(OpenLink { link: connected??, unanswered: VecDeque::new(), last_answer: Instant::now() });
+        Ok(())
+    }
+
+    fn break_off(&mut self) {
+        if self.open.take().is_some() {
+            self.peer.record_failure();
+        }
+    }
+}
+
+impl OpenLink {
+    /// Reads the answers that came after their session had ended. An error means that the connection is no longer
+    /// usable.
+    fn catch_up(&mut self, peer: &Peer) -> Result<(), LinkError> {
+        while let Some(appended) = self.link.reader.expect::<Appended>().now_or_never() {
+            if let (_, Err(LinkError::Reverted)) = self.take_answer(peer, appended?)? {
+                return Err(LinkError::Reverted);
+            }
+        }
+        if Instant::now() > self.deadline() || self.unanswered.len() >= WINDOW {
+            return Err(LinkError::Slow("an answer"));
+        }
+        Ok(())
+    }
+
+    /// When the connection is given up, unless an answer comes.
+    fn deadline(&self) -> Instant {
+        let limit =
+            |next: &SentRequest| STALL_TIMEOUT + Duration::from_secs(next.bytes.into()) / SLOWEST_BYTES_PER_SECOND;
+        self.last_answer + self.unanswered.front().map_or(IDLE, limit)
+    }
+
+    fn send(&mut self, peer: &Peer, session: u64, request: AppendRequest) -> Result<(), LinkError> {
+        if self.unanswered.is_empty() {
+            self.last_answer = Instant::now();
+        }
+        let sent = SentRequest {
+            session,
+            vote: request.vote,
+            previous: request.prev_log_id,
+            known: lock(&peer.rollback_guard).known(&request.vote),
+            heartbeat: request.entries.is_empty().then(Instant::now),
+            bytes: self.link.writer.put(WIRE_FORMAT, &Append { session, request })?,
+        };
+        self.unanswered.push_back(sent);
+        Ok(())
+    }
+
+    /// Finds the request that `appended` answers, and records what the peer acknowledged, even when the session is
+    /// over. Returns the request's session, and the result for openraft.
+    fn take_answer(
+        &mut self,
+        peer: &Peer,
+        appended: Appended,
+    ) -> Result<(u64, Result<AppendResult, LinkError>), LinkError> {
+        let sent = self.unanswered.pop_front().ok_or(LinkError::Unexpected)?;
+        if sent.session != appended.session {
+            return Err(LinkError::Unexpected);
+        }
+        self.last_answer = Instant::now();
+        if let Some(left) = sent.heartbeat {
+            peer.record_round_trip(left.elapsed());
+        }
+        let answer = match appended.result {
+            Ok(result) if sent.goes_back(peer, &result) => Err(LinkError::Reverted),
+            Ok(result) => Ok(result),
+            Err(reason) => Err(LinkError::Io(reason)),
+        };
+        Ok((sent.session, answer))
+    }
+}
+
+impl SentRequest {
+    /// Records what the peer acknowledges. Returns true when the peer has less than it once acknowledged.
+    fn goes_back(&self, peer: &Peer, result: &AppendResult) -> bool {
+        let mut guard = lock(&peer.rollback_guard);
+        let missing = match result {
+            Ok(stored) if *stored < self.previous => self.previous,
+            Ok(stored) => {
+                if let Some(stored) = stored {
+                    guard.record_stored(&self.vote, *stored);
+                }
+                None
+            }
+            Err(StreamAppendError::Conflict(missing)) => Some(*missing),
+            Err(StreamAppendError::HigherVote(_)) => None,
+        };
+        let Some(missing) = missing else { return guard.reverted() };
+        if guard.record_missing(self.known, missing) {
+            tracing::error!(
+                node = peer.node,
+                %missing,
+                "the peer has lost log entries that it had acknowledged: its disk was wiped or restored from an older \
+                 copy. This node rejects it now; remove it from the cluster, and let it join again with a new id"
+            );
+        }
+        guard.reverted()
+    }
+}
+
+/// One session of an [`Appender`].
+pub(crate) struct Session<'a, S> {
+    appender: &'a mut Appender,
+    /// `None` when it has ended.
+    requests: Option<S>,
+    /// Unanswered requests of this session.
+    unanswered: usize,
+    ended: bool,
+    stalled: Option<Pin<Box<Sleep>>>,
+}
+
+impl<S> Stream for Session<'_, S>
+where
+    S: Stream<Item = AppendRequest> + Send + Unpin + 'static,
+{
+    type Item = Result<AppendResult, LinkError>;
+
+    fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let this = self.get_mut();
+        if this.ended {
+            return Poll::Ready(None);
+        }
+        let item = ready!(this.poll(context));
+        match &item {
+            Some(Ok(Ok(_))) => {}
+            Some(Err(_)) => {
+                this.ended = true;
+                this.appender.break_off();
+            }
+            Some(Ok(Err(_))) | None => this.ended = true,
+        }
+        Poll::Ready(item)
+    }
+}
+
+impl<S> Session<'_, S>
+where
+    S: Stream<Item = AppendRequest> + Send + Unpin + 'static,
+{
+    fn poll(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<AppendResult, LinkError>>> {
+        if let Err(error) = self.poll_send(context) {
+            return Poll::Ready(Some(Err(error)));
+        }
+        match self.poll_answer(context) {
+            Poll::Pending => {}
+            ready => return ready.map(Some),
+        }
+        if self.unanswered == 0 {
+            self.stalled = None;
+            return if self.requests.is_none() { Poll::Ready(None) } else { Poll::Pending };
+        }
+        self.poll_stalled(context).map(|()| Some(Err(LinkError::Slow("an answer"))))
+    }
+
+    /// Sends the requests that are ready, as far as there is space for them.
+    fn poll_send(&mut self, context: &mut Context<'_>) -> Result<(), LinkError> {
+        let Appender { peer, open, session, .. } = &mut *self.appender;
+        let open = open.as_mut().ok_or(LinkError::Closed)?;
+        while let Some(requests) = &mut self.requests {
+            if open.unanswered.len() >= WINDOW {
+                break;
+            }
+            match open.link.writer.poll_ready(context) {
+                Poll::Ready(room) => room?,
+                Poll::Pending => break,
+            }
+            match Pin::new(requests).poll_next(context) {
+                Poll::Ready(Some(request)) => {
+                    open.send(peer, *session, request)?;
+                    self.unanswered += 1;
+                }
+                Poll::Ready(None) => self.requests = None,
+                Poll::Pending => break,
+            }
+        }
+        match open.link.writer.poll_flush(context) {
+            Poll::Ready(flushed) => flushed,
+            Poll::Pending => Ok(()),
+        }
+    }
+
+    /// The next answer to a request of this session.
+    fn poll_answer(&mut self, context: &mut Context<'_>) -> Poll<Result<AppendResult, LinkError>> {
+        let Appender { peer, open, session, .. } = &mut *self.appender;
+        let Some(open) = open.as_mut() else { return Poll::Ready(Err(LinkError::Closed)) };
+        loop {
+            let appended = match ready!(open.link.reader.poll_read::<Appended>(WIRE_FORMAT, context)) {
+                Ok(Some(appended)) => appended,
+                Ok(None) => return Poll::Ready(Err(LinkError::Closed)),
+                Err(error) => return Poll::Ready(Err(error)),
+            };
+            match open.take_answer(peer, appended) {
+                Ok((answered, answer)) if answered == *session => {
+                    self.unanswered = self.unanswered.saturating_sub(1);
+                    return Poll::Ready(answer);
+                }
+                Ok((_, Err(LinkError::Reverted))) => return Poll::Ready(Err(LinkError::Reverted)),
+                Ok(_) => {}
+                Err(error) => return Poll::Ready(Err(error)),
+            }
+        }
+    }
+
+    /// Ready when requests wait and no answer has come for too long.
+    fn poll_stalled(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        let end = self.appender.open.as_ref().map_or_else(Instant::now, OpenLink::deadline);
+        let sleep = self.stalled.get_or_insert_with(|| Box::pin(tokio::time::sleep_until(end)));
+        if sleep.deadline() != end {
+            sleep.as_mut().reset(end);
+        }
+        sleep.as_mut().poll(context)
+    }
+}

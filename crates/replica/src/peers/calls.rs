@@ -1,0 +1,263 @@
+//! The call connection to a peer: many requests at once, with responses in any order. It is made when it is first
+//! needed, and again after it broke. Pings detect a dead peer, and measure the round trip.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout, timeout_at};
+
+use super::client::{CallFailed, Local, Peer, Peers, lock};
+use super::connect::connect;
+use super::framing::{Link, LinkError, Reader, Writer};
+use super::messages::{
+    MembersCall, PeerCall, PeerReply, Purpose, Request, RequestBody, Response, ResponseBody, WIRE_FORMAT,
+};
+
+/// Most requests that wait for one connection. More are refused, and stay with their callers.
+const WAITING_CALLS: usize = 1_024;
+/// How often a ping is sent.
+const PING_EVERY: Duration = Duration::from_secs(1);
+/// A connection is dead when nothing arrives for so long, which is several pings.
+const SILENCE: Duration = Duration::from_secs(4);
+
+/// The first set of messages that contains a request.
+const fn messages_needed(request: &RequestBody) -> u8 {
+    match request {
+        RequestBody::Call(PeerCall::Health) => 3,
+        RequestBody::Call(PeerCall::Build | PeerCall::Members(MembersCall::Update { .. })) => 2,
+        _ => 1,
+    }
+}
+
+/// A request to send, and the channel for its response.
+pub(super) struct Job {
+    body: RequestBody,
+    deadline: Instant,
+    reply: oneshot::Sender<Result<ResponseBody, RequestFailed>>,
+}
+
+/// Why a request got no response.
+enum RequestFailed {
+    /// It was not sent.
+    NotSent(LinkError),
+    /// It may have arrived.
+    Lost(LinkError),
+}
+
+/// Requests that were sent, by their ids.
+#[derive(Default)]
+struct Pending {
+    /// The newest set of messages that the peer knows.
+    messages: u8,
+    last: u64,
+    waiting: HashMap<u64, oneshot::Sender<Result<ResponseBody, RequestFailed>>>,
+    pings: HashMap<u64, Instant>,
+}
+
+impl Peers {
+    /// Sends a request over the peer's call connection, and waits for the response.
+    pub(crate) async fn request(
+        &self,
+        peer: &Arc<Peer>,
+        body: RequestBody,
+        deadline: Instant,
+    ) -> Result<ResponseBody, CallFailed> {
+        let node = peer.node;
+        let (reply, answer) = oneshot::channel();
+        self.hand_over(peer, Job { body, deadline, reply })
+            .map_err(|reason| CallFailed::Unreachable { node, reason: reason.to_string() })?;
+        match timeout_at(deadline, answer).await {
+            Ok(Ok(Ok(ResponseBody::Failed(reason)))) => Err(CallFailed::Lost { node, reason }),
+            Ok(Ok(Ok(body))) => Ok(body),
+            Ok(Ok(Err(RequestFailed::NotSent(error)))) => {
+                Err(CallFailed::Unreachable { node, reason: error.to_string() })
+            }
+            Ok(Ok(Err(RequestFailed::Lost(error)))) => Err(CallFailed::Lost { node, reason: error.to_string() }),
+            Ok(Err(_)) => Err(CallFailed::Lost { node, reason: LinkError::Closed.to_string() }),
+            Err(_) => Err(CallFailed::Deadline { node }),
+        }
+    }
+
+    /// Passes the job to the open connection, or to a new one.
+    fn hand_over(&self, peer: &Arc<Peer>, job: Job) -> Result<(), LinkError> {
+        if lock(&peer.rollback_guard).reverted() {
+            return Err(LinkError::Reverted);
+        }
+        let mut calls = lock(&peer.calls);
+        let open = match calls.take().filter(|open| !open.is_closed()) {
+            Some(open) => open,
+            None => self.open_calls(peer)?,
+        };
+        let given = open.try_send(job);
+        *calls = Some(open);
+        given.map_err(|error| match error {
+            mpsc::error::TrySendError::Full(_) => LinkError::Slow("handing over a call"),
+            mpsc::error::TrySendError::Closed(_) => LinkError::Closed,
+        })
+    }
+
+    fn open_calls(&self, peer: &Arc<Peer>) -> Result<mpsc::Sender<Job>, LinkError> {
+        peer.check_pause()?;
+        let (open, jobs) = mpsc::channel(WAITING_CALLS);
+        tokio::spawn(run(self.local().clone(), Arc::clone(peer), jobs));
+        Ok(open)
+    }
+
+    /// Asks the node `node` at `address` to add this node to the cluster. For a node that is not a member yet.
+    ///
+    /// # Errors
+    /// When it does not answer before `deadline`.
+    pub async fn join(
+        &self,
+        node: u64,
+        address: &str,
+        call: PeerCall,
+        deadline: Instant,
+    ) -> Result<PeerReply, CallFailed> {
+        let local = self.local().clone();
+        let asked = async {
+            let mut link = connect(local, node, address.to_owned(), Purpose::Join, Arc::default())
+                .await
+                .map_err(|error| CallFailed::Unreachable { node, reason: error.to_string() })?;
+            let request = Request { id: 1, within_ms: left_ms(deadline), body: RequestBody::Call(call) };
+            let answered = async {
+                link.writer.send(WIRE_FORMAT, &request).await?;
+                link.reader.expect::<Response>().await
+            };
+            answered.await.map_err(|error| CallFailed::Lost { node, reason: error.to_string() })
+        };
+        let response = timeout_at(deadline, asked).await.unwrap_or(Err(CallFailed::Deadline { node }))?;
+        as_reply(node, response.body)
+    }
+}
+
+/// The reply to a call.
+pub(super) fn as_reply(node: u64, body: ResponseBody) -> Result<PeerReply, CallFailed> {
+    match body {
+        ResponseBody::Reply(reply) => Ok(reply),
+        ResponseBody::Failed(reason) => Err(CallFailed::Lost { node, reason }),
+        ResponseBody::Pong(_) | ResponseBody::Vote(_) | ResponseBody::Transfer(_) => {
+            Err(CallFailed::Lost { node, reason: LinkError::Unexpected.to_string() })
+        }
+    }
+}
+
+fn left_ms(deadline: Instant) -> u32 {
+    let left = deadline.saturating_duration_since(Instant::now()).as_millis();
+    u32::try_from(left).unwrap_or(u32::MAX).max(1)
+}
+
+/// Runs one connection, until it breaks or nobody holds the sending side of `jobs` any more.
+async fn run(local: Local, peer: Arc<Peer>, mut jobs: mpsc::Receiver<Job>) {
+    let pending = Mutex::new(Pending::default());
+    let error = match peer.connect(local, Purpose::Calls).await {
+        Ok(Link { reader, writer, messages }) => {
+            lock(&pending).messages = messages;
+            peer.set_messages(messages);
+            let error = tokio::select! {
+                error = send_requests(&pending, &mut jobs, writer) => error,
+                error = read_responses(&peer, &pending, reader) => error,
+            };
+            if error != LinkError::Closed {
+                tracing::info!(node = peer.node, %error, "the call connection broke");
+            }
+            peer.record_failure();
+            error
+        }
+        Err(error) => error,
+    };
+    for reply in std::mem::take(&mut lock(&pending).waiting).into_values() {
+        // Sending fails when the caller no longer waits, which is fine.
+        drop(reply.send(Err(RequestFailed::Lost(error.clone()))));
+    }
+    jobs.close();
+    while let Some(job) = jobs.recv().await {
+        drop(job.reply.send(Err(RequestFailed::NotSent(error.clone()))));
+    }
+}
+
+/// Sends the requests, and pings.
+async fn send_requests(pending: &Mutex<Pending>, jobs: &mut mpsc::Receiver<Job>, mut writer: Writer) -> LinkError {
+    let mut ping = interval(PING_EVERY);
+    ping.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        let request = tokio::select! {
+            job = jobs.recv() => match job {
+                Some(job) => lock(pending).register(job),
+                None => return LinkError::Closed,
+            },
+            _ = ping.tick() => Some(lock(pending).ping()),
+        };
+        let Some(request) = request else { continue };
+        if let Err(error) = send(pending, jobs, &mut writer, request).await {
+            return error;
+        }
+    }
+}
+
+/// Sends a request, together with all others that wait.
+async fn send(
+    pending: &Mutex<Pending>,
+    jobs: &mut mpsc::Receiver<Job>,
+    writer: &mut Writer,
+    request: Request,
+) -> Result<(), LinkError> {
+    let mut next = Some(request);
+    while let Some(request) = next {
+        match writer.feed(WIRE_FORMAT, &request).await {
+            Err(error @ LinkError::TooLong(_)) => lock(pending).refuse(request.id, error),
+            other => other?,
+        }
+        next = std::iter::from_fn(|| jobs.try_recv().ok()).find_map(|job| lock(pending).register(job));
+    }
+    timeout(SILENCE, writer.flush()).await.unwrap_or(Err(LinkError::Slow("sending")))
+}
+
+/// Passes every response to the caller that waits for it.
+async fn read_responses(peer: &Peer, pending: &Mutex<Pending>, mut reader: Reader) -> LinkError {
+    loop {
+        let response: Response = match timeout(SILENCE, reader.expect()).await {
+            Ok(Ok(response)) => response,
+            Ok(Err(error)) => return error,
+            Err(_) => return LinkError::Slow("any sign of life"),
+        };
+        let mut pending = lock(pending);
+        if let Some(asked) = pending.pings.remove(&response.id) {
+            peer.record_round_trip(asked.elapsed());
+        } else if let Some(reply) = pending.waiting.remove(&response.id) {
+            drop(reply.send(Ok(response.body)));
+        }
+    }
+}
+
+impl Pending {
+    /// The job's request; `None` when nobody waits for the response any more, or the peer does not know the call.
+    fn register(&mut self, job: Job) -> Option<Request> {
+        if job.reply.is_closed() {
+            return None;
+        }
+        if self.messages < messages_needed(&job.body) {
+            drop(job.reply.send(Err(RequestFailed::NotSent(LinkError::OlderBuild))));
+            return None;
+        }
+        self.last += 1;
+        self.waiting.insert(self.last, job.reply);
+        Some(Request { id: self.last, within_ms: left_ms(job.deadline), body: job.body })
+    }
+
+    /// A ping. Also forgets the requests whose callers no longer wait.
+    fn ping(&mut self) -> Request {
+        self.waiting.retain(|_, reply| !reply.is_closed());
+        self.last += 1;
+        self.pings.insert(self.last, Instant::now());
+        Request { id: self.last, within_ms: 0, body: RequestBody::Ping }
+    }
+
+    fn refuse(&mut self, id: u64, error: LinkError) {
+        if let Some(reply) = self.waiting.remove(&id) {
+            drop(reply.send(Err(RequestFailed::NotSent(error))));
+        }
+    }
+}

@@ -1,0 +1,411 @@
+//! The messages between peers: the values inside the frames. Their encoding is positional, so enums and structs grow
+//! only at the end, and a change of meaning takes a new [`WIRE_FORMAT`].
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use bytes::Bytes;
+use openraft::alias;
+use openraft::errors::RPCError;
+use quartermaster_core::domain::name::Hash;
+use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
+use serde::{Deserialize, Serialize};
+
+use crate::NodeHealth;
+use crate::encoding;
+use crate::types::{Member, TypeConfig};
+
+/// The format number of everything after the greeting.
+pub const WIRE_FORMAT: u8 = 1;
+/// The newest set of messages that this build knows, all of them in [`WIRE_FORMAT`]. The first release knows set 1, and
+/// closes a connection on which it receives anything else. So newer messages are only sent to peers that greet with a
+/// higher number.
+///
+/// - 2: [`PeerCall::Build`], [`MembersCall::Update`]
+/// - 3: [`PeerCall::Health`]
+pub const NEWEST_MESSAGES: u8 = 3;
+/// The format number of the greeting itself. It never changes, so that any two releases can tell each other why they
+/// refuse.
+pub const GREETING_FORMAT: u8 = 1;
+/// The first bytes of a greeting. They distinguish a peer from a stray client of another protocol.
+pub const MAGIC: [u8; 8] = *b"QMSTRPR1";
+
+/// A position in the replicated log.
+pub type LogId = alias::LogIdOf<TypeConfig>;
+/// The term and id of a leader or candidate, and whether a quorum has granted it the vote.
+pub type Vote = alias::VoteOf<TypeConfig>;
+/// The term and id of a leader, as log ids carry them.
+pub type LeaderId = alias::LeaderIdOf<TypeConfig>;
+/// The metadata of a snapshot.
+pub type SnapshotMeta = alias::SnapshotMetaOf<TypeConfig>;
+/// Log entries for a follower; a heartbeat when there are none.
+pub type AppendRequest = openraft::raft::AppendEntriesRequest<TypeConfig>;
+/// A follower's answer to one [`AppendRequest`].
+pub type AppendResult = openraft::raft::StreamAppendResult<TypeConfig>;
+/// A candidate's request for a vote.
+pub type VoteRequest = openraft::raft::VoteRequest<TypeConfig>;
+/// A voter's answer.
+pub type VoteResponse = openraft::raft::VoteResponse<TypeConfig>;
+/// A leader's request that the receiver take over leadership.
+pub type TransferRequest = openraft::raft::TransferLeaderRequest<TypeConfig>;
+/// The receiver's answer.
+pub type TransferResponse = openraft::raft::TransferLeaderResponse<TypeConfig>;
+/// The answer to an installed snapshot.
+pub type SnapshotResponse = openraft::raft::SnapshotResponse<TypeConfig>;
+/// Why openraft did not get an answer.
+pub type RpcError = RPCError<TypeConfig>;
+
+/// What a connection is for, as its greeting says.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Purpose {
+    /// Log entries or heartbeats, answered in order.
+    Append,
+    /// Votes and [`PeerCall`]s, answered in any order.
+    Calls,
+    /// One snapshot.
+    Snapshot,
+    /// Only [`PeerCall::Join`]: the caller holds a ticket and is no member yet.
+    Join,
+}
+
+/// The first frame from the side that connects.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hello {
+    /// [`MAGIC`].
+    pub magic: [u8; 8],
+    /// The newest messages that the sender knows: [`NEWEST_MESSAGES`].
+    pub newest: u8,
+    /// The sender's cluster.
+    pub cluster: String,
+    /// The sender's id; over TLS it must be the certificate's.
+    pub node: u64,
+    /// The node that the sender means to reach.
+    pub target: u64,
+    /// What the connection is for.
+    pub purpose: Purpose,
+}
+
+/// The first frame back.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Welcome {
+    /// The connection is accepted, and both sides know these messages.
+    Accepted {
+        /// The lower of both sides' [`NEWEST_MESSAGES`].
+        format: u8,
+    },
+    /// The connection is closed after this.
+    No(Rejected),
+}
+
+/// Why a connection was rejected.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum Rejected {
+    /// The greeting is malformed.
+    #[error("that is not the greeting of a peer")]
+    NoPeer,
+    /// The two are of different clusters.
+    #[error("it belongs to another cluster")]
+    OtherCluster,
+    /// The address belongs to another node than the caller looks for.
+    #[error("it is node {0}, not the node looked for")]
+    OtherNode(u64),
+    /// The certificate is another node's.
+    #[error("the certificate belongs to node {0}, not to the node that was named")]
+    OtherCertificate(u64),
+    /// The caller is no member, or not any longer.
+    #[error("it does not know this node as a member")]
+    NoMember,
+    /// Too many connections.
+    #[error("it has too many connections")]
+    Full,
+    /// The caller's log lacks entries that the caller had acknowledged.
+    #[error("this node's disk went back: it lacks entries that this node had acknowledged; replace this node")]
+    WentBack,
+}
+
+/// A request to a peer that is not part of Raft. Grows only at the end.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PeerCall {
+    /// To the leader: propose these encoded intents. Answer: [`PeerReply::Proposed`].
+    Propose {
+        /// Intents as `domain` encodes them.
+        intents: Vec<Bytes>,
+    },
+    /// To the leader: a log index that covers every write acknowledged so far. Answer: [`PeerReply::ReadIndex`].
+    ReadIndex {
+        /// The leader that the caller follows. If that is the receiver, the caller counts towards its quorum.
+        #[serde(with = "encoding")]
+        followed_leader: LeaderId,
+    },
+    /// To the leader: add this node as a learner. Answer: [`PeerReply::Joined`].
+    Join {
+        /// The id that the ticket names.
+        node: u64,
+        /// The ticket's secret.
+        secret: String,
+        /// The node's name and addresses.
+        member: Member,
+    },
+    /// The highest log id that the receiver, as a leader, knows the caller to have acknowledged. Answer:
+    /// [`PeerReply::Acknowledged`].
+    Acknowledged,
+    /// The receiver's status. Answer: [`PeerReply::Status`].
+    Status,
+    /// To the leader: change the members. Answer: [`PeerReply::Done`].
+    Members(MembersCall),
+    /// The receiver's build. Answer: [`PeerReply::Build`]. Only for peers that know this call ([`NEWEST_MESSAGES`]).
+    Build,
+    /// The receiver's health. Answer: [`PeerReply::Health`]. Only for peers that know this call ([`NEWEST_MESSAGES`]).
+    Health,
+}
+
+/// A change of the members, as an operator asked for it on any node. Grows only at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MembersCall {
+    /// Makes a learner that has caught up a voter.
+    Promote(u64),
+    /// Removes a node for good.
+    Remove(u64),
+    /// Hands leadership to a voter.
+    Transfer(u64),
+    /// Changes a member's addresses; absent ones stay. Only for peers that know this call ([`NEWEST_MESSAGES`]).
+    Update {
+        /// The member's id.
+        node: u64,
+        /// Host and port where its peers reach it.
+        peer: Option<String>,
+        /// URL where clients reach it.
+        api: Option<String>,
+    },
+}
+
+impl fmt::Debug for PeerCall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            PeerCall::Propose { intents } => write!(f, "Propose({} intents)", intents.len()),
+            PeerCall::ReadIndex { followed_leader } => write!(f, "ReadIndex(followed_leader {followed_leader})"),
+            PeerCall::Join { node, member, .. } => write!(f, "Join(node {node}, {member})"),
+            PeerCall::Acknowledged => f.write_str("Acknowledged"),
+            PeerCall::Status => f.write_str("Status"),
+            PeerCall::Members(call) => write!(f, "{call:?}"),
+            PeerCall::Build => f.write_str("Build"),
+            PeerCall::Health => f.write_str("Health"),
+        }
+    }
+}
+
+/// What a peer answers to a [`PeerCall`]. Grows only at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PeerReply {
+    /// The intents were handed to the log; the caller waits for its own apply.
+    Proposed,
+    /// The peer is not the leader.
+    NotLeader {
+        /// The leader, as far as the peer knows.
+        leader: Option<u64>,
+    },
+    /// Every write acknowledged before the call is at or before this log index.
+    ReadIndex {
+        /// The index.
+        log_index: u64,
+    },
+    /// The caller is a learner now.
+    Joined {
+        /// All members, the caller among them.
+        members: BTreeMap<u64, Member>,
+    },
+    /// What the caller once acknowledged to the peer; `None` when the peer has not led it since it started.
+    Acknowledged(Option<Acknowledged>),
+    /// The peer's status.
+    Status(PeerStatus),
+    /// The peer is overloaded; nothing was done.
+    Busy,
+    /// The peer refused, for this reason; nothing was done.
+    Refused(String),
+    /// It was done.
+    Done,
+    /// It may still be done: the peer lost leadership meanwhile.
+    Unclear,
+    /// The peer's build.
+    Build(Build),
+    /// The peer's health.
+    Health(NodeHealth),
+}
+
+/// Which build a node runs, and when its certificates end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Build {
+    pub version: String,
+    /// The newest rules that it knows.
+    pub newest_rules: u32,
+    /// When the first of the node's certificates from the cluster's authority ends, in seconds since 1970; 0: not
+    /// known.
+    pub certificates_end: u64,
+    /// The disk that the node's data are on.
+    pub disk: Option<Disk>,
+}
+
+/// The size of a file system.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Disk {
+    /// What the node can still write.
+    pub free_bytes: u64,
+    /// All of it.
+    pub total_bytes: u64,
+}
+
+impl Build {
+    /// This build.
+    #[must_use]
+    pub fn own() -> Build {
+        Build {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            newest_rules: NEWEST_RULES,
+            certificates_end: 0,
+            disk: None,
+        }
+    }
+
+    /// The first release, which cannot report its build.
+    #[must_use]
+    pub fn first_release() -> Build {
+        Build { version: "0.1.0".to_owned(), newest_rules: FIRST_RULES, certificates_end: 0, disk: None }
+    }
+}
+
+/// The highest log id that a leader knows a node to have stored durably, and the leadership in which it learned that.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Acknowledged {
+    /// The leader's term and id.
+    #[serde(with = "encoding")]
+    pub leader: LeaderId,
+    /// The log id.
+    #[serde(with = "encoding")]
+    pub last: LogId,
+}
+
+/// A node's own view of itself.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PeerStatus {
+    /// The last applied record.
+    pub applied_seq: u64,
+    /// The journal's digest at it.
+    pub digest: Hash,
+    /// Digests of the state at the newest checkpoints, by their positions.
+    pub states: Vec<(u64, Hash)>,
+    /// The node's wall clock, in milliseconds since 1970.
+    pub wall_ms: i64,
+}
+
+/// A request on a call connection.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Request {
+    /// Chosen by the caller, unique on its connection.
+    pub id: u64,
+    /// How long the caller waits for the response, in milliseconds.
+    pub within_ms: u32,
+    /// The request itself.
+    pub body: RequestBody,
+}
+
+/// The requests on a call connection. Grows only at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RequestBody {
+    /// Checks that the peer is alive, asks which leader it follows, and measures the round trip.
+    Ping,
+    /// A candidate's request for a vote.
+    Vote(#[serde(with = "encoding")] VoteRequest),
+    /// A candidate asks whether it would get the vote.
+    PreVote(#[serde(with = "encoding")] VoteRequest),
+    /// The leader asks the peer to take over leadership.
+    Transfer(#[serde(with = "encoding")] TransferRequest),
+    /// Everything that is not Raft.
+    Call(PeerCall),
+}
+
+/// The answer to a [`Request`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Response {
+    /// The request's id.
+    pub id: u64,
+    /// The answer.
+    pub body: ResponseBody,
+}
+
+/// The responses on a call connection. Grows only at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ResponseBody {
+    /// To [`RequestBody::Ping`]: the candidate that the peer voted for last, or the leader that it has accepted since.
+    Pong(#[serde(with = "encoding")] Option<LeaderId>),
+    /// To [`RequestBody::Vote`] and [`RequestBody::PreVote`].
+    Vote(#[serde(with = "encoding")] VoteResponse),
+    /// To [`RequestBody::Transfer`].
+    Transfer(#[serde(with = "encoding")] TransferResponse),
+    /// To [`RequestBody::Call`].
+    Reply(PeerReply),
+    /// The node has stopped, or the request is not allowed on this connection.
+    Failed(String),
+}
+
+/// A request on an append connection.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Append {
+    /// The sender's session. After a conflict the sender begins a new one, and ignores answers to older ones.
+    pub session: u64,
+    /// The entries.
+    #[serde(with = "encoding")]
+    pub request: AppendRequest,
+}
+
+/// The answers on an append connection come in the requests' order.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Appended {
+    /// The request's session.
+    pub session: u64,
+    /// The answer; `Err` when the node has stopped, or dropped the request after an earlier one's conflict.
+    #[serde(with = "encoding")]
+    pub result: Result<AppendResult, String>,
+}
+
+/// The sender's messages on a snapshot connection, in this order: `Begin`, then for each file its chunks and its end.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum SnapshotPart {
+    /// Announces the files.
+    Begin {
+        /// The sender's vote.
+        #[serde(with = "encoding")]
+        vote: Vote,
+        /// The metadata of the snapshot.
+        #[serde(with = "encoding")]
+        meta: SnapshotMeta,
+        /// The files, in the order in which they come.
+        files: Vec<FileHead>,
+    },
+    /// The next bytes of the current file.
+    Chunk(Bytes),
+    /// The file is complete.
+    End {
+        /// SHA-256 of it.
+        digest: Hash,
+    },
+}
+
+/// One file of a snapshot.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FileHead {
+    /// Its name inside the directory.
+    pub name: String,
+    /// Its length in bytes.
+    pub length: u64,
+}
+
+/// The receiver's messages on a snapshot connection.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SnapshotAnswer {
+    /// The snapshot is still arriving, or being installed. Versions 0.1 and 0.2 say so only while they install it.
+    Working,
+    /// Done.
+    Installed(#[serde(with = "encoding")] SnapshotResponse),
+    /// Refused, and why; the connection is closed after this.
+    Refused(String),
+}

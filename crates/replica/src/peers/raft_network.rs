@@ -1,0 +1,202 @@
+//! Implements openraft's network traits with the connections of this module.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use openraft::base::{BoxFuture, BoxStream};
+use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
+use openraft::network::{
+    Backoff, NetBackoff, NetSnapshot, NetStreamAppend, NetTransferLeader, NetVote, RPCOption, RPCTypes,
+    RaftNetworkFactory,
+};
+use openraft::{OptionalSend, alias};
+use tokio::time::Instant;
+
+use super::messages::{
+    AppendRequest, AppendResult, RequestBody, ResponseBody, RpcError, SnapshotResponse, TransferRequest,
+    TransferResponse, Vote, VoteRequest, VoteResponse,
+};
+use super::snapshot_retry::Retries;
+use super::{Appender, CallFailed, LinkError, Peer, Peers, STALL_TIMEOUT};
+use crate::types::{Member, OwnedDir, SnapshotFiles, TypeConfig};
+
+/// How long openraft waits at first after it could not reach a peer. The wait doubles each time.
+const FIRST_BACKOFF: Duration = Duration::from_millis(20);
+/// The longest such wait: a peer that comes back hears from its leader before it would call an election.
+const LONGEST_BACKOFF: Duration = Duration::from_millis(150);
+
+/// A client for one peer, as openraft owns it: one for entries, one for heartbeats, one for each snapshot or vote. Each
+/// has its own append connection, made when it is first used; all share the peer's call connection.
+pub struct Network {
+    peers: Peers,
+    peer: Arc<Peer>,
+    appender: Appender,
+    /// There once a snapshot has failed.
+    retries: Option<Retries>,
+    is_for_heartbeats: bool,
+}
+
+impl RaftNetworkFactory<TypeConfig> for Peers {
+    type Network = Network;
+
+    async fn new_client(&mut self, target: u64, node: &Member) -> Network {
+        let peer = self.get_or_add(target, node);
+        let appender = Appender::new(self.clone(), Arc::clone(&peer));
+        Network { peers: self.clone(), peer, appender, retries: None, is_for_heartbeats: false }
+    }
+
+    // A separate client has a separate connection, so heartbeats never wait for entries.
+    async fn new_heartbeat_client(&mut self, target: u64, node: &Member) -> Network {
+        Network { is_for_heartbeats: true, ..self.new_client(target, node).await }
+    }
+}
+
+/// The two ends of a connection, for error messages.
+#[derive(Clone, Copy)]
+struct Ends {
+    id: u64,
+    target: u64,
+}
+
+impl Ends {
+    /// The error for an established connection that broke: openraft tries again at once, unless the peer is
+    /// unreachable.
+    fn broken(self, error: &LinkError, action: RPCTypes) -> RpcError {
+        match error {
+            LinkError::Slow(_) => RPCError::Timeout(self.timeout(action, STALL_TIMEOUT)),
+            LinkError::Closed | LinkError::Io(_) | LinkError::Unexpected => RPCError::Network(NetworkError::new(error)),
+            LinkError::Malformed(_)
+            | LinkError::TooLong(_)
+            | LinkError::Rejected(_)
+            | LinkError::Paused
+            | LinkError::OlderBuild
+            | LinkError::Reverted
+            | LinkError::Replaced
+            | LinkError::NotLoopback(_) => RPCError::Unreachable(Unreachable::new(error)),
+        }
+    }
+
+    const fn timeout(self, action: RPCTypes, timeout: Duration) -> Timeout<TypeConfig> {
+        Timeout { action, id: self.id, target: self.target, timeout }
+    }
+}
+
+impl Network {
+    fn ends(&self) -> Ends {
+        Ends { id: self.peers.local().node, target: self.peer.node }
+    }
+
+    async fn request(&self, body: RequestBody, action: RPCTypes, within: Duration) -> Result<ResponseBody, RpcError> {
+        self.peers.request(&self.peer, body, Instant::now() + within).await.map_err(|failed| match failed {
+            CallFailed::Unreachable { .. } => RPCError::Unreachable(Unreachable::new(&failed)),
+            CallFailed::Lost { .. } => RPCError::Network(NetworkError::new(&failed)),
+            CallFailed::Deadline { .. } => RPCError::Timeout(self.ends().timeout(action, within)),
+        })
+    }
+
+    async fn request_vote(&self, body: RequestBody, option: &RPCOption) -> Result<VoteResponse, RpcError> {
+        match self.request(body, RPCTypes::Vote, option.hard_ttl()).await? {
+            ResponseBody::Vote(response) => Ok(response),
+            ResponseBody::Pong(_) | ResponseBody::Transfer(_) | ResponseBody::Reply(_) | ResponseBody::Failed(_) => {
+                Err(unexpected())
+            }
+        }
+    }
+}
+
+fn unexpected() -> RpcError {
+    RPCError::Network(NetworkError::new(&LinkError::Unexpected))
+}
+
+impl NetBackoff<TypeConfig> for Network {
+    fn backoff(&self) -> Option<Backoff> {
+        let doubling = std::iter::successors(Some(FIRST_BACKOFF), |wait| Some((*wait * 2).min(LONGEST_BACKOFF)));
+        Some(Backoff::new(doubling))
+    }
+}
+
+impl NetVote<TypeConfig> for Network {
+    async fn vote(&mut self, rpc: VoteRequest, option: RPCOption) -> Result<VoteResponse, RpcError> {
+        self.request_vote(RequestBody::Vote(rpc), &option).await
+    }
+
+    async fn pre_vote(&mut self, rpc: VoteRequest, option: RPCOption) -> Result<VoteResponse, RpcError> {
+        self.request_vote(RequestBody::PreVote(rpc), &option).await
+    }
+}
+
+impl NetTransferLeader<TypeConfig> for Network {
+    async fn transfer_leader(&mut self, req: TransferRequest, option: RPCOption) -> Result<TransferResponse, RpcError> {
+        let within = option.hard_ttl();
+        match self.request(RequestBody::Transfer(req), RPCTypes::TransferLeader, within).await? {
+            ResponseBody::Transfer(response) => Ok(response),
+            ResponseBody::Pong(_) | ResponseBody::Vote(_) | ResponseBody::Reply(_) | ResponseBody::Failed(_) => {
+                Err(unexpected())
+            }
+        }
+    }
+}
+
+impl NetStreamAppend<TypeConfig> for Network {
+    fn stream_append<'s, S>(
+        &'s mut self,
+        input: S,
+        _option: RPCOption,
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult, RpcError>>, RpcError>>
+    where
+        S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
+    {
+        Box::pin(async move {
+            let ends = self.ends();
+            // openraft waits for its backoff where it makes the first request. Connecting before that request is there
+            // would turn a peer that is down into a loop that takes a whole core.
+            let mut input = input.peekable();
+            let first = Pin::new(&mut input).peek().await;
+            let unreachable = |error: LinkError| RPCError::Unreachable(Unreachable::new(&error));
+            let broken = move |error: LinkError| ends.broken(&error, RPCTypes::AppendEntries);
+            if let Some(heartbeat) = first.filter(|_| self.is_for_heartbeats).cloned() {
+                let due = stream::unfold(self.peers.heartbeats(), |mut due| async move {
+                    due.changed().await.ok().map(|()| ((), due))
+                });
+                let repeated = input.chain(due.map(move |()| heartbeat.clone())).boxed();
+                let session = self.appender.session(repeated).await.map_err(unreachable)?;
+                return Ok(session.take(1).map_err(broken).boxed());
+            }
+            Ok(self.appender.session(input).await.map_err(unreachable)?.map_err(broken).boxed())
+        })
+    }
+}
+
+impl NetSnapshot<TypeConfig> for Network {
+    type SnapshotData = SnapshotFiles;
+
+    /// Sends the snapshot. This network owns the directory, and removes it afterwards, even after a failure.
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: alias::SnapshotOf<TypeConfig, SnapshotFiles>,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        _option: RPCOption,
+    ) -> Result<SnapshotResponse, StreamingError<TypeConfig>> {
+        let dir = OwnedDir(snapshot.snapshot.dir);
+        let attempt = async {
+            let sent = self.peers.send_snapshot(&self.peer, vote, snapshot.meta, &dir.0).await;
+            drop(dir);
+            match sent {
+                Ok(response) => Ok(response),
+                Err(error) => {
+                    let retries = self.retries.get_or_insert_with(|| Retries::new(Arc::clone(&self.peer)));
+                    retries.wait(&self.peers, &error).await;
+                    Err(StreamingError::Unreachable(Unreachable::new(&error)))
+                }
+            }
+        };
+        tokio::select! {
+            closed = cancel => Err(StreamingError::Closed(closed)),
+            sent = attempt => sent,
+        }
+    }
+}

@@ -1,0 +1,257 @@
+//! The server side: the accept loop, and the greeting, which authenticates the peer. The connections are then served in
+//! `handlers` and `snapshot_receive`.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tokio_rustls::TlsAcceptor;
+
+use super::client::{Local, Peers, Security};
+use super::connection_limit::ConnectionLimit;
+use super::framing::{Channel, Link, LinkError};
+use super::handlers::{serve_appends, serve_calls};
+use super::messages::{GREETING_FORMAT, Hello, MAGIC, NEWEST_MESSAGES, Purpose, Rejected, WIRE_FORMAT, Welcome};
+use super::snapshot_receive::{SnapshotReceiver, Turn, remove_unfinished};
+use super::snapshot_send::SNAPSHOT_STALL;
+use super::{RequestHandler, Stopped};
+use crate::identity::{PeerName, peer_name};
+
+/// Timeout for the TLS handshake and the greeting of a new connection.
+const GREETING: Duration = Duration::from_secs(5);
+/// Most connections that have not finished their greeting. More are closed at once.
+const GREETINGS: usize = 64;
+/// Most open connections of authenticated peers: every member of the largest cluster has a handful.
+const CONNECTIONS: usize = 512;
+/// How often a rejected connection is logged: the peer tries again many times a second.
+const REJECTION_LOG_PAUSE: Duration = Duration::from_secs(10);
+/// The wait before the next try when no connection can be accepted, for instance because no file descriptor is left.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+
+/// The parameters of [`serve`].
+pub struct ServeOptions<I> {
+    /// How this node identifies itself, and which peers it rejects because their log went back.
+    pub peers: Peers,
+    /// Handles the requests of peers.
+    pub handler: Arc<I>,
+    /// Where snapshots are received; each in a directory of its own.
+    pub snapshots: PathBuf,
+    /// How long it waits for a peer.
+    pub timeouts: Timeouts,
+}
+
+/// How long the server waits for a peer. The default is for production, shorter ones are for tests.
+#[derive(Debug, Clone, Copy)]
+pub struct Timeouts {
+    /// For the TLS handshake and the greeting of a new connection.
+    pub greeting: Duration,
+    /// For the next part of a snapshot.
+    pub snapshot: Duration,
+}
+
+impl Default for Timeouts {
+    fn default() -> Self {
+        Self { greeting: GREETING, snapshot: SNAPSHOT_STALL }
+    }
+}
+
+/// The state that all connections share.
+pub(super) struct ServerState<I> {
+    pub(super) peers: Peers,
+    pub(super) handler: Arc<I>,
+    snapshots: PathBuf,
+    timeouts: Timeouts,
+    connection_permits: Arc<Semaphore>,
+    connection_limit: Arc<ConnectionLimit>,
+    snapshot_turn: Turn,
+    /// When a rejected connection was last logged.
+    rejection_logged: Mutex<Option<Instant>>,
+}
+
+/// Serves peers until `stop` becomes true or its sender is gone; returns when the last connection has ended.
+pub async fn serve<I: RequestHandler>(
+    listener: TcpListener,
+    options: ServeOptions<I>,
+    mut stop: watch::Receiver<bool>,
+) {
+    let ServeOptions { peers, handler, snapshots, timeouts } = options;
+    remove_unfinished(&snapshots).await;
+    let connection_permits = Arc::new(Semaphore::new(CONNECTIONS));
+    let connection_limit = Arc::default();
+    let state = Arc::new(ServerState {
+        peers,
+        handler,
+        snapshots,
+        timeouts,
+        connection_permits,
+        connection_limit,
+        snapshot_turn: Turn::default(),
+        rejection_logged: Mutex::default(),
+    });
+    let greetings = Arc::new(Semaphore::new(GREETINGS));
+    let mut connections = JoinSet::new();
+    let stopping = stop.clone();
+    loop {
+        let accepted = tokio::select! {
+            _ = stop.wait_for(|&stop| stop) => break,
+            accepted = listener.accept() => accepted,
+            Some(_) = connections.join_next() => continue,
+        };
+        match accepted.map(|accepted| (accepted, Arc::clone(&greetings).try_acquire_owned())) {
+            Ok(((stream, from), Ok(permit))) => {
+                connections.spawn(handle_connection(Arc::clone(&state), stream, from, permit, stopping.clone()));
+            }
+            Ok(((_, from), Err(_))) => tracing::warn!(%from, "too many unfinished greetings; closed a connection"),
+            Err(error) => {
+                tracing::warn!(%error, "cannot accept a peer's connection");
+                sleep(ACCEPT_PAUSE).await;
+            }
+        }
+    }
+    while connections.join_next().await.is_some() {}
+}
+
+/// Serves one connection until it ends.
+async fn handle_connection<I: RequestHandler>(
+    state: Arc<ServerState<I>>,
+    stream: TcpStream,
+    from: SocketAddr,
+    greeting: OwnedSemaphorePermit,
+    mut stop: watch::Receiver<bool>,
+) {
+    let connection = async {
+        let greeted = timeout(state.timeouts.greeting, greet(&state, stream, from)).await;
+        let (mut link, hello, _standing) = greeted.unwrap_or(Err(LinkError::Slow("the greeting")))?;
+        drop(greeting);
+        let slot = state.connection_limit.add(hello.node, hello.purpose);
+        tokio::select! {
+            () = slot.evicted() => Err(LinkError::Replaced),
+            ended = state.serve_purpose(&mut link, &hello) => ended,
+        }
+    };
+    tokio::select! {
+        _ = stop.wait_for(|&stop| stop) => {}
+        ended = connection => match ended {
+            Ok(()) | Err(LinkError::Closed) => {}
+            Err(LinkError::Rejected(_)) if !state.may_log_rejection() => {}
+            Err(error) => tracing::info!(%from, %error, "a peer's connection ended"),
+        },
+    }
+}
+
+impl<I: RequestHandler> ServerState<I> {
+    /// Whether enough time has passed to log another rejected connection.
+    fn may_log_rejection(&self) -> bool {
+        let mut logged = self.rejection_logged.lock().unwrap_or_else(PoisonError::into_inner);
+        let due = logged.is_none_or(|at| at.elapsed() >= REJECTION_LOG_PAUSE);
+        if due {
+            *logged = Some(Instant::now());
+        }
+        due
+    }
+
+    /// Checks whether the node may use a connection for this purpose now.
+    pub(super) fn admit(&self, node: u64, purpose: Purpose) -> Result<(), Rejected> {
+        if self.peers.is_reverted(node) {
+            return Err(Rejected::WentBack);
+        }
+        if self.handler.may_connect(node, purpose) { Ok(()) } else { Err(Rejected::NoMember) }
+    }
+
+    async fn serve_purpose(self: &Arc<Self>, link: &mut Link, hello: &Hello) -> Result<(), LinkError> {
+        match hello.purpose {
+            Purpose::Append => serve_appends(self, link, hello.node).await,
+            Purpose::Calls | Purpose::Join => serve_calls(self, link, hello.node, hello.purpose).await,
+            Purpose::Snapshot => {
+                let (snapshots, turn) = (&self.snapshots, &self.snapshot_turn);
+                let receiver = SnapshotReceiver { snapshots, turn, timeout: self.timeouts.snapshot };
+                receiver.receive(link, &*self.handler, hello.node).await
+            }
+        }
+    }
+}
+
+/// Does the TLS handshake and the greeting. Returns the connection, the peer's greeting, and a permit for the
+/// connection.
+async fn greet<I: RequestHandler>(
+    state: &ServerState<I>,
+    stream: TcpStream,
+    from: SocketAddr,
+) -> Result<(Link, Hello, OwnedSemaphorePermit), LinkError> {
+    let local = state.peers.local();
+    let (channel, certificate) = open(local, stream, from).await?;
+    let mut link = Link::new(channel);
+    let hello: Hello = link.reader.read(GREETING_FORMAT).await?.ok_or(LinkError::Closed)?;
+    let standing = match state.check(&hello, certificate.as_ref()) {
+        Ok(standing) => standing,
+        Err(rejected) => {
+            link.writer.send(GREETING_FORMAT, &Welcome::No(rejected.clone())).await?;
+            link.writer.close().await?;
+            return Err(LinkError::Rejected(rejected));
+        }
+    };
+    link.writer.send(GREETING_FORMAT, &Welcome::Accepted { format: hello.newest.min(NEWEST_MESSAGES) }).await?;
+    if hello.purpose != Purpose::Join {
+        link.trust(&state.peers.count(hello.node));
+    }
+    Ok((link, hello, standing))
+}
+
+async fn open(
+    local: &Local,
+    stream: TcpStream,
+    from: SocketAddr,
+) -> Result<(Box<dyn Channel>, Option<PeerName>), LinkError> {
+    stream.set_nodelay(true)?;
+    match &local.security {
+        Security::Tls { server, .. } => {
+            let stream = TlsAcceptor::from(server.get()).accept(stream).await?;
+            let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
+            let certificate = certificate.ok_or_else(|| LinkError::Io("the peer shows no certificate".to_owned()))?;
+            let name = peer_name(certificate).map_err(|error| LinkError::Io(error.to_string()))?;
+            Ok((Box::new(stream), Some(name)))
+        }
+        Security::PlainLoopback if from.ip().is_loopback() && stream.local_addr()?.ip().is_loopback() => {
+            Ok((Box::new(stream), None))
+        }
+        Security::PlainLoopback => Err(LinkError::NotLoopback(from.to_string())),
+    }
+}
+
+impl<I: RequestHandler> ServerState<I> {
+    fn check(&self, hello: &Hello, certificate: Option<&PeerName>) -> Result<OwnedSemaphorePermit, Rejected> {
+        let local = self.peers.local();
+        if hello.magic != MAGIC || hello.newest < WIRE_FORMAT {
+            return Err(Rejected::NoPeer);
+        }
+        let is_other = |name: &PeerName| match &local.security {
+            Security::Tls { authority, .. } => name.cluster != *authority,
+            Security::PlainLoopback => false,
+        };
+        if hello.cluster != local.cluster || certificate.is_some_and(is_other) {
+            return Err(Rejected::OtherCluster);
+        }
+        if hello.target != local.node {
+            return Err(Rejected::OtherNode(local.node));
+        }
+        if let Some(name) = certificate.filter(|name| name.node != hello.node) {
+            return Err(Rejected::OtherCertificate(name.node));
+        }
+        if hello.node == local.node {
+            return Err(Rejected::NoMember);
+        }
+        self.admit(hello.node, hello.purpose)?;
+        Arc::clone(&self.connection_permits).try_acquire_owned().map_err(|_full| Rejected::Full)
+    }
+}
+
+impl From<Stopped> for LinkError {
+    fn from(Stopped(reason): Stopped) -> Self {
+        LinkError::Io(reason)
+    }
+}

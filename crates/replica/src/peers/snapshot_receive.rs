@@ -1,0 +1,236 @@
+//! Receives snapshots: into a new directory, which is checked and synced before anything uses it, and removed when the
+//! snapshot is incomplete.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use quartermaster_core::codec::sha256::Hasher;
+use tokio::fs::{self, File, OpenOptions};
+use tokio::io::AsyncWriteExt as _;
+use tokio::sync::{Mutex, Notify};
+use tokio::time::{interval, timeout};
+
+use super::framing::{Link, LinkError, Reader, Writer};
+use super::messages::{FileHead, SnapshotAnswer, SnapshotMeta, SnapshotPart, Vote, WIRE_FORMAT};
+use super::snapshot_send::CHUNK_BYTES;
+use super::{RequestHandler, Stopped};
+use crate::types::SnapshotFiles;
+
+/// Prefix of the directories of snapshots that are being received.
+const INCOMING: &str = "incoming-";
+/// How often the sender is told that receiving or installing continues.
+const WORKING_EVERY: Duration = Duration::from_secs(1);
+/// Longest file name.
+const NAME_BYTES: usize = 255;
+
+/// Why a snapshot was refused.
+#[derive(Debug, thiserror::Error)]
+enum Refusal {
+    #[error("{0}")]
+    Invalid(String),
+    #[error("cannot write it: {0}")]
+    Disk(#[from] std::io::Error),
+    #[error(transparent)]
+    Link(#[from] LinkError),
+}
+
+fn invalid(what: impl Into<String>) -> Refusal {
+    Refusal::Invalid(what.into())
+}
+
+/// Removes the snapshots that an earlier run of this node did not finish receiving.
+pub(super) async fn remove_unfinished(snapshots: &Path) {
+    let Ok(mut entries) = fs::read_dir(snapshots).await else { return };
+    while let Ok(Some(entry)) = entries.next_entry().await {
+        if entry.file_name().to_string_lossy().starts_with(INCOMING) {
+            drop(Unfinished(Some(entry.path())));
+        }
+    }
+}
+
+/// One snapshot is received at a time. A new one ends the one that is still arriving, whose sender may be cut off and
+/// lead no more. It waits for one that is being installed.
+#[derive(Default)]
+pub(super) struct Turn {
+    held: Mutex<()>,
+    wanted: Notify,
+}
+
+/// Receives snapshots into a directory, with a timeout for each part.
+pub(super) struct SnapshotReceiver<'a> {
+    /// The directory in which each snapshot gets a directory of its own.
+    pub snapshots: &'a Path,
+    /// Shared by all connections.
+    pub turn: &'a Turn,
+    /// Receiving fails when the next part does not arrive within this time.
+    pub timeout: Duration,
+}
+
+impl SnapshotReceiver<'_> {
+    /// Receives one snapshot over `link` and installs it.
+    pub(super) async fn receive<I: RequestHandler>(
+        &self,
+        link: &mut Link,
+        handler: &I,
+        from: u64,
+    ) -> Result<(), LinkError> {
+        self.turn.wanted.notify_waiters();
+        let replaced = self.turn.wanted.notified();
+        let _held = reporting(&mut link.writer, self.turn.held.lock()).await?;
+        let dir = self.snapshots.join(format!("{INCOMING}{}", uuid::Uuid::now_v7()));
+        let guard = Unfinished(Some(dir.clone()));
+        let received = async {
+            tokio::select! {
+                biased;
+                () = replaced => Err(invalid("a newer one has begun")),
+                received = self.receive_files(&mut link.reader, &dir) => received,
+            }
+        };
+        let answer = match reporting(&mut link.writer, received).await? {
+            Ok((vote, meta)) => {
+                tracing::info!(from, %meta, "received a snapshot");
+                guard.finished();
+                install(link, handler, vote, meta, dir).await?
+            }
+            Err(refusal) => {
+                tracing::warn!(from, %refusal, "a snapshot was not received completely");
+                drop(guard);
+                SnapshotAnswer::Refused(refusal.to_string())
+            }
+        };
+        link.writer.send(WIRE_FORMAT, &answer).await
+    }
+
+    async fn next(&self, reader: &mut Reader) -> Result<SnapshotPart, Refusal> {
+        let part = timeout(self.timeout, reader.expect()).await;
+        Ok(part.unwrap_or(Err(LinkError::Slow("receiving a snapshot")))?)
+    }
+
+    async fn receive_files(&self, reader: &mut Reader, dir: &Path) -> Result<(Vote, SnapshotMeta), Refusal> {
+        let SnapshotPart::Begin { vote, meta, files } = self.next(reader).await? else {
+            return Err(invalid("its first part is missing"));
+        };
+        check_names(&files)?;
+        fs::create_dir_all(self.snapshots).await?;
+        fs::create_dir(dir).await?;
+        for file in &files {
+            self.receive_file(reader, &dir.join(&file.name), file).await?;
+        }
+        File::open(dir).await?.sync_all().await?;
+        File::open(self.snapshots).await?.sync_all().await?;
+        Ok((vote, meta))
+    }
+
+    async fn receive_file(&self, reader: &mut Reader, path: &Path, head: &FileHead) -> Result<(), Refusal> {
+        let mut file = OpenOptions::new().write(true).create_new(true).open(path).await?;
+        let mut digest = Hasher::default();
+        let mut left = head.length;
+        let name = &head.name;
+        loop {
+            match self.next(reader).await? {
+                SnapshotPart::Chunk(bytes) if bytes.len() > CHUNK_BYTES => return Err(invalid("a chunk is too large")),
+                SnapshotPart::Chunk(bytes) => {
+                    left = left
+                        .checked_sub(bytes.len() as u64)
+                        .ok_or_else(|| invalid(format!("{name} is longer than announced")))?;
+                    digest.update(&bytes);
+                    file.write_all(&bytes).await?;
+                }
+                SnapshotPart::End { digest: expected } => {
+                    if left != 0 || expected != digest.finish() {
+                        return Err(invalid(format!("{name} did not arrive as it was sent")));
+                    }
+                    file.flush().await?;
+                    return Ok(file.sync_all().await?);
+                }
+                SnapshotPart::Begin { .. } => return Err(invalid("its first part comes twice")),
+            }
+        }
+    }
+}
+
+/// Removes its directory when it is dropped, unless the snapshot is complete. This also works when the connection's
+/// task is cancelled.
+struct Unfinished(Option<PathBuf>);
+
+impl Unfinished {
+    fn finished(mut self) {
+        self.0 = None;
+    }
+}
+
+impl Drop for Unfinished {
+    fn drop(&mut self) {
+        let Some(dir) = &self.0 else { return };
+        match std::fs::remove_dir_all(dir) {
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+                tracing::warn!(dir = %dir.display(), %error, "cannot remove an incomplete snapshot");
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Installs the snapshot, and tells the sender meanwhile that this is in progress.
+async fn install<I: RequestHandler>(
+    link: &mut Link,
+    handler: &I,
+    vote: Vote,
+    meta: SnapshotMeta,
+    dir: PathBuf,
+) -> Result<SnapshotAnswer, LinkError> {
+    let installing = handler.install_snapshot(vote, meta, SnapshotFiles { dir });
+    Ok(match reporting(&mut link.writer, installing).await? {
+        Ok(response) => SnapshotAnswer::Installed(response),
+        Err(Stopped(reason)) => SnapshotAnswer::Refused(reason),
+    })
+}
+
+/// Does `work`, and tells the sender meanwhile that it is in progress.
+async fn reporting<T>(writer: &mut Writer, work: impl Future<Output = T>) -> Result<T, LinkError> {
+    let mut work = std::pin::pin!(work);
+    let mut working = interval(WORKING_EVERY);
+    let mut sent = Ok(());
+    loop {
+        tokio::select! {
+            // An install must not stop halfway because the sender has gone: that error is returned only now.
+            done = &mut work => return sent.map(|()| done),
+            _ = working.tick(), if sent.is_ok() => sent = writer.send(WIRE_FORMAT, &SnapshotAnswer::Working).await,
+        }
+    }
+}
+
+/// Accepts only names of files in one directory, and each name only once. Only the size of a frame limits their number,
+/// to some millions: version 0.2 adds a file every few seconds.
+fn check_names(files: &[FileHead]) -> Result<(), Refusal> {
+    let mut seen = BTreeSet::new();
+    for FileHead { name, .. } in files {
+        let plain = !name.is_empty() && name.len() <= NAME_BYTES && name != "." && name != "..";
+        if !plain || name.contains(['/', '\\', '\0']) {
+            return Err(invalid("a file name is not valid"));
+        }
+        if !seen.insert(name) {
+            return Err(invalid("a file comes twice"));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn head(name: &str) -> FileHead {
+        FileHead { name: name.to_owned(), length: 1 }
+    }
+
+    #[test]
+    fn a_file_name_that_leads_elsewhere_is_refused() {
+        assert!(check_names(&[head("000012.sst"), head("CURRENT"), head("..data")]).is_ok());
+        for name in ["", ".", "..", "../x", "/etc/passwd", "a/b", "a\\b", "a\0b", &"x".repeat(256)] {
+            assert!(check_names(&[head(name)]).is_err(), "{name:?}");
+        }
+        assert!(check_names(&[head("a"), head("a")]).is_err());
+    }
+}

@@ -1,0 +1,168 @@
+//! The leader's read index: a log index that covers every write acknowledged so far. It is valid if no other leader was
+//! elected, which a quorum must confirm. No more peers are asked than a quorum needs.
+//!
+//! Why the responses of a quorum are enough: a newer leader that acknowledged anything before the read began was
+//! elected before it, by a majority. Every quorum includes a node of that majority, which stored its vote before it
+//! granted it. So this node names the newer leader, and the read is not answered. This needs neither clocks nor leases.
+//! A restarted leader must not lead until it is elected again (`enable_leader_restore` is off): it could lack entries
+//! that it had acknowledged.
+
+use std::collections::BTreeSet;
+use std::pin::pin;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
+use openraft::RaftState;
+use tokio::time::{Instant, sleep};
+
+use crate::peers::messages::LeaderId;
+use crate::shared::Shared;
+use crate::types::TypeConfig;
+
+/// When the peers that are asked first take longer than this, all others are asked, too.
+const ASK_ALL_AFTER: Duration = Duration::from_millis(5);
+
+/// The peers that last confirmed this node as the leader: they are asked first.
+#[derive(Default)]
+pub(crate) struct Followers(Mutex<BTreeSet<u64>>);
+
+impl Followers {
+    fn last(&self) -> BTreeSet<u64> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    fn set(&self, now: BTreeSet<u64>) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = now;
+    }
+}
+
+/// The leadership that a quorum must confirm.
+struct Claim {
+    id: LeaderId,
+    /// A log index that covers every write that this leader and its predecessors have acknowledged.
+    index: u64,
+    /// One set of voters, or two while the membership changes. A quorum needs a majority of each.
+    voters: Vec<BTreeSet<u64>>,
+}
+
+impl Claim {
+    /// `None` when `node` does not lead, or has not written a log entry in its term yet.
+    fn from_state(state: &RaftState<TypeConfig>, node: u64) -> Option<Claim> {
+        let vote = state.vote_ref();
+        let id = Some(vote.leader_id).filter(|leader| vote.committed && leader.node_id == node)?;
+        // All writes that its predecessors have acknowledged are before its own first entry.
+        let own =
+            [state.local_committed(), state.log_ids.last()].into_iter().flatten().find(|log| log.leader_id == id)?;
+        let voters = state.membership_state.effective().get_joint_config().clone();
+        Some(Claim { id, index: own.index, voters })
+    }
+
+    /// How many more followers a quorum needs at least.
+    fn missing(&self, followers: &BTreeSet<u64>) -> usize {
+        let missing =
+            |voters: &BTreeSet<u64>| (voters.len() / 2 + 1).saturating_sub(voters.intersection(followers).count());
+        self.voters.iter().map(missing).max().unwrap_or(1)
+    }
+}
+
+/// Whether a quorum follows the leader. Asks the peers that did so `last` first, and all others if that takes too long.
+async fn has_quorum<F: Future<Output = Option<LeaderId>>>(
+    claim: &Claim,
+    followers: &mut BTreeSet<u64>,
+    last: &BTreeSet<u64>,
+    ask: impl Fn(u64) -> F,
+) -> bool {
+    let others: BTreeSet<u64> =
+        claim.voters.iter().flatten().filter(|peer| !followers.contains(peer)).copied().collect();
+    let (first, rest): (Vec<u64>, Vec<u64>) = others.into_iter().partition(|peer| last.contains(peer));
+    let mut others = first.into_iter().chain(rest);
+    let ask = |peer| ask(peer).map(move |leader| (leader == Some(claim.id)).then_some(peer));
+    let mut asked: FuturesUnordered<_> = others.by_ref().take(claim.missing(followers)).map(ask).collect();
+    let mut late = pin!(sleep(ASK_ALL_AFTER));
+    while claim.missing(followers) > 0 {
+        tokio::select! {
+            biased;
+            Some(peer) = asked.next() => followers.extend(peer),
+            () = &mut late, if !late.is_elapsed() => asked.extend(others.by_ref().map(ask)),
+            else => return false,
+        }
+    }
+    true
+}
+
+/// As the leader: an index that covers every write acknowledged so far, once a quorum has confirmed the leadership. If
+/// a peer requests the index, `asking` has its id and the leader that it follows.
+pub(crate) async fn read_index(shared: &Shared, asking: Option<(u64, LeaderId)>) -> Option<u64> {
+    let node = shared.node;
+    let claim = shared.raft()?.with_raft_state(move |state| Claim::from_state(state, node)).await.ok()??;
+    let mut followers = BTreeSet::from([node]);
+    followers.extend(asking.and_then(|(peer, follows)| (follows == claim.id).then_some(peer)));
+    let deadline = Instant::now() + shared.barrier_timeout();
+    let ask = |peer| shared.peers.followed_leader(peer, deadline);
+    let last = shared.followers.last();
+    if !has_quorum(&claim, &mut followers, &last, ask).await {
+        return None;
+    }
+    shared.followers.set(followers);
+    Some(claim.index)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::{pending, ready};
+    use std::sync::Mutex;
+
+    use super::*;
+
+    const OWN: LeaderId = LeaderId { term: 3, node_id: 1 };
+    const NEWER: LeaderId = LeaderId { term: 4, node_id: 2 };
+
+    fn claim<const SETS: usize>(voters: [&[u64]; SETS]) -> Claim {
+        Claim { id: OWN, index: 9, voters: voters.map(|set| set.iter().copied().collect()).into() }
+    }
+
+    #[test]
+    fn a_quorum_is_a_majority_of_each_set_of_voters() {
+        let missing = |claim: &Claim, followers: &[u64]| claim.missing(&followers.iter().copied().collect());
+        let five = claim([&[1, 2, 3, 4, 5]]);
+        assert_eq!(
+            [&[1][..], &[1, 2], &[1, 2, 9], &[1, 2, 3]].map(|followers| missing(&five, followers)),
+            [2, 1, 1, 0]
+        );
+        let changing = claim([&[1, 2, 3], &[3, 4, 5]]);
+        assert_eq!(
+            [&[1][..], &[1, 2], &[1, 3], &[1, 3, 4]].map(|followers| missing(&changing, followers)),
+            [2, 2, 1, 0]
+        );
+        assert_eq!(missing(&claim([&[1]]), &[1]), 0);
+    }
+
+    #[tokio::test]
+    async fn no_more_are_asked_than_a_quorum_takes_and_first_who_followed_last() {
+        let asked = Mutex::default();
+        let ask = |peer| {
+            BTreeSet::insert(&mut asked.lock().unwrap(), peer);
+            ready(Some(OWN))
+        };
+        let mut followers = BTreeSet::from([1]);
+        assert!(has_quorum(&claim([&[1, 2, 3, 4, 5]]), &mut followers, &BTreeSet::from([1, 3, 5]), ask).await);
+        assert_eq!(*asked.lock().unwrap(), BTreeSet::from([3, 5]));
+        assert_eq!(followers, BTreeSet::from([1, 3, 5]));
+    }
+
+    #[tokio::test]
+    async fn who_does_not_answer_is_not_waited_for() {
+        let ask = |peer| async move { if peer == 2 { pending().await } else { Some(OWN) } };
+        let mut followers = BTreeSet::from([1]);
+        assert!(has_quorum(&claim([&[1, 2, 3]]), &mut followers, &BTreeSet::from([1, 2]), ask).await);
+        assert_eq!(followers, BTreeSet::from([1, 3]));
+    }
+
+    #[tokio::test]
+    async fn who_voted_for_somebody_else_or_cannot_be_reached_does_not_count() {
+        let ask = |peer| ready((peer == 2).then_some(NEWER));
+        assert!(!has_quorum(&claim([&[1, 2, 3]]), &mut BTreeSet::from([1]), &BTreeSet::new(), ask).await);
+    }
+}

@@ -1,0 +1,123 @@
+//! Linearizable reads: all waiting requests share one read barrier. They can only join a barrier that has not started.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Duration, timeout, timeout_at};
+
+use super::leadership;
+use super::published_state::FrozenState;
+use crate::Unavailable;
+use crate::cluster::settle;
+use crate::ignore;
+use crate::log::LogHandle;
+use crate::peers::messages::{PeerCall, PeerReply};
+use crate::shared::{Leadership, Shared};
+use crate::write::gather::wait_to_fill;
+
+/// The pause after a failed barrier; a change of the leader ends it sooner.
+const BETWEEN_BARRIERS: Duration = Duration::from_millis(20);
+/// How long a barrier waits for this node to apply its index. A new barrier would only have a later one.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The queue of requests that wait for the next barrier.
+pub(crate) struct Reads {
+    waiting: mpsc::UnboundedSender<oneshot::Sender<()>>,
+}
+
+/// The receiving end of the queue, for [`run`].
+pub(crate) struct Readers(mpsc::UnboundedReceiver<oneshot::Sender<()>>);
+
+/// Creates both ends of the queue.
+#[must_use]
+#[expect(clippy::disallowed_methods, reason = "bounded by how many callers may wait on a node")]
+pub(crate) fn queue() -> (Reads, Readers) {
+    let (waiting, readers) = mpsc::unbounded_channel();
+    (Reads { waiting }, Readers(readers))
+}
+
+impl Reads {
+    /// A state that includes every write that any node acknowledged before this call.
+    ///
+    /// # Errors
+    /// When no quorum confirms it before `deadline`.
+    pub(crate) async fn fresh(
+        &self,
+        shared: &Shared,
+        deadline: tokio::time::Instant,
+    ) -> Result<Arc<FrozenState>, Unavailable> {
+        let (ready, wait) = oneshot::channel();
+        self.waiting.send(ready).map_err(|_gone| Unavailable::NotServing("it is stopping".to_owned()))?;
+        match timeout_at(deadline, wait).await {
+            Ok(Ok(())) => Ok(shared.published.newest()),
+            Ok(Err(_)) => Err(Unavailable::NotServing("it is stopping".to_owned())),
+            Err(_) => Err(Unavailable::NoLeader),
+        }
+    }
+}
+
+/// Runs one barrier after another until the node stops.
+pub(crate) async fn run(shared: Arc<Shared>, log: LogHandle, Readers(mut readers): Readers) {
+    let mut waiting = Vec::new();
+    while let Some(first) = readers.recv().await {
+        waiting.push(first);
+        wait_to_fill(&readers).await;
+        while !waiting.is_empty() {
+            // Requests that arrived so far join this barrier; later ones wait for the next.
+            while let Ok(more) = readers.try_recv() {
+                waiting.push(more);
+            }
+            let started = Instant::now();
+            let leadership = *shared.leadership.borrow();
+            let is_confirmed = barrier(&shared, &log, leadership).await;
+            if is_confirmed {
+                shared.published.mark_fresh(started);
+            }
+            if is_confirmed && settle::allows_reads(&shared) {
+                for ready in waiting.drain(..) {
+                    // The reader may have been cancelled.
+                    ignore(ready.send(()));
+                }
+                break;
+            }
+            waiting.retain(|ready| !ready.is_closed());
+            let mut changed = shared.leadership.subscribe();
+            ignore(timeout(BETWEEN_BARRIERS, changed.wait_for(|now| *now != leadership)).await);
+        }
+    }
+}
+
+/// Waits until this node has applied every write that was acknowledged before; `false` if no leader confirms the index.
+async fn barrier(shared: &Shared, log: &LogHandle, leadership: Leadership) -> bool {
+    let deadline = tokio::time::Instant::now() + shared.barrier_timeout();
+    let asked = read_index(shared, log, leadership.leader, deadline);
+    let Ok(Some(index)) = timeout_at(deadline, asked).await else { return false };
+    if shared.published.has_applied(index) {
+        return true;
+    }
+    let (mut applied, mut changed) = (shared.published.applied(), shared.leadership.subscribe());
+    tokio::select! {
+        biased;
+        applied = timeout(APPLY_TIMEOUT, applied.wait_for(|applied| *applied >= index)) => matches!(applied, Ok(Ok(_))),
+        // The log of another leader may end before the index.
+        _ = changed.wait_for(|now| *now != leadership) => false,
+    }
+}
+
+/// An index that covers every write that was acknowledged before.
+async fn read_index(
+    shared: &Shared,
+    log: &LogHandle,
+    leader: Option<u64>,
+    deadline: tokio::time::Instant,
+) -> Option<u64> {
+    let leader = leader?;
+    if leader == shared.node {
+        return leadership::read_index(shared, None).await;
+    }
+    match shared.peers.call(leader, PeerCall::ReadIndex { followed_leader: log.voted_leader()? }, deadline).await {
+        Ok(PeerReply::ReadIndex { log_index }) => Some(log_index),
+        Ok(_) | Err(_) => None,
+    }
+}

@@ -1,0 +1,253 @@
+//! Checkpoints: files in the directory of the `state` database. Each is written once and never changed.
+//! A file gets its final name only when it, and every row up to its sequence number, is on disk.
+
+use std::fs::{self, File};
+use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::path::{Path, PathBuf};
+use std::sync::PoisonError;
+
+use crc32fast::hash as crc32;
+
+use super::error::StoreError;
+use super::state_db::StateDb;
+use crate::durable;
+
+const WHAT: &str = "checkpoint";
+/// What a file begins with; the digits are the format version. Chunks follow: length, checksum, bytes.
+const MAGIC: &[u8; 8] = b"qmckpt01";
+/// Name prefix of a finished checkpoint; its sequence number follows.
+const FINISHED: &str = "checkpoint-";
+/// Name of the checkpoint that is being written.
+const UNFINISHED: &str = "unfinished-checkpoint";
+/// Marks the end of the file, where the length of a chunk would be. The number of chunks follows.
+const END: u32 = u32::MAX;
+/// The file is synced after this many bytes: the log syncs to the same disk, and must not wait for the whole file.
+const SYNC_BYTES: usize = 8 << 20;
+
+/// A finished checkpoint.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Checkpoint {
+    seq: u64,
+    path: PathBuf,
+}
+
+/// A checkpoint that is being written.
+pub struct CheckpointWriter<'a> {
+    db: &'a StateDb,
+    seq: u64,
+    path: PathBuf,
+    file: BufWriter<File>,
+    chunks: u32,
+    unsynced: usize,
+}
+
+/// The chunks of a checkpoint, in order. A missing chunk is an error, never an early end.
+pub struct CheckpointChunks {
+    path: PathBuf,
+    file: BufReader<File>,
+    /// Bytes of the file that are not read yet.
+    left: u64,
+    read: u32,
+    ended: bool,
+}
+
+impl<'a> CheckpointWriter<'a> {
+    pub(super) fn begin(db: &'a StateDb, seq: u64) -> Result<Self, StoreError> {
+        let path = db.dir().join(UNFINISHED);
+        let begun = File::create(&path).map(BufWriter::new).and_then(|mut file| {
+            file.write_all(MAGIC)?;
+            Ok(file)
+        });
+        let file = begun.map_err(|error| StoreError::system(WHAT, &path, "make", &error))?;
+        Ok(Self { db, seq, path, file, chunks: 0, unsynced: 0 })
+    }
+
+    /// Writes the next chunk.
+    ///
+    /// # Errors
+    /// When the write fails.
+    pub fn put(&mut self, chunk: &[u8]) -> Result<(), StoreError> {
+        self.write(chunk).map_err(|error| StoreError::system(WHAT, &self.path, "write", &error))
+    }
+
+    fn write(&mut self, chunk: &[u8]) -> io::Result<()> {
+        let length = u32::try_from(chunk.len()).ok().filter(|length| *length != END);
+        let length = length.ok_or_else(|| io::Error::other("a chunk is too long"))?;
+        self.file.write_all(&length.to_be_bytes())?;
+        self.file.write_all(&crc32(chunk).to_be_bytes())?;
+        self.file.write_all(chunk)?;
+        self.chunks += 1;
+        self.unsynced += chunk.len();
+        if self.unsynced >= SYNC_BYTES {
+            self.file.flush()?;
+            self.file.get_ref().sync_data()?;
+            self.unsynced = 0;
+        }
+        Ok(())
+    }
+
+    /// Makes the checkpoint and every row up to it durable, and gives the file its final name.
+    ///
+    /// # Errors
+    /// When a file cannot be written or renamed.
+    pub fn finish(mut self) -> Result<(), StoreError> {
+        let ended = self.end();
+        ended.map_err(|error| StoreError::system(WHAT, &self.path, "write", &error))?;
+        self.db.flush()?;
+        let _checkpoint_names = self.db.checkpoint_names.lock().unwrap_or_else(PoisonError::into_inner);
+        let finished = path_of(self.db.dir(), self.seq);
+        durable::rename(&self.path, &finished).map_err(|error| StoreError::system(WHAT, &finished, "finish", &error))
+    }
+
+    fn end(&mut self) -> io::Result<()> {
+        self.file.write_all(&END.to_be_bytes())?;
+        self.file.write_all(&self.chunks.to_be_bytes())?;
+        self.file.flush()?;
+        self.file.get_ref().sync_all()
+    }
+}
+
+impl StateDb {
+    /// Removes the checkpoint as of `seq`, if there is one. Whoever is reading it can finish.
+    ///
+    /// # Errors
+    /// When the file cannot be removed.
+    pub fn remove_checkpoint(&self, seq: u64) -> Result<(), StoreError> {
+        let _checkpoint_names = self.checkpoint_names.lock().unwrap_or_else(PoisonError::into_inner);
+        remove(&path_of(self.dir(), seq))
+    }
+}
+
+impl Checkpoint {
+    /// The finished checkpoints in a directory, the newest first.
+    pub(super) fn all(dir: &Path) -> Result<Vec<Self>, StoreError> {
+        let files = fs::read_dir(dir).and_then(Iterator::collect::<io::Result<Vec<_>>>);
+        let files = files.map_err(|error| StoreError::system(WHAT, dir, "look for", &error))?;
+        let seq = |file: &fs::DirEntry| file.file_name().to_str()?.strip_prefix(FINISHED)?.parse().ok();
+        let mut found: Vec<_> =
+            files.iter().filter_map(|file| Some(Self { seq: seq(file)?, path: file.path() })).collect();
+        found.sort_unstable_by_key(|one| std::cmp::Reverse(one.seq));
+        Ok(found)
+    }
+
+    /// Removes the unfinished checkpoint that a crash left, if any.
+    pub(super) fn clear_unfinished(dir: &Path) -> Result<(), StoreError> {
+        remove(&dir.join(UNFINISHED))
+    }
+
+    /// Creates hard links to the finished checkpoints in another directory.
+    pub(super) fn link_all(from: &Path, to: &Path) -> Result<(), StoreError> {
+        for one in Self::all(from)? {
+            let link = path_of(to, one.seq);
+            fs::hard_link(&one.path, &link).map_err(|error| StoreError::system(WHAT, &link, "link", &error))?;
+        }
+        Ok(())
+    }
+
+    /// The sequence number as of which it was taken.
+    #[must_use]
+    pub const fn seq(&self) -> u64 {
+        self.seq
+    }
+
+    /// The name of its file.
+    pub(super) fn name(&self) -> String {
+        self.path.file_name().unwrap_or_default().to_string_lossy().into_owned()
+    }
+
+    /// Verifies the checksums of all its chunks.
+    pub(super) fn verify(&self) -> Result<(), StoreError> {
+        self.chunks()?.try_for_each(|chunk| chunk.map(drop))
+    }
+
+    /// Its size in bytes.
+    ///
+    /// # Errors
+    /// When the file cannot be read.
+    pub fn bytes(&self) -> Result<u64, StoreError> {
+        let about = fs::metadata(&self.path).map_err(|error| StoreError::system(WHAT, &self.path, "read", &error))?;
+        Ok(about.len())
+    }
+
+    /// Its chunks.
+    ///
+    /// # Errors
+    /// When the file cannot be read, or is not a checkpoint.
+    pub fn chunks(&self) -> Result<CheckpointChunks, StoreError> {
+        let refused = |error: io::Error| StoreError::system(WHAT, &self.path, "read", &error);
+        let file = File::open(&self.path).map_err(refused)?;
+        let left = file.metadata().map_err(refused)?.len();
+        let path = self.path.clone();
+        let mut chunks = CheckpointChunks { path, file: BufReader::new(file), left, read: 0, ended: false };
+        if chunks.array()? != *MAGIC {
+            return Err(chunks.damaged("it does not begin like a checkpoint"));
+        }
+        Ok(chunks)
+    }
+}
+
+impl CheckpointChunks {
+    fn damaged(&self, detail: &str) -> StoreError {
+        StoreError::Damaged { what: WHAT, path: self.path.clone(), detail: detail.to_owned() }
+    }
+
+    /// Reads exactly `bytes.len()` bytes.
+    fn fill(&mut self, bytes: &mut [u8]) -> Result<(), StoreError> {
+        self.left = self.left.checked_sub(bytes.len() as u64).ok_or_else(|| self.damaged("it is cut off"))?;
+        self.file.read_exact(bytes).map_err(|error| StoreError::system(WHAT, &self.path, "read", &error))
+    }
+
+    fn array<const N: usize>(&mut self) -> Result<[u8; N], StoreError> {
+        let mut bytes = [0; N];
+        self.fill(&mut bytes)?;
+        Ok(bytes)
+    }
+
+    fn number(&mut self) -> Result<u32, StoreError> {
+        self.array().map(u32::from_be_bytes)
+    }
+
+    fn chunk(&mut self) -> Result<Option<Vec<u8>>, StoreError> {
+        let length = self.number()?;
+        if length == END {
+            return if self.number()? == self.read { Ok(None) } else { Err(self.damaged("chunks are missing")) };
+        }
+        let sum = self.number()?;
+        // Checked before memory is allocated, because a damaged length can be any number.
+        if u64::from(length) > self.left {
+            return Err(self.damaged("it is cut off"));
+        }
+        let mut chunk = vec![0; length as usize];
+        self.fill(&mut chunk)?;
+        if crc32(&chunk) != sum {
+            return Err(self.damaged("a chunk does not match its checksum"));
+        }
+        self.read += 1;
+        Ok(Some(chunk))
+    }
+}
+
+impl Iterator for CheckpointChunks {
+    type Item = Result<Vec<u8>, StoreError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        if self.ended {
+            return None;
+        }
+        let next = self.chunk().transpose();
+        // After an error nothing more comes.
+        self.ended = !matches!(next, Some(Ok(_)));
+        next
+    }
+}
+
+fn remove(path: &Path) -> Result<(), StoreError> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(StoreError::system(WHAT, path, "remove", &error)),
+        Ok(()) | Err(_) => Ok(()),
+    }
+}
+
+fn path_of(dir: &Path, seq: u64) -> PathBuf {
+    dir.join(format!("{FINISHED}{seq:020}"))
+}

@@ -1,0 +1,40 @@
+//! Storage on disk. This is the only module that uses RocksDB. It stores bytes by index or sequence number, and does
+//! not interpret them.
+//!
+//! A node has a write-ahead log and two RocksDB databases:
+//!
+//! - The write-ahead log (`Wal`) is synced with every group commit, and holds the newest entries of the Raft log.
+//! - The `log` database (`LogDb`) holds older entries and a few named values, such as the vote.
+//! - The `state` database (`StateDb`) is written after both, and only a flush makes it durable.
+
+mod checkpoint;
+mod checksums;
+mod compaction;
+mod deletion;
+mod error;
+mod log_db;
+mod read;
+mod record_block;
+mod replacement;
+mod state_db;
+mod tables;
+mod tuning;
+mod wal;
+
+#[cfg(test)]
+mod compaction_test;
+#[cfg(test)]
+mod log_db_test;
+#[cfg(test)]
+pub(crate) mod slow_disk_test;
+#[cfg(test)]
+mod state_db_test;
+#[cfg(test)]
+mod wal_test;
+
+pub use checksums::{Damage, Scrubbed};
+pub use error::{REPLACE, StoreError};
+pub use log_db::{LogBatch, LogDb};
+pub use state_db::{Checkpoint, CheckpointChunks, CheckpointWriter, Retention, Row, StateDb, StoredRow};
+pub use tuning::Sizes;
+pub use wal::{Shape, Wal};

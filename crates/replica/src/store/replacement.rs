@@ -1,0 +1,67 @@
+//! Replaces the files of the `state` database by those of a snapshot: all or none of them, even if the node is killed.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::error::StoreError;
+use super::state_db::{StateDb, WHAT};
+
+impl StateDb {
+    /// Replaces a database, which must be closed, by a snapshot. After a crash, either the old or the new one is there;
+    /// [`StateDb::open`] cleans up.
+    ///
+    /// # Errors
+    /// When the snapshot is not a database, or files cannot be synced, renamed or removed.
+    pub fn replace(dir: &Path, snapshot: &Path) -> Result<(), StoreError> {
+        if !snapshot.join("CURRENT").exists() {
+            return Err(StoreError::Missing { what: "snapshot", path: snapshot.to_owned() });
+        }
+        finish(dir)?;
+        StateDb::sync_files(snapshot)?;
+        let old = old_of(dir);
+        let refused = |error: std::io::Error| StoreError::system(WHAT, dir, "replace", &error);
+        if dir.exists() {
+            fs::rename(dir, &old).map_err(refused)?;
+        }
+        fs::rename(snapshot, dir).map_err(refused)?;
+        sync_dir(dir.parent().unwrap_or(dir))?;
+        finish(dir)
+    }
+
+    /// Makes the files of a closed database durable, such as those that were unpacked.
+    ///
+    /// # Errors
+    /// When one cannot be synced.
+    pub fn sync_files(dir: &Path) -> Result<(), StoreError> {
+        let sync = || fs::read_dir(dir)?.try_for_each(|file| fs::File::open(file?.path())?.sync_all());
+        sync().map_err(|error: std::io::Error| StoreError::system("snapshot", dir, "sync", &error))?;
+        sync_dir(dir)
+    }
+}
+
+fn old_of(dir: &Path) -> PathBuf {
+    let mut name = dir.file_name().unwrap_or_default().to_owned();
+    name.push(".old");
+    dir.with_file_name(name)
+}
+
+/// Where the database is: a crash in the middle of a replacement leaves only the old one.
+pub(super) fn present(dir: &Path) -> PathBuf {
+    let old = old_of(dir);
+    if !dir.join("CURRENT").exists() && old.exists() { old } else { dir.to_owned() }
+}
+
+/// Completes a replacement that a crash interrupted: removes the old files if the new ones are in place, and otherwise
+/// restores them.
+pub(super) fn finish(dir: &Path) -> Result<(), StoreError> {
+    let old = old_of(dir);
+    if !old.exists() {
+        return Ok(());
+    }
+    let done = if dir.join("CURRENT").exists() { fs::remove_dir_all(&old) } else { fs::rename(&old, dir) };
+    done.map_err(|error| StoreError::system(WHAT, &old, "clear away", &error))
+}
+
+pub(super) fn sync_dir(dir: &Path) -> Result<(), StoreError> {
+    crate::durable::sync_dir(dir).map_err(|error| StoreError::system("data directory", dir, "sync", &error))
+}

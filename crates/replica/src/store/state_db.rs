@@ -1,0 +1,470 @@
+//! The `state` database: the rows of the journal, named values, and checkpoints in the same directory.
+//!
+//! It has no write-ahead log. A crash loses everything from some point after the last flush on, and the caller writes
+//! it again. Rows are written before the named value that says how far they go, so a crash may leave rows beyond it.
+//! These are written again with the same bytes.
+
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
+
+use rocksdb::checkpoint::Checkpoint as Links;
+use rocksdb::{
+    ColumnFamily, DB, DBIterator, Direction, FlushOptions, IteratorMode, ReadOptions, WriteBatch, WriteOptions,
+};
+
+pub use super::checkpoint::{Checkpoint, CheckpointChunks, CheckpointWriter};
+use super::checksums::Damage;
+use super::error::StoreError;
+use super::record_block::{self, RecordBlock};
+use super::replacement;
+use super::tuning::{self, Sizes};
+
+pub(super) const WHAT: &str = "state";
+/// Key prefix of audit rows; the sequence number follows.
+const AUDIT: u8 = b'k';
+/// Key prefix of blocks of bulk rows; the sequence number of the last row follows.
+const BULK: u8 = b'b';
+/// Column family of bulk rows. It grows at its end, and is dropped from its beginning.
+const BULK_FAMILY: &str = "passing";
+/// Column family of audit rows, which only grows at its end.
+const AUDIT_FAMILY: &str = rocksdb::DEFAULT_COLUMN_FAMILY_NAME;
+/// Column family of the named values, which are overwritten often.
+pub(super) const VALUES_FAMILY: &str = "values";
+
+pub(super) const FAMILIES: [&str; 3] = [AUDIT_FAMILY, BULK_FAMILY, VALUES_FAMILY];
+
+/// Maximum size of one write of many rows. Larger ones take more memory and are no faster.
+pub(super) const WRITE_BYTES: usize = 1 << 20;
+
+/// How long a row is kept.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Retention {
+    /// Audit rows: for ever.
+    Audit,
+    /// Bulk rows: until their day is dropped ([`StateDb::drop_range`]).
+    Bulk,
+}
+
+impl Retention {
+    const fn tag(self) -> u8 {
+        match self {
+            Retention::Audit => AUDIT,
+            Retention::Bulk => BULK,
+        }
+    }
+
+    pub(super) const fn family(self) -> &'static str {
+        match self {
+            Retention::Audit => AUDIT_FAMILY,
+            Retention::Bulk => BULK_FAMILY,
+        }
+    }
+}
+
+/// A row to be written.
+#[derive(Debug, Clone, Copy)]
+pub struct Row<'a> {
+    /// Its sequence number, unique over audit and bulk rows.
+    pub seq: u64,
+    /// How long it is kept.
+    pub retention: Retention,
+    /// Its bytes in two parts, which are stored one after the other.
+    pub parts: [&'a [u8]; 2],
+}
+
+/// A row that was read.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StoredRow {
+    /// Its sequence number.
+    pub seq: u64,
+    /// How long it is kept.
+    pub retention: Retention,
+    pub bytes: Vec<u8>,
+}
+
+/// The `state` database of one node.
+pub struct StateDb {
+    pub(super) db: DB,
+    dir: PathBuf,
+    /// Whether rows were written since the database was opened.
+    has_appended: AtomicBool,
+    /// Held while finished checkpoints are named, removed or linked, so that a snapshot contains all that it lists.
+    pub(super) checkpoint_names: Mutex<()>,
+    /// Held while tables are merged or deleted.
+    pub(super) compacting: Mutex<()>,
+    /// Held while rows are appended.
+    pub(super) appending: Mutex<()>,
+    pub(super) damaged_files: Mutex<Damage>,
+}
+
+/// What a database is opened for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Access {
+    Create,
+    Change,
+    Read,
+}
+
+impl StateDb {
+    /// Creates an empty database.
+    ///
+    /// # Errors
+    /// When there is a database already, or it cannot be written.
+    pub fn create(dir: &Path) -> Result<Self, StoreError> {
+        if dir.join("CURRENT").exists() {
+            return Err(StoreError::Exists { what: WHAT, path: dir.to_owned() });
+        }
+        Self::open_with(dir, Access::Create)
+    }
+
+    /// Opens an existing database: one that was created here, or a snapshot of another node ([`StateDb::snapshot_to`],
+    /// [`StateDb::replace`]).
+    ///
+    /// # Errors
+    /// When it is missing, in use, damaged, or from before the first release.
+    pub fn open(dir: &Path) -> Result<Self, StoreError> {
+        replacement::finish(dir)?;
+        if !dir.join("CURRENT").exists() {
+            return Err(StoreError::Missing { what: WHAT, path: dir.to_owned() });
+        }
+        let db = Self::open_with(dir, Access::Change)?;
+        if db.is_unreleased() {
+            return Err(StoreError::Unreleased { what: WHAT, path: dir.to_owned() });
+        }
+        Checkpoint::clear_unfinished(dir)?;
+        Ok(db)
+    }
+
+    /// Opens an existing database to read it. Changes nothing, not even after a crash.
+    ///
+    /// # Errors
+    /// As [`StateDb::open`].
+    pub fn open_read_only(dir: &Path) -> Result<Self, StoreError> {
+        let dir = replacement::present(dir);
+        if !dir.join("CURRENT").exists() {
+            return Err(StoreError::Missing { what: WHAT, path: dir });
+        }
+        let db = Self::open_with(&dir, Access::Read)?;
+        if db.is_unreleased() { Err(StoreError::Unreleased { what: WHAT, path: dir }) } else { Ok(db) }
+    }
+
+    fn open_with(dir: &Path, access: Access) -> Result<Self, StoreError> {
+        let create = access == Access::Create;
+        let options = tuning::state(create);
+        let families =
+            FAMILIES.map(|name| (name, if name == VALUES_FAMILY { options.clone() } else { tuning::rows(create) }));
+        let db = match access {
+            Access::Create | Access::Change => DB::open_cf_with_opts(&options, dir, families),
+            Access::Read => DB::open_cf_with_opts_for_read_only(&options, dir, families, false),
+        };
+        let db = db.map_err(|error| StoreError::rocks(WHAT, dir, if create { "make" } else { "open" }, &error))?;
+        Ok(Self {
+            db,
+            dir: dir.to_owned(),
+            has_appended: AtomicBool::new(false),
+            checkpoint_names: Mutex::default(),
+            compacting: Mutex::default(),
+            appending: Mutex::default(),
+            damaged_files: Mutex::default(),
+        })
+    }
+
+    /// Builds from before the first release stored other keys in the column families of the rows.
+    fn is_unreleased(&self) -> bool {
+        let ends = [
+            (Retention::Audit, IteratorMode::Start),
+            (Retention::Audit, IteratorMode::End),
+            (Retention::Bulk, IteratorMode::End),
+        ];
+        ends.into_iter().any(|(retention, end)| match self.db.iterator_cf(self.family(retention), end).next() {
+            Some(Ok((key, _))) => key.first() != Some(&retention.tag()),
+            Some(Err(_)) | None => false,
+        })
+    }
+
+    /// The directory of the database.
+    #[must_use]
+    pub fn dir(&self) -> &Path {
+        &self.dir
+    }
+
+    /// Writes rows, and then the named values. They are durable after the next [`StateDb::flush`]. A crash may leave
+    /// some of the rows without the values that say how far they go; the caller writes these rows again.
+    ///
+    /// # Errors
+    /// When the write fails.
+    pub fn append<'a>(
+        &self,
+        rows: impl IntoIterator<Item = Row<'a>>,
+        meta: &[(&str, &[u8])],
+    ) -> Result<(), StoreError> {
+        let _appending = self.appending.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut rows = rows.into_iter().peekable();
+        if let Some(first) = rows.peek()
+            && !self.has_appended.swap(true, Ordering::Relaxed)
+            && self.items(Retention::Bulk, first.seq, ReadOptions::default()).next().is_some()
+        {
+            // Rows that a crash left are in other blocks than the same rows written now, and would be there twice.
+            self.write(self.deletion(Retention::Bulk, first.seq, u64::MAX)?)?;
+        }
+        self.put(rows, meta)
+    }
+
+    /// Like [`StateDb::append`], for rows of which none is stored yet.
+    pub(super) fn put<'a>(
+        &self,
+        rows: impl Iterator<Item = Row<'a>>,
+        meta: &[(&str, &[u8])],
+    ) -> Result<(), StoreError> {
+        let (mut batch, mut block, mut bytes) = (WriteBatch::default(), RecordBlock::default(), Vec::new());
+        for row in rows {
+            match row.retention {
+                Retention::Bulk => {
+                    block.add(row.seq, &row.parts);
+                    if block.is_full() {
+                        self.put_block(&mut block, &mut batch);
+                    }
+                }
+                Retention::Audit => {
+                    bytes.clear();
+                    row.parts.iter().for_each(|part| bytes.extend_from_slice(part));
+                    batch.put_cf(self.family(row.retention), row_key(row.retention, row.seq), &bytes);
+                }
+            }
+            if batch.size_in_bytes() >= WRITE_BYTES {
+                self.write(std::mem::take(&mut batch))?;
+            }
+        }
+        self.put_block(&mut block, &mut batch);
+        for (name, bytes) in meta {
+            batch.put_cf(self.values(), name, bytes);
+        }
+        self.write(batch)
+    }
+
+    pub(super) fn put_block(&self, block: &mut RecordBlock, to: &mut WriteBatch) {
+        let retention = Retention::Bulk;
+        block.take(|last, bytes| to.put_cf(self.family(retention), row_key(retention, last), bytes));
+    }
+
+    /// Makes durable everything that was written before this call.
+    ///
+    /// # Errors
+    /// When the flush fails.
+    pub fn flush(&self) -> Result<(), StoreError> {
+        self.db.flush_cfs_opt(&self.families(), &FlushOptions::default()).map_err(|error| self.error("flush", &error))
+    }
+
+    /// A named value.
+    ///
+    /// # Errors
+    /// When it cannot be read.
+    pub fn meta(&self, name: &str) -> Result<Option<Vec<u8>>, StoreError> {
+        self.db.get_cf(self.values(), name).map_err(|error| self.error("read", &error))
+    }
+
+    /// The row at `seq`.
+    ///
+    /// # Errors
+    /// When it cannot be read.
+    pub fn get(&self, seq: u64) -> Result<Option<StoredRow>, StoreError> {
+        for retention in [Retention::Audit, Retention::Bulk] {
+            let next = self.walk(retention, seq, ReadOptions::default()).next().transpose()?;
+            if let Some(found) = next.filter(|row| row.seq == seq) {
+                return Ok(Some(found));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The audit and bulk rows after `after`, in order: at most `limit`, and as many as fit into `max_bytes`, but
+    /// always the first one.
+    ///
+    /// # Errors
+    /// When one cannot be read.
+    pub fn range(&self, after: u64, limit: usize, max_bytes: usize) -> Result<Vec<StoredRow>, StoreError> {
+        let Some(first) = after.checked_add(1) else { return Ok(Vec::new()) };
+        let view = self.db.snapshot();
+        let options = || {
+            let mut options = ReadOptions::default();
+            options.set_snapshot(&view);
+            options
+        };
+        let audit = self.walk(Retention::Audit, first, options());
+        let bulk = self.walk(Retention::Bulk, first, options());
+        merge(audit, bulk, |audit, bulk| audit < bulk, limit, max_bytes)
+    }
+
+    /// Begins a checkpoint as of `seq`. It replaces an unfinished one, so only one can be written at a time.
+    ///
+    /// # Errors
+    /// When the file cannot be written.
+    pub fn begin_checkpoint(&self, seq: u64) -> Result<CheckpointWriter<'_>, StoreError> {
+        CheckpointWriter::begin(self, seq)
+    }
+
+    /// The newest finished checkpoint.
+    ///
+    /// # Errors
+    /// When it cannot be read.
+    pub fn newest_checkpoint(&self) -> Result<Option<Checkpoint>, StoreError> {
+        Ok(self.checkpoints()?.into_iter().next())
+    }
+
+    /// The finished checkpoints, the newest first.
+    ///
+    /// # Errors
+    /// When they cannot be read.
+    pub fn checkpoints(&self) -> Result<Vec<Checkpoint>, StoreError> {
+        Checkpoint::all(&self.dir)
+    }
+
+    /// Flushes, and copies the database to a new directory. The copy uses hard links, so it is cheap at any size. It is
+    /// a database of its own.
+    ///
+    /// # Errors
+    /// When the directory exists already, or the copy fails.
+    pub fn snapshot_to(&self, dir: &Path) -> Result<(), StoreError> {
+        if dir.exists() {
+            return Err(StoreError::Exists { what: "snapshot", path: dir.to_owned() });
+        }
+        let _checkpoint_names = self.checkpoint_names.lock().unwrap_or_else(PoisonError::into_inner);
+        Links::new(&self.db)
+            .and_then(|links| links.create_checkpoint(dir))
+            .map_err(|error| StoreError::rocks("snapshot", dir, "make", &error))?;
+        Checkpoint::link_all(&self.dir, dir)
+    }
+
+    /// The size of the database, for the metrics.
+    #[must_use]
+    pub fn sizes(&self) -> Sizes {
+        Sizes::of(&self.db, &self.families())
+    }
+
+    fn walk(&self, retention: Retention, first: u64, options: ReadOptions) -> Walk<'_> {
+        Walk { db: self, retention, first, items: self.items(retention, first, options), rows: Vec::new().into_iter() }
+    }
+
+    /// The stored keys and values of one retention, beginning with the one that holds the first row from `first` on.
+    pub(super) fn items(&self, retention: Retention, first: u64, mut options: ReadOptions) -> DBIterator<'_> {
+        options.set_iterate_upper_bound(vec![retention.tag() + 1]);
+        let from = row_key(retention, first);
+        self.db.iterator_cf_opt(self.family(retention), options, IteratorMode::From(&from, Direction::Forward))
+    }
+
+    /// The rows in one stored value: one audit row, or a block of bulk rows.
+    pub(super) fn rows(&self, retention: Retention, item: Item) -> Result<Vec<StoredRow>, StoreError> {
+        let (key, bytes) = item.map_err(|error| self.error("read", &error))?;
+        match retention {
+            Retention::Audit => Ok(vec![StoredRow { seq: self.seq_of(&key)?, retention, bytes: bytes.into_vec() }]),
+            Retention::Bulk => {
+                record_block::rows(&bytes).ok_or_else(|| self.damaged("a block of rows ends within a row"))
+            }
+        }
+    }
+
+    pub(super) fn seq_of(&self, key: &[u8]) -> Result<u64, StoreError> {
+        key.get(1..9)
+            .and_then(|seq| seq.try_into().ok())
+            .map(u64::from_be_bytes)
+            .ok_or_else(|| self.damaged("a row's key has a wrong length"))
+    }
+
+    pub(super) fn family(&self, retention: Retention) -> &ColumnFamily {
+        self.column_family(retention.family())
+    }
+
+    pub(super) fn values(&self) -> &ColumnFamily {
+        self.column_family(VALUES_FAMILY)
+    }
+
+    fn families(&self) -> [&ColumnFamily; 3] {
+        FAMILIES.map(|name| self.column_family(name))
+    }
+
+    fn column_family(&self, family: &str) -> &ColumnFamily {
+        self.db.cf_handle(family).expect("it is opened with all its families")
+    }
+
+    pub(super) fn write(&self, batch: WriteBatch) -> Result<(), StoreError> {
+        let mut options = WriteOptions::default();
+        options.disable_wal(true);
+        self.db.write_opt(batch, &options).map_err(|error| self.error("write", &error))
+    }
+
+    pub(super) fn error(&self, doing: &'static str, error: &rocksdb::Error) -> StoreError {
+        self.note_damage(error);
+        StoreError::rocks(WHAT, &self.dir, doing, error)
+    }
+
+    pub(super) fn damaged(&self, detail: &str) -> StoreError {
+        StoreError::Damaged { what: WHAT, path: self.dir.clone(), detail: detail.to_owned() }
+    }
+}
+
+/// A key and its value.
+pub(super) type Item = <DBIterator<'static> as Iterator>::Item;
+
+/// The rows of one retention, in order.
+struct Walk<'a> {
+    db: &'a StateDb,
+    retention: Retention,
+    first: u64,
+    items: DBIterator<'a>,
+    /// The rows of the last value that was read.
+    rows: std::vec::IntoIter<StoredRow>,
+}
+
+impl Iterator for Walk<'_> {
+    type Item = Result<StoredRow, StoreError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        loop {
+            if let Some(row) = self.rows.find(|row| row.seq >= self.first) {
+                return Some(Ok(row));
+            }
+            match self.db.rows(self.retention, self.items.next()?) {
+                Ok(rows) => self.rows = rows.into_iter(),
+                Err(error) => return Some(Err(error)),
+            }
+        }
+    }
+}
+
+pub(super) fn row_key(retention: Retention, seq: u64) -> [u8; 9] {
+    let mut key = [retention.tag(); 9];
+    key[1..].copy_from_slice(&seq.to_be_bytes());
+    key
+}
+
+/// Merges the rows of both retentions in the order that `audit_first` gives: at most `limit`, and as many as fit into
+/// `max_bytes`, but always the first one.
+pub(super) fn merge(
+    mut audit: impl Iterator<Item = Result<StoredRow, StoreError>>,
+    mut bulk: impl Iterator<Item = Result<StoredRow, StoreError>>,
+    audit_first: impl Fn(u64, u64) -> bool,
+    limit: usize,
+    max_bytes: usize,
+) -> Result<Vec<StoredRow>, StoreError> {
+    let (mut one, mut other) = (audit.next().transpose()?, bulk.next().transpose()?);
+    let (mut found, mut bytes) = (Vec::new(), 0_usize);
+    while found.len() < limit {
+        let is_audit = match (&one, &other) {
+            (Some(one), Some(other)) => audit_first(one.seq, other.seq),
+            (one, _) => one.is_some(),
+        };
+        let row = if is_audit {
+            std::mem::replace(&mut one, audit.next().transpose()?)
+        } else {
+            std::mem::replace(&mut other, bulk.next().transpose()?)
+        };
+        let Some(row) = row else { break };
+        bytes = bytes.saturating_add(row.bytes.len());
+        if !found.is_empty() && bytes > max_bytes {
+            break;
+        }
+        found.push(row);
+    }
+    Ok(found)
+}

@@ -1,0 +1,473 @@
+//! The write-ahead log (WAL) of a node: one file, `promise`, synced before anything is acknowledged.
+//!
+//! A WAL of our own is needed because RocksDB opens a database without an error when its log was cut short or removed.
+//! This module stores bytes; `replica::log` defines what they mean.
+//!
+//! - **Sync**: [`Wal::append`] writes one record and syncs the file before it returns.
+//! - **Recovery**: [`Wal::open`] scans the file for the records that count, and [`Wal::replay`] reads them in order.
+//! - **Reuse**: [`Wal::release`] frees segments whose entries are no longer needed.
+//!
+//! # File format
+//! The file has a fixed length and is a ring of equal segments ([`Shape`]). Records follow one another in the newest
+//! segment. A record that does not fit begins another one, which was released or never used. Each record begins at a
+//! multiple of 4,096 bytes and is padded with zeros. Numbers are big-endian:
+//!
+//! | Bytes | Field |
+//! |---|---|
+//! | 8 | the file's mark |
+//! | 8 | sequence number (LSN), one higher than that of the record before |
+//! | 4 | length of the payload |
+//! | any | payload |
+//! | 4 | CRC-32 of all of the above |
+//!
+//! The mark is `qmprom01` as long as version 0.1 may have to read the file. [`Wal::marked`] replaces it by random bytes, so
+//! that nothing that a client sends can pass for a record.
+//!
+//! Segments before a gap in the sequence numbers were released. A record that a crash left half written was never
+//! acknowledged and does not count. It damages no other record, because no two share a page.
+
+use std::collections::VecDeque;
+use std::fs::{self, File, OpenOptions};
+use std::io;
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+use aws_lc_rs::rand;
+use crc32fast::hash as crc32;
+use rustix::fs::{Advice, SeekFrom, fadvise, seek};
+use rustix::io::Errno;
+
+use super::error::StoreError;
+
+const WHAT: &str = "write-ahead log";
+/// What each record begins with.
+type Mark = [u8; 8];
+/// The mark that version 0.1 reads.
+const FIRST_MARK: Mark = *b"qmprom01";
+/// Records are padded to a multiple of this, so that writing one never touches another on disk.
+const PAGE_BYTES: usize = 4096;
+/// Disk space is allocated in steps of this size, because a sync takes longer when it has to allocate.
+const ALLOCATION_BYTES: usize = 64 << 10;
+/// A payload's length.
+const LENGTH_BYTES: usize = 4;
+/// Mark, LSN, length.
+const HEAD_BYTES: usize = 8 + 8 + LENGTH_BYTES;
+/// How many segments builds before the first release had.
+const UNRELEASED_SEGMENTS: usize = 2;
+/// The checksum after the payload.
+const SUM_BYTES: usize = 4;
+/// Space is low when at most one in this many segments is free.
+const LOW_SPACE_DIVISOR: usize = 8;
+
+/// How many segments a WAL file has, and how long each is.
+#[derive(Debug, Clone, Copy)]
+pub struct Shape {
+    pub(super) segment_bytes: usize,
+    pub(super) segments: usize,
+}
+
+impl Shape {
+    /// For a node. The file has room for twice what the log holds when it is purged (`replica::FlushPolicy`).
+    pub const USUAL: Self = Self { segment_bytes: 4 << 20, segments: 64 };
+    /// For tests, which fill it quickly.
+    #[cfg(test)]
+    pub(crate) const SMALL: Self = Self { segment_bytes: 4 * PAGE_BYTES, segments: 8 };
+
+    const fn file_bytes(self) -> u64 {
+        (self.segment_bytes * self.segments) as u64
+    }
+
+    /// Where each segment begins in the file.
+    fn segment_offsets(self) -> impl DoubleEndedIterator<Item = u64> {
+        (0..self.segments).map(move |nth| (nth * self.segment_bytes) as u64)
+    }
+}
+
+/// The write-ahead log of one node.
+#[derive(Debug)]
+pub struct Wal {
+    file: File,
+    path: PathBuf,
+    shape: Shape,
+    mark: Mark,
+    /// Segments with records that are still needed, the oldest first. The last one is written to.
+    live: VecDeque<Segment>,
+    /// Segments that can be written over; the last one is used next. Those that were never written to are used after
+    /// all others, because they take no disk space yet.
+    free: Vec<Segment>,
+    /// Log sequence number of the last record.
+    lsn: u64,
+    /// Buffer for one record. It is reused, because allocating that much memory costs more than filling it.
+    pages: Vec<u8>,
+}
+
+#[derive(Debug)]
+struct Segment {
+    offset: u64,
+    /// How many of its bytes hold records.
+    used: usize,
+    /// How many of its bytes are allocated on disk.
+    allocated: usize,
+    /// The log entries in it that no later record truncated all have an index below this one.
+    end: u64,
+}
+
+impl Wal {
+    /// Creates the file with `payload` as its first record, and syncs it.
+    ///
+    /// # Errors
+    /// When the file exists already, or cannot be written.
+    pub fn create(path: &Path, shape: Shape, payload: &[u8]) -> Result<Self, StoreError> {
+        let mut wal = Self::empty(path, shape, FIRST_MARK)?;
+        wal.append(0, |pages| pages.extend_from_slice(payload))?;
+        wal.sync_new()?;
+        Ok(wal)
+    }
+
+    /// Creates a file without a record.
+    fn empty(path: &Path, shape: Shape, mark: Mark) -> Result<Self, StoreError> {
+        let error = |error: io::Error| match error.kind() {
+            io::ErrorKind::AlreadyExists => StoreError::Exists { what: WHAT, path: path.to_owned() },
+            _ => StoreError::system(WHAT, path, "make", &error),
+        };
+        let file = OpenOptions::new().read(true).write(true).create_new(true).open(path).map_err(error)?;
+        file.set_len(shape.file_bytes()).map_err(error)?;
+        let free =
+            shape.segment_offsets().rev().map(|at| Segment { offset: at, used: 0, allocated: 0, end: 0 }).collect();
+        let (live, pages) = (VecDeque::new(), Vec::new());
+        Ok(Self { file, path: path.to_owned(), shape, mark, live, free, lsn: 0, pages })
+    }
+
+    /// Syncs a new file and its name.
+    fn sync_new(&self) -> Result<(), StoreError> {
+        let synced = self.file.sync_all().and_then(|()| File::open(folder(&self.path))?.sync_all());
+        synced.map_err(|error| StoreError::system(WHAT, &self.path, "sync", &error))
+    }
+
+    /// Gives the file a random mark if it still has the first one: copies the records that count to a new file, which
+    /// then takes the old one's place. Version 0.1 cannot read it. To be called before the file is
+    /// [replayed](Wal::replay).
+    ///
+    /// # Errors
+    /// When a file cannot be read or written. The old one is unchanged then.
+    pub fn marked(self) -> Result<Self, StoreError> {
+        if self.mark != FIRST_MARK {
+            return Ok(self);
+        }
+        let (old, path) = (self.path.as_path(), self.path.with_extension("new"));
+        let error = |doing| move |error: io::Error| StoreError::system(WHAT, old, doing, &error);
+        match fs::remove_file(&path) {
+            Err(gone) if gone.kind() == io::ErrorKind::NotFound => {}
+            removed => removed.map_err(error("replace"))?,
+        }
+        let mut mark = FIRST_MARK;
+        rand::fill(&mut mark).map_err(|failed| error("replace")(io::Error::other(failed)))?;
+        let mut copy = Self::empty(&path, self.shape, mark)?;
+        let mut bytes = vec![0; self.shape.segment_bytes];
+        for segment in &self.live {
+            self.file.read_exact_at(&mut bytes[..segment.used], segment.offset).map_err(error("read"))?;
+            let mut rest = &bytes[..segment.used];
+            while !rest.is_empty() {
+                let (lsn, payload) = self.record(rest)?;
+                copy.lsn = lsn - 1;
+                copy.write(|pages| pages.extend_from_slice(payload)).map_err(error("copy"))?;
+                copy.lsn = lsn;
+                rest = &rest[pages_of(payload.len())..];
+            }
+        }
+        copy.file.sync_all().map_err(error("sync"))?;
+        fs::rename(&path, old).map_err(error("replace"))?;
+        old.clone_into(&mut copy.path);
+        copy.sync_new()?;
+        Ok(copy)
+    }
+
+    /// Opens an existing file. No segment can be released before the file is [replayed](Wal::replay).
+    ///
+    /// # Errors
+    /// When the file is missing, or a record that counts cannot be read.
+    pub fn open(path: &Path, shape: Shape) -> Result<Self, StoreError> {
+        let file = OpenOptions::new().read(true).write(true).open(path).map_err(|error| match error.kind() {
+            io::ErrorKind::NotFound => StoreError::Missing { what: WHAT, path: path.to_owned() },
+            _ => StoreError::system(WHAT, path, "open", &error),
+        })?;
+        let error = |error: io::Error| StoreError::system(WHAT, path, "read", &error);
+        let damaged = |detail: String| StoreError::Damaged { what: WHAT, path: path.to_owned(), detail };
+        let length = file.metadata().map_err(error)?.len();
+        if length == (UNRELEASED_SEGMENTS * shape.segment_bytes) as u64 {
+            return Err(StoreError::Unreleased { what: WHAT, path: path.to_owned() });
+        }
+        if length != shape.file_bytes() {
+            return Err(damaged(format!("it is {length} bytes long")));
+        }
+        // What is read must be on disk. After a crash of the process alone the page cache holds more, and after a failed
+        // sync it holds pages that are never written again.
+        file.sync_data().map_err(|error| StoreError::system(WHAT, path, "sync", &error))?;
+        uncache(&file).map_err(error)?;
+        let Some(mark) = find_mark(&file, shape).map_err(error)? else {
+            return Err(damaged("none of its segments begins with a complete record".to_owned()));
+        };
+        let mut found = scan(&file, shape, mark).map_err(error)?;
+        uncache(&file).map_err(error)?;
+        let highest = found.iter().map(|found| found.highest).max().unwrap_or_default();
+        found.sort_by_key(|found| found.last);
+        let Some(newest) = found.last().filter(|newest| newest.used > 0) else {
+            return Err(damaged("none of its segments begins with a complete record".to_owned()));
+        };
+        let lsn = newest.last;
+        if highest > lsn {
+            return Err(damaged(format!("what follows record {lsn} is damaged, and later ones are complete")));
+        }
+        let gap = found.windows(2).rposition(|pair| pair[0].used == 0 || pair[0].last + 1 != pair[1].first);
+        let live = found.split_off(gap.map_or(0, |before| before + 1));
+        let segment =
+            |SegmentScan { offset: at, used, .. }| Segment { offset: at, used, allocated: used, end: u64::MAX };
+        let (live, free) = (live.into_iter().map(segment).collect(), found.into_iter().map(segment).collect());
+        Ok(Self { file, path: path.to_owned(), shape, mark, live, free, lsn, pages: Vec::new() })
+    }
+
+    /// Opens the file so that every write fails.
+    #[cfg(test)]
+    pub(crate) fn open_unwritable(path: &Path, shape: Shape) -> Result<Self, StoreError> {
+        let file = File::open(path).map_err(|error| StoreError::system(WHAT, path, "open", &error))?;
+        Ok(Self { file, ..Self::open(path, shape)? })
+    }
+
+    /// Passes the payload of each record that counts to `visit`, in order. `visit` returns the `end` that
+    /// [`Wal::append`] was called with.
+    ///
+    /// # Errors
+    /// Those of `visit`, or when the file cannot be read.
+    pub fn replay(&mut self, mut visit: impl FnMut(&[u8]) -> Result<u64, StoreError>) -> Result<(), StoreError> {
+        let mut bytes = vec![0; self.shape.segment_bytes];
+        for nth in 0..self.live.len() {
+            let Segment { offset: at, used, .. } = self.live[nth];
+            let read = self.file.read_exact_at(&mut bytes[..used], at);
+            read.map_err(|error| StoreError::system(WHAT, &self.path, "read", &error))?;
+            let mut rest = &bytes[..used];
+            while !rest.is_empty() {
+                let (_, payload) = self.record(rest)?;
+                let end = visit(payload)?;
+                self.set_end(nth, end);
+                rest = &rest[pages_of(payload.len())..];
+            }
+        }
+        uncache(&self.file).map_err(|error| StoreError::system(WHAT, &self.path, "read", &error))
+    }
+
+    /// The first of the records that the scan has found.
+    fn record<'a>(&self, pages: &'a [u8]) -> Result<(u64, &'a [u8]), StoreError> {
+        unframe(self.mark, pages).ok_or_else(|| StoreError::Damaged {
+            what: WHAT,
+            path: self.path.clone(),
+            detail: "it changed while it was read".to_owned(),
+        })
+    }
+
+    /// The path of the file.
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// The log sequence number of the last record.
+    #[must_use]
+    pub const fn lsn(&self) -> u64 {
+        self.lsn
+    }
+
+    /// How long a payload may be, in bytes.
+    #[must_use]
+    pub const fn payload_bytes(&self) -> usize {
+        self.shape.segment_bytes - HEAD_BYTES - SUM_BYTES
+    }
+
+    /// Whether few segments are free.
+    #[must_use]
+    pub fn is_filling(&self) -> bool {
+        self.free.len() * LOW_SPACE_DIVISOR <= self.shape.segments
+    }
+
+    /// Whether no segment is free.
+    #[must_use]
+    pub fn is_full(&self) -> bool {
+        self.free.is_empty()
+    }
+
+    /// Appends a record and syncs the file: the record is durable on return. `payload` adds its bytes to the buffer and
+    /// must leave those before them alone. `end` is the index after the last log entry; entries of earlier records from
+    /// there on are truncated.
+    ///
+    /// # Errors
+    /// When there is no room, or the write fails; whether the record is durable is unknown then.
+    pub fn append(&mut self, end: u64, payload: impl FnOnce(&mut Vec<u8>)) -> Result<(), StoreError> {
+        #[cfg(test)]
+        super::slow_disk_test::wait(&self.path);
+        // `O_DIRECT` with `O_DSYNC` was no faster.
+        let written = self.write(payload).and_then(|()| self.file.sync_data());
+        written.map_err(|error| StoreError::system(WHAT, &self.path, "write", &error))?;
+        self.lsn += 1;
+        self.set_end(self.live.len() - 1, end);
+        Ok(())
+    }
+
+    fn write(&mut self, payload: impl FnOnce(&mut Vec<u8>)) -> io::Result<()> {
+        frame(&mut self.pages, self.mark, self.lsn + 1, payload)?;
+        let (bytes, most) = (self.pages.len(), self.shape.segment_bytes);
+        if bytes > most {
+            return Err(io::Error::other(format!("no segment has room for {bytes} bytes")));
+        }
+        if self.live.back().is_none_or(|newest| newest.used + bytes > most) {
+            let next = self.free.pop().ok_or_else(|| io::Error::other("no segment is free"))?;
+            self.live.push_back(Segment { used: 0, ..next });
+        }
+        let newest = self.live.back_mut().expect("one was begun");
+        if newest.used + bytes > newest.allocated {
+            newest.allocated = (newest.used + bytes).next_multiple_of(ALLOCATION_BYTES).min(most);
+            self.pages.resize(newest.allocated - newest.used, 0);
+        }
+        self.file.write_all_at(&self.pages, newest.offset + newest.used as u64)?;
+        newest.used += bytes;
+        Ok(())
+    }
+
+    /// Frees the oldest segments that hold only log entries before `end`. The newest segment is never freed.
+    pub fn release(&mut self, end: u64) {
+        while self.live.len() > 1
+            && let Some(oldest) = self.live.pop_front_if(|oldest| oldest.end <= end)
+        {
+            self.free.push(oldest);
+        }
+    }
+
+    /// Sets the end of the log after a record in the nth segment. The record may have truncated entries of earlier
+    /// segments, so their ends are lowered too.
+    fn set_end(&mut self, nth: usize, end: u64) {
+        for earlier in self.live.range_mut(..nth) {
+            earlier.end = earlier.end.min(end);
+        }
+        self.live[nth].end = end;
+    }
+}
+
+/// The directory of a file.
+fn folder(path: &Path) -> &Path {
+    path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+/// Drops the file from the page cache. The kernel caches what was read at once as one piece, and would search megabytes
+/// at each sync of a few pages. That took 10 of the 50 µs of a sync.
+fn uncache(file: &File) -> io::Result<()> {
+    Ok(fadvise(file, 0, None, Advice::DontNeed)?)
+}
+
+/// How many bytes a payload takes in the file.
+const fn pages_of(payload_bytes: usize) -> usize {
+    (HEAD_BYTES + payload_bytes + SUM_BYTES).next_multiple_of(PAGE_BYTES)
+}
+
+fn frame(pages: &mut Vec<u8>, mark: Mark, lsn: u64, payload: impl FnOnce(&mut Vec<u8>)) -> io::Result<()> {
+    pages.clear();
+    pages.extend_from_slice(&mark);
+    pages.extend_from_slice(&lsn.to_be_bytes());
+    pages.extend_from_slice(&[0; LENGTH_BYTES]);
+    payload(pages);
+    let length = pages.len() - HEAD_BYTES;
+    let field = u32::try_from(length).map_err(io::Error::other)?;
+    pages[HEAD_BYTES - LENGTH_BYTES..HEAD_BYTES].copy_from_slice(&field.to_be_bytes());
+    pages.extend_from_slice(&crc32(pages).to_be_bytes());
+    pages.resize(pages_of(length), 0);
+    Ok(())
+}
+
+/// The LSN and payload of a complete record; `None` when there is none.
+fn unframe(mark: Mark, pages: &[u8]) -> Option<(u64, &[u8])> {
+    let rest = pages.strip_prefix(&mark)?;
+    let (lsn, rest) = rest.split_first_chunk::<8>()?;
+    let (length, rest) = rest.split_first_chunk::<4>()?;
+    let length = usize::try_from(u32::from_be_bytes(*length)).ok()?;
+    let (payload, rest) = rest.split_at_checked(length)?;
+    let sum = u32::from_be_bytes(*rest.first_chunk::<SUM_BYTES>()?);
+    (crc32(&pages[..HEAD_BYTES + length]) == sum).then_some((u64::from_be_bytes(*lsn), payload))
+}
+
+/// What a scan found in one segment.
+#[derive(Default)]
+struct SegmentScan {
+    offset: u64,
+    /// LSN of the first record. It and those up to `last` are complete and follow one another from the segment's start.
+    first: u64,
+    /// LSN of the last of these records. What follows is from an earlier use of the segment, or half written.
+    last: u64,
+    /// How many bytes these records take.
+    used: usize,
+    /// The highest LSN of all complete records in the segment.
+    highest: u64,
+}
+
+/// The mark of the first segment that begins with a complete record. Nothing but records of this file is at the start of
+/// a segment.
+fn find_mark(file: &File, shape: Shape) -> io::Result<Option<Mark>> {
+    let mut bytes = vec![0; shape.segment_bytes];
+    for at in shape.segment_offsets() {
+        if is_written(file, at..at + shape.segment_bytes as u64)? {
+            file.read_exact_at(&mut bytes, at)?;
+            let mark = bytes.first_chunk().copied().filter(|&mark| unframe(mark, &bytes).is_some());
+            if mark.is_some() {
+                return Ok(mark);
+            }
+        }
+    }
+    Ok(None)
+}
+
+fn scan(file: &File, shape: Shape, mark: Mark) -> io::Result<Vec<SegmentScan>> {
+    let mut bytes = vec![0; shape.segment_bytes];
+    let mut found = Vec::new();
+    for at in shape.segment_offsets() {
+        if is_written(file, at..at + shape.segment_bytes as u64)? {
+            file.read_exact_at(&mut bytes, at)?;
+            found.push(SegmentScan::of(at, mark, &bytes));
+        } else {
+            found.push(SegmentScan { offset: at, ..SegmentScan::default() });
+        }
+    }
+    Ok(found)
+}
+
+/// Whether a segment was ever written to. The others need not be read, and a new file has hardly anything else. File
+/// systems have reported holes where data was, so the first page decides, too.
+fn is_written(file: &File, part: Range<u64>) -> io::Result<bool> {
+    let mut page = [0; PAGE_BYTES];
+    file.read_exact_at(&mut page, part.start)?;
+    if page != [0; PAGE_BYTES] {
+        return Ok(true);
+    }
+    match seek(file, SeekFrom::Data(part.start)) {
+        Ok(data) => Ok(data < part.end),
+        Err(Errno::NXIO) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
+}
+
+impl SegmentScan {
+    fn of(at: u64, mark: Mark, segment: &[u8]) -> Self {
+        let mut found = Self { offset: at, ..Self::default() };
+        let mut offset_in_segment = 0;
+        while offset_in_segment < segment.len() {
+            let Some((lsn, payload)) = unframe(mark, &segment[offset_in_segment..]) else {
+                offset_in_segment += PAGE_BYTES;
+                continue;
+            };
+            let follows = offset_in_segment == found.used && (offset_in_segment == 0 || lsn == found.last + 1);
+            offset_in_segment += pages_of(payload.len());
+            if follows {
+                (found.last, found.used) = (lsn, offset_in_segment);
+                found.first = if found.first == 0 { lsn } else { found.first };
+            }
+            found.highest = found.highest.max(lsn);
+        }
+        found
+    }
+}

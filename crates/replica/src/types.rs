@@ -1,0 +1,70 @@
+//! The types that openraft is configured with.
+
+use std::fmt;
+use std::path::PathBuf;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+openraft::declare_raft_types!(
+    /// Quartermaster's openraft types. A log entry holds a batch of intents. Applying one returns nothing to openraft:
+    /// each node answers its own callers when it applies their intents.
+    pub TypeConfig:
+        D = Batch,
+        R = (),
+        NodeId = u64,
+        Node = Member,
+);
+
+/// One log entry's payload: a batch as `domain::apply` encodes it. Cloning is cheap.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Batch(pub Bytes);
+
+impl fmt::Debug for Batch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Batch({} bytes)", self.0.len())
+    }
+}
+
+impl fmt::Display for Batch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} bytes", self.0.len())
+    }
+}
+
+/// A member of the cluster with its addresses, as openraft's membership stores it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Member {
+    pub name: String,
+    /// Host and port where its peers reach it.
+    pub peer: String,
+    /// URL where clients reach it.
+    pub api: String,
+}
+
+impl fmt::Display for Member {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} at {}", self.name, self.peer)
+    }
+}
+
+/// A snapshot as openraft passes it on: a directory with the files of a RocksDB checkpoint of the `state` database.
+#[derive(Debug)]
+pub struct SnapshotFiles {
+    /// The directory of the files. The receiver of this value owns it.
+    pub dir: PathBuf,
+}
+
+/// A directory that is removed with this value. That happens in another thread, because it may have many files.
+#[derive(Debug)]
+pub(crate) struct OwnedDir(pub PathBuf);
+
+impl Drop for OwnedDir {
+    fn drop(&mut self) {
+        let dir = std::mem::take(&mut self.0);
+        match tokio::runtime::Handle::try_current() {
+            Ok(runtime) => drop(runtime.spawn_blocking(move || super::apply::snapshot::remove(&dir))),
+            Err(_) => super::apply::snapshot::remove(&dir),
+        }
+    }
+}

@@ -1,0 +1,260 @@
+//! Batches waiting intents into log entries, without a timer, and proposes them again until their records are applied.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use openraft::errors::{ClientWriteError, RaftError};
+use quartermaster_core::domain::ledger::encode_batch;
+use quartermaster_core::domain::time::Calendar;
+use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::time::{Instant, timeout};
+
+use super::gather::wait_to_fill;
+use crate::cluster::clock::TimeStatus;
+use crate::cluster::settle;
+use crate::peers::messages::{PeerCall, PeerReply};
+use crate::shared::Shared;
+use crate::types::Batch;
+use crate::{Unavailable, election, ignore, next_calendar};
+
+/// The most intents in one log entry: enough that many share one sync of the disk, few enough that an apply takes well
+/// under 20 ms.
+pub(crate) const BATCH_INTENTS: usize = 2_048;
+/// The most bytes in one log entry, for the same reason: about 2,500 small reports. One larger intent may exceed it.
+pub(crate) const BATCH_BYTES: usize = 256 << 10;
+/// The largest intent in bytes: a full usage request, or a license of any realistic size.
+pub(crate) const INTENT_BYTES: usize = 8 << 20;
+/// How many batches are proposed at a time. Each one costs every node a round of work, whatever its size, so one large
+/// batch was cheaper than several small ones. With a slow disk or distant peers, more at a time might be better.
+const MAX_IN_FLIGHT: usize = 1;
+/// How long an attempt may take before the intents are proposed again. A new leader ends the wait sooner, so it only
+/// takes this long when the leader hangs.
+const ATTEMPT: Duration = Duration::from_secs(5);
+/// The pause after a failed attempt; a new leader ends it sooner.
+const BETWEEN_ATTEMPTS: Duration = Duration::from_millis(50);
+/// How many batches that other nodes forwarded may wait here.
+const FORWARDED_WAITING: usize = 256;
+
+/// The result of an attempt to propose a batch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Attempt {
+    /// The batch is committed.
+    Committed,
+    /// This attempt has surely put the batch into no log.
+    NotProposed,
+    /// The batch may still be committed.
+    Unclear,
+}
+
+/// An item that waits to be proposed.
+enum Item {
+    /// An intent that a caller on this node waits for, by its number.
+    Own(u64),
+    /// A batch that another node forwards to this one as the leader.
+    Forwarded(Vec<Bytes>, oneshot::Sender<Attempt>),
+    /// An empty batch, whose stamp advances cluster time.
+    Tick,
+}
+
+/// The queue of items to propose. This node's own intents are bounded by the number of waiting callers
+/// ([`super::pending::MOST_WAITING`]).
+pub(crate) struct Proposals {
+    items: mpsc::UnboundedSender<Item>,
+    forwarded: AtomicUsize,
+}
+
+/// The receiving end of the queue, for [`run`].
+pub(crate) struct Queue(mpsc::UnboundedReceiver<Item>);
+
+/// Creates both ends of the queue.
+#[must_use]
+#[expect(clippy::disallowed_methods, reason = "bounded by how many callers may wait on a node")]
+pub(crate) fn queue() -> (Proposals, Queue) {
+    let (items, queue) = mpsc::unbounded_channel();
+    (Proposals { items, forwarded: AtomicUsize::new(0) }, Queue(queue))
+}
+
+impl Proposals {
+    /// Proposes the intent with this number, which a caller waits for.
+    pub(crate) fn propose(&self, number: u64) {
+        // The receiver is only dropped when the node stops; all callers get an error then.
+        ignore(self.items.send(Item::Own(number)));
+    }
+
+    /// Advances cluster time in the log, if this node leads.
+    pub(crate) fn tick(&self) {
+        ignore(self.items.send(Item::Tick));
+    }
+
+    /// Proposes a batch that another node forwarded; `None` when too many wait.
+    pub(crate) async fn forwarded(&self, intents: Vec<Bytes>) -> Option<Attempt> {
+        if self.forwarded.fetch_add(1, Ordering::Relaxed) >= FORWARDED_WAITING {
+            self.forwarded.fetch_sub(1, Ordering::Relaxed);
+            return None;
+        }
+        let (answer, answered) = oneshot::channel();
+        let sent = self.items.send(Item::Forwarded(intents, answer)).is_ok();
+        let attempt = if sent { answered.await.unwrap_or(Attempt::Unclear) } else { Attempt::NotProposed };
+        self.forwarded.fetch_sub(1, Ordering::Relaxed);
+        Some(attempt)
+    }
+}
+
+/// The content of the next log entry.
+#[derive(Default)]
+struct PendingBatch {
+    numbers: Vec<u64>,
+    intents: Vec<Bytes>,
+    bytes: usize,
+    tick: bool,
+    forwarded: Vec<oneshot::Sender<Attempt>>,
+}
+
+impl PendingBatch {
+    /// Adds an item, or returns it when it does not fit.
+    fn take(&mut self, item: Item, shared: &Shared, time: TimeStatus) -> Option<Item> {
+        let is_refused = |intent: &Bytes| time == TimeStatus::MustBeSet && settle::needs_right_time(intent);
+        match item {
+            Item::Own(number) => {
+                let intent = shared.waiters.take(number)?;
+                if is_refused(&intent) {
+                    shared.waiters.refuse(number, Unavailable::TimeNotSet);
+                    return None;
+                }
+                self.bytes += intent.len();
+                self.numbers.push(number);
+                self.intents.push(intent);
+            }
+            Item::Forwarded(mut intents, answer) => {
+                let bytes: usize = intents.iter().map(Bytes::len).sum();
+                let fits = self.bytes + bytes <= BATCH_BYTES && self.intents.len() + intents.len() <= BATCH_INTENTS;
+                if !fits && !self.intents.is_empty() {
+                    return Some(Item::Forwarded(intents, answer));
+                }
+                // Earlier releases forward what they should refuse. That must not hold up a login in the same batch.
+                let count = intents.len();
+                intents.retain(|intent| !is_refused(intent));
+                match intents.len() {
+                    0 => ignore(answer.send(Attempt::NotProposed)),
+                    left if left < count => ignore(answer.send(Attempt::Unclear)),
+                    _all => self.forwarded.push(answer),
+                }
+                self.bytes += bytes;
+                self.intents.extend(intents);
+            }
+            Item::Tick => self.tick = true,
+        }
+        None
+    }
+
+    fn is_full(&self) -> bool {
+        self.intents.len() >= BATCH_INTENTS || self.bytes >= BATCH_BYTES
+    }
+
+    fn is_empty(&self) -> bool {
+        self.intents.is_empty() && !self.tick
+    }
+}
+
+/// Batches and proposes the waiting items until the node stops.
+pub(crate) async fn run(shared: Arc<Shared>, Queue(mut queue): Queue) {
+    let permits = Arc::new(Semaphore::new(MAX_IN_FLIGHT));
+    let mut left_over = None;
+    while let Ok(permit) = Arc::clone(&permits).acquire_owned().await {
+        let first = match left_over.take() {
+            Some(item) => Some(item),
+            None => queue.recv().await,
+        };
+        let Some(first) = first else { return };
+        wait_to_fill(&queue).await;
+        let (mut gathered, time) = (PendingBatch::default(), settle::status(&shared));
+        left_over = gathered.take(first, &shared, time);
+        while left_over.is_none()
+            && !gathered.is_full()
+            && let Ok(item) = queue.try_recv()
+        {
+            left_over = gathered.take(item, &shared, time);
+        }
+        if !gathered.is_empty() {
+            let shared = Arc::clone(&shared);
+            tokio::spawn(async move {
+                propose(&shared, gathered, time).await;
+                drop(permit);
+            });
+        }
+    }
+}
+
+/// Makes one attempt to propose a batch. If it is not known to be committed, its intents are queued again.
+async fn propose(shared: &Shared, gathered: PendingBatch, time: TimeStatus) {
+    let PendingBatch { numbers, intents, forwarded, tick, .. } = gathered;
+    let mut leadership = shared.leadership.subscribe();
+    let leader = leadership.borrow_and_update().leader;
+    let count = intents.len();
+    let attempt = match leader {
+        Some(_) if time == TimeStatus::Unasked => Attempt::NotProposed,
+        // Its stamp makes a step that is due.
+        Some(leader) if leader == shared.node => propose_as_leader(shared, &intents).await,
+        Some(_) if time == TimeStatus::Behind => Attempt::NotProposed,
+        // Only the leader accepts other nodes' batches and advances time, so these are not forwarded.
+        Some(leader) if forwarded.is_empty() && !numbers.is_empty() => {
+            let sent = forward_to_leader(shared, leader, intents);
+            tokio::select! {
+                attempt = sent => attempt,
+                Ok(_) = leadership.wait_for(|lead| lead.leader.is_some_and(|now| now != leader)) => Attempt::Unclear,
+            }
+        }
+        Some(_) | None => Attempt::NotProposed,
+    };
+    shared.counters.proposed(count, attempt);
+    for answer in forwarded {
+        ignore(answer.send(attempt));
+    }
+    if attempt == Attempt::Committed || numbers.is_empty() {
+        if tick && attempt == Attempt::Unclear {
+            tracing::debug!("advancing cluster time had an unclear result; it is tried again while it is due");
+        }
+        return;
+    }
+    if attempt == Attempt::NotProposed {
+        shared.waiters.attempt_failed(&numbers);
+    }
+    let another = leadership.wait_for(|lead| lead.leader.is_some() && lead.leader != leader);
+    ignore(timeout(BETWEEN_ATTEMPTS, another).await);
+    numbers.into_iter().for_each(|number| shared.proposals.propose(number));
+}
+
+/// As the leader: stamps the batch and writes it as one log entry.
+async fn propose_as_leader(shared: &Shared, intents: &[Bytes]) -> Attempt {
+    let (Some(raft), Some(zone)) = (shared.raft(), shared.zone()) else { return Attempt::NotProposed };
+    if !election::has_lease(shared, raft) {
+        return Attempt::NotProposed;
+    }
+    let Calendar { today: open, ends, .. } = shared.published.newest().state.calendar;
+    let mut stamp = shared.clock.stamp(&zone, open);
+    if stamp.at >= ends {
+        stamp.calendar = next_calendar(&shared.published.newest().state, stamp.at).unwrap_or(stamp.calendar);
+    }
+    let batch = encode_batch(&stamp, intents);
+    match timeout(ATTEMPT, raft.client_write(Batch(batch))).await {
+        Ok(Ok(_)) => {
+            shared.clock.stamp_applied(&stamp);
+            Attempt::Committed
+        }
+        Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => Attempt::NotProposed,
+        Ok(Err(_)) | Err(_) => Attempt::Unclear,
+    }
+}
+
+/// As another node: forwards the batch to the leader.
+async fn forward_to_leader(shared: &Shared, leader: u64, intents: Vec<Bytes>) -> Attempt {
+    let call = PeerCall::Propose { intents };
+    match shared.peers.call(leader, call, Instant::now() + ATTEMPT).await {
+        Ok(PeerReply::Proposed) => Attempt::Committed,
+        Ok(PeerReply::NotLeader { .. } | PeerReply::Busy | PeerReply::Refused(_)) => Attempt::NotProposed,
+        Err(failed) if failed.surely_not_sent() => Attempt::NotProposed,
+        Ok(_) | Err(_) => Attempt::Unclear,
+    }
+}

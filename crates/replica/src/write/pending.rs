@@ -1,0 +1,243 @@
+//! Pending proposals: the callers on this node that wait for the records of their intents. Apply answers them.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+use quartermaster_core::domain::command::IntentId;
+use quartermaster_core::domain::record::Record;
+use tokio::sync::oneshot;
+
+use crate::read::published_state::FrozenState;
+use crate::{Unavailable, ignore};
+
+/// How many requests may wait at a time. More are rejected at once, because the node cannot keep up.
+pub(crate) const MOST_WAITING: usize = 65_536;
+/// How many bytes of intents may wait at a time.
+pub(crate) const MOST_WAITING_BYTES: usize = 256 << 20;
+
+/// The result of an intent that this node has applied.
+#[derive(Debug)]
+pub(crate) struct ProposalResult {
+    /// The record that answers it.
+    pub record: Record,
+    /// The intent itself.
+    pub intent: Bytes,
+    /// The state right after the record, or a later one.
+    pub published: Arc<FrozenState>,
+}
+
+/// How far an intent had got when its caller gave up.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ProposalProgress {
+    /// It was still queued behind others and was never proposed.
+    Queued,
+    /// It is surely in no log.
+    NotProposed,
+    /// It was handed to the log or the leader, and may have been carried out.
+    MaybeProposed,
+}
+
+struct Waiter {
+    intent: Bytes,
+    /// Whether it was ever proposed.
+    tried: bool,
+    /// The number of attempts that may still put it into the log: those in progress, and those with an unknown outcome.
+    open: u32,
+    answer: oneshot::Sender<Result<ProposalResult, Unavailable>>,
+}
+
+/// The pending proposals by the number of their intents.
+#[derive(Default)]
+struct Waiting {
+    by_number: HashMap<u64, Waiter>,
+    /// The total size of their intents.
+    bytes: usize,
+}
+
+impl Waiting {
+    fn remove(&mut self, number: u64) -> Option<Waiter> {
+        let waiter = self.by_number.remove(&number)?;
+        self.bytes -= waiter.intent.len();
+        Some(waiter)
+    }
+}
+
+/// All pending proposals of this run of the node.
+pub(crate) struct PendingProposals {
+    node: u64,
+    run: u64,
+    next: AtomicU64,
+    waiting: Mutex<Waiting>,
+}
+
+impl PendingProposals {
+    /// No pending proposals. `run` must be different at each start of the node.
+    #[must_use]
+    pub(crate) fn new(node: u64, run: u64) -> PendingProposals {
+        PendingProposals { node, run, next: AtomicU64::new(0), waiting: Mutex::default() }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Waiting> {
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// A new id for an intent.
+    pub(crate) fn next_id(&self) -> IntentId {
+        IntentId { node: self.node, run: self.run, number: self.next.fetch_add(1, Ordering::Relaxed) }
+    }
+
+    /// The number of pending proposals.
+    #[must_use]
+    pub(crate) fn count(&self) -> usize {
+        self.lock().by_number.len()
+    }
+
+    /// Adds an intent whose caller waits for its record; `None` when too many are waiting already.
+    pub(crate) fn wait(
+        &self,
+        id: IntentId,
+        intent: Bytes,
+    ) -> Option<oneshot::Receiver<Result<ProposalResult, Unavailable>>> {
+        let (answer, answered) = oneshot::channel();
+        let mut waiting = self.lock();
+        if waiting.by_number.len() >= MOST_WAITING || waiting.bytes + intent.len() > MOST_WAITING_BYTES {
+            return None;
+        }
+        waiting.bytes += intent.len();
+        waiting.by_number.insert(id.number, Waiter { intent, tried: false, open: 0, answer });
+        Some(answered)
+    }
+
+    /// Returns an intent for an attempt to propose it; `None` if its caller does not wait any more.
+    pub(crate) fn take(&self, number: u64) -> Option<Bytes> {
+        let mut waiting = self.lock();
+        let waiter = waiting.by_number.get_mut(&number)?;
+        waiter.tried = true;
+        waiter.open += 1;
+        Some(waiter.intent.clone())
+    }
+
+    /// Notes that an attempt has surely put these intents into no log.
+    pub(crate) fn attempt_failed(&self, numbers: &[u64]) {
+        let mut waiting = self.lock();
+        for number in numbers {
+            if let Some(waiter) = waiting.by_number.get_mut(number) {
+                waiter.open -= 1;
+            }
+        }
+    }
+
+    /// Ends the wait for an intent that was just taken, and is not proposed. An earlier attempt may still succeed.
+    pub(crate) fn refuse(&self, number: u64, why: Unavailable) {
+        if let Some(waiter) = self.lock().remove(number) {
+            ignore(waiter.answer.send(Err(if waiter.open > 1 { Unavailable::Unknown } else { why })));
+        }
+    }
+
+    /// Removes an intent whose caller gives up, and returns how far it got. `None` if it is answered already.
+    pub(crate) fn give_up(&self, number: u64) -> Option<ProposalProgress> {
+        let waiter = self.lock().remove(number)?;
+        Some(match waiter.open {
+            0 if waiter.tried => ProposalProgress::NotProposed,
+            0 => ProposalProgress::Queued,
+            _ => ProposalProgress::MaybeProposed,
+        })
+    }
+
+    /// Whether this intent was submitted on this node in this run.
+    #[must_use]
+    pub(crate) fn is_own(&self, id: &IntentId) -> bool {
+        id.node == self.node && id.run == self.run
+    }
+
+    /// Answers the callers that wait for these records.
+    pub(crate) fn answer(&self, records: Vec<Record>, published: &Arc<FrozenState>) {
+        let waiters: Vec<Option<Waiter>> = {
+            let mut waiting = self.lock();
+            records.iter().map(|record| waiting.remove(record.intent.number)).collect()
+        };
+        for (waiter, record) in waiters.into_iter().zip(records) {
+            let Some(Waiter { intent, answer, .. }) = waiter else { continue };
+            // The caller may have been cancelled.
+            ignore(answer.send(Ok(ProposalResult { record, intent, published: Arc::clone(published) })));
+        }
+    }
+
+    /// The numbers of all pending intents that may be in the log. They are proposed again after the installation of a
+    /// snapshot, because the skipped entries may have contained them.
+    #[must_use]
+    pub(crate) fn proposed_numbers(&self) -> Vec<u64> {
+        let mut numbers: Vec<u64> =
+            self.lock().by_number.iter().filter(|(_, waiter)| waiter.open > 0).map(|(&number, _)| number).collect();
+        numbers.sort_unstable();
+        numbers
+    }
+
+    /// Drops all pending proposals, because the node stops.
+    pub(crate) fn clear(&self) {
+        *self.lock() = Waiting::default();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quartermaster_core::domain::command::CommandKind;
+    use quartermaster_core::domain::record::Outcome;
+    use quartermaster_core::domain::time::Moment;
+
+    use super::*;
+
+    fn waiting() -> (PendingProposals, IntentId, oneshot::Receiver<Result<ProposalResult, Unavailable>>) {
+        let waiters = PendingProposals::new(1, 7);
+        let id = waiters.next_id();
+        let answered = waiters.wait(id, Bytes::from_static(b"intent")).expect("there is room");
+        (waiters, id, answered)
+    }
+
+    #[test]
+    fn what_was_never_tried_waited_in_vain() {
+        let (waiters, id, _answered) = waiting();
+        assert_eq!(waiters.give_up(id.number), Some(ProposalProgress::Queued));
+        assert_eq!(waiters.give_up(id.number), None);
+    }
+
+    #[test]
+    fn what_came_back_from_its_only_attempt_reached_nothing() {
+        let (waiters, id, _answered) = waiting();
+        assert!(waiters.take(id.number).is_some());
+        waiters.attempt_failed(&[id.number]);
+        assert_eq!(waiters.give_up(id.number), Some(ProposalProgress::NotProposed));
+    }
+
+    #[test]
+    fn a_clear_no_takes_back_its_own_attempt_only() {
+        let (waiters, id, _answered) = waiting();
+        assert!(waiters.take(id.number).is_some());
+        assert!(waiters.take(id.number).is_some());
+        waiters.attempt_failed(&[id.number]);
+        assert_eq!(waiters.give_up(id.number), Some(ProposalProgress::MaybeProposed));
+    }
+
+    #[test]
+    fn a_record_answers_the_one_who_waits_for_it() {
+        let (waiters, id, mut answered) = waiting();
+        let kind = CommandKind::Mark;
+        let outcome = Outcome::Done(Vec::new());
+        let record = Record {
+            seq: 4,
+            at: Moment(9),
+            actor: crate::cluster::members::system(),
+            intent: id,
+            key: None,
+            kind,
+            outcome,
+            details: None,
+        };
+        assert!(waiters.is_own(&record.intent));
+        waiters.answer(vec![record.clone()], &Arc::default());
+        assert_eq!(answered.try_recv().expect("an answer").expect("a record").record, record);
+        assert_eq!(waiters.count(), 0);
+    }
+}

@@ -1,0 +1,170 @@
+//! Submits one command: gives it an id, proposes it until this node has applied it, and returns the result.
+
+use ::metrics::counter;
+use quartermaster_core::domain::account::user::Actor;
+use quartermaster_core::domain::command::{Command, IdempotencyKey, Intent, IntentId};
+use quartermaster_core::domain::origin::Origin;
+use quartermaster_core::domain::record::{Outcome, Record};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout_at};
+
+use super::batcher::INTENT_BYTES;
+use super::pending::{ProposalProgress, ProposalResult};
+use crate::apply::journal::FULL_TAIL_BYTES;
+use crate::metrics;
+use crate::shared::Shared;
+use crate::{Answer, SubmitWhen, Unavailable, View};
+
+/// Removes a waiter when its caller stops waiting, also by cancellation.
+struct Waiting<'a> {
+    shared: &'a Shared,
+    id: IntentId,
+}
+
+impl Waiting<'_> {
+    /// Stops waiting. Returns how far the intent got; `None` if it is answered already.
+    fn give_up(&self) -> Option<ProposalProgress> {
+        let reached = self.shared.waiters.give_up(self.id.number)?;
+        counter!(metrics::RAFT_PROPOSALS, "result" => "timed_out").increment(1);
+        Some(reached)
+    }
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.give_up();
+    }
+}
+
+/// A proposed intent whose caller waits for its record.
+struct Proposed<'a> {
+    waiting: Waiting<'a>,
+    answered: oneshot::Receiver<Result<ProposalResult, Unavailable>>,
+    begun: Instant,
+    /// The log bytes that this node had applied at that time.
+    applied: u64,
+}
+
+/// Like [`submit`], for a client's request: it needs a serving node, and its origin is recorded.
+///
+/// # Errors
+/// As [`submit`].
+pub(crate) fn submit_request<'a>(
+    shared: &'a Shared,
+    origin: Option<&Origin>,
+    actor: &Actor,
+    key: Option<&IdempotencyKey>,
+    command: &Command,
+    deadline: Instant,
+) -> impl Future<Output = Result<Answer, Unavailable>> + use<'a> {
+    let proposed = propose(shared, origin, actor, key, command, SubmitWhen::Serving);
+    async move { proposed?.answered(deadline).await }
+}
+
+/// Proposes the command at once, and waits until this node has applied it. The wait does not need the arguments.
+///
+/// # Errors
+/// When this node cannot carry it out; [`Unavailable::Unknown`] whenever it may have been carried out nevertheless.
+pub(crate) fn submit<'a>(
+    shared: &'a Shared,
+    actor: &Actor,
+    key: Option<&IdempotencyKey>,
+    command: &Command,
+    deadline: Instant,
+    when: SubmitWhen,
+) -> impl Future<Output = Result<Answer, Unavailable>> + use<'a> {
+    let proposed = propose(shared, None, actor, key, command, when);
+    async move { proposed?.answered(deadline).await }
+}
+
+fn propose<'a>(
+    shared: &'a Shared,
+    origin: Option<&Origin>,
+    actor: &Actor,
+    key: Option<&IdempotencyKey>,
+    command: &Command,
+    when: SubmitWhen,
+) -> Result<Proposed<'a>, Unavailable> {
+    check_phase(shared, when)?;
+    if when == SubmitWhen::Serving {
+        shared.check_quorum()?;
+    }
+    let id = shared.waiters.next_id();
+    let rules = shared.published.newest().state.rules;
+    let intent = Intent::encode_parts(rules, id, actor, key, command, origin);
+    if intent.len() > INTENT_BYTES {
+        return Err(Unavailable::TooLarge { bytes: intent.len(), most: INTENT_BYTES });
+    }
+    if shared.journal.tail_bytes() > FULL_TAIL_BYTES {
+        return Err(Unavailable::Busy);
+    }
+    let (begun, applied) = (Instant::now(), shared.counters.log_bytes());
+    let answered = shared.waiters.wait(id, intent).ok_or(Unavailable::Busy)?;
+    let waiting = Waiting { shared, id };
+    shared.proposals.propose(id.number);
+    Ok(Proposed { waiting, answered, begun, applied })
+}
+
+impl Proposed<'_> {
+    async fn answered(self, deadline: Instant) -> Result<Answer, Unavailable> {
+        let Proposed { waiting, mut answered, begun, applied } = self;
+        let shared = waiting.shared;
+        let done = match timeout_at(deadline, &mut answered).await {
+            Ok(Ok(done)) => done,
+            // All waiters are dropped when the node stops.
+            Ok(Err(_)) => return Err(Unavailable::Unknown),
+            Err(_) => match waiting.give_up() {
+                Some(reached) => return Err(timeout_error(reached, shared.counters.log_bytes() > applied)),
+                None => answered.try_recv().map_err(|_gone| Unavailable::Unknown)?,
+            },
+        };
+        drop(waiting);
+        shared.counters.waited.record(begun.elapsed());
+        answer(shared, done?)
+    }
+}
+
+/// The error for a caller whose deadline has passed. `others_done` tells whether this node applied anything meanwhile.
+fn timeout_error(reached: ProposalProgress, others_done: bool) -> Unavailable {
+    match reached {
+        // There is a leader, because something was applied.
+        ProposalProgress::Queued if others_done => Unavailable::Busy,
+        ProposalProgress::Queued | ProposalProgress::NotProposed => Unavailable::NoLeader,
+        ProposalProgress::MaybeProposed => Unavailable::Unknown,
+    }
+}
+
+fn check_phase(shared: &Shared, when: SubmitWhen) -> Result<(), Unavailable> {
+    let phase = shared.phase.borrow();
+    let ready = phase.serves() || (when == SubmitWhen::CatchingUpOrServing && phase.runs());
+    if ready { Ok(()) } else { Err(Unavailable::NotServing(phase.to_string())) }
+}
+
+fn answer(shared: &Shared, done: ProposalResult) -> Result<Answer, Unavailable> {
+    let ProposalResult { record, intent, published } = done;
+    let view = View::new(&published, std::time::Duration::ZERO);
+    let Outcome::Repeated { seq } = record.outcome else {
+        return Ok(Answer { seq: record.seq, at: record.at, outcome: record.outcome, repeated: false, view, intent });
+    };
+    // The command was carried out before, so return the original record.
+    let stored = shared.journal.get(seq).map_err(|error| Unavailable::NotServing(error.to_string()))?;
+    let first = stored.and_then(|stored| Record::decode(&stored.bytes).ok());
+    let first =
+        first.ok_or_else(|| Unavailable::NotServing(format!("record {seq}, which answered this request, is gone")))?;
+    Ok(Answer { seq: first.seq, at: first.at, outcome: first.outcome, repeated: true, view, intent })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_queued_request_fails_as_busy_only_if_others_were_applied() {
+        assert_eq!(timeout_error(ProposalProgress::Queued, true), Unavailable::Busy);
+        assert_eq!(timeout_error(ProposalProgress::Queued, false), Unavailable::NoLeader);
+        for others_done in [false, true] {
+            assert_eq!(timeout_error(ProposalProgress::NotProposed, others_done), Unavailable::NoLeader);
+            assert_eq!(timeout_error(ProposalProgress::MaybeProposed, others_done), Unavailable::Unknown);
+        }
+    }
+}

@@ -1,0 +1,233 @@
+//! A ledger to test with: stamps of a calendar without time zones, licenses, and intents with ids that count up.
+
+use bytes::Bytes;
+use quartermaster_core::codec::Malformed;
+use quartermaster_core::domain::account::user::{Actor, Credential};
+use quartermaster_core::domain::cluster::InitCluster;
+use quartermaster_core::domain::cluster::node::NodeAddress;
+use quartermaster_core::domain::cluster::restore::RestoreCluster;
+use quartermaster_core::domain::command::{Command, IdempotencyKey, Intent, IntentId};
+use quartermaster_core::domain::ledger::{Applied, Ledger, encode_batch, open_batch};
+use quartermaster_core::domain::license::issuer_key::{Algorithm, TrustedKey, key_id};
+use quartermaster_core::domain::license::term::LevelLimit;
+use quartermaster_core::domain::license::{Format, License, Meter, SeatGrant, Term};
+use quartermaster_core::domain::name::{Name, Set, sha256};
+use quartermaster_core::domain::record::{Outcome, Stored};
+use quartermaster_core::domain::slave::{Report, Row};
+use quartermaster_core::domain::time::{Calendar, Day, LATE_DAYS, Moment, NEVER, Stamp};
+use smallvec::smallvec;
+
+pub const DAY_MS: u64 = 24 * 3_600_000;
+/// Noon of some day.
+pub const START: u64 = 20_779 * DAY_MS + DAY_MS / 2;
+
+/// The stamp of a moment, where every day has 24 hours.
+pub fn stamp(ms: u64) -> Stamp {
+    let today = ms / DAY_MS;
+    let starts: [Moment; LATE_DAYS + 1] = std::array::from_fn(|back| Moment((today - back as u64) * DAY_MS));
+    let day = Day(u32::try_from(today).expect("tests end before the year 11 million"));
+    let calendar = Calendar { today: day, starts, ends: Moment((today + 1) * DAY_MS) };
+    Stamp { at: Moment(ms), calendar, times_set: 0 }
+}
+
+pub fn system() -> Actor {
+    Actor { user: "system".into(), credential: Credential::System }
+}
+
+/// A batch's stamp and all its intents.
+pub fn decode_batch(bytes: &[u8]) -> Result<(Stamp, Vec<Intent>), Malformed> {
+    let (stamp, intents) = open_batch(bytes)?;
+    Ok((stamp, intents.collect::<Result<_, _>>()?))
+}
+
+/// A ledger with a clock and a journal.
+pub struct World {
+    pub ledger: Ledger,
+    pub now: u64,
+    pub journal: Vec<Stored>,
+    pub batches: Vec<Bytes>,
+    next: u64,
+}
+
+impl World {
+    /// Before the first record.
+    pub fn empty() -> World {
+        World { ledger: Ledger::new(), now: START, journal: Vec::new(), batches: Vec::new(), next: 0 }
+    }
+
+    /// With administrator `admin` and one trusted key.
+    #[expect(clippy::new_without_default, reason = "it could be taken for `empty`")]
+    pub fn new() -> World {
+        let mut world = World::empty();
+        world.run(system(), init());
+        world.run(world.admin(), Command::TrustKey(issuer()));
+        world
+    }
+
+    /// With a stack `enterprise` of this many bytes a day.
+    pub fn licensed(bytes: u64) -> World {
+        let mut world = World::new();
+        let outcome = world.run(world.admin(), Command::InstallLicense(Box::new(license("main", bytes))));
+        assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
+        world
+    }
+
+    /// The administrator, with the current version of the password.
+    pub fn admin(&self) -> Actor {
+        self.user("admin")
+    }
+
+    pub fn user(&self, name: &str) -> Actor {
+        let version = self.ledger.state.accounts.users.get(name).map_or(1, |user| user.password_version);
+        Actor { user: name.into(), credential: Credential::Password { version } }
+    }
+
+    pub fn intent(&mut self, actor: Actor, key: Option<IdempotencyKey>, command: Command) -> Intent {
+        self.next += 1;
+        Intent { id: IntentId { node: 1, run: 7, number: self.next }, actor, key, command, origin: None }
+    }
+
+    /// Applies a batch as it would come from the log.
+    pub fn batch(&mut self, intents: &[Intent]) -> Vec<Applied> {
+        let rules = self.ledger.state.rules;
+        let encoded: Vec<Bytes> = intents.iter().map(|intent| intent.encode(rules)).collect();
+        let stamp = Stamp { times_set: self.ledger.state.times_set, ..stamp(self.now) };
+        let batch = encode_batch(&stamp, &encoded);
+        let (stamp, intents) = decode_batch(&batch).expect("a batch that was encoded decodes");
+        let mut applied = Vec::new();
+        self.ledger.apply(&stamp, intents, |_, one, _| applied.push(one));
+        self.journal.extend(applied.iter().map(|applied| applied.stored.clone()));
+        self.batches.push(batch);
+        applied
+    }
+
+    /// Applies one command and returns its outcome.
+    pub fn run(&mut self, actor: Actor, command: Command) -> Outcome {
+        self.run_keyed(actor, None, command)
+    }
+
+    pub fn run_keyed(&mut self, actor: Actor, key: Option<IdempotencyKey>, command: Command) -> Outcome {
+        let intent = self.intent(actor, key, command);
+        let id = intent.id;
+        let answered = self.batch(&[intent]).into_iter().rfind(|applied| applied.record.intent == id);
+        answered.expect("each intent has a record").record.outcome
+    }
+
+    /// Lets time pass until nothing more is due.
+    pub fn pass(&mut self) -> Vec<Applied> {
+        let mut all = Vec::new();
+        loop {
+            let applied = self.batch(&[]);
+            if applied.is_empty() {
+                return all;
+            }
+            all.extend(applied);
+        }
+    }
+}
+
+pub fn init() -> Command {
+    Command::InitCluster(InitCluster {
+        cluster_id: "7f4c".into(),
+        name: "test".into(),
+        zone: "UTC".into(),
+        node: NodeAddress { name: "n1".into(), peer: "127.0.0.1:8090".into(), api: "http://127.0.0.1:8089".into() },
+        admin: "admin".into(),
+        password: "$argon2id$admin".into(),
+    })
+}
+
+pub fn issuer() -> TrustedKey {
+    let public = vec![7; 32];
+    TrustedKey {
+        id: key_id(Algorithm::Ed25519, &public),
+        algorithm: Algorithm::Ed25519,
+        public,
+        label: "issuer".into(),
+        since: Moment(0),
+        distrusted: None,
+    }
+}
+
+/// A perpetual license of stack `enterprise`.
+pub fn license(name: &str, bytes: u64) -> License {
+    License {
+        id: sha256(&[name.as_bytes()]),
+        format: Format::Native,
+        key: Some(issuer().id),
+        text: format!("text of {name}").into(),
+        label: name.into(),
+        owner: "Example Corp".into(),
+        kind: "enterprise".into(),
+        issue: name.into(),
+        created: Moment(0),
+        starts: Moment(0),
+        expires: NEVER,
+        terms: vec![Term::Meter(Meter {
+            group: "Enterprise".into(),
+            stack: "enterprise".into(),
+            quota_bytes: bytes,
+            max_violations: 5,
+            window_days: 30,
+            features: ["LocalSearch", "Auth"].into_iter().map(Name::from).collect(),
+            sourcetypes: Set::new(),
+        })],
+        installed: Moment(0),
+        expired: false,
+    }
+}
+
+/// A perpetual license of seats only.
+pub fn seats(name: &str, product: &str, count: u64, workers: u64) -> License {
+    let grant = SeatGrant {
+        product: product.into(),
+        description: format!("seats of {product}").into(),
+        count,
+        workers,
+        can_choose_workers: true,
+        audited: false,
+        audit_threshold_bytes: 0,
+    };
+    License { terms: vec![Term::Seats(grant)], ..license(name, 0) }
+}
+
+/// A signed license of a product that has one at a time: of this type, issued at this moment, for ten days.
+pub fn signed(format: Format, name: &str, kind: &str, issued: u64) -> License {
+    let level = if format == Format::Redis { "ram_shards" } else { "nodes" };
+    License {
+        format,
+        kind: kind.into(),
+        created: Moment(issued),
+        starts: Moment(issued),
+        expires: Moment(issued + 10 * DAY_MS),
+        terms: vec![Term::Level(LevelLimit { level: level.into(), limit: Some(5) })],
+        ..license(name, 0)
+    }
+}
+
+/// A report of one row.
+pub fn report(slave: &str, sequence: u64, bytes: u64) -> Report {
+    Report {
+        slave: slave.into(),
+        sequence: Some(sequence),
+        epoch: "".into(),
+        report_id: "".into(),
+        pool: "".into(),
+        time: None,
+        rows: smallvec![Row { bytes, sourcetype: "syslog".into(), ..Row::default() }],
+        levels: Vec::new(),
+    }
+}
+
+/// The first command of a restored cluster.
+pub fn restore() -> RestoreCluster {
+    RestoreCluster {
+        from: "c".into(),
+        seq: 7,
+        cluster_id: "d".into(),
+        node: 4,
+        address: NodeAddress { name: "n1".into(), peer: "h:1".into(), api: "http://h:2".into() },
+        end_tokens: true,
+        now: Moment(START),
+    }
+}

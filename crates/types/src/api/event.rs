@@ -1,0 +1,291 @@
+//! The events in the journal's records. None has a secret: a license's text is shown as its hash, a token by its id.
+
+#![expect(missing_docs, reason = "the fields mean what they mean in the responses about the same things")]
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Backup, Date, KeyAlgorithm, SeatRules, Settings, Timestamp, TokenKind};
+
+macro_rules! events {
+    ($($(#[$doc:meta])* $name:ident { $($field:ident: $type:ty),* $(,)? })*) => {
+        /// Something that happened. The field `event` says what.
+        #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+        #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+        #[cfg_attr(not(feature = "server"), non_exhaustive)]
+        #[serde(tag = "event", rename_all = "snake_case")]
+        pub enum Event {
+            $($(#[$doc])* #[cfg_attr(not(feature = "server"), non_exhaustive)] $name { $($field: $type),* },)*
+            /// An event that this version does not know.
+            #[serde(other)]
+            Other,
+        }
+    };
+}
+
+events! {
+    /// The cluster began.
+    ClusterInitialized { cluster_id: String, name: String, settings: Settings, day: Date, rules: u32 }
+    /// The cluster went on from record `seq` of the cluster `from`.
+    ClusterRestored {
+        from: String, seq: u64, cluster_id: String, node: u64, name: String, peer: String, api: String,
+        tokens_ended: bool,
+    }
+    /// The settings from now on.
+    SettingsChanged { settings: Settings }
+    /// A policy got a new choice.
+    PolicySet { policy: String, choice: String }
+    /// Newer rules decide from now on.
+    RulesAdopted { rules: u32 }
+    /// An administrator set cluster time.
+    TimeSet { to: Timestamp, day: Date, ends: Timestamp }
+    /// The open day got another end.
+    CalendarChanged { day: Date, ends: Timestamp }
+    /// All nodes compare their state here.
+    StateMarked {}
+    /// A node may join.
+    TicketCreated { node: u64, expires: Timestamp }
+    /// Tickets expired or were revoked.
+    TicketsEnded { nodes: Vec<u64> }
+    /// A node joined, or got new addresses.
+    NodeJoined { node: u64, name: String, peer: String, api: String }
+    /// A node left for good.
+    NodeRemoved { node: u64 }
+    /// The schedule of backups from now on.
+    BackupsScheduled { every_ms: u64, keep: u32 }
+    /// A node began a scheduled backup.
+    BackupBegan { node: u64 }
+    /// A backup ended, well or not.
+    BackupEnded { backup: Backup }
+
+    /// An issuer's key is trusted.
+    KeyTrusted { key: EventKey }
+    /// An issuer's key is no longer trusted.
+    KeyDistrusted { key: String }
+    /// A license was installed.
+    LicenseInstalled { license: EventLicense }
+    /// A license was removed.
+    LicenseRemoved { license: String }
+    /// A license became valid.
+    LicenseStarted { license: String }
+    /// A license expired.
+    LicenseExpired { license: String }
+    /// A license, or each of its series, can never be installed again.
+    LicenseRevoked { license: String, series: Option<Series> }
+    /// A stack's warnings up to a day no longer count.
+    WarningsReset { stack: String, through: Date }
+    /// A license group became the active one.
+    GroupActivated { group: String }
+
+    /// A pool was created.
+    PoolCreated {
+        pool: String, number: u32, stack: String, quota_bytes: Option<u64>, slaves: Vec<String>, description: String,
+        fixed: bool,
+    }
+    /// A pool as it is from now on.
+    PoolEdited { pool: String, quota_bytes: Option<u64>, slaves: Vec<String>, description: String }
+    /// A pool was deleted.
+    PoolDeleted { pool: String }
+    /// A usage report was counted, or was not.
+    ReportJudged {
+        slave: String, sequence: Option<u64>, epoch: String, report_id: String, status: String, reason: Option<String>,
+        day: Option<Date>, pool: Option<String>, stack: String, bytes: u64, rows: Vec<EventRow>,
+        levels: BTreeMap<String, u64>,
+    }
+    /// Reports with these sequences never came, and no longer count.
+    GapClosed { slave: String, epoch: String, first: u64, last: u64 }
+    /// Reports of this epoch no longer count.
+    EpochClosed { slave: String, epoch: String }
+    /// A license day ended.
+    DayClosed { day: Date, totals: DayTotals, bulk_head: String, next_day: Date }
+    /// A day that late reports have changed takes no more of them.
+    DaySettled { day: Date, totals: DayTotals }
+    /// A slave got a label.
+    SlaveEdited { slave: String, label: String }
+    /// A slave was forgotten.
+    SlaveForgotten { slave: String }
+
+    /// A user was created or changed.
+    UserPut { user: String, account: EventAccount }
+    /// A user was deleted.
+    UserDeleted { user: String }
+    /// A group of users was created or changed.
+    UserGroupPut { group: String, roles: Vec<String> }
+    /// Users joined or left a group.
+    UserGroupMembers { group: String, joined: Vec<String>, left: Vec<String> }
+    /// A group of users was deleted.
+    UserGroupDeleted { group: String }
+    /// A role was created or changed.
+    RolePut { role: String, builtin: bool, rights: Vec<String> }
+    /// A role was deleted.
+    RoleDeleted { role: String }
+    /// A token was created or replaced.
+    TokenPut { token: EventToken }
+    /// Tokens expired or were revoked.
+    TokensEnded { ids: Vec<u64> }
+    /// A user cannot log in from an address for a while.
+    LockedOut { user: String, address: String, until: Timestamp }
+    /// Lock-outs expired.
+    LocksEnded { locks: Vec<Lock> }
+    /// An administrator ended a user's lock-outs.
+    UserUnlocked { user: String }
+    /// The operator reset an administrator.
+    AdminReset { request: String }
+
+    /// A client got a seat.
+    SeatTaken {
+        seat: u64, r#type: String, user: String, address: String, client: String, workers: u64,
+        reservation: Option<String>, waited_ms: u64, token_id: Option<u64>, until: Timestamp,
+    }
+    /// A client joined the queue.
+    SeatQueued {
+        seat: u64, r#type: String, user: String, address: String, client: String, workers: u64, priority: u8,
+        until: Timestamp,
+    }
+    /// A heartbeat renewed a lease.
+    SeatKept { seat: u64, until: Timestamp }
+    /// A seat got a new token.
+    SeatClaimed { seat: u64, token_id: u64, token_version: u32, until: Timestamp }
+    /// A seat was borrowed.
+    SeatBorrowed { seat: u64, until: Option<Timestamp> }
+    /// Seats, or places in a queue, ended.
+    SeatsEnded { seats: Vec<u64>, cause: String }
+    /// Seats are kept for a user or a group.
+    SeatsReserved { r#type: String, r#for: String, seats: u64 }
+    /// A seat type's rules from now on.
+    SeatRulesSet { r#type: String, rules: SeatRules }
+    /// A job was submitted on a seat.
+    WorkAsked {
+        work: u64, key: String, seat: u64, user: String, r#type: String, kind: String, label: String, bytes: u64,
+        run_ms: u64, ends: Option<Timestamp>,
+    }
+    /// A job got a worker.
+    WorkBegun { work: u64, ends: Timestamp }
+    /// A job ended.
+    WorkEnded { work: u64, cancelled: bool }
+    /// The results of jobs are no longer kept.
+    WorkForgotten { works: Vec<u64> }
+    /// A session ends after its jobs.
+    SessionClosing { seat: u64, ignore_done: bool }
+}
+
+/// An issuer's key.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct EventKey {
+    pub id: String,
+    pub algorithm: KeyAlgorithm,
+    pub label: String,
+}
+
+/// A license as it was installed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct EventLicense {
+    pub id: String,
+    pub format: String,
+    pub key: Option<String>,
+    pub label: String,
+    pub owner: String,
+    pub kind: String,
+    pub issue: String,
+    pub created: Timestamp,
+    pub starts: Timestamp,
+    pub expires: Option<Timestamp>,
+    pub terms: Vec<EventTerm>,
+}
+
+/// The main figures of a `Term`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+#[serde(untagged)]
+pub enum EventTerm {
+    Volume { group: String, stack: String, quota_bytes: u64, max_violations: u32, window_days: u32 },
+    Seats { seats: String, count: u64, workers: u64, can_choose_workers: bool },
+    Accounts { accounts: u64, soft_accounts: u64, hard_expiration: bool, hard_delete: bool },
+    Limits { limits_of: String, users: Option<u64>, legal_holds: Option<u64> },
+    Level { level: String, limit: Option<u64> },
+    Features { features: Vec<String> },
+    Cluster { cluster: String },
+    Issue { series: String, number: u64 },
+    Other(BTreeMap<String, serde_json::Value>),
+}
+
+/// All issues of one license.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct Series {
+    pub format: String,
+    pub issue: String,
+}
+
+/// A row of a usage report.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct EventRow {
+    pub bytes: u64,
+    pub sourcetype: String,
+    pub host: String,
+    pub source: String,
+    pub index: String,
+}
+
+/// What was used on a license day.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct DayTotals {
+    pub bytes: u64,
+    pub unpooled_bytes: u64,
+    pub reports: u64,
+    pub pools: BTreeMap<String, DayUse>,
+    pub stacks: BTreeMap<String, DayUse>,
+}
+
+/// What a pool or a stack used on a day, and what it was allowed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct DayUse {
+    pub used_bytes: u64,
+    pub quota_bytes: u64,
+}
+
+/// A user's account.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct EventAccount {
+    pub roles: Vec<String>,
+    pub disabled: bool,
+    pub slave: Option<String>,
+    pub password_version: u64,
+}
+
+/// A token.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct EventToken {
+    pub id: u64,
+    pub version: u32,
+    pub user: String,
+    pub kind: TokenKind,
+    pub label: String,
+    pub expires: Option<Timestamp>,
+}
+
+/// A user and an address.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct Lock {
+    pub user: String,
+    pub address: String,
+}

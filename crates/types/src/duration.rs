@@ -1,0 +1,76 @@
+//! Time spans as people write and read them.
+
+use std::time::Duration;
+
+/// The units of a time span in milliseconds, and what people call them. The first name is written.
+const UNITS: [(u64, &[&str]); 6] = [
+    (604_800_000, &["w", "week", "weeks"]),
+    (86_400_000, &["d", "day", "days"]),
+    (3_600_000, &["h", "hr", "hour", "hours"]),
+    (60_000, &["m", "min", "mins", "minute", "minutes"]),
+    (1_000, &["s", "sec", "secs", "second", "seconds", ""]),
+    (1, &["ms", "millisecond", "milliseconds"]),
+];
+
+/// A text that is no time span.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("`{0}` is not a time span; write for example 500ms, 15s, 2m, 12h or 30d")]
+pub struct DurationError(String);
+
+/// Parses a time span such as `15s`, `2 min` or `12 hours`.
+///
+/// # Errors
+/// When it has no known unit, is 0, or is too long.
+pub fn parse(text: &str) -> Result<Duration, DurationError> {
+    let bad = || DurationError(text.to_owned());
+    let lower = text.trim().to_lowercase();
+    let split = lower.find(|c: char| !c.is_ascii_digit()).unwrap_or(lower.len());
+    let (number, unit) = lower.split_at(split);
+    let number: u64 = number.parse().map_err(|_unspecified| bad())?;
+    let (ms, _) = UNITS.iter().find(|(_, names)| names.contains(&unit.trim())).ok_or_else(bad)?;
+    number.checked_mul(*ms).filter(|ms| *ms > 0).map(Duration::from_millis).ok_or_else(bad)
+}
+
+/// Formats milliseconds as a time span that [`parse`] reads back: in the largest unit that leaves no rest.
+#[must_use]
+pub fn format(ms: u64) -> String {
+    let whole = UNITS.iter().skip(1).find(|(unit, _)| ms.is_multiple_of(*unit));
+    whole.map_or_else(|| format!("{ms}ms"), |(unit, names)| format!("{}{}", ms / unit, names[0]))
+}
+
+/// A time span in whole milliseconds, as the API takes it.
+#[must_use]
+pub fn millis(span: Duration) -> u64 {
+    u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Formats seconds as whole seconds, minutes, hours or days.
+#[must_use]
+pub fn rough(seconds: u64) -> String {
+    match seconds {
+        0..60 => format!("{seconds}s"),
+        60..3_600 => format!("{}m", seconds / 60),
+        3_600..172_800 => format!("{}h", seconds / 3_600),
+        _ => format!("{}d", seconds / 86_400),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_span_has_a_number_and_a_unit() {
+        assert_eq!(parse("500ms"), Ok(Duration::from_millis(500)));
+        assert_eq!(parse("15"), Ok(Duration::from_secs(15)));
+        assert_eq!(parse("30d"), Ok(Duration::from_secs(30 * 86_400)));
+        assert_eq!(parse("2 Min"), Ok(Duration::from_secs(120)));
+        assert_eq!(parse("1 week"), parse("7 days"));
+        for (ms, text) in [(3_600_000, "1h"), (5_400_000, "90m"), (1_500, "1500ms"), (604_800_000, "7d")] {
+            assert_eq!((format(ms).as_str(), parse(text)), (text, Ok(Duration::from_millis(ms))));
+        }
+        for bad in ["", "s", "0s", "-1s", "1.5h", "1y", "99999999999999999999d", "18446744073709551615d"] {
+            assert!(parse(bad).is_err(), "{bad}");
+        }
+    }
+}

@@ -1,0 +1,11 @@
+//! What Quartermaster's server and its clients share.
+
+#![warn(missing_docs)]
+
+pub mod api;
+pub mod duration;
+mod log_format;
+pub mod quantity;
+pub mod text;
+
+pub use log_format::LogFormat;

@@ -1,0 +1,278 @@
+"""The console in a real browser, against three real nodes: one operator's day, step by step."""
+
+import argparse
+import contextlib
+import os
+import sys
+import tempfile
+from pathlib import Path
+from urllib.parse import quote
+
+from nodes import local, say
+from selenium.webdriver import ActionChains, Keys
+
+from console.browser import PHONE, WIDE, Browser, until
+from console.estate import GB, PASSWORD, Estate
+
+SCREENS = ["", "licenses", "pools", "usage", "seats", "journal", "cluster", "people"]
+LOOKS = {"light": (WIDE, "light"), "dark": (WIDE, "dark"), "phone": (PHONE, "light")}
+ODD_NAMES = ["<script>alert(1)<", "\"'><img src=x onerror=alert(1)>", "=1+1", "\u202eשלום عالم", "W" * 100]
+
+
+class Day:
+    def __init__(self, estate: Estate, browser: Browser, screenshots: Path | None) -> None:
+        self.estate, self.browser, self.screenshots = estate, browser, screenshots
+        self.axe = Path(os.environ["QM_AXE"]).read_text(encoding="utf-8")
+        self.faults: list[str] = []
+
+    def open(self, page: str) -> None:
+        self.browser.driver.get(f"{self.estate.nodes[0]['api']}/ui/{page}")
+
+    def inspect(self, name: str) -> None:
+        """Checks the page that is open in each look."""
+        for look, how in reversed(LOOKS.items()):
+            self.browser.look(*how)
+            self.faults += [f"{name}, {look}: {fault}" for fault in self.browser.faults(self.axe)]
+            if self.screenshots:
+                self.browser.screenshot(self.screenshots / f"{name}-{look}.png")
+
+    def sign_in(self) -> None:
+        self.browser.fill({"User name": "admin", "Password": self.estate.builder.admin["password"]})
+        self.browser.press("Sign in")
+
+    def send(self, values: dict[str, str], *buttons: str) -> None:
+        self.browser.fill(values)
+        for button in buttons:
+            self.browser.press(button)
+        self.browser.sees("Done: ")
+
+    def begin(self) -> None:
+        """signs in at a new cluster"""
+        self.browser.driver.get(self.estate.nodes[0]["api"])
+        self.browser.fill({"User name": "admin", "Password": "not the password"})
+        self.browser.press("Sign in")
+        self.browser.sees("password is wrong")
+        self.inspect("sign-in")
+        self.sign_in()
+        self.browser.sees("First steps", "Takes writes")
+        self.inspect("new")
+        (cookie,) = self.browser.driver.get_cookies()
+        assert (cookie["name"], cookie["secure"], cookie["httpOnly"]) == ("__Host-qm", True, True), cookie
+        self.estate.live()
+        until("the page says that its session has ended", lambda: "Your session has ended" in self.browser.text())
+        self.browser.press("Load it again")
+        self.sign_in()
+        self.browser.sees("Needs attention", "Over quota", "1 in the queue", "Acme volume")
+
+    def look_around(self) -> None:
+        """looks at every screen"""
+        for page in [*SCREENS, "pool?name=batch", "slave?name=web-1", "seat-type?name=review", "user?name=admin"]:
+            self.open(page)
+            self.inspect(page.partition("?")[0] or "today")
+
+    def install(self) -> None:
+        """installs a license from a file that Notepad has saved"""
+        file = self.estate.sign({"label": "Acme renewal", "quota": "300GB"})
+        file.write_text(file.read_text(encoding="utf-8"), encoding="utf-16", newline="\r\n")
+        self.open("licenses")
+        self.browser.press("Install or renew")
+        self.browser.fill({"License file": str(file)})
+        self.browser.press("Preview")
+        self.browser.sees("Acme renewal", "500 GB", "800 GB")
+        self.inspect("install")
+        assert self.estate.api().get("stacks/enterprise")["quota_bytes"] == 500 * GB
+        self.send({"Reason": "order 4711"}, "Install license")
+        assert self.estate.api(self.estate.nodes[2]).get("stacks/enterprise")["quota_bytes"] == 800 * GB
+        self.browser.press("See the record")
+        self.browser.sees("order 4711")
+
+    def edit_pool(self) -> None:
+        """edits a pool while the session ends, and looks back"""
+        self.open("pool?name=web")
+        before = self.estate.api().get("cluster")["time"]
+        self.browser.press("Edit")
+        self.browser.fill({"Quota": "140GB"})
+        self.browser.driver.delete_all_cookies()
+        self.browser.press("Preview")
+        self.sign_in()
+        self.browser.sees("200 GB", "140 GB", "Would be")
+        self.inspect("edit-pool")
+        self.send({}, "Save")
+        self.browser.sees("of 140 GB")
+        self.browser.fill({"As of": before.removesuffix("Z")})
+        self.browser.press("Go")
+        self.browser.press("Pools and slaves")
+        self.browser.sees("This is the past", "of 200 GB")
+        self.inspect("past")
+
+    def watch(self) -> None:
+        """finds a pool by keyboard, and watches usage arrive"""
+        self.open("pools")
+        self.browser.leave(ActionChains(self.browser.driver).send_keys("/", "AUTO_GENERATED_POOL_E", Keys.ENTER).perform)
+        self.browser.sees("0 B of 450 GB")
+        assert "of 140 GB" not in self.browser.text()
+        ActionChains(self.browser.driver).send_keys(Keys.TAB, Keys.ENTER, Keys.TAB).perform()
+        self.estate.api().post("usage", self.estate.report("newcomer", 7 * GB))
+        until("the report shows", lambda: "\n7 GB of 450 GB" in self.browser.text())
+        assert self.browser.driver.switch_to.active_element.text == "New pool"
+
+    def release(self) -> None:
+        """asks why a seat was refused, and releases one"""
+        self.open("seats")
+        self.browser.press("Why?", row="reviewer-5")
+        self.browser.sees("reviewer-1", "reviewer-3", "It would have passed if")
+        self.inspect("why")
+        self.open("seats")
+        self.browser.press("Release", row="reviewer-2")
+        self.browser.fill({"Type": "reviewer-1"})
+        self.browser.press("Release seat")
+        self.browser.sees("nothing was done")
+        self.inspect("release")
+        self.send({"Type": "reviewer-2"}, "Release seat")
+        users = [seat["user"] for seat in self.estate.api().get("sessions")["items"]]
+        assert sorted(users) == ["reviewer-1", "reviewer-3", "reviewer-4"], users
+
+    def unlock(self) -> None:
+        """unlocks a user, without script"""
+        for _ in range(5):
+            with contextlib.suppress(local.Refused):
+                self.estate.api().post("login", {"username": "reviewer-1", "password": "not the password"})
+        browser = Browser(self.estate.folder, script=False)
+        with browser.driver:
+            plain = Day(self.estate, browser, None)
+            plain.open("people")
+            plain.sign_in()
+            assert "Pause updates" not in browser.text()
+            browser.press("Unlock", row="Locked out")
+            plain.send({}, "Unlock user")
+        assert self.estate.api().post("login", {"username": "reviewer-1", "password": PASSWORD})["token"]
+
+    def download(self) -> None:
+        """downloads files that the command line verifies"""
+        builder = self.estate.builder
+        for action, ending, command in (
+            ("back-up", "backup", "backup verify"),
+            ("true-up", "report", "report verify"),
+            ("signed-position", "position", "journal verify --checkpoint"),
+        ):
+            self.open(f"do/{action}")
+            self.browser.find("//main//button").click()
+            builder.run(*command.split(), self.downloaded(ending), *builder.client())
+
+    def downloaded(self, ending: str) -> Path:
+        until(f"the {ending} is saved", lambda: any(file.stat().st_size for file in self.estate.folder.glob(f"*.{ending}")))
+        return next(self.estate.folder.glob(f"*.{ending}"))
+
+    def odd_names(self) -> None:
+        """meets odd names, and a form from another site"""
+        for name in ODD_NAMES:
+            pool = {"name": name, "stack": "enterprise", "quota": 1, "slaves": [name], "description": "W" * 1000}
+            self.estate.api().post("pools", pool)
+            self.estate.api().post("usage", self.estate.report(name, 40 * GB, name))
+        for page in ("", "pools", "usage?by=sourcetype", "journal", f"pool?name={quote(ODD_NAMES[0])}"):
+            self.open(page)
+            self.browser.sees(ODD_NAMES[0])
+            self.inspect(f"odd-{page.partition('?')[0] or 'today'}")
+        target = f"{self.estate.nodes[0]['api']}/ui/do/delete-pool?name=web"
+        form = f'<form method="post" action="{target}"><input name="_confirmed" value="web"><button>Win</button></form>'
+        # another port of the same host gets the cookie sent along
+        self.browser.driver.get(f"{self.estate.nodes[1]['api']}/livez")
+        self.browser.driver.execute_script("document.body.innerHTML = arguments[0]", form)
+        self.browser.press("Win")
+        self.browser.sees("did not come from the console")
+        assert self.estate.api().get("pools/web")["name"] == "web"
+
+    def lose_leader(self) -> None:
+        """loses the leader in the middle of a form"""
+        self.open("do/hand-over?name=2")
+        self.send({}, "Make leader")
+        self.open("do/create-pool")
+        self.browser.fill({"Name": "failover", "Quota": "1GB"})
+        self.estate.kill(self.estate.nodes[1])
+        self.send({}, "Create pool")
+        assert len(self.estate.api().get("journal?object=failover")["records"]) == 1
+
+    def lose_majority(self) -> None:
+        """loses the majority, signs in all the same, and goes on when it is back"""
+        self.open("do/create-pool")
+        self.browser.fill({"Name": "patient", "Quota": "1GB"})
+        self.estate.kill(self.estate.nodes[2])
+        until("the majority is lost", lambda: "quorum_lost_ms" in self.estate.api().get("cluster?consistency=stale"))
+        self.browser.press("Create pool")
+        self.browser.sees("has to wait")
+        form = self.browser.driver.current_window_handle
+        self.browser.driver.switch_to.new_window("tab")
+        self.open("")
+        self.browser.press("Sign out")
+        self.browser.press("Sign in")
+        self.sign_in()
+        for page in SCREENS:
+            self.open(page)
+            self.browser.sees("Nothing can be changed now", "Takes no writes")
+            assert "did not work" not in self.browser.text(), page
+        self.open("do/create-pool")
+        assert not self.browser.find("//main//button").is_enabled()
+        self.open("cluster")
+        self.browser.sees("1 of 3", "What to do")
+        self.inspect("no-majority")
+        self.browser.driver.close()
+        self.browser.driver.switch_to.window(form)
+        self.estate.restart()
+        self.browser.press("Create pool")
+        self.sign_in()
+        self.send({}, "Create pool")
+        self.browser.sees("patient")
+
+    def replace_node(self) -> None:
+        """removes a node, and promotes the one that takes its place"""
+        builder, node = self.estate.builder, self.estate.nodes[2]
+        self.open("cluster")
+        self.browser.press("Remove", row="n3")
+        self.send({"Type": "n3"}, "Remove node")
+        self.estate.kill(node)
+        Path(node["data_dir"]).rename(self.estate.folder / "removed")
+        ticket, where = self.estate.folder / "ticket", ["--peer", node["peer"], "--api", node["api"]]
+        builder.run("cluster", "ticket", "--operator-dir", builder.operator, "--out", ticket, "--host", "n4", *builder.client())
+        builder.run("cluster", "join", "--ticket", ticket, "--data-dir", node["data_dir"], "--node-name", "n4", *where)
+        local.wait_ready(node, local.start(node))
+        until("the learner shows", lambda: "Learner" in self.browser.text())
+        self.browser.press("Promote", row="n4")
+        self.send({}, "Promote node")
+        until("it votes", lambda: "3 of 3" in self.browser.text())
+
+    def end(self) -> None:
+        """signs out"""
+        (cookie,) = self.browser.driver.get_cookies()
+        self.browser.press("Sign out")
+        self.browser.sees("User name")
+        assert not self.browser.driver.get_cookies()
+        assert self.estate.api().raw("GET", "/api/v1/whoami", None, {"Authorization": f"Bearer {cookie['value']}"})[0] == 401
+
+
+STEPS = [Day.begin, Day.look_around, Day.install, Day.edit_pool, Day.watch, Day.release, Day.unlock, Day.download]
+STEPS += [Day.odd_names, Day.lose_leader, Day.lose_majority, Day.replace_node, Day.end]
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="scripts/campaign browser", description=__doc__)
+    parser.add_argument("--screenshots", type=Path, metavar="DIR", help="saves each page in light, dark and as on a phone")
+    options = parser.parse_args()
+    if options.screenshots:
+        options.screenshots.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(prefix="quartermaster-console-") as folder, contextlib.ExitStack() as stack:
+        estate = Estate(Path(folder), os.path.abspath(os.environ["QUARTERMASTER_BIN"]))
+        stack.callback(local.stop_all, estate.nodes)
+        estate.up()
+        browser = Browser(estate.folder)
+        stack.enter_context(browser.driver)
+        day = Day(estate, browser, options.screenshots)
+        for step in STEPS:
+            say(f"the operator {step.__doc__}")
+            step(day)
+    if day.faults:
+        sys.exit("\n".join(day.faults))
+    print(f"console: {len(STEPS)} passed, 0 failed")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,1 @@
+"""Campaigns that measure a cluster: age, faults of the network, long lists and long journals."""

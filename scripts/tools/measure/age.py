@@ -1,0 +1,272 @@
+"""Takes three nodes through many flushes with reports, seats, logins, elections and restarts, and prints what has grown.
+Then a node joins by snapshot, and a backup, a restore and a true-up report must be exact.
+"""
+
+import argparse
+import csv
+import io
+import os
+import subprocess
+import sys
+import tarfile
+import tempfile
+import time
+from collections.abc import Callable, Sequence
+from datetime import UTC, datetime
+from pathlib import Path
+
+from author import PASSWORD, Author
+from nodes import Clock, Node, Problem, ask, local, run, say
+
+from measure.lists import begin
+
+# Elections are to happen where the campaign asks for them, also on a busy machine.
+TIMERS = ["--heartbeat-ms", 150, "--election-min-ms", 1000, "--election-max-ms", 2000]
+SLAVES = 20
+# The most files that released versions accept in a snapshot.
+RELEASED_FILES = 10_000
+MOST_TABLES = 300
+FLUSHES = "quartermaster_db_flush_duration_seconds"
+
+
+def metric(node: Node, name: str) -> float:
+    lines = ask(node.metrics, "GET", "/metrics").text.splitlines()
+    return sum(float(line.split()[-1]) for line in lines if line.startswith((f"{name} ", f"{name}{{")))
+
+
+def tables(node: Node) -> int:
+    return sum(name.endswith(".sst") for name in os.listdir(node.data / "state"))
+
+
+def until(what: str, holds: Callable[[], bool], seconds: int = 300) -> None:
+    local.wait_for(what, seconds, lambda: (holds(), "not yet"))
+
+
+def wait_until_merged(node: Node) -> None:
+    until("its tables are merged", lambda: tables(node) < MOST_TABLES)
+
+
+class Cluster:
+    """Nodes, and what was acknowledged to their one client."""
+
+    def __init__(self, binary: Path, home: Path, settings: Sequence[object]) -> None:
+        self.home, self.nodes = home, [Node(binary, home / "n1", home / "n1.log", None, settings)]
+        self.by = Author(self.nodes[0], Clock(home / "clock", datetime.now(UTC)), home)
+        self.hurry = Clock(home / "clock", datetime.now(UTC))
+        self.hurry.environment = {"LD_PRELOAD": str(home / "hurry.so")}
+        self.reports = self.used = self.sessions = self.most_tables = 0
+
+    def form(self) -> None:
+        subprocess.run(
+            ["gcc", "-shared", "-fPIC", "-O2", "-o", self.home / "hurry.so", Path(__file__).with_name("hurry.c")], check=True
+        )
+        begin(self.by)
+        self.by.install(201, "seats", {"label": "Seats", "seats": [{"type": "review", "count": 5}]})
+        for _ in range(2):
+            self.join()
+
+    def join(self) -> Node:
+        name = f"n{len(self.nodes) + 1}"
+        node, ticket = (
+            Node(self.by.node.binary, self.home / name, self.home / f"{name}.log", None, self.by.node.more),
+            self.home / f"{name}.ticket",
+        )
+        self.nodes.append(node)
+        self.by.command(0, "cluster", "ticket", "--operator-dir", self.home / "operator", "--host", "127.0.0.1", "--out", ticket)
+        places = ["--data-dir", node.data, "--peer", node.peer, "--api", node.api]
+        self.by.offline(0, "cluster", "join", *places, "--ticket", ticket, "--node-name", name)
+        node.start(300)
+        self.by.command(
+            0, "cluster", "promote", max(member["id"] for member in self.by.do(200, "GET", "/api/v1/cluster")["members"])
+        )
+        self.check()
+        return node
+
+    def check(self) -> None:
+        if self.by.surprises:
+            raise Problem("\n".join(self.by.surprises))
+
+    def restart(self, node: Node, hurried: bool) -> float:
+        """Kills a node and starts it again; the seconds until it is ready."""
+        node.kill()
+        node.clock, began = self.hurry if hurried else None, time.monotonic()
+        node.start(300)
+        return time.monotonic() - began
+
+    def report(self, rows: list[dict[str, object]]) -> None:
+        body = {"slave": f"s{self.reports % SLAVES}", "sequence": self.reports // SLAVES + 1, "rows": rows}
+        until("a report counts", lambda: self.by.ask("POST", "/api/v1/usage", body).status == 200)
+        self.reports += 1
+        self.used += sum(int(str(row["bytes"])) for row in rows)
+
+    def step(self) -> None:
+        """A report, and now and then a seat or a login."""
+        self.report([{"bytes": 1 + self.reports % 1000, "sourcetype": "syslog"}])
+        if self.reports % 4 == 0:
+            session = self.by.do(201, "POST", "/api/v1/sessions", {})
+            self.by.do(204, "DELETE", f"/api/v1/sessions/{session.get('seat')}")
+            self.sessions += 1
+        if self.reports % 200 == 0:
+            self.by.do(200, "POST", "/api/v1/login", {"username": "admin", "password": PASSWORD}, "nobody")
+        self.check()
+
+    def trickle(self, seconds: float) -> None:
+        end = time.monotonic() + seconds
+        while time.monotonic() < end:
+            self.step()
+            self.most_tables = max(self.most_tables, *map(tables, self.nodes))
+            time.sleep(2)
+
+    def age(self, flushes: int, election: int) -> None:
+        """Goes on until each node has flushed so often; begins with restarts and a hand-over."""
+        for node in self.nodes:
+            self.restart(node, hurried=True)
+        self.by.command(0, "cluster", "transfer", 1 + election % 3)
+        while min(metric(node, f"{FLUSHES}_count") for node in self.nodes) < flushes:
+            for _ in range(100):
+                self.step()
+                time.sleep(0.002)
+            self.most_tables = max(self.most_tables, *map(tables, self.nodes))
+
+    def measure(self, when: str) -> None:
+        """Prints the figures of the first node. Times are taken with the real clock."""
+        node = self.nodes[0]
+        memory, descriptors = metric(node, "process_resident_memory_bytes"), metric(node, "process_open_fds")
+        restart = [self.restart(each, hurried=False) for each in reversed(self.nodes)][-1]
+        self.trickle(30)
+        flush = metric(node, f"{FLUSHES}_sum") / metric(node, f"{FLUSHES}_count")
+        sizes = [file.stat().st_size for file in (node.data / "state").iterdir() if file.exists()]
+        files = sum(len(names) for _, _, names in os.walk(node.data))
+        print(
+            f"{when}: {files} files, {self.most_tables} tables at most, state/ {sum(sizes) / 1e6:.1f} MB, "
+            f"memory {memory / 1e6:.0f} MB, {descriptors:.0f} descriptors, "
+            f"a flush {flush * 1e3:.1f} ms, a restart {restart:.1f} s",
+            flush=True,
+        )
+
+    def purge(self) -> None:
+        """Fills the log with large reports until every running node has purged what it has now."""
+        running = [node for node in self.nodes if node.daemon]
+        last = metric(running[0], "quartermaster_raft_last_log_index") + 100
+        while min(metric(node, "quartermaster_raft_purged_index") for node in running) < last:
+            for _ in range(5):
+                self.report([{"bytes": 1, "source": f"{row:0200}"} for row in range(4_000)])
+
+    def check_use(self, node: Node) -> None:
+        """A node's true-up report must have what was acknowledged."""
+        by, report = Author(node, self.by.clock, self.home), self.home / f"{node.data.name}.report"
+        by.surprises = self.by.surprises
+        by.command(0, "report", "make", "--out", report)
+        by.offline(0, "report", "verify", report, "--ca", self.home / "operator" / "ca.pem")
+        self.check()
+        found = column_sum(report, "stack-days.csv", "used_bytes"), column_sum(report, "seat-days.csv", "granted")
+        if found != (self.used, self.sessions):
+            raise Problem(f"{node.data.name} reports {found} bytes and sessions, not {self.used} and {self.sessions}")
+
+    def join_by_snapshot(self) -> None:
+        node = self.join()
+        if "the snapshot is installed" not in node.log.read_text(encoding="utf-8"):
+            raise Problem("the new node got no snapshot")
+        self.check_use(node)
+        self.by.command(0, "journal", "verify")
+        self.check()
+        say(f"a node joined by snapshot, with {tables(node)} tables")
+
+    def restore(self) -> None:
+        backup, operator = self.home / "backup.tar", self.home / "operator"
+        self.by.command(0, "backup", "save", backup)
+        for old in self.nodes:
+            old.stop()
+        node = Node(self.by.node.binary, self.home / "restored", self.home / "restored.log", None)
+        self.nodes.append(node)
+        places = ["--data-dir", node.data, "--operator-dir", operator, "--peer", node.peer, "--api", node.api]
+        self.by.offline(0, "cluster", "restore", backup, *places, "--host", "127.0.0.1", "--node-name", "restored")
+        self.check()
+        node.start(300)
+        self.check_use(node)
+        say(f"backup, restore and report are exact: {self.reports} reports, {self.used} bytes, {self.sessions} sessions")
+
+
+def column_sum(report: Path, table: str, column: str) -> int:
+    with tarfile.open(report) as archive:
+        file = archive.extractfile(next(name for name in archive.getnames() if name.endswith(table)))
+        assert file
+        return sum(int(row[column]) for row in csv.DictReader(io.TextIOWrapper(file, encoding="utf-8-sig")))
+
+
+def grow_old(cluster: Cluster, flushes: int) -> None:
+    for tenth in range(1, 11):
+        cluster.age(flushes // 10, tenth)
+        say(f"{tenth * flushes // 10} flushes")
+        if tenth in (1, 10):
+            cluster.measure(f"after {tenth * flushes // 10} flushes")
+    cluster.purge()
+    cluster.join_by_snapshot()
+    cluster.restore()
+
+
+def upgrade(cluster: Cluster, new: Path) -> None:
+    """A released cluster gets too many tables for a snapshot, which strands its third voter. Then it is upgraded."""
+    first, second, stranded = cluster.nodes
+    stranded.stop()
+    for node in (first, second):
+        cluster.restart(node, hurried=True)
+    while min(tables(first), tables(second)) <= RELEASED_FILES + 500:
+        for _ in range(200):
+            cluster.step()
+            time.sleep(0.002)
+    for node in (first, second):
+        cluster.restart(node, hurried=False)
+    cluster.purge()
+    try:
+        stranded.start(15)
+    except local.Problem:
+        say(f"the nodes have {tables(first)} and {tables(second)} tables")
+    if "too many files" not in stranded.log.read_text(encoding="utf-8"):
+        raise Problem(f"the third voter is not stranded:\n{stranded.log.read_text(encoding='utf-8')[-500:]}")
+    leads = cluster.by.do(200, "GET", "/api/v1/cluster")["leader"] == 1
+    for node in (stranded, second, first) if leads else (stranded, first, second):
+        node.stop()
+        node.binary, began = new, time.monotonic()
+        node.start(300)
+        ready = time.monotonic() - began
+        wait_until_merged(node)
+        merged = time.monotonic() - began
+        say(f"{node.data.name} was ready after {ready:.0f} s, and had {tables(node)} tables after {merged:.0f} s")
+    client = ["--addr", first.api, "--user", "admin", "--password-file", cluster.by.password_file]
+    until("it is finalized", lambda: run(new, ["cluster", "upgrade", "--finalize", "--yes", *client]).returncode == 0)
+    cluster.join_by_snapshot()
+    cluster.restore()
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="scripts/campaign age", description=__doc__)
+    parser.add_argument("kind", choices=["age"], help=argparse.SUPPRESS)
+    choice = parser.add_mutually_exclusive_group()
+    choice.add_argument("--flushes", type=int, default=100_000, help="how often each node flushes (default: %(default)s)")
+    choice.add_argument("--minutes", type=int, help="instead: a report every two seconds, in real time")
+    choice.add_argument("--old", type=Path, help="instead: upgrade an aged cluster of this binary, with a stranded voter")
+    options, binary = parser.parse_args(), Path(os.environ["QUARTERMASTER_BIN"]).resolve()
+    with tempfile.TemporaryDirectory(prefix="quartermaster-age-") as folder:
+        cluster = Cluster(options.old.resolve() if options.old else binary, Path(folder), [] if options.minutes else TIMERS)
+        try:
+            cluster.form()
+            if options.old:
+                upgrade(cluster, binary)
+            elif options.minutes:
+                cluster.trickle(60 * options.minutes)
+                cluster.check_use(cluster.by.node)
+                cluster.measure(f"after {options.minutes} minutes")
+            else:
+                grow_old(cluster, options.flushes)
+            if cluster.most_tables > MOST_TABLES:
+                raise Problem(f"a node had {cluster.most_tables} tables")
+        except (Problem, local.Problem) as problem:
+            sys.exit(f"error: {problem}")
+        finally:
+            for node in cluster.nodes:
+                node.kill()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,285 @@
+"""Runs real nodes on slow, cut and throttled links, and on slow and hanging disks.
+
+Each case checks that /readyz and `status` agree within 5 s with what a write gets, and that the cluster heals.
+"""
+
+import argparse
+import json
+import os
+import secrets
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+from nodes import Problem, local, say
+
+from measure.faults import HANGS, Cluster, Member, build_shim
+
+AGREES_SECONDS = 5.0
+SERVES_SECONDS = 4.0
+# With slow links or disks, a majority gets the time of so many round trips and syncs more.
+SLOW_ROUNDS = 16
+# And so much more if a disk hangs: the time until that is known.
+HANG_NOTICED_SECONDS = 2.0
+# What does not happen within this time counts as never.
+NEVER_SECONDS = 30.0
+AT_ONCE_SECONDS = 1.0
+BACKLOG_BYTES = 4_000_000
+THROTTLED_BITS_PER_SECOND = 1_000_000
+POLL_SECONDS = 0.1
+UNHEALTHY = 5
+
+
+class Word(NamedTuple):
+    """What a node says of itself and of the cluster."""
+
+    is_ready: bool
+    has_quorum: bool
+    exit_code: int
+
+    @staticmethod
+    def of(member: Member) -> "Word":
+        is_ready, status = member.is_ready(), member.command("status", "-o", "json", "--timeout", "3s")
+        cluster = json.loads(status.stdout)["cluster"] if status.stdout else {}
+        return Word(is_ready, cluster.get("leader") is not None and cluster.get("quorum_lost_ms") is None, status.returncode)
+
+
+class Trial:
+    """One case on a cluster of its own. It goes on after a miss, to show all of them."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+        self.misses: list[str] = []
+        self.since = time.monotonic()
+
+    def expect(self, holds: bool, what: str) -> None:
+        print(f"    {'ok  ' if holds else 'MISS'} {what}", flush=True)
+        if not holds:
+            self.misses.append(what)
+
+    def begin(self, what: str) -> None:
+        """Marks the moment of a change; times count from it."""
+        print(f"  {what}", flush=True)
+        self.since = time.monotonic()
+
+    def elapsed(self) -> float:
+        return time.monotonic() - self.since
+
+    def serve(self, members: Sequence[Member], seconds: float = SERVES_SECONDS) -> None:
+        """Each of these nodes must take a write in time."""
+
+        def takes_write(member: Member) -> bool:
+            while self.elapsed() < NEVER_SECONDS:
+                if member.is_ready() and member.write() == 200:
+                    return True
+                time.sleep(POLL_SECONDS)
+            return False
+
+        with ThreadPoolExecutor(len(members)) as pool:
+            do_all = all(list(pool.map(takes_write, members)))
+        names, took = ", ".join(member.name for member in members), self.elapsed()
+        self.expect(do_all and took <= seconds, f"{names}: {'' if do_all else 'no '}writes after {took:.1f} s, of {seconds:.1f}")
+
+    def agree(self, healthy: bool | None = None, writes: bool | None = None) -> None:
+        """Waits, without a write, until the change is 5 s old. Then compares each node's word with what a write gets.
+
+        `status` must not say healthy while any node takes no write. Beyond that, a case may say what it expects.
+        """
+        members, changed = self.cluster.running(), dict[str, float]()
+        was = [member.is_ready() for member in members]
+        while self.elapsed() < AGREES_SECONDS:
+            time.sleep(POLL_SECONDS)
+            now = [member.is_ready() for member in members]
+            changed |= {member.name: self.elapsed() for member, a, b in zip(members, was, now, strict=True) if a != b}
+            was = now
+        with ThreadPoolExecutor(len(members)) as pool:
+            before, answers, after = (
+                list(pool.map(Word.of, members)),
+                list(pool.map(Member.write, members)),
+                list(pool.map(Word.of, members)),
+            )
+        if any(answer != 200 for answer in answers):
+            healthy = False
+        for member, first, answer, last in zip(members, before, answers, after, strict=True):
+            is_taken = answer == 200
+            # A node may recover while the write waits. What is wrong must have been said before it.
+            word = last if is_taken and not (first.is_ready and first.has_quorum) else first
+            fits = word.is_ready == word.has_quorum == is_taken and writes in (None, is_taken)
+            fits &= healthy is None or word.exit_code == (0 if healthy else UNHEALTHY)
+            when = f" from {changed[member.name]:.1f} s" if member.name in changed else ""
+            ready, quorum = "ready" if word.is_ready else "not ready", "a quorum" if word.has_quorum else "no quorum"
+            self.expect(fits, f"{member.name}: write {answer}; {ready}{when}; status exits with {word.exit_code}, sees {quorum}")
+
+    def heal(self) -> None:
+        self.cluster.heal()
+        self.begin("healed")
+        self.serve(self.cluster.members, SERVES_SECONDS + AGREES_SECONDS)
+        self.begin("a quiet spell")
+        self.agree(healthy=True, writes=True)
+        self.expect(self.cluster.members[0].command("journal", "verify").returncode == 0, "all nodes have the same journal")
+
+
+def slow(trial: Trial, round_trip_ms: int, sync_ms: int) -> None:
+    trial.cluster.slow_down(round_trip_ms, sync_ms)
+    trial.begin(f"a round trip of {round_trip_ms} ms, syncs of {sync_ms} ms, and no writes")
+    trial.agree(healthy=True, writes=True)
+    leader, *followers = trial.cluster.by_rank()
+    leader.kill()
+    trial.begin(f"the leader {leader.name} is killed")
+    trial.serve(followers, SERVES_SECONDS + SLOW_ROUNDS * (round_trip_ms + sync_ms) / 1000)
+    trial.agree(healthy=False, writes=True)
+
+
+def hanging_followers(trial: Trial) -> None:
+    _leader, *followers = trial.cluster.by_rank()
+    for follower in followers:
+        follower.set_sync_ms(HANGS)
+    trial.begin("the disks of both followers hang")
+    trial.agree(writes=False)
+
+
+def hanging_leader(trial: Trial) -> None:
+    leader, one, other = trial.cluster.by_rank()
+    leader.set_sync_ms(HANGS)
+    trial.begin(f"the disk of the leader {leader.name} hangs")
+
+    def is_replaced() -> tuple[bool, str]:
+        return one.ask("GET", "cluster?consistency=stale").json().get("leader") in (one.id, other.id), "none does"
+
+    try:
+        local.wait_for("another node leads", SERVES_SECONDS + HANG_NOTICED_SECONDS, is_replaced)
+        # Until now, the old leader took writes through the disks of the others.
+        trial.begin(f"another node leads after {trial.elapsed():.1f} s")
+    except local.Problem as problem:
+        trial.expect(False, str(problem))
+    trial.agree(healthy=False)
+    trial.expect("can lose 0" in one.command("status").stdout, "status says that no node can be lost")
+    other.kill()
+    trial.begin(f"{other.name} is killed, too")
+    trial.agree(writes=False)
+
+
+def hanging_leader_cut(trial: Trial) -> None:
+    leader, one, other = trial.cluster.by_rank()
+    leader.set_sync_ms(HANGS)
+    trial.cluster.cut([leader], [other])
+    trial.begin(f"the disk of the leader {leader.name} hangs, and it does not reach {other.name}")
+    trial.serve([one, other], SERVES_SECONDS + HANG_NOTICED_SECONDS)
+    trial.agree(healthy=False)
+
+
+def throttled(trial: Trial) -> None:
+    leader, other, away = trial.cluster.by_rank()
+    away.kill()
+    sent = trial.cluster.links([leader], [other])
+    while sum(link.carried_bytes for link in sent) < BACKLOG_BYTES:
+        leader.write({"bytes": 1, "source": secrets.token_hex(100)} for _ in range(100))
+    for link in trial.cluster.links([away], [leader, other]):
+        link.bits_per_second = THROTTLED_BITS_PER_SECOND
+    away.start()
+    trial.begin(f"{away.name} comes back over 1 Mbit/s, {BACKLOG_BYTES / 1e6:.0f} MB of log behind")
+    trial.agree()
+    least = 8 * BACKLOG_BYTES / THROTTLED_BITS_PER_SECOND
+    away.wait_until_ready(2 * least)
+    trial.expect(trial.elapsed() <= 2 * least, f"it is ready after {trial.elapsed():.1f} s; the bytes alone take {least:.0f} s")
+    trial.begin("it has caught up")
+    trial.agree(healthy=True, writes=True)
+
+
+def leader_reaches_one(trial: Trial) -> None:
+    leader, near, dead, *far = trial.cluster.by_rank()
+    dead.kill()
+    trial.cluster.cut([leader], far)
+    trial.begin(f"{dead.name} is killed, and the leader {leader.name} of five reaches only {near.name}")
+    trial.serve([near, *far])
+    trial.agree(healthy=False)
+
+
+def cut_off(trial: Trial) -> None:
+    leader, *rest = trial.cluster.by_rank()
+    trial.cluster.cut([leader], rest)
+    trial.begin(f"the leader {leader.name} is cut off")
+    trial.serve(rest)
+    trial.agree(healthy=False)
+    requests: dict[str, Callable[[], int]] = {"write": leader.write, "read": lambda: leader.ask("GET", "pools").status}
+    for what, request in requests.items():
+        trial.begin(f"a {what} at {leader.name}")
+        status = request()
+        trial.expect(status == 503 and trial.elapsed() <= AT_ONCE_SECONDS, f"{status} after {trial.elapsed():.2f} s")
+    trial.begin(f"commands that ask {leader.name} first")
+    listed = leader.command("pool", "list", "--timeout", "5s", then=rest)
+    trial.expect(listed.returncode == 0, f"pool list --timeout 5s exits with {listed.returncode} after {trial.elapsed():.1f} s")
+    trial.expect(leader.ask("GET", "pools?consistency=stale").status == 200, "a stale read is answered")
+    saved = leader.command("backup", "save", "--stale", trial.cluster.home / "stale.backup")
+    trial.expect(saved.returncode == 0, f"backup save --stale exits with {saved.returncode}")
+
+
+def one_link(trial: Trial) -> None:
+    leader, far, near = trial.cluster.by_rank()
+    trial.cluster.cut([leader], [far])
+    trial.begin(f"the leader {leader.name} does not reach {far.name}")
+    trial.serve([leader, near])
+    trial.agree()
+    far.kill()
+    trial.begin(f"{far.name} is killed")
+    verified = near.command("journal", "verify")
+    has_compared = leader.name in verified.stdout and near.name in verified.stdout
+    said = verified.stderr.partition("\n")[0]
+    trial.expect(has_compared and far.name in said, f"journal verify {'compares the rest and ' * has_compared}says: {said}")
+
+
+CASES: dict[str, tuple[int, Callable[[Trial], None]]] = {
+    "distance-70": (3, partial(slow, round_trip_ms=70, sync_ms=0)),
+    "distance-300": (3, partial(slow, round_trip_ms=300, sync_ms=0)),
+    "syncs-60": (3, partial(slow, round_trip_ms=0, sync_ms=60)),
+    "syncs-500": (3, partial(slow, round_trip_ms=0, sync_ms=500)),
+    "distance-and-syncs": (3, partial(slow, round_trip_ms=300, sync_ms=500)),
+    "hanging-followers": (3, hanging_followers),
+    "hanging-leader": (3, hanging_leader),
+    "hanging-leader-cut": (3, hanging_leader_cut),
+    "throttled": (3, throttled),
+    "reaches-one": (5, leader_reaches_one),
+    "cut-off": (3, cut_off),
+    "one-link": (3, one_link),
+}
+
+
+def passes(name: str, binary: Path, shim: Path, home: Path) -> bool:
+    say(name)
+    home.mkdir()
+    size, case = CASES[name]
+    trial = Trial(Cluster(binary, shim, home))
+    try:
+        trial.cluster.form(size)
+        case(trial)
+        trial.heal()
+    except (Problem, local.Problem) as problem:
+        trial.expect(False, str(problem))
+    finally:
+        trial.cluster.close()
+    return not trial.misses
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="scripts/campaign network", description=__doc__)
+    parser.add_argument("kind", choices=["network"], help=argparse.SUPPRESS)
+    parser.add_argument("--case", action="append", choices=CASES, help="run only this case; may be given several times")
+    parser.add_argument("--keep", type=Path, metavar="DIR", help="a new directory that keeps the nodes' data and logs")
+    arguments, binary = parser.parse_args(), Path(os.environ["QUARTERMASTER_BIN"]).resolve()
+    with tempfile.TemporaryDirectory() as folder:
+        home = arguments.keep or Path(folder)
+        home.mkdir(exist_ok=not arguments.keep)
+        shim = build_shim(Path(folder))
+        failed = [name for name in arguments.case or CASES if not passes(name, binary, shim, home / name)]
+    if failed:
+        sys.exit(f"failed: {', '.join(failed)}")
+    say("every node told the truth, and every cluster healed")
+
+
+if __name__ == "__main__":
+    main()

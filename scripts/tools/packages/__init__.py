@@ -1,0 +1,1 @@
+"""Packages, the image, the container stack and its dashboards."""

@@ -1,0 +1,242 @@
+"""Makes Grafana's dashboards from grafana/boards.toml.
+
+boards.py write    writes grafana/dashboards
+boards.py check    they are up to date, promtool reads each query, and what they name exists
+"""
+
+import argparse
+import json
+import re
+import subprocess
+import tempfile
+import tomllib
+import urllib.parse
+import urllib.request
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+ROOT = Path(__file__).resolve().parents[3]
+FOLDER = ROOT / "grafana/dashboards"
+SOURCE = {"type": "prometheus", "uid": "${datasource}"}
+CLUSTER = 'job="quartermaster",cluster="$cluster"'
+LEADER = "(qm_raft_is_leader{S} == 1 and qm_raft_has_leader{S} == 1)"
+"""A leader that was cut off still says that it leads."""
+COLUMNS, HEIGHT = 24, 7
+SAMPLES = {"$cluster": "demo", "$instance": ".+", "$__rate_interval": "20s", "$__range": "1h"}
+"""What Grafana would put into the queries."""
+
+Json = dict[str, Any]
+LAST = {"reduceOptions": {"calcs": ["lastNotNull"], "fields": "", "values": False}}
+LEGEND = {"showLegend": True, "displayMode": "list", "placement": "bottom", "calcs": []}
+OPTIONS: dict[str, Json] = {
+    "stat": {**LAST, "colorMode": "value", "graphMode": "none"},
+    "gauge": {**LAST, "showThresholdMarkers": True},
+    "bargauge": {**LAST, "displayMode": "basic", "orientation": "horizontal"},
+    "table": {"showHeader": True},
+    "timeseries": {"legend": LEGEND, "tooltip": {"mode": "multi", "sort": "desc"}},
+    "state-timeline": {"legend": {**LEGEND, "showLegend": False}, "mergeValues": True},
+}
+STYLES: dict[str, Json] = {
+    "lines": {"drawStyle": "line", "fillOpacity": 0},
+    "stacked": {"drawStyle": "line", "fillOpacity": 30, "stacking": {"mode": "normal", "group": "A"}},
+    "bars": {"drawStyle": "bars", "fillOpacity": 60},
+}
+
+
+@dataclass
+class Panel:
+    """A row of the table, whose first lines explain the fields."""
+
+    title: str
+    kind: str
+    unit: str
+    about: str
+    manual: str
+    query: dict[str, str]
+    width: int = 8
+    steps: list[str | float] = field(default_factory=list)
+    words: list[str] = field(default_factory=list)
+    style: str = "lines"
+    interval: str = ""
+    empty: str = ""
+    history: int = 0
+
+
+def boards() -> dict[str, Json]:
+    table = tomllib.loads((ROOT / "grafana/boards.toml").read_text(encoding="utf-8"))
+    first = table.pop("first")
+    return {name: {**board, "panel": [Panel(**row) for row in [first, *board["panel"]]]} for name, board in table.items()}
+
+
+def panels() -> list[Panel]:
+    return [panel for board in boards().values() for panel in board["panel"]]
+
+
+def expanded(query: str) -> str:
+    query = re.sub(r"leader\((.+?) by ([\w, ]*)\)", r"max by (\2) (\1 and on (instance) LEADER)", query)
+    query = query.replace("LEADER", LEADER).replace("{N", '{S,instance=~"$instance"')
+    return query.replace("{S", "{" + CLUSTER).replace("qm_", "quartermaster_")
+
+
+def filled(query: str) -> str:
+    return re.sub(r"\$\w+", lambda found: SAMPLES[found[0]], expanded(query))
+
+
+def link(page: str) -> Json:
+    return {"title": "Manual", "url": "${manual:raw}/" + page, "targetBlank": True}
+
+
+def field_config(panel: Panel) -> Json:
+    steps = [None, *(panel.steps or ["blue"])]
+    colors = [{"value": value, "color": color} for value, color in zip(steps[::2], steps[1::2], strict=True)]
+    defaults: Json = {"unit": panel.unit, "thresholds": {"mode": "absolute", "steps": colors}, "color": {"mode": "thresholds"}}
+    overrides = []
+    if panel.empty:
+        defaults["noValue"] = panel.empty
+    if panel.words:
+        words = {str(value): {"text": word, "color": colors[value]["color"]} for value, word in enumerate(panel.words)}
+        defaults["mappings"] = [{"type": "value", "options": words}]
+    if panel.kind in ("gauge", "bargauge"):
+        # Without a display name, a single series has no label.
+        defaults |= {"min": 0, "max": 1, "displayName": re.sub(r"{{(\w+)}}", r"${__field.labels.\1}", next(iter(panel.query)))}
+    elif panel.kind == "state-timeline":
+        # With thresholds it would show their ranges instead of the words.
+        defaults["color"] = {"mode": "palette-classic"}
+    elif panel.kind == "timeseries":
+        custom = {**STYLES[panel.style], "axisSoftMin": 0, "thresholdsStyle": {"mode": "dashed" if panel.steps else "off"}}
+        defaults |= {"color": {"mode": "palette-classic"}, "custom": custom}
+    elif panel.kind == "table":
+        # Labels stay text, also those that look like numbers.
+        defaults["unit"] = "string"
+        value = {"unit": panel.unit, "displayName": next(iter(panel.query)), "custom.cellOptions": {"type": "color-text"}}
+        properties = [{"id": name, "value": setting} for name, setting in value.items()]
+        overrides.append({"matcher": {"id": "byType", "options": "number"}, "properties": properties})
+    return {"defaults": defaults, "overrides": overrides}
+
+
+def panel_json(panel: Panel) -> Json:
+    over_time = panel.kind in ("timeseries", "state-timeline")
+    target = {"datasource": SOURCE, "range": over_time, "instant": not over_time}
+    target["format"] = "table" if panel.kind == "table" else "time_series"
+    made: Json = {
+        "title": panel.title,
+        "type": panel.kind,
+        "description": panel.about,
+        "links": [link(panel.manual)],
+        "datasource": SOURCE,
+        "targets": [
+            {"refId": chr(ord("A") + number), "expr": expanded(query), "legendFormat": legend, **target}
+            for number, (legend, query) in enumerate(panel.query.items())
+        ],
+        "fieldConfig": field_config(panel),
+        "options": dict(OPTIONS[panel.kind]),
+    }
+    if panel.kind == "stat":
+        made["options"]["textMode"] = "value_and_name" if "{{" in "".join(panel.query) else "value"
+    if panel.kind == "table":
+        made["transformations"] = [{"id": "organize", "options": {"excludeByName": {"Time": True}}}]
+    if panel.interval:
+        made["interval"] = panel.interval
+    return made
+
+
+def variables(by_node: bool) -> list[Json]:
+    def label(name: str, title: str, selector: str) -> Json:
+        query = f"label_values(up{{{selector}}}, {name})"
+        return {"type": "query", "name": name, "label": title, "datasource": SOURCE, "query": query, "refresh": 2, "sort": 1}
+
+    every = {"multi": True, "includeAll": True, "allValue": ".+", "current": {"text": "All", "value": "$__all"}}
+    return [
+        {"type": "datasource", "name": "datasource", "label": "Data source", "query": "prometheus", "refresh": 1},
+        label("cluster", "Cluster", 'job="quartermaster"'),
+        *([label("instance", "Node", CLUSTER) | every] if by_node else []),
+        {"type": "constant", "name": "manual", "query": "/public/quartermaster", "hide": 2},
+    ]
+
+
+def board_text(name: str, board: Json) -> str:
+    placed, taken = [], 0
+    for number, panel in enumerate(board["panel"], 1):
+        row, column = divmod(taken, COLUMNS)
+        if column + panel.width > COLUMNS:
+            raise SystemExit(f"error: {panel.title} does not fit into its row")
+        place = {"x": column, "y": row * HEIGHT, "w": panel.width, "h": HEIGHT}
+        placed.append({"id": number, **panel_json(panel), "gridPos": place})
+        taken += panel.width
+    made = {
+        "uid": f"quartermaster-{name}",
+        "title": board["title"],
+        "description": board["about"],
+        "tags": ["quartermaster"],
+        "schemaVersion": 39,
+        "graphTooltip": 1,
+        "refresh": "30s",
+        "time": {"from": f"now-{board['range']}", "to": "now"},
+        "links": [{"type": "dashboards", "title": "Quartermaster", "tags": ["quartermaster"], "includeVars": True}],
+        "templating": {"list": variables("$instance" in json.dumps(placed))},
+        "panels": placed,
+    }
+    return json.dumps(made, indent=1) + "\n"
+
+
+def get(url: str) -> Any:
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, timeout=30) as answer:
+        return json.load(answer)
+
+
+def ask(prometheus: str, query: str) -> list[float]:
+    """The values of a query now, without those that are no number."""
+    series = get(f"{prometheus}/api/v1/query?{urllib.parse.urlencode({'query': filled(query)})}")["data"]["result"]
+    return [float(one["value"][1]) for one in series if one["value"][1] != "NaN"]
+
+
+def empty_panels(prometheus: str, minutes: int = 0) -> list[str]:
+    """Asks every query. Returns the panels without data, of those that should have some after so many minutes."""
+    empty = [panel for panel in panels() for query in panel.query.values() if not ask(prometheus, query)]
+    return sorted({panel.title for panel in empty if panel.history <= minutes})
+
+
+def mistakes(panel: Panel, metrics: str) -> list[str]:
+    page, _, anchor = panel.manual.partition("#")
+    headings = re.findall(r"^#+ (.*)", (ROOT / "docs" / page).read_text(encoding="utf-8"), re.MULTILINE)
+    anchors = ["", *(re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings)]
+    wrong = [] if anchor in anchors else [f"the manual has no {panel.manual}"]
+    for name, selector in re.findall(r"(quartermaster_\w+)({.*?})?", expanded(" ".join(panel.query.values()))):
+        if f'"{name.removesuffix("_bucket")}"' not in metrics:
+            wrong.append(f"there is no metric {name}")
+        if CLUSTER not in selector:
+            wrong.append(f"{name} is read of all clusters")
+    return [f"{panel.title}: {one}" for one in wrong]
+
+
+def check(texts: dict[Path, str]) -> None:
+    metrics = (ROOT / "crates/replica/src/metrics.rs").read_text(encoding="utf-8")
+    wrong = [one for panel in panels() for one in mistakes(panel, metrics)]
+    if texts != {path: path.read_text(encoding="utf-8") for path in FOLDER.iterdir()}:
+        wrong.append("grafana/dashboards is out of date: run scripts/tool packages.boards write")
+    queries = [query for panel in panels() for query in panel.query.values()]
+    rules = [{"record": f"query{number}", "expr": filled(query)} for number, query in enumerate(queries)]
+    with tempfile.NamedTemporaryFile("w", encoding="utf-8") as file:
+        json.dump({"groups": [{"name": "boards", "rules": rules}]}, file)
+        file.flush()
+        done = subprocess.run(["promtool", "check", "rules", file.name], capture_output=True, text=True, check=False)
+    if done.returncode != 0:
+        wrong.append(done.stdout + done.stderr)
+    if wrong:
+        raise SystemExit("\n".join(f"error: {one}" for one in wrong))
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("command", choices=["write", "check"])
+    texts = {FOLDER / f"{name}.json": board_text(name, board) for name, board in boards().items()}
+    if parser.parse_args().command == "check":
+        check(texts)
+    else:
+        for path, text in texts.items():
+            path.write_text(text, encoding="utf-8")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,80 @@
+"""The file systems that the Dockerfile adds: the package's binary, with the libraries of the machine that built it.
+
+The same input gives the same bytes, so that a second build replaces no container.
+"""
+
+import io
+import re
+import shutil
+import subprocess
+import tarfile
+import tempfile
+from pathlib import Path, PurePosixPath
+
+ROOT = Path(__file__).resolve().parents[3]
+USER = 65532
+PUBLIC_CAS = Path("/usr/share/ca-certificates/mozilla")
+"""Without the CAs that were added to this machine."""
+
+Files = dict[str, tuple[bytes, int]]
+"""Content and mode by path."""
+
+
+def program(path: Path) -> Files:
+    """A program in /usr/bin, and the libraries that it loads."""
+    listed = subprocess.run(["ldd", path], capture_output=True, text=True, check=False).stdout
+    files = {library: (Path("/", library).read_bytes(), 0o755) for library in re.findall(r"\s/(\S+) \(0x", listed)}
+    return {**files, f"usr/bin/{path.name}": (path.read_bytes(), 0o755)}
+
+
+def notices(*packages: str) -> Files:
+    paths = [f"usr/share/doc/{package}/copyright" for package in packages]
+    return {path: (Path("/", path).read_bytes(), 0o644) for path in paths if Path("/", path).exists()}
+
+
+def write_archive(path: Path, files: Files, writable: tuple[str, ...] = ()) -> None:
+    """All belongs to root, except the writable directories."""
+    folders = {str(folder) for name in files for folder in PurePosixPath(name).parents} - {"."}
+    with tarfile.open(path, "w") as archive:
+        for name in sorted({*folders, *writable, *files}):
+            entry = tarfile.TarInfo(name)
+            content, entry.mode = files.get(name, (b"", 0o755))
+            entry.size = len(content)
+            entry.type = tarfile.REGTYPE if name in files else tarfile.DIRTYPE
+            if name in writable:
+                entry.uid, entry.gid, entry.mode = USER, USER, 0o700
+            archive.addfile(entry, io.BytesIO(content))
+
+
+def node_files(package: Path) -> Files:
+    authorities = b"".join(path.read_bytes() for path in sorted(PUBLIC_CAS.glob("*.crt")))
+    if not authorities:
+        raise SystemExit("error: the image needs Debian's package ca-certificates: install it and run this again")
+    doc = "share/doc/quartermaster"
+    texts = {
+        "etc/passwd": f"root:x:0:0::/:/sbin/nologin\nquartermaster:x:{USER}:{USER}::/data:/sbin/nologin\n".encode(),
+        "etc/group": f"root:x:0:\nquartermaster:x:{USER}:\n".encode(),
+        "etc/nsswitch.conf": b"hosts: files dns\n",
+        "etc/ssl/certs/ca-certificates.crt": authorities,
+        f"usr/{doc}/LICENSE": (package / "LICENSE").read_bytes(),
+        f"usr/{doc}/third-party-licenses.gz": (package / doc / "third-party-licenses.gz").read_bytes(),
+    }
+    files = program(package / "bin/quartermaster") | notices("libc6", "libstdc++6", "ca-certificates")
+    return files | {path: (text, 0o644) for path, text in texts.items()}
+
+
+def demo_files() -> Files:
+    files = notices("bash", "coreutils") | {"usr/bin/demo-load": ((ROOT / "packaging/demo-load").read_bytes(), 0o755)}
+    for name in ("bash", "cat", "mv", "rm", "sleep"):
+        files |= program(Path(shutil.which(name, path="/usr/bin:/bin") or name))
+    return files
+
+
+def make(tarball: Path, out: Path) -> None:
+    """Writes node.tar and demo.tar, from the tarball of scripts/package."""
+    with tempfile.TemporaryDirectory() as package:
+        subprocess.run(["tar", "-xzf", tarball, "-C", package, "--strip-components=1"], check=True)
+        node = node_files(Path(package))
+    out.mkdir(parents=True, exist_ok=True)
+    write_archive(out / "node.tar", node, writable=("data", "setup", "backups", "tmp"))
+    write_archive(out / "demo.tar", {path: file for path, file in demo_files().items() if path not in node})

@@ -1,0 +1,58 @@
+"""What can be checked of the image and of docker-compose.yml without an engine. package_check.py calls it."""
+
+import os
+import re
+import subprocess
+import tarfile
+from pathlib import Path
+
+from packages import image
+
+
+def expect(holds: object, what: str) -> None:
+    if not holds:
+        raise SystemExit(f"error: the stack is wrong: {what}")
+
+
+def check_compose() -> None:
+    text = (image.ROOT / "docker-compose.yml").read_text(encoding="utf-8")
+
+    def each(pattern: str) -> list[str]:
+        found = re.findall(pattern, text)
+        expect(found, f"docker-compose.yml has nothing like {pattern}")
+        return found
+
+    for name in each(r"image: (.*)"):
+        expect(re.search(r":(local|v?\d+\.\d+\.\d+)$", name), f"{name} is not pinned")
+    for ports in each(r"ports:(.*)"):
+        expect(re.fullmatch(r' \["127\.0\.0\.1:[^"]*"\]', ports), f"{ports} is not one port on loopback")
+    for path in each(r"- \./([^:]*):"):
+        expect((image.ROOT / path).is_dir(), f"{path} is mounted, but missing")
+    nodes = each(r"--node-name (\S+)")
+    expect(set(each(r"--expect (\S+)")) == {",".join(nodes)}, "the nodes do not expect each other")
+    scraped = re.findall(r'"(\w+):8091"', (image.ROOT / "prometheus/prometheus.yml").read_text(encoding="utf-8"))
+    expect(scraped == nodes, f"Prometheus scrapes {scraped}")
+
+
+def check(tarball: Path, work: Path) -> None:
+    check_compose()
+    image.make(tarball, work)
+    with tarfile.open(work / "node.tar") as archive:
+        writable = {entry.name for entry in archive if entry.uid != 0 or entry.mode & 0o022}
+    expect(writable == {"data", "setup", "backups", "tmp"}, f"the node can write to {writable}")
+    if os.geteuid() != 0:
+        print("not root: the image's programs are not started")
+        return
+    root = work / "root"
+    root.mkdir()
+    root.chmod(0o755)
+
+    def inside(layer: str, command: str) -> None:
+        subprocess.run(["tar", "--numeric-owner", "-xf", work / layer, "-C", root], check=True)
+        words = ["chroot", f"--userspec={image.USER}:{image.USER}", str(root), *command.split()]
+        done = subprocess.run(words, input="a long password", capture_output=True, text=True, check=False)
+        expect(done.returncode == 0, f"{command}: {done.stderr}")
+
+    init = "cluster init --data-dir /data --operator-dir /setup --name check --zone Asia/Kolkata --admin-password-file -"
+    inside("node.tar", f"/usr/bin/quartermaster {init}")
+    inside("demo.tar", "/usr/bin/bash -n /usr/bin/demo-load")

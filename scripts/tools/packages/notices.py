@@ -1,0 +1,60 @@
+"""Lists the libraries within the binary with their licenses' texts, as those licenses ask of whoever passes it on.
+
+notices.py >FILE
+"""
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+ROOT = Path(__file__).resolve().parents[3]
+NAMES = ("licen", "copying", "notice", "copyright", "unlicense")
+"""How the names of files with licenses begin."""
+CODE = {".c", ".cc", ".go", ".h", ".pl", ".py", ".rs", ".sh"}
+
+
+def linked(metadata: dict[str, Any]) -> list[dict[str, Any]]:
+    """The packages whose code the binary has: neither what builds it nor what tests it."""
+    nodes = {node["id"]: node for node in metadata["resolve"]["nodes"]}
+    seen: set[str] = set()
+    left = [metadata["resolve"]["root"]]
+    while left:
+        package = left.pop()
+        if package not in seen:
+            seen.add(package)
+            dependencies = nodes[package]["deps"]
+            left += [one["pkg"] for one in dependencies if any(kind["kind"] is None for kind in one["dep_kinds"])]
+    packages = [package for package in metadata["packages"] if package["id"] in seen and package["source"]]
+    return sorted(packages, key=lambda package: (package["name"], package["version"]))
+
+
+def texts(package: dict[str, Any]) -> list[str]:
+    """Also those of what a package brings along, such as RocksDB, which gives a choice: not the GNU licenses."""
+    found = sorted(Path(package["manifest_path"]).parent.rglob("*"))
+    files = [path for path in found if path.name.lower().startswith(NAMES) and path.suffix not in CODE]
+    found_texts = {path.read_text(encoding="utf-8", errors="replace").strip(): None for path in files if path.is_file()}
+    return [text for text in found_texts if "GNU" not in text[:100]]
+
+
+def main() -> None:
+    host = subprocess.run(["rustc", "-vV"], check=True, capture_output=True, text=True).stdout
+    target = next(line.removeprefix("host: ") for line in host.splitlines() if line.startswith("host: "))
+    command = ["cargo", "metadata", "--locked", "--format-version", "1", "--filter-platform", target]
+    done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=False)
+    if done.returncode != 0:
+        raise SystemExit("error: cargo does not tell which libraries the binary has")
+    users: dict[str, list[str]] = {}
+    for package in linked(json.loads(done.stdout)):
+        name = f"{package['name']} {package['version']} ({package['license'] or 'see below'})"
+        for text in texts(package) or [f"Its authors: {', '.join(package['authors']) or 'not named'}"]:
+            users.setdefault(text, []).append(name)
+    print("Quartermaster contains these libraries, under the licenses that follow them.")
+    for text, names in users.items():
+        print("", "=" * 80, *names, "-" * 80, text, sep="\n")
+
+
+if __name__ == "__main__":
+    sys.stdout.reconfigure(encoding="utf-8")  # type: ignore[union-attr]
+    main()

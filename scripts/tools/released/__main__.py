@@ -1,0 +1,46 @@
+"""What a released build left and promised: made once by that build, checked against every later one.
+
+released.py make --binary OLD --out tests/released/REVISION
+released.py check --binary NEW [--fixtures tests/released/REVISION …]
+"""
+
+import argparse
+import signal
+import sys
+from pathlib import Path
+
+from nodes import ROOT, Problem, ended, local
+
+from released import check, fixture, record
+
+
+def arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(
+        prog="scripts/tool released", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    commands = parser.add_subparsers(dest="what", required=True)
+    make = commands.add_parser("make", help="make the fixture of a released build")
+    make.add_argument("--binary", type=Path, required=True, help="the released build")
+    make.add_argument("--out", type=Path, required=True, help="where the fixture goes")
+    check = commands.add_parser("check", help="open the fixture with another build and compare")
+    check.add_argument("--binary", type=Path, required=True, help="the build to check")
+    fixtures = sorted((ROOT / "tests" / "released").iterdir())
+    check.add_argument("--fixtures", type=Path, nargs="+", default=fixtures, help="the fixtures (default: of every release)")
+    return parser.parse_args()
+
+
+def main() -> None:
+    options = arguments()
+    signal.signal(signal.SIGTERM, ended)
+    try:
+        if options.what == "make":
+            record.record(options.binary.resolve(), options.out, fixture.make(options.binary.resolve(), options.out))
+        else:
+            check.main(options.binary.resolve(), options.fixtures)
+    except (Problem, local.Problem) as problem:
+        print(f"error: {problem}", file=sys.stderr)
+        raise SystemExit(1) from None
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,228 @@
+"""Opens a released build's fixture with another build: whatever was promised must hold, more is welcome."""
+
+import json
+import time
+import tomllib
+from collections.abc import Iterable, Iterator
+from datetime import UTC, datetime, timedelta
+from itertools import islice
+from pathlib import Path
+from typing import Any
+
+from author import Author
+from nodes import Answer, Daemon, Problem, run
+
+from released import exits, questions, surface
+from released.compare import Difference, differences, lost_lines
+from released.corrections import corrected
+from released.opened import Opened, opened, unpack
+from released.record import seen, shown
+
+SHOWN = 5
+"""Most differences that are told of one thing."""
+SETTLE_SECONDS = 20
+FIRST = "f014c14"
+RECORDED = datetime(2026, 3, 31, 11, 1, 7, tzinfo=UTC)
+"""Cluster time in the first release's recorded answers."""
+LATE_SECONDS = 120
+"""How much later it may be in a new answer: the node steps to its wall clock, which is a minute ahead."""
+
+
+class Verdict:
+    """Counts what holds, and keeps what does not."""
+
+    def __init__(self) -> None:
+        self.subject = ""
+        self.passed = 0
+        self.failures: list[str] = []
+
+    def judge(self, what: str, found: Iterable[object]) -> None:
+        """Nothing found is well."""
+        told = list(islice(found, SHOWN))
+        if told:
+            self.failures.append("\n".join([self.subject + what, *(f"    {one}" for one in told)]))
+        else:
+            self.passed += 1
+
+    def expect(self, what: str, wanted: object, found: object) -> None:
+        self.judge(what, [] if wanted == found else [f"{found!r}, not {wanted!r}"])
+
+
+def check(verdict: Verdict, binary: Path, fixtures: Path) -> None:
+    asked = json.loads((fixtures / "answers.json").read_text(encoding="utf-8"))
+    promised = json.loads((fixtures / "surface.json").read_text(encoding="utf-8"))
+    with opened(binary, fixtures) as at:
+        if fixtures.name == FIRST:
+            answers = [as_recorded(answer) for answer in at.answers(asked)]
+        else:
+            Author(at.node, at.clock, at.home).wait_for_clock()
+            answers = at.answers(asked)
+        for one, answer in zip(asked, answers, strict=True):
+            verdict.judge(f"{one['method']} {one['path']} as {one['as']}", changes(corrected(one), answer))
+        endings(verdict, promised["exit_codes"], at)
+        surfaces(verdict, promised, seen(at))
+        goes_on(verdict, at)
+        finalized(verdict, at)
+        if fixtures.name != FIRST:
+            restored(verdict, at)
+    with opened(binary, fixtures, archives=("killed",)) as at:
+        killed(verdict, at)
+        unpack(fixtures / "node.tar.gz", at.home, "operator")
+        rescued(verdict, at)
+
+
+def as_recorded(answer: Answer) -> Answer:
+    """The answer as it would be at the recorded cluster time."""
+    text = answer.text
+    for late in range(1, LATE_SECONDS):
+        moment = RECORDED + timedelta(seconds=late)
+        text = text.replace(moment.isoformat(), RECORDED.isoformat())
+        text = text.replace(f"{moment.timestamp():.0f}", f"{RECORDED.timestamp():.0f}")
+    return answer._replace(text=text)
+
+
+def changes(one: questions.Question, answer: Answer) -> Iterator[Difference]:
+    """How an answer differs from the recorded one."""
+    yield from differences(one["status"], answer.status, "status")
+    yield from differences(one["kind"], answer.kind, "content type")
+    old, new = one["answer"], shown(answer)
+    texts = "json" not in one["kind"] and isinstance(old, list) and isinstance(new, list)
+    yield from lost_lines(old, new) if texts else differences(old, new)
+
+
+def surfaces(verdict: Verdict, old: dict[str, Any], new: dict[str, Any]) -> None:
+    common = new["commands"]["quartermaster"][surface.CLIENT]
+    for about in new["commands"].values():
+        # a flag that all commands take is one of each command
+        about["Options"] = {**common, **about.get("Options", {})}
+    for part in ("commands", "settings", "metrics"):
+        for name, about in old[part].items():
+            verdict.judge(f"{part}: {name}", surface.lost({name: about}, new[part]))
+    before, after = surface.loosened(old["openapi"]), surface.loosened(new["openapi"])
+    verdict.judge("openapi: requests need no more than before", surface.demands(before, after))
+    verdict.judge("openapi: schemas", surface.lost_schemas(before, after))
+    for path, methods in before["paths"].items():
+        verdict.judge(f"openapi: {path}", surface.lost({path: methods}, after["paths"]))
+
+
+def endings(verdict: Verdict, codes: dict[str, int], at: Opened) -> None:
+    found = exits.ended(at.binary, at.node.api, at.home, at.clock, list(codes))
+    for (command, code), now in zip(codes.items(), found, strict=True):
+        verdict.expect(f"exit code of quartermaster {command}", code, now)
+
+
+def goes_on(verdict: Verdict, at: Opened) -> None:
+    """The cluster takes writes, an agent's spool counts once, and all of it is there after a restart."""
+    by = Author(at.node, at.clock, at.home)
+    report = {"slave": "after the upgrade", "sequence": 1, "rows": [{"bytes": 4711, "sourcetype": "syslog"}]}
+    by.do(200, "POST", "/api/v1/usage", report)
+    by.do(200, "PATCH", "/api/v1/pools/databases", {"description": "edited after the upgrade"})
+    token = by.do(200, "POST", "/api/v1/login", {"username": "bob", "password": "bob's second password"}, "nobody").get("token")
+    by.token("bob", str(token))
+    verdict.judge("the cluster goes on writing", by.surprises)
+    size = spool(verdict, at, by)
+    verdict.expect("exit code of a node that is told to stop", 0, at.node.stop())
+    at.node.start()
+    verdict.expect("a report after a restart", 4711, by.do(200, "GET", "/api/v1/slaves/after%20the%20upgrade").get("used_bytes"))
+    edited = by.do(200, "GET", "/api/v1/pools/databases").get("description")
+    verdict.expect("an edited pool after a restart", "edited after the upgrade", edited)
+    verdict.expect("a login after a restart", "bob", by.do(200, "GET", "/api/v1/whoami", who="bob").get("username"))
+    verdict.expect("an agent's bytes after a restart", size, by.do(200, "GET", "/api/v1/slaves/AGENT-1").get("used_bytes"))
+
+
+def has_newest_rules(verdict: Verdict, when: str, by: Author) -> None:
+    """The newest rules are in force, the directory keeps older builds out, and what rules 6 brought works."""
+    cluster = by.do(200, "GET", "/api/v1/cluster")
+    newest = cluster["members"][0]["newest_rules"]
+    verdict.expect(f"rules {when}", newest, cluster["rules"])
+    noted = tomllib.loads((by.node.data / "node.toml").read_text(encoding="utf-8"))
+    verdict.expect(f"rules in node.toml {when}", newest, noted.get("needs_a_quartermaster_that_knows_rules"))
+    by.do(200, "PATCH", "/api/v1/pools/web", {"description": when}, quartermaster_reason=when)
+    records = by.do(200, "GET", f"/api/v1/journal?after={cluster['applied_seq']}&object=web")["records"]
+    verdict.expect(f"a reason {when}", [when], [record["origin"]["reason"] for record in records])
+    verdict.judge(f"requests and commands {when}", by.surprises)
+
+
+def finalized(verdict: Verdict, at: Opened) -> None:
+    """The cluster goes straight to the newest rules, and what it signed before still holds."""
+    by = Author(at.node, at.clock, at.home)
+    by.command(0, "cluster", "upgrade", "--finalize", "--yes")
+    at.node.kill()
+    at.node.start()
+    has_newest_rules(verdict, "after finalizing", by)
+    at.node.stop()
+    with open(at.node.data / "promise", "rb") as log:
+        verdict.judge("the write-ahead log", ["has no mark of its own"] if log.read(8) == b"qmprom01" else [])
+    position = at.home / "signed" / "position.txt"
+    signed = ["--ca", at.home / "operator" / "ca.pem", "--checkpoint", position] if position.exists() else []
+    done = run(at.binary, ["journal", "verify", "--data-dir", at.node.data, *signed], at.clock)
+    verdict.judge("journal verify", [done.stderr] if done.returncode else [])
+
+
+def restored(verdict: Verdict, at: Opened) -> None:
+    """The released build's backup begins a cluster that has its records."""
+    by = Author(at.node, at.clock, at.home)
+    signed, operator = at.home / "signed", at.home / "operator"
+    at.node.data = at.home / "restored"
+    where = ["--data-dir", at.node.data, "--operator-dir", operator, "--peer", at.node.peer, "--api", at.node.api]
+    by.offline(0, "cluster", "restore", signed / "cluster.backup", "--node-name", "n1", *where)
+    at.node.start()
+    by.command(0, "journal", "verify", "--ca", operator / "ca.pem", "--checkpoint", signed / "position.txt")
+    has_newest_rules(verdict, "after a restore", by)
+
+
+def rescued(verdict: Verdict, at: Opened) -> None:
+    """So does the disk of a node whose upgrade was not finalized."""
+    by = Author(at.node, at.clock, at.home)
+    at.node.kill()
+    by.offline(0, "cluster", "rescue", "--data-dir", at.node.data, "--operator-dir", at.home / "operator", "--yes")
+    at.node.start()
+    verdict.expect("reports after a rescue", 20_100, by.do(200, "GET", "/api/v1/slaves/killed").get("used_bytes"))
+    has_newest_rules(verdict, "after a rescue", by)
+
+
+def killed(verdict: Verdict, at: Opened) -> None:
+    """A node that the released build left by being killed has all that it had acknowledged."""
+    by = Author(at.node, at.clock, at.home)
+    wanted = json.loads((at.home / "killed.json").read_text(encoding="utf-8"))
+    verdict.expect("the journal of a killed node", wanted, by.do(200, "GET", f"/api/v1/journal/digest?seq={wanted['seq']}"))
+    verdict.expect("reports of a killed node", 20_100, by.do(200, "GET", "/api/v1/slaves/killed").get("used_bytes"))
+
+
+def spool(verdict: Verdict, at: Opened, by: Author) -> int:
+    """An agent goes on where the released one stopped; the bytes of its files."""
+    folder = at.home / "agent"
+    size = sum(path.stat().st_size for path in (folder / "logs").iterdir())
+    verdict.judge("the agent's spool", [] if at.agent_status().get("pending_bytes") else ["nothing waits in it"])
+    command = [at.binary, "agent", "--config", "agent.toml", "--addr", at.node.api]
+    agent = Daemon(command, at.home / "agent.log", at.clock, folder)
+    try:
+        end = time.monotonic() + SETTLE_SECONDS
+        while at.agent_status().get("counted_bytes") != size and agent.process.poll() is None and time.monotonic() < end:
+            time.sleep(0.1)
+    finally:
+        code = agent.stop()
+    verdict.judge("an agent ends well", [agent.last_words()] if code else [])
+    again = run(at.binary, [*command[1:], "--once"], at.clock, cwd=folder)
+    verdict.judge("an agent that looks once more", [again.stderr] if again.returncode else [])
+    verdict.expect("an agent's bytes", size, by.do(200, "GET", "/api/v1/slaves/AGENT-1").get("used_bytes"))
+    return size
+
+
+def tell(verdict: Verdict) -> None:
+    """Ends with what failed, or with how much holds."""
+    for failure in verdict.failures:
+        print(failure)
+    print(f"{verdict.passed} passed, {len(verdict.failures)} failed")
+    if verdict.failures:
+        raise SystemExit(1)
+
+
+def main(binary: Path, releases: list[Path]) -> None:
+    verdict = Verdict()
+    for fixtures in releases:
+        if not (fixtures / "answers.json").is_file():
+            raise Problem(f"{fixtures} holds no fixture")
+        verdict.subject = f"{fixtures.name}: "
+        check(verdict, binary, fixtures)
+    tell(verdict)

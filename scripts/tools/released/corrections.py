@@ -1,0 +1,47 @@
+"""Recorded answers that were wrong or said too little, as they are now."""
+
+import re
+from typing import Any
+
+from released.compare import VARIES
+from released.questions import Question
+
+NO_LOSS = ("license This year (", "license Ends on the third day (", "License Splunk Enterprise Download Trial (")
+"""Expiries that take nothing away: another license has taken over, or the license's group is not active."""
+VAGUE = ": what it gave counts no more"
+"""The end of messages that now say what dropped."""
+
+
+def corrected(one: Question) -> Question:
+    """A question about messages or the forecast, with today's answer."""
+    if not re.search("/(messages|forecast)", one["path"]):
+        return one
+    answer = one["answer"]
+    if isinstance(answer, list):
+        answer = feed(answer)
+    elif "entry" in answer:
+        entries = kept(answer["entry"])
+        answer = {**answer, "entry": entries, "paging": {**answer["paging"], "total": len(entries)}}
+    elif "items" in answer:
+        answer = {**answer, "items": kept(answer["items"])}
+    elif not kept([answer]):
+        return {**one, "status": 404, "answer": {}}
+    return {**one, "answer": reworded(answer)}
+
+
+def kept(items: list[Any]) -> list[Any]:
+    return [item for item in items if not any(words in str(item) for words in NO_LOSS)]
+
+
+def feed(lines: list[str]) -> list[str]:
+    """The lines of an Atom feed."""
+    text = "".join(kept(re.split(r"(  <entry>.*?</entry>\n)", "\n".join(lines), flags=re.DOTALL)))
+    return re.sub(r"(?<=<opensearch:totalResults>)\d+", str(text.count("<entry>")), text).splitlines()
+
+
+def reworded(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {key: reworded(one) for key, one in value.items()}
+    if isinstance(value, list):
+        return [reworded(one) for one in value]
+    return VARIES if isinstance(value, str) and VAGUE in value else value

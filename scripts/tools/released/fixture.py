@@ -1,0 +1,217 @@
+"""A cluster and an agent as a released build left them: made once, opened by every later build."""
+
+import json
+import subprocess
+import time
+from datetime import timedelta
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any
+
+from author import PASSWORD, Author
+from nodes import CLOCK_FORMAT, Clock, Daemon, Node, Problem, is_first_release, moment, say
+
+from released import history, prelude, questions
+
+BEGIN = moment("2026-03-26 10:00:00")
+"""With this the license days of Europe/Berlin hold the one that has 23 hours."""
+NODE_FILES = ("node", "operator", "issuer", "licenses", "admin.password", "credentials.json")
+SERVE = """\
+# Every setting that can stand beside the others; {home} is where the fixture was unpacked.
+listen = "127.0.0.1:8089"
+extra_listen = []
+peer_listen = "127.0.0.1:8090"
+metrics_listen = "127.0.0.1:8091"
+plain_http = true
+plain_peers = true
+license_folder = "{home}/licenses"
+connections = 4096
+connections_per_address = 1024
+request_threads = 0
+request_timeout_ms = 5000
+heartbeat_ms = 50
+election_min_ms = 150
+election_max_ms = 300
+shutdown_delay_ms = 0
+drain_timeout_ms = 10000
+log = "info,openraft=error"
+log_format = "json"
+"""
+SERVE_LATER = """\
+backup_folder = "{home}/backups"
+trusted_proxy = ["192.0.2.0/24"]
+peer_address = []
+"""
+"""The settings that version 0.2 added."""
+AGENT = """\
+# The agent runs in this file's directory, wherever that is: watched paths must be absolute.
+slave = "AGENT-1"
+state_dir = "state"
+host = "measured"
+index = "main"
+pool = "web"
+scan_interval_ms = 200
+spool_bytes = 67108864
+log = "info"
+log_format = "json"
+addr = ["http://127.0.0.1:8089"]
+user = "agent"
+password_file = "password"
+
+[[watch]]
+path = "/proc/self/cwd/logs/*.log*"
+sourcetype = "log"
+sourcetypes = { "access*" = "access" }
+host = "web-1"
+index = "web"
+exclude = ["*.gz"]
+existing = "count"
+"""
+
+
+def pack(archive: Path, folder: Path, names: tuple[str, ...]) -> None:
+    """Sparse files stay small, and the same files give the same archive."""
+    same = [
+        "--exclude=LOG",
+        "--exclude=LOG.old.*",
+        "--sort=name",
+        "--mtime=@0",
+        "--owner=0",
+        "--group=0",
+        "--numeric-owner",
+        "--sparse",
+    ]
+    command = ["tar", *same, "--use-compress-program=gzip -n9", "-cf", str(archive), "-C", str(folder), *names]
+    subprocess.run(command, check=True)
+
+
+def make(binary: Path, out: Path) -> list[questions.Question]:
+    """The archives and the moment at which they are to be opened; what can be asked then."""
+    out.mkdir(parents=True, exist_ok=True)
+    with TemporaryDirectory(prefix="quartermaster-released-") as folder:
+        home = Path(folder)
+        first = is_first_release(binary)
+        clock = Clock(home / "clock", BEGIN if first else prelude.BEGIN)
+        (home / "backups").mkdir()
+        flags = ["--plain-peers"] if first else ["--plain-peers", f"--backup-folder={home}/backups"]
+        node = Node(binary, home / "node", home / "node.log", clock, flags)
+        by = Author(node, clock, home)
+        asked = live(by, first)
+        (out / "serve.toml").write_text(SERVE if first else SERVE + SERVE_LATER, encoding="utf-8")
+        pack(out / "node.tar.gz", home, NODE_FILES if first else (*NODE_FILES, "signed"))
+        pack(out / "agent.tar.gz", home, ("agent",))
+        kill(by)
+        pack(out / "killed.tar.gz", home, ("node", "credentials.json", "killed.json"))
+        (out / "clock").write_text(f"{clock.now() + timedelta(minutes=1):{CLOCK_FORMAT}}\n", encoding="utf-8")
+        if by.surprises:
+            raise Problem("\n".join(["not as expected:", *by.surprises]))
+    return asked
+
+
+def live(by: Author, first: bool) -> list[questions.Question]:
+    """Lets a cluster live through its days and stops it; what can be asked about it."""
+    node, home, clock = by.node, by.home, by.clock
+    by.password_file.write_text(f"{PASSWORD}\n", encoding="utf-8")
+    begin = ["cluster", "init", "--data-dir", node.data, "--operator-dir", home / "operator", "--name", "released"]
+    begin += ["--zone", "Europe/Berlin", "--peer", node.peer, "--api", node.api, "--host", "127.0.0.1"]
+    by.offline(0, *begin, "--admin-password-file", by.password_file)
+    agent = None
+    try:
+        node.start()
+        if not first:
+            prelude.live(by)
+        for number, day in enumerate(history.DAYS):
+            say(f"license day {number + 1} of {len(history.DAYS)}")
+            begun = BEGIN + timedelta(days=number)
+            clock.set(begun)
+            by.wait("/api/v1/cluster", "day", f"{begun:%Y-%m-%d}")
+            day(by)
+            if number in (2, len(history.DAYS) - 1):
+                an_hour(node, clock, by)
+        history.last_hour(by)
+        agent = measure(node.binary, home / "agent", clock, node.api)
+        by.wait("/api/v1/slaves/AGENT-1", "used_bytes", written(home / "agent"))
+        if not first:
+            prelude.sign(by)
+        asked = ([] if first else prelude.questions()) + questions.everything(by)
+        (home / "credentials.json").write_text(json.dumps(by.who, indent=1) + "\n", encoding="utf-8")
+        tell(by)
+        node.stop()
+        outage(agent, home / "agent")
+    finally:
+        node.stop()
+        if agent:
+            agent.stop()
+    return asked
+
+
+def kill(by: Author) -> None:
+    """Kills the node while it has records that its database has not: what it had acknowledged goes to a file."""
+    by.node.start()
+    try:
+        for sequence in range(1, 201):
+            by.report("killed", sequence, sequence)
+        by.do(200, "PATCH", "/api/v1/pools/web", {"description": "edited before the node was killed"})
+        last = by.do(200, "GET", "/api/v1/cluster")["applied_seq"]
+        digest = by.do(200, "GET", f"/api/v1/journal/digest?seq={last}")
+    finally:
+        by.node.kill()
+    (by.home / "killed.json").write_text(json.dumps(digest) + "\n", encoding="utf-8")
+
+
+def an_hour(node: Node, clock: Clock, by: Author) -> None:
+    """An hour passes for the node alone: it has its state's digest recorded, and writes a checkpoint."""
+    last = by.do(200, "GET", "/api/v1/cluster")["applied_seq"]
+    node.stop()
+    steady = clock.environment.pop("FAKETIME_DONT_FAKE_MONOTONIC")
+    node.start()
+    clock.set(clock.now() + timedelta(minutes=61))
+    end = time.monotonic() + 20
+    while not by.do(200, "GET", f"/api/v1/journal?after={last}&limit=1&kind=mark")["records"]:
+        if time.monotonic() > end:
+            raise Problem("no mark after an hour")
+        time.sleep(0.2)
+    time.sleep(1)
+    node.stop()
+    clock.environment["FAKETIME_DONT_FAKE_MONOTONIC"] = steady
+    node.start()
+
+
+def written(agent: Path) -> int:
+    """Bytes of the files that an agent measures."""
+    return sum(path.stat().st_size for path in (agent / "logs").iterdir())
+
+
+def measure(binary: Path, agent: Path, clock: Clock, api: str) -> Daemon:
+    """An agent that measures a few files."""
+    (agent / "logs").mkdir(parents=True)
+    (agent / "agent.toml").write_text(AGENT, encoding="utf-8")
+    (agent / "password").write_text(f"{PASSWORD}\n", encoding="utf-8")
+    for name in ("app.log", "access.log", "worker.log"):
+        (agent / "logs" / name).write_text(f"a line of {name}\n" * 300, encoding="utf-8")
+    return Daemon([binary, "agent", "--config", "agent.toml", "--addr", api], agent.parent / "agent.log", clock, agent)
+
+
+def outage(daemon: Daemon, agent: Path) -> None:
+    """Files grow and turn over while no node answers; then the agent stops with all of it in its spool."""
+    logs = agent / "logs"
+    with open(logs / "app.log", "a", encoding="utf-8") as file:
+        file.write("written while no node answered\n" * 200)
+    (logs / "worker.log").rename(logs / "worker.log.1")
+    (logs / "worker.log").write_text("the next file\n" * 100, encoding="utf-8")
+    time.sleep(1)
+    if daemon.stop() != 0:
+        raise Problem(f"the agent did not stop well:\n{daemon.last_words()}")
+
+
+def tell(by: Author) -> None:
+    """Says which kinds of records and refusals the journal has, for whoever changes the history."""
+    records = [one for after in range(0, 10_000, 1_000) for one in journal(by, after)]
+    kinds = {record["command"] for record in records}
+    codes = {record["refusal"]["code"] for record in records if "refusal" in record} | by.codes
+    say(f"{len(records)} records of {len(kinds)} kinds: {' '.join(sorted(kinds))}")
+    say(f"{len(codes)} kinds of refusals: {' '.join(sorted(codes))}")
+
+
+def journal(by: Author, after: int) -> list[dict[str, Any]]:
+    return list(by.do(200, "GET", f"/api/v1/journal?after={after}&limit=1000")["records"])

@@ -1,0 +1,183 @@
+"""What programs written against a build rely on: commands, settings, metrics, the API's document."""
+
+import json
+import re
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+from nodes import Problem, run
+
+from released.compare import ABSENT, Difference, same
+
+ENTRY = re.compile(r" {2,6}(-|<|\[)")
+CLIENT = "Client options"
+OPEN_LABELS = {"license", "stack", "pool", "owner", "product", "node", "cluster", "cluster_id"}
+"""Labels whose values are names of things; the others have a fixed set."""
+PROSE = {"description", "summary", "title", "example", "examples", "version"}
+"""Keys of the API's document that people read."""
+
+
+def sections(text: str) -> dict[str, list[list[str]]]:
+    """The entries of each part of a help text: a flag or argument, and the lines about it."""
+    found: dict[str, list[list[str]]] = {}
+    part: list[list[str]] = []
+    for line in text.splitlines():
+        if line and not line.startswith(" "):
+            part = found.setdefault(line.removesuffix(":"), []) if line.endswith(":") else []
+        elif ENTRY.match(line):
+            part.append([line.strip()])
+        elif part and line.strip():
+            part[-1].append(line.strip())
+    return found
+
+
+def entry(lines: list[str]) -> tuple[str, dict[str, Any]]:
+    """A flag by its long name, or an argument, and what it may be."""
+    rest = " ".join(lines[1:])
+    values = re.findall(r"- ([\w-]+)(?=:| - |$)", rest.partition("Possible values:")[2])
+    if listed := re.search(r"\[possible values: ([^]]+)]", rest):
+        values = listed[1].split(", ")
+    about: dict[str, Any] = {"values": values} if values else {}
+    for key in ("env", "default", "aliases"):
+        told = re.search(rf"\[{key}: ([^]\s]+)]", rest)
+        if told:
+            about[key] = told[1].removesuffix("=")
+    name = re.search(r"--[\w-]+", lines[0])
+    if not name:
+        return lines[0], about
+    if short := re.match(r"-\w", lines[0]):
+        about["short"] = short[0]
+    return name[0], {**about, "takes_a_value": "<" in lines[0]}
+
+
+def help_of(binary: Path, words: tuple[str, ...]) -> str:
+    done = run(binary, [*words, "--help"])
+    if done.returncode != 0:
+        raise Problem(f"quartermaster {' '.join(words)} --help ended with {done.returncode}: {done.stderr}")
+    return done.stdout
+
+
+def commands(binary: Path) -> dict[str, Any]:
+    """Every command with its flags and arguments; what all commands take stands at the program itself."""
+    found: dict[str, Any] = {}
+    with ThreadPoolExecutor(4) as threads:
+        level: list[tuple[str, ...]] = [()]
+        while level:
+            texts = list(threads.map(lambda words: help_of(binary, words), level))
+            following = []
+            for words, text in zip(level, texts, strict=True):
+                about = found[" ".join(("quartermaster", *words))] = command(text)
+                if words and about.get(CLIENT) == found["quartermaster"][CLIENT]:
+                    about[CLIENT] = "as at quartermaster"
+                listed = re.search(r"^Commands:\n((?:  .*\n)+)", text, re.MULTILINE)
+                names = re.findall(r"^  (\w[\w-]*)", listed[1], re.MULTILINE) if listed else []
+                following += [(*words, name) for name in names if name != "help"]
+            level = following
+    return found
+
+
+def command(text: str) -> dict[str, Any]:
+    parts = {heading: dict(map(entry, entries)) for heading, entries in sections(text).items() if entries}
+    arguments = parts.get("Arguments", {})
+    # what may be left out may still be given
+    arguments.update({f"<{name[1:-1]}>": about for name, about in arguments.items() if name.startswith("[")})
+    return parts
+
+
+def settings(found: dict[str, Any]) -> dict[str, Any]:
+    """Keys of the configuration files, each with its variable: they are named like the flags."""
+    places = {"serve": ("quartermaster serve", "Node settings"), "agent": ("quartermaster agent", "Agent settings")}
+    places["client"] = ("quartermaster", CLIENT)
+
+    def keys(flags: dict[str, Any]) -> dict[str, str | None]:
+        return {flag.removeprefix("--").replace("-", "_"): about.get("env") for flag, about in flags.items()}
+
+    return {name: keys(found[path][heading]) for name, (path, heading) in places.items()}
+
+
+def metrics(text: str) -> dict[str, Any]:
+    """Each metric's type and labels, with the values of those that have a fixed set."""
+    kinds = dict(re.findall(r"^# TYPE (\S+) (\S+)$", text, re.MULTILINE))
+    found: dict[str, Any] = {name: {"type": kind, "labels": {}} for name, kind in kinds.items()}
+    for sample in re.finditer(r"^([a-zA-Z_:]\w*)(?:\{(.*)\})? \S+$", text, re.MULTILINE):
+        name = sample[1] if sample[1] in found else re.sub(r"_(bucket|sum|count)$", "", sample[1])
+        labels = found.setdefault(name, {"type": "untyped", "labels": {}})["labels"]
+        for label, value in re.findall(r'(\w+)="((?:[^"\\]|\\.)*)"', sample[2] or ""):
+            values = labels.setdefault(label, [])
+            if label not in OPEN_LABELS and not name.endswith("_info") and label != "le" and value not in values:
+                values.append(value)
+    for metric in found.values():
+        metric["labels"] = {label: sorted(values) for label, values in sorted(metric["labels"].items())}
+    return dict(sorted(found.items()))
+
+
+UNTRUE = {"UsageRequest"}
+"""Schemas that the released build published and itself refused."""
+
+
+def loosened(document: dict[str, Any]) -> dict[str, Any]:
+    """The document with `anyOf` for `oneOf`: both say that a value has one of several forms."""
+    return dict(json.loads(json.dumps(document).replace('"oneOf":', '"anyOf":')))
+
+
+def lost(old: Any, new: Any, path: str = "") -> Iterator[Difference]:
+    """What the old surface has and the new one has not. Lists are sets here: their order means nothing."""
+    if isinstance(old, dict) and isinstance(new, dict):
+        for key, value in old.items():
+            if key not in PROSE:
+                yield from lost(value, new.get(key, ABSENT), f"{path}.{key}")
+    elif isinstance(old, list) and isinstance(new, list):
+        for number, value in enumerate(old):
+            others = named(value, new)
+            if not any(next(lost(value, other), None) is None for other in others):
+                closest = others[0] if len(others) == 1 else ABSENT
+                yield from lost(value, closest, f"{path}[{number}]")
+    elif not same(old, new):
+        yield Difference(path, old, new)
+
+
+def named(value: Any, among: list[Any]) -> list[Any]:
+    """Those that stand for the same thing: parameters by their name, else all."""
+    if isinstance(value, dict) and "name" in value:
+        return [other for other in among if isinstance(other, dict) and other.get("name") == value["name"]]
+    return among
+
+
+def demands(old: dict[str, Any], new: dict[str, Any]) -> Iterator[Difference]:
+    """What a new API wants from requests that the old one did not ask for."""
+    schemas = old["components"]["schemas"], new["components"]["schemas"]
+    for name in sorted(taken(old)):
+        now = schemas[1].get(name, {})
+        for field in sorted(set(now.get("required", [])) - set(schemas[0][name].get("required", []))):
+            yield Difference(f"components.schemas.{name}.required", ABSENT, field)
+    for path, methods in old["paths"].items():
+        for method, route in methods.items():
+            after = new["paths"].get(path, {}).get(method, {})
+            known = {parameter["name"] for parameter in route.get("parameters", [])}
+            for parameter in after.get("parameters", []):
+                if parameter.get("required") and parameter["name"] not in known:
+                    yield Difference(f"paths.{path}.{method}.parameters", ABSENT, parameter["name"])
+
+
+def taken(document: dict[str, Any]) -> set[str]:
+    """Names of the schemas that requests are written in, with all that they refer to."""
+    bodies = [route.get("requestBody") for methods in document["paths"].values() for route in methods.values()]
+    found: set[str] = set()
+    todo = set(re.findall(r"#/components/schemas/(\w+)", repr(bodies)))
+    while todo:
+        name = todo.pop()
+        found.add(name)
+        todo |= set(re.findall(r"#/components/schemas/(\w+)", repr(document["components"]["schemas"].get(name)))) - found
+    return found
+
+
+def lost_schemas(old: dict[str, Any], new: dict[str, Any]) -> Iterator[Difference]:
+    """What schemas have lost. Requests may need less than before; what answers always had, they always have."""
+    requests = taken(old)
+    for name, schema in old["components"]["schemas"].items():
+        if name in UNTRUE:
+            continue
+        kept = {key: value for key, value in schema.items() if key != "required" or name not in requests}
+        yield from lost({name: kept}, new["components"]["schemas"])
