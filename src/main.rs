@@ -2,7 +2,6 @@
 
 use std::process::ExitCode;
 
-use clap::Parser as _;
 use quartermaster::cli::Cli;
 
 // Faster here than the allocators of glibc and jemalloc. It returns freed memory to the system after a second, so that
@@ -11,11 +10,5 @@ use quartermaster::cli::Cli;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    match Cli::parse().run() {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => {
-            eprint!("{failure}");
-            ExitCode::from(failure.exit)
-        }
-    }
+    Cli::main()
 }

@@ -298,6 +298,12 @@ pub fn refusal(refusal: &Refusal) -> RefusalMessage {
             Numbers::NotYourSeat { seat: *id },
             "with the right manage_seats it can be released",
         ),
+        Refusal::SeatTokenOnly { id } => describe(
+            StatusCode::FORBIDDEN,
+            format!("this is the token of seat {id}: it makes no credential and touches no other seat"),
+            Numbers::SeatTokenOnly { seat: *id },
+            "use a password, a login or an API token",
+        ),
         Refusal::SeatNotGranted { id } => conflict(
             format!("{id} is a place in line, not a seat yet"),
             Numbers::SeatNotGranted { seat: *id },

@@ -20,8 +20,8 @@ use hyper::header::AUTHORIZATION;
 use tokio::time::Instant;
 
 use crate::domain::account;
-use crate::domain::account::right;
 use crate::domain::account::user::{Actor, Credential, Right, User, UserCommand};
+use crate::domain::account::{right, seat_token};
 use crate::domain::command::Command;
 use crate::domain::job;
 use crate::domain::name::{Name, Set, SlaveId, is_name, sha256};
@@ -321,14 +321,20 @@ fn with_password(state: &State, user: &str) -> Result<Caller, AuthError> {
 
 fn by_token(text: &str, state: &State, replica: &Replica) -> Result<Caller, AuthError> {
     let token = state.accounts.tokens.with_hash(&sha256(&[text.as_bytes()])).ok_or(AuthError::Wrong)?;
-    if token.expires <= state.now || replica.has_passed(token.expires.plus_ms(token::step_ms(text))) {
+    let credential = Credential::Token { id: token.id, version: token.version };
+    let seat = seat_token::seat_of(state, credential);
+    // Only the log ends a lease, because an outage extends it.
+    let has_lease = seat.is_some_and(|seat| !seat.borrowed);
+    if !token.is_alive(state) || (!has_lease && replica.has_passed(token.expires.plus_ms(token::step_ms(text)))) {
         return Err(AuthError::Wrong);
     }
     let account = live_user(state, &token.user)?;
-    let credential = Credential::Token { id: token.id, version: token.version };
     let actor = Actor { user: token.user.clone(), credential };
     let closing = job::is_closing(state, credential);
-    let rights = if closing { Set::new() } else { rights_of(state, &token.user) };
+    let mut rights = if closing { Set::new() } else { rights_of(state, &token.user) };
+    if seat.is_some() {
+        rights = seat_token::WITHHELD.iter().fold(rights, |rights, withheld| rights.without(withheld));
+    }
     Ok(Caller { actor, rights, slave: account.slave.clone(), closing })
 }
 

@@ -87,6 +87,11 @@ impl ClientOptions {
         self.ca.as_ref().map(|_| self.authority()).transpose()
     }
 
+    /// Whether the credential is a token.
+    pub(super) const fn has_token(&self) -> bool {
+        self.token_file.is_some()
+    }
+
     /// Whether nothing is to be changed.
     pub(super) const fn is_dry_run(&self) -> bool {
         self.dry_run

@@ -48,6 +48,8 @@ mod user_group;
 mod tests;
 
 use answer::Answer;
+use std::process::ExitCode;
+
 use clap::{CommandFactory as _, Parser, Subcommand};
 use connect::ClientOptions;
 pub use exit::{Exit, Failure};
@@ -197,11 +199,34 @@ struct Context {
 }
 
 impl Cli {
+    /// Runs the command that the program's arguments name.
+    #[must_use]
+    pub fn main() -> ExitCode {
+        let cli = match Cli::try_parse() {
+            Ok(cli) => cli,
+            Err(error) if error.use_stderr() && is_seat_run() => {
+                drop(error.print());
+                return ExitCode::from(seat::run::FAILED);
+            }
+            Err(error) => error.exit(),
+        };
+        if let Command::Seat(seat::SeatCommand::Run(run)) = &cli.command {
+            return run.run(&Context { client: cli.client, out: Output::new(cli.output) });
+        }
+        cli.run().map_or_else(
+            |failure| {
+                eprint!("{failure}");
+                ExitCode::from(failure.exit)
+            },
+            |()| ExitCode::SUCCESS,
+        )
+    }
+
     /// Runs the command.
     ///
     /// # Errors
     /// When the command fails. The failure has the exit code.
-    pub fn run(self) -> Result<(), Failure> {
+    fn run(self) -> Result<(), Failure> {
         let Cli { client, output, command } = self;
         if client.looks_back() {
             past::check(&command)?;
@@ -219,14 +244,13 @@ impl Cli {
         if let Command::Agent(agent) = command {
             return agent.run(&context);
         }
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .map_err(|error| Failure::failed(format!("cannot start the async runtime: {error}")))?;
+        // It has to leave the queue first.
+        let handles_signals = matches!(command, Command::Seat(seat::SeatCommand::Take(_)));
+        let runtime = runtime()?;
         let ended = runtime.block_on(async {
             tokio::select! {
                 result = past::run(command, &context) => result,
-                interrupted = tokio::signal::ctrl_c() => Err(match interrupted {
+                interrupted = tokio::signal::ctrl_c(), if !handles_signals => Err(match interrupted {
                     Ok(()) => Failure::interrupted(),
                     Err(error) => Failure::failed(format!("signals cannot be received: {error}")),
                 }),
@@ -236,6 +260,17 @@ impl Cli {
         runtime.shutdown_background();
         ended
     }
+}
+
+/// Whether the arguments, valid or not, are those of `seat run`, which has exit codes of its own.
+fn is_seat_run() -> bool {
+    let arguments: Vec<_> = std::env::args_os().collect();
+    arguments.windows(2).any(|pair| pair == ["seat", "run"])
+}
+
+fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.map_err(|error| Failure::failed(format!("cannot start the async runtime: {error}")))
 }
 
 /// Runs long work on a thread of its own, so that the command can be interrupted.

@@ -139,6 +139,7 @@ fn a_renewal_an_outage_and_a_backlog_give_the_report_of_the_model() {
         pair.add(stack, amount, first, last);
     }
     pair.cluster.write("PATCH", "/api/v1/seats/review", &json!({"borrow_seats": 1}));
+    pair.model.most_borrowed = 1;
     pair.report(0, 9, 40);
 
     pair.go_to(1, 12);
@@ -168,6 +169,6 @@ fn a_renewal_an_outage_and_a_backlog_give_the_report_of_the_model() {
     assert_eq!(true_up::differences(&pair.model, &files), [""; 0]);
     let volume = ["40 100 0", "90 100 0", "65 70 0", "500 970 0", "500 70 430", "65 5070 0", "0 5070 0"];
     assert_eq!(rows(&files["stack-days.csv"], "used_bytes quota_bytes over_bytes"), volume);
-    let seats = ["2 0 0", "2 2 1", "3 3 0", "3 2 0", "3 0 0"];
+    let seats = ["2 0 0", "2 2 1", "3 3 1", "3 3 1", "3 2 0"];
     assert_eq!(rows(&files["seat-days.csv"], "seats peak_held true_denials"), seats);
 }

@@ -26,6 +26,7 @@ mod overview;
 mod past;
 mod recovery;
 mod released;
+mod seat_run;
 mod seats;
 mod secrets;
 mod splunk;

@@ -57,7 +57,7 @@
 //! # Ok(()) }
 //! ```
 //!
-//! `quartermaster agent` runs this loop with reports that it keeps on disk.
+//! `quartermaster agent` runs this loop with reports that it keeps on disk. [`Client::take_seat`] holds a floating seat.
 
 #![warn(missing_docs)]
 
@@ -69,6 +69,7 @@ mod pace;
 mod past;
 mod reads;
 mod request;
+mod seat;
 mod send;
 mod tls;
 mod usage;
@@ -92,6 +93,7 @@ pub use quartermaster_types::api as types;
 pub use request::{Reply, Request};
 use reqwest::Url;
 use reqwest::header::HeaderValue;
+pub use seat::{Loss, LossReason, Seat, SeatError, SeatRequest};
 pub use send::ANSWER_BYTES;
 #[doc(hidden)]
 pub use usage::Delivery;
@@ -189,11 +191,12 @@ pub struct Client {
     past: Option<Arc<past::Past>>,
 }
 
+#[derive(Clone)]
 struct Inner {
     http: reqwest::Client,
     nodes: Vec<Url>,
     /// Index of the node that responded last.
-    preferred: AtomicUsize,
+    preferred: Arc<AtomicUsize>,
     credential: Credential,
     /// Whether only the CA certificates of the configuration are trusted, and not the system's.
     has_own_ca: bool,
@@ -230,7 +233,7 @@ impl Client {
             http: tls::http_client(config.ca_pem.as_deref(), nodes.iter().any(|node| node.scheme() == "https"))?,
             has_own_ca: config.ca_pem.is_some(),
             nodes,
-            preferred: AtomicUsize::new(0),
+            preferred: Arc::default(),
             credential: config.credential,
             timeout: config.timeout.unwrap_or(TIMEOUT),
             attempt_timeout: config.attempt_timeout,
@@ -304,13 +307,19 @@ impl Client {
     }
 
     fn with_nodes(&self, nodes: Vec<Url>) -> Client {
-        let inner = Inner {
-            http: self.inner.http.clone(),
-            nodes,
-            preferred: AtomicUsize::new(0),
-            credential: self.inner.credential.clone(),
-            ..*self.inner
-        };
+        self.with_inner(Inner { nodes, preferred: Arc::default(), ..Inner::clone(&self.inner) })
+    }
+
+    fn with_credential(&self, credential: Credential) -> Client {
+        self.with_inner(Inner { credential, ..Inner::clone(&self.inner) })
+    }
+
+    /// The same client, with a timeout of at most this.
+    fn with_timeout(&self, most: Duration) -> Client {
+        self.with_inner(Inner { timeout: self.inner.timeout.min(most), ..Inner::clone(&self.inner) })
+    }
+
+    fn with_inner(&self, inner: Inner) -> Client {
         Client { inner: Arc::new(inner), ..self.clone() }
     }
 

@@ -10,6 +10,7 @@ use quartermaster_core::domain::deadline::next_deadline;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::SubmitWhen;
+use super::cluster::clock::TimeStatus;
 use super::cluster::members::{is_live, system};
 use super::log::LogHandle;
 use super::peers::messages::{PeerCall, PeerReply};
@@ -18,6 +19,7 @@ use super::shared::{Leadership, Raft, Shared};
 use super::stats;
 use super::write::submit;
 use super::{election, ignore};
+use quartermaster_core::domain::state::RULES_7;
 
 /// How often peers are asked for their status; also the timeout of such a request.
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
@@ -72,6 +74,7 @@ pub(crate) async fn confirm_leader(shared: Arc<Shared>) {
         let has_failed = shared.reads.fresh(&shared, Instant::now() + STATUS_INTERVAL).await.is_err();
         let lost = stats::quorum_lost(&shared);
         shared.is_unconfirmed.store(has_failed || lost.is_some(), Ordering::Relaxed);
+        shared.outages.follows(!has_failed && lost.is_none() && !shared.leads());
         match lost {
             Some(age) if !was_lost && shared.peers.is_removed() => {
                 tracing::warn!(?age, "this node was removed from the cluster: stop it, and never start it again");
@@ -137,20 +140,25 @@ pub(crate) async fn hand_over(shared: &Arc<Shared>, raft: &Raft) {
     }
 }
 
-/// As the leader: proposes an empty batch when a deadline is due, and repeats that while one is due.
+/// As the leader: proposes an empty batch when a deadline is due or an outage has ended, and repeats that while needed.
 pub(crate) async fn advance_time(shared: Arc<Shared>) {
     let mut applied = shared.published.applied();
     loop {
-        let due = next_deadline(&shared.published.newest().state);
+        let (due, has_leases) = {
+            let state = &shared.published.newest().state;
+            (next_deadline(state), state.rules >= RULES_7 && !state.seats.deadlines.is_empty())
+        };
         let now = shared.clock.now();
-        if due <= now && shared.leads() {
+        // While time must be set, no lease can be renewed: every batch would record an outage.
+        let waits = has_leases && shared.clock.status(shared.leads()) == TimeStatus::MustBeSet;
+        if shared.leads() && !waits && (due <= now || (has_leases && shared.outages.unrecorded().is_some())) {
             applied.borrow_and_update();
             shared.proposals.tick();
             ignore(timeout(EFFECT_TIMEOUT, applied.changed()).await);
             continue;
         }
         let wait = Duration::from_millis(due.0.saturating_sub(now.0).clamp(1, POLL_INTERVAL.as_millis() as u64));
-        sleep(wait).await;
+        sleep(if waits { POLL_INTERVAL } else { wait }).await;
     }
 }
 

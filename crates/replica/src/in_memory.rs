@@ -85,6 +85,7 @@ impl InMemory {
         let id = IntentId { node: 1, run: 1, number: inner.next };
         inner.next += 1;
         let stamp = Stamp { times_set: inner.ledger.state.times_set, ..inner.stamp };
+        inner.stamp.after_outage = false;
         let mut applied = Vec::new();
         let intent = Intent::encode_parts(inner.ledger.state.rules, id, actor, key, command, origin);
         let decoded = Intent::decode(&intent).expect("an intent that was just encoded decodes");

@@ -146,7 +146,12 @@ impl View {
     #[must_use]
     pub fn preview(&self, actor: &Actor, command: Command) -> Answer {
         let mut ledger = Ledger { state: State::clone(&self.state) };
-        let stamp = Stamp { at: ledger.state.now, calendar: ledger.state.calendar, times_set: ledger.state.times_set };
+        let stamp = Stamp {
+            at: ledger.state.now,
+            calendar: ledger.state.calendar,
+            times_set: ledger.state.times_set,
+            after_outage: false,
+        };
         let id = IntentId { node: 0, run: 0, number: u64::MAX };
         let intent = Intent { id, actor: actor.clone(), key: None, command, origin: None };
         let mut record = None;

@@ -16,6 +16,7 @@ use super::apply::state_machine::Machine;
 use super::apply::upkeep::Upkeep;
 use super::backup::Turns;
 use super::cluster::clock::Clock;
+use super::cluster::outages::Outages;
 use super::cluster::peer_status::PeerStatuses;
 use super::counters::Counters;
 use super::health::commits::Commits;
@@ -140,6 +141,7 @@ pub(crate) struct Shared {
     pub sync_times: Arc<SyncTimes>,
     /// Whether this node waits for a commit.
     pub commits: Commits,
+    pub outages: Outages,
     /// Counters and histograms.
     pub counters: Counters,
     /// The current leader and term.

@@ -23,6 +23,7 @@ use super::apply::upkeep::{self, Upkeep};
 use super::background;
 use super::backup::Turns;
 use super::cluster::clock::Clock;
+use super::cluster::outages::Outages;
 use super::cluster::peer_status::PeerStatuses;
 use super::counters::Counters;
 use super::founding::{self, FirstCommand};
@@ -202,7 +203,6 @@ pub(crate) async fn start(
     if let Some(on_rules) = &options.on_rules {
         on_rules(applied_state.ledger.state.rules).map_err(StartError::other)?;
     }
-    let clock = Clock::beginning(&applied_state.ledger.state, restores);
     let shared = Arc::new(Shared {
         node: options.node,
         member: options.member.clone(),
@@ -211,7 +211,7 @@ pub(crate) async fn start(
         journal: Arc::new(Journal::new(db, position.clone())),
         past: Past::default(),
         published,
-        clock,
+        clock: Clock::beginning(&applied_state.ledger.state, restores),
         waiters: PendingProposals::new(options.node, fresh_run()),
         proposals,
         reads,
@@ -225,6 +225,7 @@ pub(crate) async fn start(
         upkeep: Upkeep::default(),
         sync_times: handle.sync_times(),
         commits: Commits::default(),
+        outages: Outages::new(),
         counters: Counters::after_replay(replayed),
         leadership: watch::Sender::new(Leadership::default()),
         is_unconfirmed: false.into(),

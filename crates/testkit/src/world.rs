@@ -27,7 +27,7 @@ pub fn stamp(ms: u64) -> Stamp {
     let starts: [Moment; LATE_DAYS + 1] = std::array::from_fn(|back| Moment((today - back as u64) * DAY_MS));
     let day = Day(u32::try_from(today).expect("tests end before the year 11 million"));
     let calendar = Calendar { today: day, starts, ends: Moment((today + 1) * DAY_MS) };
-    Stamp { at: Moment(ms), calendar, times_set: 0 }
+    Stamp { at: Moment(ms), calendar, times_set: 0, after_outage: false }
 }
 
 pub fn system() -> Actor {
@@ -46,13 +46,22 @@ pub struct World {
     pub now: u64,
     pub journal: Vec<Stored>,
     pub batches: Vec<Bytes>,
+    /// Whether the next batch is the first after an outage.
+    pub after_outage: bool,
     next: u64,
 }
 
 impl World {
     /// Before the first record.
     pub fn empty() -> World {
-        World { ledger: Ledger::new(), now: START, journal: Vec::new(), batches: Vec::new(), next: 0 }
+        World {
+            ledger: Ledger::new(),
+            now: START,
+            journal: Vec::new(),
+            batches: Vec::new(),
+            after_outage: false,
+            next: 0,
+        }
     }
 
     /// With administrator `admin` and one trusted key.
@@ -91,7 +100,8 @@ impl World {
     pub fn batch(&mut self, intents: &[Intent]) -> Vec<Applied> {
         let rules = self.ledger.state.rules;
         let encoded: Vec<Bytes> = intents.iter().map(|intent| intent.encode(rules)).collect();
-        let stamp = Stamp { times_set: self.ledger.state.times_set, ..stamp(self.now) };
+        let after_outage = std::mem::take(&mut self.after_outage);
+        let stamp = Stamp { times_set: self.ledger.state.times_set, after_outage, ..stamp(self.now) };
         let batch = encode_batch(&stamp, &encoded);
         let (stamp, intents) = decode_batch(&batch).expect("a batch that was encoded decodes");
         let mut applied = Vec::new();

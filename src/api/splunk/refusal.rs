@@ -129,6 +129,7 @@ pub(super) fn describe(refusal: &Refusal) -> ErrorReply {
         | Refusal::NoSuchSeat { .. }
         | Refusal::SeatEnded { .. }
         | Refusal::NotYourSeat { .. }
+        | Refusal::SeatTokenOnly { .. }
         | Refusal::SeatNotGranted { .. }
         | Refusal::SeatIsBorrowed { .. }
         | Refusal::BorrowBeyondLimit { .. }

@@ -1,7 +1,10 @@
-//! `seat`: lists, takes, returns, reserves and borrows floating seats.
+//! `seat`: lists, takes, returns, reserves and borrows floating seats, and runs programs under them.
 
 mod change;
+mod job;
 mod proof;
+pub(super) mod run;
+mod signals;
 mod take;
 
 use std::path::PathBuf;
@@ -11,14 +14,15 @@ use clap::Subcommand;
 use serde_json::{Value, json};
 
 use super::print::{Field, Kind};
-use super::{Answer, Context, Failure};
-use crate::client::Request;
+use super::{Answer, Context, Failure, print};
+use crate::client::{ClientError, Reply, Request};
 use crate::duration::{self, millis};
 use crate::fields::pointer;
 
 const EXAMPLES: &str = "\
 Examples:
   quartermaster seat list
+  quartermaster seat run review --wait 2h -- ./solve input
   quartermaster seat take review --workers 2 --wait 10m --token-out seat.token
   quartermaster seat beat 17
   quartermaster seat return 17
@@ -52,6 +56,8 @@ pub(super) enum SeatCommand {
         #[arg(long)]
         state: Option<String>,
     },
+    /// Run a program under a seat: wait for one, renew it, and return it
+    Run(run::Run),
     /// Take a seat, or wait in the queue for one
     Take(take::Take),
     /// Send a heartbeat, which keeps your session or queue entry for another lease
@@ -127,7 +133,7 @@ const TYPES: [Field; 9] = [
     ("FREE WORKERS", pointer!(SeatType.free_workers), Kind::Plain),
 ];
 
-const TYPE: [Field; 21] = [
+const TYPE: [Field; 22] = [
     ("Type", pointer!(SeatType.product), Kind::Plain),
     ("Description", pointer!(SeatType.description), Kind::Plain),
     ("Seats", pointer!(SeatType.count), Kind::Plain),
@@ -135,6 +141,7 @@ const TYPE: [Field; 21] = [
     ("Free", pointer!(SeatType.free), Kind::Plain),
     ("Kept for somebody", pointer!(SeatType.kept), Kind::Plain),
     ("Borrowed", pointer!(SeatType.borrowed), Kind::Plain),
+    ("Proofs without a seat", pointer!(SeatType.proofs_without_seat), Kind::Plain),
     ("Waiting", pointer!(SeatType.waiting), Kind::Plain),
     ("Workers", pointer!(SeatType.workers), Kind::Plain),
     ("Free workers", pointer!(SeatType.free_workers), Kind::Plain),
@@ -204,6 +211,7 @@ impl SeatCommand {
         let out = context.out;
         match self {
             SeatCommand::Verify(verify) => verify.run(context),
+            SeatCommand::Run(_) => Err(Failure::failed("this command needs a process of its own")),
             SeatCommand::Take(take) => take.run(context).await,
             SeatCommand::Rules(rules) => rules.run(context).await,
             SeatCommand::List => out.list(&ask(context, Request::get(["seats"]).query("all", true)).await?, &TYPES),
@@ -214,10 +222,14 @@ impl SeatCommand {
                 out.list(&ask(context, request).await?, &SESSIONS)
             }
             SeatCommand::Beat { id } => {
-                out.one(&ask(context, Request::post(["sessions", &id.to_string(), "beat"])).await?, &SESSION)
+                let seat = as_holder(context, Request::post(["sessions", &id.to_string(), "beat"])).await?.json()?;
+                if let Some(seats) = seat.pointer(pointer!(Seat.unlicensed_seats)) {
+                    print::say(&format!("warning: no license covers {seats} of the held seats of this type"));
+                }
+                out.one(&seat, &SESSION)
             }
             SeatCommand::Return { id } => {
-                ask(context, Request::delete(["sessions", &id.to_string()])).await?;
+                as_holder(context, Request::delete(["sessions", &id.to_string()])).await?;
                 out.say(&format!("returned {id}"));
                 Ok(())
             }
@@ -245,6 +257,16 @@ impl SeatCommand {
             }
         }
     }
+}
+
+/// Sends a request about the caller's own seat. A seat's token is deleted with the seat, so no node can say that.
+async fn as_holder(context: &Context, request: Request) -> Result<Reply, Failure> {
+    context.client.connect()?.send(request).await.map_err(|error| match error {
+        ClientError::Refused { status: 401, .. } if context.client.has_token() => {
+            Failure::from(error).hint("if this is the seat's own token, the seat has ended: take one again")
+        }
+        other => other.into(),
+    })
 }
 
 async fn ask(context: &Context, request: Request) -> Result<Value, Failure> {

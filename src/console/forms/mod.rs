@@ -21,6 +21,8 @@ use super::export::attachment;
 use super::url::Url;
 use super::view::{Block, Control, Form, Input, Link, Notice, Page, Section, Tone, readable, sentence};
 use super::visit::Visit;
+use crate::api::error::ApiError;
+use crate::api::login::check_password;
 use crate::api::reply::Reply;
 use crate::api::request::Head;
 use crate::auth::AuthError;
@@ -28,6 +30,8 @@ use crate::domain::account::user::Right;
 
 /// The idempotency key: a form that is sent twice is done once.
 const KEY: &str = "_key";
+/// The old password, when users set their own.
+const OLD_PASSWORD: &str = "_old_password";
 /// The fingerprint of the request whose preview was shown.
 const PREVIEWED: &str = "_previewed";
 const REASON: &str = "_reason";
@@ -141,12 +145,29 @@ impl<'a> Draft<'a> {
             }
             _ => {}
         }
+        if self.sets_own_password() {
+            self.check_old_password().await?;
+        }
         if self.action.id == "move-slave" {
             self.leave_pool(&call).await?;
         }
         let api = &self.visit.api;
         let answer = if self.action.writes() { api.write(&call).await? } else { api.read(call.url).await? };
         self.after(answer).map(Some)
+    }
+
+    fn sets_own_password(&self) -> bool {
+        self.action.id == "set-password" && self.visit.param("name") == self.visit.identity.username
+    }
+
+    /// A browser that was left open must not be enough to take the account. A wrong password counts as a failed login.
+    async fn check_old_password(&self) -> Result<()> {
+        let (api, user) = (&self.visit.api, self.visit.identity.username.clone());
+        match check_password(&api.cx, &api.head, user, self.values.get(OLD_PASSWORD).to_owned()).await {
+            Ok(_) => Ok(()),
+            Err(ApiError::AuthError(AuthError::Wrong)) => Err(Problem::bad_input("the old password is wrong")),
+            Err(error) => Err(Problem::of(&api.head, error)),
+        }
     }
 
     /// Takes a slave out of the pool that keeps it from joining another one: the API has no move.
@@ -236,6 +257,10 @@ impl<'a> Draft<'a> {
     async fn form(mut self) -> Form {
         let action = self.action;
         let mut inputs = Vec::new();
+        if self.sets_own_password() {
+            let old = Input::new(OLD_PASSWORD, "Old password", Control::Line("password"));
+            inputs.push(Input { autocomplete: "current-password", is_required: true, ..old });
+        }
         for field in action.fields {
             inputs.extend(field.inputs(self.visit, &self.values).await);
         }

@@ -38,7 +38,12 @@ pub(super) fn stamp(at: u64) -> Stamp {
     let day = at / DAY_MS;
     let starts = [0, 1, 2, 3].map(|back| Moment((day - back) * DAY_MS));
     let today = Day(u32::try_from(day).expect("is a day"));
-    Stamp { at: Moment(at), calendar: Calendar { today, starts, ends: Moment((day + 1) * DAY_MS) }, times_set: 0 }
+    Stamp {
+        at: Moment(at),
+        calendar: Calendar { today, starts, ends: Moment((day + 1) * DAY_MS) },
+        times_set: 0,
+        after_outage: false,
+    }
 }
 
 /// A cluster of one node in memory.

@@ -171,16 +171,16 @@ async fn a_day_that_is_reported_late_has_its_own_quota_and_its_slaves() {
 }
 
 #[tokio::test]
-async fn leases_that_end_in_an_outage_do_not_count_on_the_day_after_it() {
+async fn an_outage_ends_a_borrowed_seat_and_no_lease() {
     let report = mended(&[(2, 0, LATER)], async |pair| {
         pair.set_lease(HOUR / 4);
         pair.report("S1", BEGIN, 1);
         (0..3).for_each(|_| pair.take("u1", true));
-        pair.borrow(0, 9 * DAY);
+        pair.borrow(0, HOUR);
         pair.pass(NOON + 2 * DAY, true, Some(MIDNIGHT + DAY - 1)).await;
     })
     .await;
-    assert_eq!(rows(&report["seat-days.csv"], "day peak_held true_denials"), ["2026-11-22 2 1", "2026-11-24 1 0"]);
+    assert_eq!(rows(&report["seat-days.csv"], "day peak_held true_denials"), ["2026-11-22 2 0", "2026-11-24 2 0"]);
 }
 
 #[tokio::test]
@@ -196,7 +196,7 @@ async fn more_deadlines_in_an_outage_than_one_entry_takes_change_no_figure() {
     pair.pass(NOON + 2 * DAY + 1, false, None).await;
     let report = pair.finish().await;
     assert_eq!(rows(&report["pool-days.csv"], "quota_bytes"), ["1201"]);
-    assert_eq!(rows(&report["seat-days.csv"], "peak_held peak_workers"), ["1200 2400", "1 2"]);
+    assert_eq!(rows(&report["seat-days.csv"], "peak_held peak_workers"), ["1200 2400", "1200 2400"]);
 }
 
 #[tokio::test]

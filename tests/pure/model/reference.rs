@@ -113,6 +113,8 @@ pub(crate) struct Session {
     pub ends: u64,
     pub waits: bool,
     pub borrowed: bool,
+    /// Whether it has had a full lease after an outage, and no request since.
+    is_silent: bool,
 }
 
 /// Days, licenses and pools are known by their index.
@@ -127,6 +129,11 @@ pub(crate) struct Model {
     pub pools: Vec<Pool>,
     pub sessions: Vec<Session>,
     last_session: u64,
+    /// How many seats may be borrowed.
+    pub most_borrowed: usize,
+    /// When the last proof of each session ends.
+    proofs: BTreeMap<u64, u64>,
+    pub is_down: bool,
 }
 
 impl Model {
@@ -135,7 +142,20 @@ impl Model {
         let (date, starts) = (TimeZone::UTC.to_datetime(timestamp(now)).date(), now - now % DAY);
         let days = vec![Day { date, starts, ends: starts + DAY, ran: true, ..Day::default() }];
         let (licenses, pools, sessions) = Default::default();
-        Model { now, zone: TimeZone::UTC, lease: HOUR / 4, days, licenses, pools, sessions, last_session: 0 }
+        let (zone, lease, proofs) = (TimeZone::UTC, HOUR / 4, BTreeMap::new());
+        Model {
+            now,
+            zone,
+            lease,
+            days,
+            licenses,
+            pools,
+            sessions,
+            last_session: 0,
+            most_borrowed: 0,
+            proofs,
+            is_down: false,
+        }
     }
 
     pub(crate) fn today(&self) -> usize {
@@ -287,6 +307,7 @@ impl Model {
             ends: self.now + self.lease,
             waits,
             borrowed: false,
+            is_silent: false,
         });
         self.open().granted += u64::from(!waits);
         self.serve();
@@ -294,13 +315,16 @@ impl Model {
 
     pub(crate) fn beat(&mut self, session: usize) {
         if !self.sessions[session].borrowed {
-            self.sessions[session].ends = self.now + self.lease;
+            (self.sessions[session].ends, self.sessions[session].is_silent) = (self.now + self.lease, false);
         }
     }
 
     /// A borrow goes on after today's licenses only while renewals have a seat that nobody else has borrowed.
     pub(crate) fn borrow(&mut self, session: usize, ms: u64) {
-        if self.sessions[session].waits || self.seats() == 0 {
+        let is_borrowed = |id: &u64| self.sessions.iter().any(|it| it.id == *id && it.borrowed);
+        let borrowed = self.proofs.iter().filter(|(id, until)| **until > self.now || is_borrowed(id)).count();
+        let is_too_many = !self.sessions[session].borrowed && borrowed >= self.most_borrowed;
+        if self.sessions[session].waits || self.seats() == 0 || is_too_many {
             return;
         }
         let licenses = self.installed(SEATS);
@@ -310,6 +334,8 @@ impl Model {
         let gaps = licenses.iter().map(|it| it.until()).filter(|at| Some(*at) >= last && is_full(*at));
         self.sessions[session].ends = gaps.fold(self.now + ms, u64::min);
         self.sessions[session].borrowed = true;
+        let proof = self.proofs.entry(self.sessions[session].id).or_default();
+        *proof = self.sessions[session].ends.max(*proof);
     }
 
     pub(crate) fn give_back(&mut self, session: usize) {
@@ -321,13 +347,24 @@ impl Model {
     fn serve(&mut self) {
         while let Some(first) = self.sessions.iter().position(|it| it.waits).filter(|_| self.held() < self.seats()) {
             (self.sessions[first].waits, self.sessions[first].ends) = (false, self.now + self.lease);
+            self.sessions[first].is_silent = false;
             self.open().served += 1;
         }
         self.open().peak = self.held().max(self.open().peak);
     }
 
-    /// Lets time pass while the cluster is down. Days and leases end all the same.
+    /// Lets time pass while the cluster is down. Days and borrows end all the same. Others get a full lease afterwards,
+    /// but only once while they are silent.
     pub(crate) fn sleep_until(&mut self, to: u64) {
+        let is_new = !std::mem::replace(&mut self.is_down, true);
+        for session in self.sessions.iter_mut().filter(|session| !session.borrowed) {
+            let is_first = is_new && !std::mem::replace(&mut session.is_silent, true);
+            session.ends = if is_first { to + self.lease } else { session.ends + (to - self.now) };
+        }
+        self.pass_until(to);
+    }
+
+    fn pass_until(&mut self, to: u64) {
         loop {
             let now = to.min(self.open().ends);
             self.now = now;
@@ -345,12 +382,9 @@ impl Model {
         }
     }
 
-    /// The cluster runs again. Whoever gave up waiting on a day without it counts on its last day.
+    /// The cluster runs again.
     pub(crate) fn wake(&mut self) {
-        let (last, today) = (self.days.iter().rposition(|day| day.ran).unwrap_or(0), self.today());
-        for day in last + 1..today {
-            self.days[last].denials += std::mem::take(&mut self.days[day].denials);
-        }
+        self.is_down = false;
         self.open().ran = true;
         self.serve();
     }
@@ -360,7 +394,7 @@ impl Model {
         while self.now < to {
             let starts = self.licenses.iter().map(|license| license.starts);
             let ends = self.sessions.iter().map(|session| session.ends).chain([self.days[self.today()].ends]);
-            self.sleep_until(starts.chain(ends).filter(|at| *at > self.now).fold(to, u64::min));
+            self.pass_until(starts.chain(ends).filter(|at| *at > self.now).fold(to, u64::min));
             self.wake();
         }
     }

@@ -109,7 +109,9 @@ impl Pair {
             let days: Vec<String> = model.warnings(|_| Some(pool)).iter().map(ToString::to_string).collect();
             format!("{} [{}] {}", pool_line(model, pool), days.join(","), days.len() >= 5)
         });
-        let sessions = model.sessions.iter().map(|it| format!("{} {} {}", it.id, it.user, written(it.ends)));
+        // When a lease ends is not known before the outage is over.
+        let ends = |ends| if model.is_down { String::new() } else { format!(" {}", written(ends)) };
+        let sessions = model.sessions.iter().map(|it| format!("{} {}{}", it.id, it.user, ends(it.ends)));
         let seats = format!("{} {} {}", model.seats(), model.held(), model.sessions.len() as u64 - model.held());
         let lists = [
             ("cluster", "day day_ends", vec![format!("{} {}", today.date, written(today.ends))]),
@@ -118,7 +120,7 @@ impl Pair {
             ("slaves", "slave warning_count", slaves(model)),
             ("licenses", "label state", licenses(model, ["not_yet_valid", "valid", "expired"], true)),
             ("seats", "count used waiting", vec![seats]),
-            ("sessions", "seat user ends", sessions.collect()),
+            ("sessions", if model.is_down { "seat user" } else { "seat user ends" }, sessions.collect()),
         ];
         for (path, fields, expected) in lists {
             let found = self.get(&format!("{path}?{query}")).await;

@@ -26,6 +26,7 @@ use super::license::{Format, License, LicenseId};
 use super::name::{Hash, Map, Name, Set, SlaveId};
 use super::pool::PoolUid;
 use super::seat::history::SeatDay;
+use super::seat::outage::Outage;
 use super::seat::rules::{Principal, SeatRules};
 use super::seat::state::{Reservation, Seats, Tally};
 use super::seat::types::SeatType;
@@ -96,6 +97,12 @@ enum Chunk {
     LateQuotas(Day, Arc<DayQuotas>),
     /// When pools were deleted.
     DeletedPools(Vec<(PoolUid, Day)>),
+    /// Borrow proofs that outlast their seats.
+    Proofs(Vec<((Name, u64), Moment)>),
+    /// The last outage that found any lease.
+    Outage(Outage),
+    /// Whose leases an outage has extended.
+    Silent(Vec<u64>),
 }
 
 /// Seat data without the large collections.
@@ -177,8 +184,8 @@ pub fn encode_chunks(state: &State) -> impl Iterator<Item = Vec<u8>> + '_ {
     let chunks = frame.chain(slaves).chain(users).chain(ids).chain(tokens).chain(intents).chain(keys);
     let chunks = chunks.chain(seats).chain(groups).chain(members).chain(accounts).chain(job_state).chain(jobs);
     let chunks = chunks.chain(policies).chain(revoked).chain(series).chain(issues).chain(locks).chain(unlocked);
-    let chunks =
-        chunks.chain(resets).chain(times_set).chain(backups).chain(ancestors).chain(day_chunks(state)).chain(end);
+    let chunks = chunks.chain(resets).chain(times_set).chain(backups).chain(ancestors).chain(day_chunks(state));
+    let chunks = chunks.chain(lease_chunks(&state.seats)).chain(end);
     let format = if state.rules >= RULES_6 { UPGRADED_FORMAT } else { CHUNK_FORMAT };
     chunks.map(move |chunk| codec::encode(format, &chunk))
 }
@@ -189,6 +196,13 @@ fn day_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
     let quotas = state.usage.late_quotas.iter().map(|(day, quotas)| Chunk::LateQuotas(*day, Arc::clone(quotas)));
     let deleted = chunked(state.pools.deleted_on.clone().into_iter(), |part| Chunk::DeletedPools(part.collect()));
     removed.chain(quotas).chain(deleted)
+}
+
+/// What proofs and outages have left. There is none of it before rules 7.
+fn lease_chunks(seats: &Seats) -> impl Iterator<Item = Chunk> + '_ {
+    let proofs = chunked(seats.proofs.clone().into_iter(), |part| Chunk::Proofs(part.collect()));
+    let silent = chunked(seats.outages.silent.iter(), |part| Chunk::Silent(part.copied().collect()));
+    proofs.chain(seats.outages.last.map(Chunk::Outage)).chain(silent)
 }
 
 /// Whether an encoded chunk holds slaves or the ids of their reports. Only its format and its variant are read.
@@ -314,6 +328,9 @@ fn load(state: &mut State, chunk: Chunk) {
         Chunk::RemovedToday(licenses) => Arc::make_mut(&mut state.licensing.removed_today).extend(licenses),
         Chunk::LateQuotas(day, quotas) => state.usage.late_quotas.extend([(day, quotas)]),
         Chunk::DeletedPools(pools) => state.pools.deleted_on.extend(pools),
+        Chunk::Proofs(proofs) => Arc::make_mut(&mut state.seats).proofs.extend(proofs),
+        Chunk::Outage(outage) => Arc::make_mut(&mut state.seats).outages.last = Some(outage),
+        Chunk::Silent(ids) => Arc::make_mut(&mut state.seats).outages.silent.extend(ids),
         Chunk::Revoked(revoked) => state.licensing.revoked.extend(revoked),
         Chunk::RevokedSeries(series) => state.licensing.revoked_series.extend(series),
         Chunk::Issues(issues) => {
@@ -392,7 +409,10 @@ fn load_seats(seats: &mut Seats, chunk: Chunk) {
         | Chunk::Ancestors(_)
         | Chunk::RemovedToday(_)
         | Chunk::LateQuotas(..)
-        | Chunk::DeletedPools(_) => {}
+        | Chunk::DeletedPools(_)
+        | Chunk::Proofs(_)
+        | Chunk::Outage(_)
+        | Chunk::Silent(_) => {}
     }
 }
 

@@ -294,6 +294,8 @@ pub enum CommandKind {
     StartLicense,
     /// [`NodeCommand::Update`]
     UpdateNode,
+    /// Leases were extended after an outage.
+    ExtendSeats,
 }
 
 /// Which of the two chains a record belongs to.
@@ -354,6 +356,7 @@ impl CommandKind {
             | CommandKind::ReserveSeats
             | CommandKind::SetSeatRules
             | CommandKind::GrantSeats
+            | CommandKind::ExtendSeats
             | CommandKind::ExpireSeats
             | CommandKind::PutUserGroup
             | CommandKind::EditUserGroup
@@ -421,6 +424,7 @@ impl CommandKind {
             CommandKind::ReserveSeats => "reserve_seats",
             CommandKind::SetSeatRules => "set_seat_rules",
             CommandKind::GrantSeats => "grant_seats",
+            CommandKind::ExtendSeats => "extend_seats",
             CommandKind::ExpireSeats => "expire_seats",
             CommandKind::PutUserGroup => "put_user_group",
             CommandKind::EditUserGroup => "edit_user_group",

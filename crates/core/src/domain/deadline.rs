@@ -7,6 +7,7 @@ use super::command::CommandKind;
 use super::event::Event;
 use super::job::JobEvent;
 use super::seat::event::SeatEvent;
+use super::seat::outage;
 use super::state::{RULES_7, State};
 use super::time::{Moment, NEVER, Stamp};
 use super::usage::day;
@@ -26,6 +27,7 @@ pub(super) fn cost(events: &[Event]) -> usize {
         Event::LocksEnded { locks } => locks.len(),
         Event::TicketsEnded { nodes } => nodes.len(),
         Event::Seat(SeatEvent::Ended { ids, .. }) => ids.len(),
+        Event::Seat(SeatEvent::Extended { leases, next }) => next.map_or(leases.len(), |_| PER_BATCH),
         Event::Job(JobEvent::Ended { .. } | JobEvent::Forgotten { .. }) => 1,
         _other => 0,
     };
@@ -60,12 +62,16 @@ pub(super) fn next(state: &State, stamp: &Stamp, budget: usize) -> Option<(Comma
     {
         return Some((CommandKind::EndJob, events));
     }
+    if let Some(event) = outage::extend(state, budget) {
+        return Some((CommandKind::ExtendSeats, vec![Event::Seat(event)]));
+    }
     // Before the credentials: a seat's token ends with its seat.
     if let Some(event) = seat::due(state, stamp.at, budget) {
         return Some((CommandKind::ExpireSeats, vec![Event::Seat(event)]));
     }
     let events = ended(state, stamp.at, budget);
-    (!events.is_empty()).then_some((CommandKind::PassTime, events))
+    let is_tick = stamp.at > state.now && outage::next_deadline(state).is_some_and(|due| due <= stamp.at);
+    (is_tick || !events.is_empty()).then_some((CommandKind::PassTime, events))
 }
 
 /// Tokens, lock-outs and tickets whose time has passed, at most `budget`.
@@ -109,5 +115,9 @@ pub fn next_deadline(state: &State) -> Moment {
     let seat = state.seats.deadlines.get_min().map(|due| due.0);
     let queue = (!state.seats.ready.is_empty()).then_some(state.now);
     let job = state.jobs.deadlines.get_min().map(|due| due.0);
-    [license, token, lock, ticket, seat, queue, job].into_iter().flatten().fold(state.calendar.ends, Moment::min)
+    let outage = outage::next_deadline(state);
+    [license, token, lock, ticket, seat, queue, job, outage]
+        .into_iter()
+        .flatten()
+        .fold(state.calendar.ends, Moment::min)
 }

@@ -26,6 +26,8 @@ use crate::codec::{self, Malformed};
 pub const BATCH_FORMAT: u8 = 1;
 /// The format number of a batch after an administrator set cluster time: the stamp is followed by how often.
 const SET_TIME_FORMAT: u8 = 2;
+/// The format number of the first batch after an outage, since rules 7. Its layout is that of [`SET_TIME_FORMAT`].
+const OUTAGE_FORMAT: u8 = 3;
 /// How much of a panic's message is recorded, in characters: enough to find the rule.
 const BROKEN_CHARS: usize = 200;
 
@@ -99,13 +101,17 @@ impl Ledger {
     /// journal's position stays, and no seat is granted.
     pub fn look_ahead(&mut self, stamp: &Stamp, each: impl FnMut(&State, Applied)) {
         let heads = self.state.heads;
-        self.handle_deadlines(&self.valid_stamp(stamp), usize::MAX, each);
+        // While the cluster serves, the end of a lease makes a record.
+        let after_outage = self.state.seats.deadlines.get_min().is_some_and(|(ends, _)| *ends <= stamp.at);
+        self.handle_deadlines(&self.valid_stamp(&Stamp { after_outage, ..*stamp }), usize::MAX, each);
         self.state.heads = heads;
     }
 
     /// Records the deadlines up to `stamp`. Returns what is left of the budget.
     fn handle_deadlines(&mut self, stamp: &Stamp, mut budget: usize, mut each: impl FnMut(&State, Applied)) -> usize {
-        while let Some((kind, events)) = pass_time(&self.state, stamp, budget) {
+        let outage = seat::outage::end(&self.state, stamp.at).filter(|_| stamp.after_outage);
+        let mut outage = outage.map(|event| (CommandKind::ExtendSeats, vec![Event::Seat(event)]));
+        while let Some((kind, events)) = outage.take().or_else(|| pass_time(&self.state, stamp, budget)) {
             budget = budget.saturating_sub(deadline::cost(&events));
             let record = self.system_record(stamp.at, kind, events);
             let applied = self.commit(record, &[]);
@@ -119,7 +125,7 @@ impl Ledger {
     fn valid_stamp(&self, stamp: &Stamp) -> Stamp {
         let State { now, calendar, times_set, .. } = self.state;
         if stamp.times_set < times_set {
-            return Stamp { at: now, calendar, times_set };
+            return Stamp { at: now, calendar, times_set, after_outage: false };
         }
         let at = stamp.at.max(now);
         let calendar =
@@ -303,6 +309,7 @@ fn message(panic: &(dyn Any + Send)) -> Name {
 #[must_use]
 pub fn encode_batch(stamp: &Stamp, intents: &[Bytes]) -> Bytes {
     let (format, head) = match stamp.times_set {
+        times if stamp.after_outage => (OUTAGE_FORMAT, codec::encode(OUTAGE_FORMAT, &(stamp, times))),
         0 => (BATCH_FORMAT, codec::encode(BATCH_FORMAT, stamp)),
         times => (SET_TIME_FORMAT, codec::encode(SET_TIME_FORMAT, &(stamp, times))),
     };
@@ -325,11 +332,11 @@ pub fn open_batch(bytes: &[u8]) -> Result<(Stamp, impl Iterator<Item = Result<In
     let (&found, mut rest) = bytes.split_first().ok_or(Malformed::Empty)?;
     let stamp = match found {
         BATCH_FORMAT => codec::decode(BATCH_FORMAT, part(&mut rest)?)?,
-        SET_TIME_FORMAT => {
-            let (stamp, times_set): (Stamp, u32) = codec::decode(SET_TIME_FORMAT, part(&mut rest)?)?;
-            Stamp { times_set, ..stamp }
+        SET_TIME_FORMAT | OUTAGE_FORMAT => {
+            let (stamp, times_set): (Stamp, u32) = codec::decode(found, part(&mut rest)?)?;
+            Stamp { times_set, after_outage: found == OUTAGE_FORMAT, ..stamp }
         }
-        _unknown => return Err(Malformed::Format { found, known: SET_TIME_FORMAT }),
+        _unknown => return Err(Malformed::Format { found, known: OUTAGE_FORMAT }),
     };
     let intents = std::iter::from_fn(move || (!rest.is_empty()).then(|| part(&mut rest).and_then(Intent::decode)));
     Ok((stamp, intents))

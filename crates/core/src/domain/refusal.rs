@@ -421,4 +421,6 @@ pub enum Refusal {
     FeatureInUse { feature: Name },
     /// The operator's request to reset an administrator was carried out before.
     AdminResetUsed,
+    /// The token of this seat was used for a credential or for another seat.
+    SeatTokenOnly { id: u64 },
 }

@@ -194,6 +194,10 @@ pub struct Stamp {
     /// Encoded beside the other fields, and only if it is not 0.
     #[serde(skip)]
     pub times_set: u32,
+    /// Whether the cluster has not served for a while before this batch. Encoded beside the other fields, and only if
+    /// it is true.
+    #[serde(skip)]
+    pub after_outage: bool,
 }
 
 #[cfg(test)]

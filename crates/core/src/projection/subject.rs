@@ -142,6 +142,8 @@ impl Subject {
             SeatEvent::Ended { ids, .. } => ids.iter().any(|id| self.is_session(*id)),
             SeatEvent::Reserved { product, principal, .. } => self.is(product) || self.is(principal.name()),
             SeatEvent::RulesSet { product, .. } => self.is(product),
+            SeatEvent::Extended { leases, .. } => leases.iter().any(|(id, _)| self.is_session(*id)),
+            SeatEvent::OutageEnded { .. } => false,
         }
     }
 }

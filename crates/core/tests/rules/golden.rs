@@ -209,15 +209,16 @@ fn seat_events() -> Vec<Event> {
         EndCause::LeaseEndedEarlier,
     ];
     let ended = causes.map(|cause| SeatEvent::Ended { ids: vec![7, 300], cause });
-    let principal = Principal::User("ann".into());
     let events = [
         SeatEvent::Taken { session: Box::new(session), hash: Some([3; 32]) },
         SeatEvent::Queued { entry: Box::new(queue_entry) },
         SeatEvent::Kept { id: 7, until },
         SeatEvent::Claimed { id: 7, token: 5, version: 2, hash: [4; 32], until },
         SeatEvent::Borrowed { id: 7, until },
-        SeatEvent::Reserved { product: product.clone(), principal, seats: 3 },
+        SeatEvent::Reserved { product: product.clone(), principal: Principal::User("ann".into()), seats: 3 },
         SeatEvent::RulesSet { product, rules: Box::new(rules) },
+        SeatEvent::OutageEnded { began: Moment(1), ended: until },
+        SeatEvent::Extended { leases: vec![(7, until)], next: Some(300) },
     ];
     let license =
         Event::LicenseInstalled { license: Box::new(quartermaster_testkit::world::seats("seats", "review", 10, 6)) };
@@ -260,7 +261,7 @@ pub(crate) fn backup() -> Backup {
 }
 
 /// How many variants [`named`] names.
-const EVENTS: usize = 60;
+const EVENTS: usize = 62;
 
 fn variant_name(event: &Event) -> &'static str {
     match event {
@@ -306,6 +307,8 @@ fn variant_name(event: &Event) -> &'static str {
         Event::Seat(SeatEvent::Borrowed { .. }) => "SeatBorrowed",
         Event::Seat(SeatEvent::Reserved { .. }) => "SeatsReserved",
         Event::Seat(SeatEvent::RulesSet { .. }) => "SeatRulesSet",
+        Event::Seat(SeatEvent::OutageEnded { .. }) => "OutageEnded",
+        Event::Seat(SeatEvent::Extended { .. }) => "SeatsExtended",
         Event::UserGroupPut { .. } => "UserGroupPut",
         Event::UserGroupMembers { .. } => "UserGroupMembers",
         Event::UserGroupDeleted { .. } => "UserGroupDeleted",
@@ -342,6 +345,7 @@ fn records() -> Vec<(&'static str, Record)> {
         Refusal::SignedBasicRefused,
         Refusal::NoSuchChoice { policy: Policy::SignedBasic, choice: Choice::Clamp },
         Refusal::AdminResetUsed,
+        Refusal::SeatTokenOnly { id: 7 },
     ];
     let counted =
         Outcome::Done(events().into_iter().filter(|event| matches!(event, Event::ReportCounted(_))).collect());

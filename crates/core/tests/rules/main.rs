@@ -11,6 +11,8 @@ mod properties;
 mod restored;
 mod script;
 mod scripts;
+mod seat_outages;
 mod seat_properties;
+mod seat_tokens;
 mod set_time;
 mod upgrade;

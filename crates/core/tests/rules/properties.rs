@@ -70,7 +70,7 @@ pub(crate) fn check_history(steps: &[Step]) {
 
 /// Records are numbered from 1 without gaps, each continues the hash chain, and no rule panicked.
 fn chain(world: &World) {
-    let (mut heads, rules) = (Heads::default(), world.ledger.state.rules);
+    let (mut heads, mut rules) = (Heads::default(), 0);
     let mut at = Moment(0);
     for (stored, seq) in world.journal.iter().zip(1..) {
         let record = Record::decode(&stored.bytes).expect("the journal holds records");
@@ -78,6 +78,11 @@ fn chain(world: &World) {
         assert!(record.at >= at, "time never goes back");
         at = record.at;
         assert!(!matches!(record.outcome, Outcome::Refused(Refusal::RuleBroken { .. })), "{record:?}");
+        for event in record.outcome.events().iter() {
+            if let Event::ClusterInitialized { rules: adopted, .. } | Event::RulesAdopted { rules: adopted } = event {
+                rules = *adopted;
+            }
+        }
         heads = heads.after(rules, stored.class, &stored.bytes);
         if let Outcome::Done(events) = &record.outcome
             && events.iter().any(|event| matches!(event, Event::DayClosed(_)))

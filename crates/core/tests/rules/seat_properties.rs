@@ -16,6 +16,9 @@ use quartermaster_testkit::history::seats::history;
 use quartermaster_testkit::world::World;
 
 use crate::properties::check_history;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_testkit::history::{Step, Who};
 
 /// The names of an event for the test that histories reach every event.
 pub(crate) fn event_names(event: &SeatEvent, kind: CommandKind) -> Vec<String> {
@@ -31,6 +34,13 @@ proptest! {
     #[test]
     fn any_history_of_seats_keeps_the_invariants_property(steps in history()) {
         check_history(&steps);
+    }
+
+    #[test]
+    fn any_history_of_seats_with_outages_keeps_the_invariants_property(steps in history()) {
+        let intents = vec![(Who::System, None, Command::UpgradeRules { rules: NEWEST_RULES })];
+        let upgraded = [steps[..1].to_vec(), vec![Step { clock: 0, intents, again: false }], steps[1..].to_vec()];
+        check_history(&upgraded.concat());
     }
 }
 
@@ -193,7 +203,10 @@ impl Holdings {
             }
             SeatEvent::Kept { id, .. } => assert!(self.held.contains_key(id) || self.waiting.contains_key(id)),
             SeatEvent::Borrowed { id, .. } => assert!(self.held.contains_key(id)),
-            SeatEvent::Reserved { .. } | SeatEvent::RulesSet { .. } => {}
+            SeatEvent::Extended { leases, .. } => {
+                assert!(leases.iter().all(|(id, _)| self.held.contains_key(id) || self.waiting.contains_key(id)));
+            }
+            SeatEvent::Reserved { .. } | SeatEvent::RulesSet { .. } | SeatEvent::OutageEnded { .. } => {}
         }
     }
 }

@@ -187,6 +187,7 @@ impl Machine {
         let Unpublished { rows, own_records, marked_state, log_bytes, settings_changed, .. } = unpublished;
         let published = Arc::new(self.applied_state.publish(&self.position));
         self.shared.clock.observe(&published.state);
+        self.shared.outages.committed();
         self.shared.counters.applied(rows.len(), published.index(), log_bytes);
         self.shared.journal.append(rows, self.position.clone());
         update.publish(Arc::clone(&published));

@@ -187,7 +187,7 @@ impl Clock {
     pub(crate) fn stamp(&self, zone: &str, open: Day) -> Stamp {
         let mut inner = self.lock();
         let at = if inner.held { inner.last } else { inner.advance(Reading::now()) };
-        Stamp { at, calendar: inner.calendar(zone, at, open), times_set: inner.times_set }
+        Stamp { at, calendar: inner.calendar(zone, at, open), times_set: inner.times_set, after_outage: false }
     }
 
     /// The current cluster time. Does not advance the clock.
@@ -209,7 +209,7 @@ impl Clock {
     }
 
     /// Whether a node that leads, or does not, may judge requests by cluster time.
-    pub(super) fn status(&self, leads: bool) -> TimeStatus {
+    pub(crate) fn status(&self, leads: bool) -> TimeStatus {
         self.lock().status(Reading::now(), leads)
     }
 

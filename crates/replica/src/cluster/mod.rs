@@ -3,6 +3,7 @@
 pub(crate) mod calendar;
 pub(crate) mod clock;
 pub(crate) mod members;
+pub(crate) mod outages;
 pub(crate) mod peer_status;
 pub(crate) mod settle;
 pub(crate) mod time;

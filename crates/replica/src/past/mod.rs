@@ -170,9 +170,10 @@ impl Cache {
         let rebuilt = self.rebuilt.up_to(archive, point.seq, query.scope, abandoned)?;
         let AppliedState { mut ledger, mut usage } = rebuilt.clone();
         if let When::Time(at) = query.when {
-            // During an outage, days, licenses and leases ended without a record.
+            // During an outage, days and licenses ended without a record.
             let calendar = next_calendar(&ledger.state, at).unwrap_or(ledger.state.calendar);
-            ledger.look_ahead(&Stamp { at, calendar, times_set: ledger.state.times_set }, |state, applied| {
+            let stamp = Stamp { at, calendar, times_set: ledger.state.times_set, after_outage: false };
+            ledger.look_ahead(&stamp, |state, applied| {
                 usage.fold([&applied.record]);
                 usage.read_counters(&applied.record, state);
             });

@@ -13,11 +13,13 @@ use tokio::time::{Instant, timeout};
 
 use super::gather::wait_to_fill;
 use crate::cluster::clock::TimeStatus;
+use crate::cluster::outages::OUTAGE;
 use crate::cluster::settle;
 use crate::peers::messages::{PeerCall, PeerReply};
 use crate::shared::Shared;
 use crate::types::Batch;
 use crate::{Unavailable, election, ignore, next_calendar};
+use quartermaster_core::domain::state::RULES_7;
 
 /// The most intents in one log entry: enough that many share one sync of the disk, few enough that an apply takes well
 /// under 20 ms.
@@ -196,7 +198,7 @@ async fn propose(shared: &Shared, gathered: PendingBatch, time: TimeStatus) {
     let attempt = match leader {
         Some(_) if time == TimeStatus::Unasked => Attempt::NotProposed,
         // Its stamp makes a step that is due.
-        Some(leader) if leader == shared.node => propose_as_leader(shared, &intents).await,
+        Some(leader) if leader == shared.node => propose_as_leader(shared, &intents, time).await,
         Some(_) if time == TimeStatus::Behind => Attempt::NotProposed,
         // Only the leader accepts other nodes' batches and advances time, so these are not forwarded.
         Some(leader) if forwarded.is_empty() && !numbers.is_empty() => {
@@ -227,13 +229,19 @@ async fn propose(shared: &Shared, gathered: PendingBatch, time: TimeStatus) {
 }
 
 /// As the leader: stamps the batch and writes it as one log entry.
-async fn propose_as_leader(shared: &Shared, intents: &[Bytes]) -> Attempt {
+async fn propose_as_leader(shared: &Shared, intents: &[Bytes], time: TimeStatus) -> Attempt {
     let (Some(raft), Some(zone)) = (shared.raft(), shared.zone()) else { return Attempt::NotProposed };
     if !election::has_lease(shared, raft) {
         return Attempt::NotProposed;
     }
     let Calendar { today: open, ends, .. } = shared.published.newest().state.calendar;
+    let before = shared.clock.now();
     let mut stamp = shared.clock.stamp(&zone, open);
+    if time == TimeStatus::MustBeSet || Duration::from_millis(stamp.at.0.saturating_sub(before.0)) >= OUTAGE {
+        shared.outages.note();
+    }
+    let outage = shared.outages.unrecorded();
+    stamp.after_outage = outage.is_some() && shared.published.newest().state.rules >= RULES_7;
     if stamp.at >= ends {
         stamp.calendar = next_calendar(&shared.published.newest().state, stamp.at).unwrap_or(stamp.calendar);
     }
@@ -241,6 +249,7 @@ async fn propose_as_leader(shared: &Shared, intents: &[Bytes]) -> Attempt {
     match timeout(ATTEMPT, raft.client_write(Batch(batch))).await {
         Ok(Ok(_)) => {
             shared.clock.stamp_applied(&stamp);
+            outage.into_iter().for_each(|outage| shared.outages.recorded(outage));
             Attempt::Committed
         }
         Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => Attempt::NotProposed,

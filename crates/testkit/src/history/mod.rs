@@ -244,6 +244,7 @@ pub fn run(steps: &[Step]) -> (World, Vec<u8>) {
     let mut halfway = Vec::new();
     for (number, step) in steps.iter().enumerate() {
         world.now = world.now.saturating_add_signed(step.clock);
+        world.after_outage = step.clock > 5_000 && step.clock % 2 == 0;
         let mut intents = Vec::new();
         for (who, key, command) in &step.intents {
             let actor = match who {

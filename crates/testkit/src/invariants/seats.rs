@@ -73,6 +73,7 @@ fn indexes(seats: &Seats) {
     assert!(seats.sessions.keys().all(|id| !seats.queue_entries.contains_key(id)), "a seat is held or waited for");
     assert_eq!((seats.by_user.len(), seats.deadlines.len()), (both, both));
     assert_eq!(seats.queue.len(), seats.queue_entries.len());
+    assert!(seats.outages.silent.iter().all(|id| seats.holder_of(*id).is_some()));
     assert_eq!(seats.per_user.values().map(|count| *count as usize).sum::<usize>(), both);
     assert_eq!(seats.per_address.values().map(|count| *count as usize).sum::<usize>(), both);
     let may_use: usize = seats.queue_entries.values().map(|entry| entry.principals.len()).sum();

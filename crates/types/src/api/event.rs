@@ -149,6 +149,10 @@ events! {
     SeatClaimed { seat: u64, token_id: u64, token_version: u32, until: Timestamp }
     /// A seat was borrowed.
     SeatBorrowed { seat: u64, until: Option<Timestamp> }
+    /// The cluster served again. `began` is the time of the last record before the outage.
+    OutageEnded { began: Timestamp, ended: Timestamp }
+    /// After an outage, these seats, or places in a queue, got more time.
+    SeatsExtended { seats: Vec<u64> }
     /// Seats, or places in a queue, ended.
     SeatsEnded { seats: Vec<u64>, cause: String }
     /// Seats are kept for a user or a group.

@@ -26,6 +26,10 @@ pub struct SeatType {
     pub kept: u64,
     /// Held seats that are borrowed.
     pub borrowed: u64,
+    /// Borrow proofs that are still valid although their seats have ended. They count against `borrow_seats`. Absent if
+    /// there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proofs_without_seat: Option<u64>,
     /// Clients in the queue.
     pub waiting: u64,
     /// How long the next one in the queue would wait, in milliseconds; null when that is not known.
@@ -129,6 +133,9 @@ pub struct Seat {
     pub position: Option<u64>,
     /// For a place: how long it will wait, in milliseconds; null when that is not known.
     pub estimate_ms: Option<u64>,
+    /// How many held seats of this type no license covers any more. Their holders keep them. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unlicensed_seats: Option<u64>,
 }
 
 /// A seat that was taken or waited for, with its token.

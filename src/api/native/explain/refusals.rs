@@ -311,6 +311,11 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
         Refusal::NotYourSeat { id } => {
             because("Only its holder may use a seat.", [format!("{actor} had held seat {id}.")], [Seat(*id)])
         }
+        Refusal::SeatTokenOnly { id } => because(
+            "A seat's token makes no credential and touches no other seat.",
+            [format!("{actor} had used a password, a login or an API token.")],
+            [Seat(*id)],
+        ),
         Refusal::SeatNotGranted { id } => {
             because("A place in the queue is no seat yet.", [format!("Place {id} had come up.")], [Seat(*id)])
         }

@@ -50,6 +50,7 @@ pub(super) const fn of_command(kind: Kind) -> &'static str {
         Kind::ReserveSeats => "Reserved seats are kept for their user or group.",
         Kind::SetSeatRules => "Whoever manages seats decides who may have how many of a type.",
         Kind::GrantSeats => "Free seats go to the queue: by priority, then in order of arrival.",
+        Kind::ExtendSeats => "An outage ends no seat, and no place in the queue.",
         Kind::ExpireSeats => "A seat, or a place in the queue, ends with its lease.",
         Kind::SubmitJob | Kind::CancelJob | Kind::EndJob => "A session runs as many jobs at once as it has workers.",
         Kind::CloseSession => "A session that is closed ends after its jobs.",

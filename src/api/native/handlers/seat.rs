@@ -13,9 +13,9 @@ use crate::auth::AuthError;
 use crate::domain::account::user::Right;
 use crate::domain::command::Command;
 use crate::domain::name::{Map, Name, Set};
-use crate::domain::seat::SeatCommand;
 use crate::domain::seat::history::{self, SeatDay};
 use crate::domain::seat::rules::{ChangeSeatRules, Principal};
+use crate::domain::seat::{SeatCommand, proofs};
 use crate::domain::state::State;
 use crate::domain::time::Day;
 use crate::projection::seats::{self, TypeView};
@@ -27,7 +27,8 @@ pub(in crate::api::native) fn list_types(call: &Call) -> Result {
     may_see(call)?;
     list::reply(call, Some(call.view().state.seats.types.len()), |view, after, limit| {
         let names = view.state.seats.types.range::<_, str>(list_after(after)).map(|(name, _)| name);
-        let types = names.map(|name| (name.clone(), seats::of_type(&view.state, name).as_ref().map(kind)));
+        let types =
+            names.map(|name| (name.clone(), seats::of_type(&view.state, name).map(|found| kind(&view.state, &found))));
         Rows::collect(types, limit)
     })
 }
@@ -46,7 +47,7 @@ pub(super) fn may_see(call: &Call) -> Result<()> {
     Err(AuthError::Forbidden { needs: Right::TakeSeats }.into())
 }
 
-fn kind(view: &TypeView<'_>) -> schema::SeatType {
+fn kind(state: &State, view: &TypeView<'_>) -> schema::SeatType {
     let (kind, tally) = (view.kind, view.tally);
     schema::SeatType {
         product: kind.name.to_string(),
@@ -56,6 +57,7 @@ fn kind(view: &TypeView<'_>) -> schema::SeatType {
         free: view.free,
         kept: tally.held_back,
         borrowed: tally.borrowed,
+        proofs_without_seat: Some(proofs::without_seat(state, &kind.name)).filter(|proofs| *proofs > 0),
         waiting: tally.waiting,
         estimate_ms: view.estimate_ms,
         workers: kind.workers,
@@ -77,7 +79,7 @@ fn known<'a>(state: &'a State, name: &str) -> Result<TypeView<'a>> {
 
 fn one(state: &State, name: &str) -> Result {
     let view = known(state, name)?;
-    let mut answer = kind(&view);
+    let mut answer = kind(state, &view);
     answer.rules = Some(rules(&state.seats.rules_of(name)));
     let reservations = seats::reservations(state, &view.kind.name).map(|(principal, kept)| schema::SeatReservation {
         principal: principal.to_string(),

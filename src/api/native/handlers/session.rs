@@ -81,6 +81,7 @@ pub(super) fn seat(state: &State, view: &SeatView<'_>) -> schema::Seat {
             }),
             position: None,
             estimate_ms: None,
+            unlicensed_seats: unlicensed(state, &session.product),
         },
         SeatView::QueueEntry { entry, position, estimate_ms } => schema::Seat {
             seat: entry.id,
@@ -98,8 +99,14 @@ pub(super) fn seat(state: &State, view: &SeatView<'_>) -> schema::Seat {
             next_beat_in_ms: Some(state.seats.rules_of(&entry.product).place_ms / 3),
             position: Some(*position),
             estimate_ms: *estimate_ms,
+            unlicensed_seats: None,
         },
     }
+}
+
+fn unlicensed(state: &State, product: &Name) -> Option<u64> {
+    let licensed = state.seats.types.get(product).map_or(0, |kind| kind.count);
+    state.seats.tally(product).held.checked_sub(licensed).filter(|seats| *seats > 0)
 }
 
 const fn state_of(session: &Session) -> SeatState {

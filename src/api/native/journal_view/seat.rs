@@ -36,6 +36,10 @@ pub(super) fn event(event: SeatEvent) -> Event {
             Event::SeatClaimed { seat: id, token_id: token, token_version: version, until: until.into() }
         }
         SeatEvent::Ended { ids, cause } => Event::SeatsEnded { seats: ids, cause: cause.name().into() },
+        SeatEvent::OutageEnded { began, ended } => Event::OutageEnded { began: began.into(), ended: ended.into() },
+        SeatEvent::Extended { leases, .. } => {
+            Event::SeatsExtended { seats: leases.iter().map(|(id, _)| *id).collect() }
+        }
         SeatEvent::Borrowed { id, until } => Event::SeatBorrowed { seat: id, until: until.unless_never() },
         SeatEvent::Reserved { product, principal, seats } => {
             Event::SeatsReserved { r#type: product.into(), r#for: principal.to_string(), seats }

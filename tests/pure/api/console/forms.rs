@@ -175,3 +175,15 @@ async fn a_broken_form_is_refused() {
     desk.ask("POST", target, OURS, &"a".repeat(2 << 20)).await.is(413, "larger");
     desk.ask("PUT", target, OURS, "").await.is(405, "GET, HEAD, POST");
 }
+
+#[tokio::test]
+async fn one_s_own_password_is_set_only_with_the_old_one() {
+    let desk = Desk::new().await;
+    let form = desk.get("/ui/do/set-password?name=admin").await;
+    for old in ["", "not the old password"] {
+        desk.send(&form, &[&[("_old_password", old)], NEW_PASSWORD].concat()).await.is(400, "old password is wrong");
+    }
+    let page = desk.send(&form, &[&[("_old_password", PASSWORD)], NEW_PASSWORD].concat()).await;
+    page.is(303, "");
+    assert_eq!(desk.cluster.ask_as("admin", "GET", "/api/v1/whoami", "").await.0, 401);
+}

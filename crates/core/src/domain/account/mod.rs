@@ -5,6 +5,7 @@ mod admin_reset;
 pub mod license;
 pub mod locks;
 pub mod right;
+pub mod seat_token;
 pub mod state;
 pub mod tokens;
 pub mod user;
@@ -199,7 +200,10 @@ fn edit_user(
     if user.roles != before.roles || user.disabled != before.disabled {
         user.password_version += 1;
     }
-    let events = vec![Event::UserPut { name: name.clone(), user }];
+    // Enabling ends them, too: the user may have been disabled under earlier rules.
+    let ends_logins = state.rules >= RULES_7 && user.disabled != before.disabled;
+    let mut events = vec![Event::UserPut { name: name.clone(), user }];
+    events.extend(end_logins(state, name, None).filter(|_| ends_logins));
     check_managed_after(state, &events, name)?;
     Ok(events)
 }
@@ -229,13 +233,16 @@ fn change_password(state: &State, intent: &Intent, name: &Name, password: &Name)
         Credential::Password { .. } | Credential::System => None,
     };
     let mut events = vec![Event::UserPut { name: name.clone(), user }];
-    let logins =
-        state.accounts.tokens.of_user(name).filter(|token| token.kind != TokenKind::Api && Some(token.id) != asking);
-    let ids: Vec<u64> = logins.map(|token| token.id).collect();
-    if !ids.is_empty() {
-        events.push(Event::TokensEnded { ids });
-    }
+    events.extend(end_logins(state, name, asking));
     Ok(events)
+}
+
+/// Ends a user's tokens but the API tokens and `except`. Seats end with their tokens.
+fn end_logins(state: &State, name: &Name, except: Option<u64>) -> Option<Event> {
+    let logins =
+        state.accounts.tokens.of_user(name).filter(|token| token.kind != TokenKind::Api && Some(token.id) != except);
+    let ids: Vec<u64> = logins.map(|token| token.id).collect();
+    (!ids.is_empty()).then_some(Event::TokensEnded { ids })
 }
 
 fn delete_user(state: &State, name: &Name) -> Result<Vec<Event>, Refusal> {

@@ -1,7 +1,7 @@
 //! Authorization: one table from command to the right that it needs. Whatever the table does not allow is refused.
 
-use super::license;
 use super::user::{Actor, Credential, Right, Role, User, UserCommand};
+use super::{license, seat_token};
 use crate::domain::cluster::node::NodeCommand;
 use crate::domain::command::{Command, Intent};
 use crate::domain::job::{self, JobCommand};
@@ -119,7 +119,7 @@ pub(in crate::domain) fn check_credential(state: &State, intent: &Intent) -> Res
         Credential::Token { id, version } => {
             live_user(state, &intent.actor.user).is_some()
                 && state.accounts.tokens.get(id).is_some_and(|token| {
-                    token.version == version && token.user == intent.actor.user && token.expires > state.now
+                    token.version == version && token.user == intent.actor.user && token.is_alive(state)
                 })
                 && !job::is_closing(state, intent.actor.credential)
         }
@@ -131,13 +131,16 @@ pub(in crate::domain) fn check_credential(state: &State, intent: &Intent) -> Res
 pub(in crate::domain) fn check(state: &State, intent: &Intent) -> Result<(), Refusal> {
     let actor = &intent.actor;
     let system = actor.credential == Credential::System;
+    seat_token::check(state, intent)?;
+    let is_withheld =
+        |right| seat_token::WITHHELD.contains(&right) && seat_token::seat_of(state, actor.credential).is_some();
     match needs(state, &intent.command) {
         Needs::System if system => Ok(()),
         Needs::System => Err(Refusal::NotAllowed { needs: Right::ManageCluster }),
         Needs::RightOrSystem(_) if system => Ok(()),
         Needs::Self_(name, _) if !system && name == actor.user => Ok(()),
         Needs::RightOrSystem(right) | Needs::Right(right) | Needs::Self_(_, right) => {
-            let has = !system && has_right(state, &actor.user, right);
+            let has = !system && !is_withheld(right) && has_right(state, &actor.user, right);
             if has { Ok(()) } else { Err(Refusal::NotAllowed { needs: right }) }
         }
     }

@@ -1,6 +1,6 @@
 //! Cluster time that an administrator sets anew, because it followed wrong clocks.
 //!
-//! Forward, only the moment changes: deadlines that pass are handled as always. Back, everything that was made under
+//! Forward, deadlines that pass are handled as after an outage. Back, everything that was made under
 //! the wrong time is dated back by the same difference. So it keeps the time that it had left, and what had ended stays
 //! ended. Licenses go by the calendar, and count again.
 
@@ -15,7 +15,7 @@ use crate::domain::license::stack::DayCounter;
 use crate::domain::license::{self, Format, License};
 use crate::domain::name::{Map, check_range};
 use crate::domain::refusal::Refusal;
-use crate::domain::seat::{QueueEntry, Session, history};
+use crate::domain::seat::{QueueEntry, Session, history, outage};
 use crate::domain::slave::REPORT_ID_MEMORY_MS;
 use crate::domain::state::{RULES_7, State};
 use crate::domain::time::{Calendar, LATE_DAYS, Moment, NEVER, WrongDays};
@@ -37,7 +37,8 @@ pub(in crate::domain) fn set(state: &State, set: &SetTime) -> Result<Vec<Event>,
     check_range("time", to.0, calendar.starts[LATE_DAYS].0, calendar.ends.0.saturating_sub(1))?;
     let by = state.calendar.today.0.saturating_sub(calendar.today.0);
     if to >= state.now || by == 0 {
-        return Ok(vec![Event::TimeSet { to, calendar: state.calendar, wrong: None }]);
+        let set = Event::TimeSet { to, calendar: state.calendar, wrong: None };
+        return Ok(std::iter::once(set).chain(outage::end(state, to).map(Event::Seat)).collect());
     }
     let wrong = Some(WrongDays { from: calendar.today, by });
     Ok(vec![day::close(state, &calendar), Event::TimeSet { to, calendar, wrong }])
@@ -186,14 +187,26 @@ fn seats_back(state: &mut State, back: Back) {
             tally.last_freed = back.moment(tally.last_freed);
         }
     }
+    for key in names(&seats.proofs) {
+        let longest = seats.rules_of(&key.0).borrow_ms;
+        if let Some(until) = seats.proofs.get_mut(&key).filter(|until| **until > back.to.plus_ms(longest)) {
+            *until = until.minus_ms(back.ms);
+        }
+    }
+    let extended_at = seats.outages.last.map_or(Moment(0), |outage| outage.ended);
+    if let Some(outage) = &mut seats.outages.last {
+        (outage.began, outage.ended) = (back.moment(outage.began), back.moment(outage.ended));
+    }
     for id in names(&seats.sessions) {
+        let extended_at = if seats.outages.silent.contains(&id) { extended_at } else { Moment(0) };
+        let renewed = |session: &Session| session.last_heartbeat.max(extended_at);
         let longest = seats.sessions.get(&id).map_or(0, |session| seats.rules_of(&session.product).borrow_ms);
-        let Some(session) = seats.sessions.get_mut(&id).filter(|session| session.last_heartbeat > back.to) else {
+        let Some(session) = seats.sessions.get_mut(&id).filter(|session| renewed(session) > back.to) else {
             continue;
         };
         // a borrow that began before the wrong time keeps its end
         let kept = session.borrowed && session.ends <= back.to.plus_ms(longest);
-        let ends = if kept { session.ends } else { back.end(session.last_heartbeat, session.ends) };
+        let ends = if kept { session.ends } else { back.end(renewed(session), session.ends) };
         seats.deadlines.remove(&(session.ends, id));
         seats.deadlines.insert((ends, id));
         let (since, last_heartbeat) = (back.moment(session.since), back.moment(session.last_heartbeat));

@@ -179,7 +179,7 @@ pub(super) fn decide(state: &State, actor: &Actor, command: &JobCommand) -> Resu
 
 /// The actor's own session, if it has not ended.
 fn own_session<'a>(state: &'a State, actor: &Actor, id: u64) -> Result<&'a Session, Refusal> {
-    let session = state.seats.sessions.get(&id).filter(|session| session.ends > state.now);
+    let session = state.seats.sessions.get(&id).filter(|session| session.is_alive(state));
     let session = session.ok_or(Refusal::SeatEnded { id })?;
     if session.user == actor.user { Ok(session) } else { Err(Refusal::NotYourSeat { id }) }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::event::{EndCause, SeatEvent};
 use super::rules::Principal;
 use super::state::Seats;
-use super::{QueueEntry, Session, history, queue};
+use super::{QueueEntry, Session, history, outage, proofs, queue};
 use crate::domain::account::user::{Token, TokenKind};
 use crate::domain::name::{Hash, Map, Name};
 use crate::domain::state::{RULES_7, State};
@@ -20,6 +20,7 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &SeatEvent) {
     if let SeatEvent::Ended { ids, .. } = event {
         job::sessions_gone(state, ids);
     }
+    proofs::remember(state, event);
     match event {
         SeatEvent::Taken { session, hash } => put_token(state, session, 1, *hash),
         SeatEvent::Claimed { id, token, version, hash, until } => {
@@ -40,7 +41,11 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &SeatEvent) {
             let tokens: Vec<u64> = sessions.filter_map(|session| session.token).collect();
             account::tokens_ended(state, &tokens);
         }
-        SeatEvent::Queued { .. } | SeatEvent::Reserved { .. } | SeatEvent::RulesSet { .. } => {}
+        SeatEvent::Extended { leases, next } => outage::extended(state, leases, *next),
+        SeatEvent::Queued { .. }
+        | SeatEvent::Reserved { .. }
+        | SeatEvent::RulesSet { .. }
+        | SeatEvent::OutageEnded { .. } => {}
     }
     let (now, today) = (state.now, state.calendar.today);
     let seats = Arc::make_mut(&mut state.seats);
@@ -95,6 +100,7 @@ pub(in crate::domain) fn day_closed(state: &mut State, closed: Day) {
     if state.rules >= RULES_7 && today > closed {
         history::carry_over(state);
     }
+    proofs::forget_ended(state);
     if !state.seats.days.is_empty() {
         history::drop_old_days(Arc::make_mut(&mut state.seats), today);
     }
@@ -123,6 +129,11 @@ pub(super) fn fold(seats: &mut Seats, event: &SeatEvent, now: Moment, today: Day
         SeatEvent::RulesSet { product, rules } => {
             seats.rules.insert(product.clone(), Arc::new((**rules).clone()));
         }
+        SeatEvent::OutageEnded { began, ended } => {
+            seats.outages.last = Some(outage::Outage { began: *began, ended: *ended, next: Some(0) });
+        }
+        // It needs the tokens, too.
+        SeatEvent::Extended { .. } => {}
     }
 }
 
@@ -177,6 +188,7 @@ fn queued(seats: &mut Seats, entry: &QueueEntry, today: Day) {
 fn leave_queue(seats: &mut Seats, entry: &QueueEntry) {
     let (product, id) = (&entry.product, entry.id);
     seats.queue_entries.remove(&id);
+    seats.outages.silent.remove(&id);
     seats.deadlines.remove(&(entry.ends, id));
     seats.queue.remove(&(product.clone(), entry.rank, id));
     for principal in &entry.principals {
@@ -200,6 +212,7 @@ fn kept(seats: &mut Seats, id: u64, until: Moment, now: Moment, today: Day) {
         return;
     }
     seats.deadlines.insert((until, id));
+    seats.outages.silent.remove(&id);
 }
 
 fn borrowed(seats: &mut Seats, id: u64, until: Moment, now: Moment, today: Day) {
@@ -226,6 +239,7 @@ fn ended(seats: &mut Seats, id: u64, cause: EndCause, now: Moment, today: Day) {
     let Some(session) = seats.sessions.remove(&id) else { return };
     let product = &session.product;
     seats.deadlines.remove(&(session.ends, id));
+    seats.outages.silent.remove(&id);
     if let Some(token) = session.token {
         seats.tokens.remove(&token);
     }

@@ -103,4 +103,13 @@ pub enum SeatEvent {
         /// All of them.
         rules: Box<SeatRules>,
     },
+    /// The cluster serves again, and the leases that were alive will be extended. Since rules 7.
+    OutageEnded { began: Moment, ended: Moment },
+    /// Leases were extended after an outage. Since rules 7.
+    Extended {
+        /// Sessions and queue entries, and when they end now.
+        leases: Vec<(u64, Moment)>,
+        /// The id to go on with; `None` after the last.
+        next: Option<u64>,
+    },
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::event::{EndCause, SeatEvent};
-use super::{QueueEntry, Session};
+use super::{QueueEntry, Session, outage, proofs};
 use crate::domain::account::user::Actor;
 use crate::domain::license::validity::{Grant, end_of, sum_at};
 use crate::domain::name::Hash;
@@ -21,12 +21,9 @@ fn find_live(state: &State, id: u64) -> Result<Held<'_>, Refusal> {
     let seats = &*state.seats;
     let session = seats.sessions.get(&id).map(|session| Held::Session(session));
     let found = session.or_else(|| seats.queue_entries.get(&id).map(|entry| Held::QueueEntry(entry)));
-    let alive = found.filter(|held| {
-        let ends = match held {
-            Held::Session(session) => session.ends,
-            Held::QueueEntry(entry) => entry.ends,
-        };
-        ends > state.now
+    let alive = found.filter(|held| match held {
+        Held::Session(session) => session.is_alive(state),
+        Held::QueueEntry(entry) => entry.ends > outage::lease_time(state),
     });
     alive.ok_or(if (1..=seats.last).contains(&id) { Refusal::SeatEnded { id } } else { Refusal::NoSuchSeat { id } })
 }
@@ -109,7 +106,7 @@ pub(super) fn borrow(state: &State, stamp: &Stamp, actor: &Actor, id: u64, for_m
     let Held::Session(session) = find_own(state, actor, id)? else { return Err(Refusal::SeatNotGranted { id }) };
     let product = &session.product;
     let rules = state.seats.rules_of(product);
-    let borrowed = state.seats.tally(product).borrowed;
+    let borrowed = state.seats.tally(product).borrowed + proofs::without_seat(state, product);
     if !session.borrowed && borrowed >= rules.borrow_seats {
         return Err(Refusal::BorrowBeyondLimit { product: product.clone(), borrowed, limit: rules.borrow_seats });
     }

@@ -9,6 +9,8 @@ mod checkout;
 pub mod event;
 pub mod history;
 mod lease;
+pub mod outage;
+pub mod proofs;
 pub mod queue;
 pub mod rules;
 pub mod state;

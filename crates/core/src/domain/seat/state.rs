@@ -5,6 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::history::SeatDay;
+use super::outage::Outages;
 use super::rules::{Principal, SeatRules};
 use super::types::SeatType;
 use super::{QueueEntry, Session};
@@ -66,6 +67,9 @@ pub struct Seats {
     pub queue_entries: Map<u64, Arc<QueueEntry>>,
     /// Daily statistics by day and type.
     pub days: Map<(Day, Name), SeatDay>,
+    /// Until when the proof of a session is valid, by type and session, where that is after the session's end.
+    pub proofs: Map<(Name, u64), Moment>,
+    pub outages: Outages,
 
     /// The order of all queues: type, rank, id of the queue entry. This field and those below are derived from the ones
     /// above.

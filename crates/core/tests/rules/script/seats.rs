@@ -146,6 +146,7 @@ pub(crate) fn fact(event: &SeatEvent) -> String {
         }
         SeatEvent::Reserved { product, principal, seats } => format!("Reserved {seats} of {product} for {principal}"),
         SeatEvent::RulesSet { product, rules } => format!("RulesSet for {product}: {rules:?}"),
+        SeatEvent::OutageEnded { .. } | SeatEvent::Extended { .. } => format!("{event:?}"),
     }
 }
 

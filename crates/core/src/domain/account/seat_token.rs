@@ -1,0 +1,49 @@
+//! What the token of a seat may do. It lies around in jobs, so it must not lead to the account or to other seats. It
+//! keeps its user's other rights, because some programs get no other token when they log in.
+
+use super::user::{Credential, Right, Token, UserCommand};
+use crate::domain::command::{Command, Intent};
+use crate::domain::job::{JobCommand, session_of};
+use crate::domain::refusal::Refusal;
+use crate::domain::seat::{SeatCommand, Session};
+use crate::domain::state::{RULES_7, State};
+
+/// The rights that it never has.
+pub const WITHHELD: [Right; 4] = [Right::ManageUsers, Right::ManageTrust, Right::ManageCluster, Right::ManageSeats];
+
+/// The seat to which a credential is limited. Before rules 7, none is.
+#[must_use]
+pub fn seat_of(state: &State, credential: Credential) -> Option<&Session> {
+    let id = session_of(state, credential).filter(|_| state.rules >= RULES_7)?;
+    state.seats.sessions.get(&id).map(AsRef::as_ref)
+}
+
+impl Token {
+    /// Whether its time is not over. That of a seat lasts as long as the seat.
+    #[must_use]
+    pub fn is_alive(&self, state: &State) -> bool {
+        let credential = Credential::Token { id: self.id, version: self.version };
+        self.expires > state.now || seat_of(state, credential).is_some_and(|seat| seat.is_alive(state))
+    }
+}
+
+/// Refuses a seat's token what concerns credentials or other seats.
+#[expect(clippy::wildcard_enum_match_arm, reason = "rights decide about all other commands")]
+pub(super) fn check(state: &State, intent: &Intent) -> Result<(), Refusal> {
+    let Some(seat) = seat_of(state, intent.actor.credential) else { return Ok(()) };
+    let is_allowed = match &intent.command {
+        Command::User(UserCommand::RevokeToken { id }) => seat.token == Some(*id),
+        Command::User(UserCommand::CreateToken { .. } | UserCommand::ChangePassword { .. })
+        | Command::Seat(SeatCommand::Checkout(_)) => false,
+        Command::Seat(
+            SeatCommand::Heartbeat { id }
+            | SeatCommand::Claim { id, .. }
+            | SeatCommand::Return { id }
+            | SeatCommand::Borrow { id, .. },
+        )
+        | Command::Job(JobCommand::Close { session: id, .. }) => *id == seat.id,
+        Command::Job(JobCommand::Submit(job)) => job.session == seat.id,
+        _other => true,
+    };
+    if is_allowed { Ok(()) } else { Err(Refusal::SeatTokenOnly { id: seat.id }) }
+}

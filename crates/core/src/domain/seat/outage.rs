@@ -1,0 +1,121 @@
+//! An outage ends no lease, because nobody can renew one while the cluster does not serve.
+//!
+//! The leader marks its first batch after an outage. Every seat and queue entry that was alive then gets a full lease.
+//! If another outage comes before its holder is heard from, it keeps the time that it had left: otherwise a cluster
+//! that restarts often would keep dead holders for ever. Borrowed seats keep their end.
+//!
+//! There may be too many leases for one batch. Until all are extended, they are judged by the outage's beginning.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::Session;
+use super::event::SeatEvent;
+use crate::domain::account::{self, user::Token};
+use crate::domain::name::Set;
+use crate::domain::state::{RULES_7, State};
+use crate::domain::time::Moment;
+
+/// The shortest time between two records that only show that the cluster serves.
+const TICK_MS: u64 = 500;
+/// Later, they are this part of the time since the outage apart.
+const TICK_SHARE: u64 = 16;
+
+/// The last outage that found any lease.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Outage {
+    /// The time of the last record before it.
+    pub began: Moment,
+    pub ended: Moment,
+    /// The lowest id whose lease is still to be extended; `None` once all are.
+    pub next: Option<u64>,
+}
+
+/// What outages have left.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Outages {
+    pub last: Option<Outage>,
+    /// Sessions and queue entries that got a full lease, and whose holders were not heard from since.
+    pub silent: Set<u64>,
+}
+
+fn unfinished(state: &State) -> Option<(Outage, u64)> {
+    state.seats.outages.last.and_then(|outage| Some((outage, outage.next?)))
+}
+
+/// The moment that leases are judged by: now, unless they are being extended.
+#[must_use]
+pub fn lease_time(state: &State) -> Moment {
+    unfinished(state).map_or(state.now, |(outage, _)| outage.began)
+}
+
+impl Session {
+    /// Whether its time is not over. Its end may be recorded later.
+    #[must_use]
+    pub fn is_alive(&self, state: &State) -> bool {
+        self.ends > if self.borrowed { state.now } else { lease_time(state) }
+    }
+}
+
+/// The event for an outage from the last record up to `ended`, if there are leases.
+pub(in crate::domain) fn end(state: &State, ended: Moment) -> Option<SeatEvent> {
+    let matters = state.rules >= RULES_7 && ended > state.now && !state.seats.deadlines.is_empty();
+    matters.then(|| SeatEvent::OutageEnded { began: lease_time(state), ended })
+}
+
+/// Extends the next leases, at most `budget`.
+pub(in crate::domain) fn extend(state: &State, budget: usize) -> Option<SeatEvent> {
+    let (Outage { began, ended, .. }, from) = unfinished(state).filter(|_| budget > 0)?;
+    let seats = &*state.seats;
+    let held = seats.sessions.range(from..).map(|(id, session)| {
+        (*id, session.ends, Some(seats.rules_of(&session.product).lease_ms).filter(|_| !session.borrowed))
+    });
+    let waiting = seats.queue_entries.range(from..);
+    let waiting = waiting.map(|(id, entry)| (*id, entry.ends, Some(seats.rules_of(&entry.product).place_ms)));
+    let most = budget.saturating_add(1);
+    let mut found: Vec<_> = held.take(most).chain(waiting.take(most)).collect();
+    found.sort_unstable();
+    let next = found.get(budget).map(|(id, ..)| *id);
+    let leases = found.into_iter().take(budget).filter_map(|(id, ends, lease_ms)| {
+        let full = ended.plus_ms(lease_ms?);
+        let rest = ended.plus_ms(ends.0.saturating_sub(began.0));
+        let until = if seats.outages.silent.contains(&id) { rest.min(full) } else { full };
+        (ends > began && until > ends).then_some((id, until))
+    });
+    Some(SeatEvent::Extended { leases: leases.collect(), next })
+}
+
+/// When a record is due for the sake of outages. The next outage counts from the last record, so a quiet cluster has to
+/// write some while silent holders use up their time.
+pub(in crate::domain) fn next_deadline(state: &State) -> Option<Moment> {
+    let Outages { last, silent } = &state.seats.outages;
+    let Outage { ended, next, .. } = (*last)?;
+    let pause_ms = (state.now.0.saturating_sub(ended.0) / TICK_SHARE).max(TICK_MS);
+    if next.is_some() { Some(state.now) } else { (!silent.is_empty()).then(|| state.now.plus_ms(pause_ms)) }
+}
+
+pub(super) fn extended(state: &mut State, leases: &[(u64, Moment)], next: Option<u64>) {
+    for &(id, until) in leases {
+        move_end(state, id, until);
+        Arc::make_mut(&mut state.seats).outages.silent.insert(id);
+    }
+    if let Some(outage) = &mut Arc::make_mut(&mut state.seats).outages.last {
+        outage.next = next;
+    }
+}
+
+/// Gives a session and its token, or a queue entry, another end. That is no sign of life.
+fn move_end(state: &mut State, id: u64, until: Moment) {
+    let seats = Arc::make_mut(&mut state.seats);
+    let (ends, token) = match (seats.sessions.get_mut(&id).map(Arc::make_mut), seats.queue_entries.get_mut(&id)) {
+        (Some(session), _) => (&mut session.ends, session.token),
+        (None, Some(entry)) => (&mut Arc::make_mut(entry).ends, None),
+        (None, None) => return,
+    };
+    seats.deadlines.remove(&(std::mem::replace(ends, until), id));
+    seats.deadlines.insert((until, id));
+    if let Some(token) = token.and_then(|token| state.accounts.tokens.get(token)).cloned() {
+        account::token_put(state, Token { expires: until, ..token });
+    }
+}

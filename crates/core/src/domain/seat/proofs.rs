@@ -1,0 +1,40 @@
+//! A borrow proof cannot be recalled. So it counts against the limit until it ends, also when its seat has ended or was
+//! borrowed again for a shorter time.
+
+use std::sync::Arc;
+
+use super::event::SeatEvent;
+use crate::domain::name::Name;
+use crate::domain::state::{RULES_7, State};
+
+/// How many proofs of a type are valid although their seats have ended.
+#[must_use]
+pub fn without_seat(state: &State, product: &Name) -> u64 {
+    let of_type = state.seats.proofs.range((product.clone(), 0)..=(product.clone(), u64::MAX));
+    of_type.filter(|((_, id), until)| **until > state.now && !state.seats.sessions.contains_key(id)).count() as u64
+}
+
+/// Remembers the proofs that would outlast their seats after this event. Call it before the event is applied.
+pub(super) fn remember(state: &mut State, event: &SeatEvent) {
+    let (ids, ends) = if let SeatEvent::Ended { ids, .. } = event {
+        (ids.as_slice(), state.now)
+    } else if let SeatEvent::Borrowed { id, until } = event {
+        (std::slice::from_ref(id), *until)
+    } else {
+        return;
+    };
+    for id in ids.iter().filter(|_| state.rules >= RULES_7) {
+        let Some(session) = state.seats.sessions.get(id).filter(|it| it.borrowed && it.ends > ends).cloned() else {
+            continue;
+        };
+        let until = Arc::make_mut(&mut state.seats).proofs.entry((session.product.clone(), *id)).or_default();
+        *until = session.ends.max(*until);
+    }
+}
+
+/// Forgets the proofs that have ended.
+pub(super) fn forget_ended(state: &mut State) {
+    for (key, _) in state.seats.proofs.clone().into_iter().filter(|(_, until)| *until <= state.now) {
+        Arc::make_mut(&mut state.seats).proofs.remove(&key);
+    }
+}

@@ -1,0 +1,92 @@
+//! A seat's token serves its seat, and disabling a user ends their logins.
+
+use quartermaster_core::domain::account::user::{Actor, Credential, Right, TokenKind, UserCommand};
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::name::Set;
+use quartermaster_core::domain::record::Outcome;
+use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::seat::SeatCommand;
+use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_testkit::world::{World, issuer, license};
+
+use crate::seat_outages::{checkout, is_done, with_seats};
+
+pub(crate) fn holder(world: &mut World, name: &str) {
+    let (name, roles) = (name.into(), Set::unit("seat_holder".into()));
+    let create = UserCommand::CreateUser { name, password: "$p".into(), roles, slave: None };
+    assert!(is_done(&world.run(world.admin(), Command::User(create))));
+}
+
+pub(crate) fn token_of(world: &World, seat: u64) -> Actor {
+    let session = &world.ledger.state.seats.sessions[&seat];
+    Actor {
+        user: session.user.clone(),
+        credential: Credential::Token { id: session.token.expect("a token"), version: 1 },
+    }
+}
+
+fn create_token(user: &str, kind: TokenKind, hash: u8) -> Command {
+    let (user, label) = (user.into(), "".into());
+    Command::User(UserCommand::CreateToken { user, hash: [hash; 32], kind, label, ttl_ms: 60_000 })
+}
+
+/// What becomes of a command that comes with the token of the first of the administrator's two seats.
+fn with_token(rules: u32, command: &Command) -> Outcome {
+    let mut world = with_seats(rules, 3);
+    (1..=2).for_each(|number| drop(world.run(world.admin(), Command::Seat(checkout(number)))));
+    world.run(token_of(&world, 1), command.clone())
+}
+
+fn about(id: u64) -> [Command; 5] {
+    [
+        Command::Seat(SeatCommand::Heartbeat { id }),
+        Command::Seat(SeatCommand::Claim { id, hash: [9; 32] }),
+        Command::Seat(SeatCommand::Borrow { id, for_ms: 60_000 }),
+        Command::Seat(SeatCommand::Return { id }),
+        Command::User(UserCommand::RevokeToken { id }),
+    ]
+}
+
+#[test]
+fn it_makes_no_credential_and_touches_no_other_seat() {
+    let password = Command::User(UserCommand::ChangePassword { name: "admin".into(), password: "$q".into() });
+    let tokens = [TokenKind::Api, TokenKind::Session].map(|kind| create_token("admin", kind, 9));
+    for command in about(2).into_iter().chain(tokens).chain([password, Command::Seat(checkout(3))]) {
+        assert!(is_done(&with_token(6, &command)), "{command:?}");
+        assert_eq!(with_token(NEWEST_RULES, &command), Outcome::Refused(Refusal::SeatTokenOnly { id: 1 }));
+    }
+}
+
+#[test]
+fn it_has_all_rights_of_its_user_but_those_to_manage() {
+    for (command, needs) in [
+        (Command::User(UserCommand::UnlockUser { name: "admin".into() }), Right::ManageUsers),
+        (Command::TrustKey(issuer()), Right::ManageTrust),
+        (Command::Mark, Right::ManageCluster),
+        (Command::Seat(SeatCommand::Release { id: 2, even_borrowed: false }), Right::ManageSeats),
+    ] {
+        assert_eq!(with_token(NEWEST_RULES, &command), Outcome::Refused(Refusal::NotAllowed { needs }));
+    }
+    for command in about(1).into_iter().chain([Command::InstallLicense(Box::new(license("more", 5)))]) {
+        assert!(is_done(&with_token(NEWEST_RULES, &command)), "{command:?}");
+    }
+}
+
+#[test]
+fn disabling_ends_logins_for_good_also_if_it_was_done_before_the_upgrade() {
+    for rules in [6, NEWEST_RULES] {
+        let mut world = with_seats(rules, 1);
+        holder(&mut world, "ann");
+        let logins = [create_token("ann", TokenKind::Session, 8), Command::Seat(checkout(1))];
+        for command in logins.into_iter().chain([create_token("ann", TokenKind::Api, 9)]) {
+            assert!(is_done(&world.run(world.user("ann"), command)));
+        }
+        for disabled in [true, false] {
+            let edit = UserCommand::EditUser { name: "ann".into(), roles: None, disabled: Some(disabled), slave: None };
+            assert!(is_done(&world.run(world.admin(), Command::User(edit))));
+            world.run(world.admin(), Command::UpgradeRules { rules: NEWEST_RULES });
+        }
+        let kinds: Vec<_> = world.ledger.state.accounts.tokens.by_id().values().map(|token| token.kind).collect();
+        assert_eq!(kinds, [TokenKind::Api]);
+    }
+}

@@ -1,0 +1,240 @@
+//! `seat run` and `seat take` with real nodes and real jobs.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::harness::Cluster;
+use super::node::{binary, signal, wait_for};
+
+fn with_seats(nodes: usize, count: u64, lease_ms: u64) -> Cluster {
+    let cluster = Cluster::start(nodes);
+    let claims = json!({"label": "seats", "seats": [{"type": "sim", "count": count, "workers": 2 * count}]});
+    cluster.install(&cluster.signed(&claims));
+    cluster.write("PATCH", "/api/v1/seats/sim", &json!({"lease_ms": lease_ms}));
+    fs::write(cluster.path("token"), &cluster.token).expect("written");
+    cluster
+}
+
+/// A command that is killed if the test fails.
+struct Process(Child);
+
+impl Process {
+    /// `seat …`, with the script's shell as the program if there is one.
+    fn start(cluster: &Cluster, arguments: &str, script: &str) -> Process {
+        let addresses: Vec<String> = cluster.nodes.iter().map(|node| node.url()).collect();
+        let mut command = Command::new(binary());
+        command.arg("seat").args(arguments.split(' ')).current_dir(cluster.folder.path());
+        command.args(["--", "sh", "-c", script].iter().filter(|_| !script.is_empty()));
+        command.env("QUARTERMASTER_ADDR", addresses.join(",")).env("QUARTERMASTER_TOKEN_FILE", "token");
+        let errors = fs::File::options().append(true).create(true).open(cluster.path("errors")).expect("a file");
+        Process(command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(errors).spawn().expect("it starts"))
+    }
+
+    fn signal(&self, name: &str) {
+        signal(self.0.id(), name);
+    }
+
+    fn code(&mut self) -> Option<i32> {
+        wait_for("the command ends", || self.0.try_wait().expect("its status").ok_or_else(String::new)).code()
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        drop((self.0.kill(), self.0.wait()));
+    }
+}
+
+fn line(cluster: &Cluster, file: &str) -> String {
+    wait_for(file, || {
+        let text = fs::read_to_string(cluster.path(file)).map_err(|error| error.to_string())?;
+        text.strip_suffix('\n').map(str::to_owned).ok_or(text)
+    })
+}
+
+fn sessions(cluster: &Cluster, count: usize) -> Vec<Value> {
+    wait_for("so many seats and places", || {
+        let page = cluster.ask_any("GET", "/api/v1/sessions", b"")?.json();
+        page["items"].as_array().filter(|items| items.len() == count).cloned().ok_or_else(|| page.to_string())
+    })
+}
+
+fn is_alive(pid: &str) -> bool {
+    fs::read_to_string(Path::new("/proc").join(pid).join("stat")).is_ok_and(|stat| !stat.contains(") Z "))
+}
+
+/// A job with a child that ignores SIGTERM, and whose id it writes into a file.
+const STUBBORN: &str = "trap '' TERM; sleep 600 & echo $! >pid$QUARTERMASTER_SEAT; wait";
+
+#[test]
+fn the_job_gets_signals_and_its_seat_s_number_and_gives_its_exit_code() {
+    let cluster = with_seats(1, 1, 60_000);
+    let script = "trap 'echo got >usr1' USR1; trap 'exit 9' TERM; \
+                  echo $QUARTERMASTER_SEAT $QUARTERMASTER_WORKERS ${QUARTERMASTER_TOKEN_FILE-none} >env; \
+                  while :; do sleep 0.1; done";
+    let mut job = Process::start(&cluster, "run sim --workers 2", script);
+    assert_eq!(line(&cluster, "env"), "1 2 none");
+    for (arguments, code) in [("run sim", 75), ("run sim --wait 1s", 75), ("run other", 125), ("run --wrong", 125)] {
+        assert_eq!(Process::start(&cluster, arguments, "true").code(), Some(code), "{arguments}");
+    }
+    job.signal("USR1");
+    line(&cluster, "usr1");
+    job.signal("TERM");
+    assert_eq!(job.code(), Some(9));
+    for (program, code) in [("./missing", 127), ("./token", 126)] {
+        assert_eq!(Process::start(&cluster, &format!("run sim -- {program}"), "").code(), Some(code));
+    }
+    assert_eq!(Process::start(&cluster, "run sim", "sleep 600 & echo $! >left; kill -9 $$").code(), Some(137));
+    assert!(!is_alive(&line(&cluster, "left")));
+    sessions(&cluster, 0);
+}
+
+#[test]
+fn a_job_ends_with_a_killed_wrapper_a_released_seat_and_a_cluster_that_is_gone() {
+    let mut cluster = with_seats(1, 3, 10_000);
+    let [killed, mut released, mut cut_off] = ["pid1", "pid2", "pid3"].map(|file| {
+        let job = Process::start(&cluster, "run sim", STUBBORN);
+        let pid = line(&cluster, file);
+        (job, pid)
+    });
+    // As a claim does that a node has carried out late.
+    cluster.write("POST", "/api/v1/sessions/3/claim", &json!({}));
+    killed.0.signal("KILL");
+    cluster.write("POST", "/api/v1/sessions/2/release", &json!({}));
+    assert_eq!(released.0.code(), Some(75));
+    sessions(&cluster, 1);
+    assert!(!is_alive(&killed.1) && !is_alive(&released.1) && is_alive(&cut_off.1));
+    cluster.nodes[0].kill();
+    assert_eq!(cut_off.0.code(), Some(75));
+    assert!(!is_alive(&cut_off.1));
+}
+
+#[test]
+fn a_job_may_go_on_without_its_seat_and_wait_for_a_limit() {
+    let cluster = with_seats(1, 2, 10_000);
+    cluster.write("PATCH", "/api/v1/seats/sim", &json!({"per_user": 1}));
+    let mut first = Process::start(&cluster, "run sim --on-loss continue", "until [ -e end ]; do sleep 0.1; done");
+    sessions(&cluster, 1);
+    cluster.write("POST", "/api/v1/sessions/1/release", &json!({}));
+    assert_eq!(sessions(&cluster, 1)[0]["seat"], 2);
+    let mut second = Process::start(&cluster, "run sim --wait 1h", "test -e end");
+    wait_for("the limit refuses it", || {
+        let refused = cluster.get(0, "/api/v1/journal?command=take_seat&outcome=refused");
+        refused.to_string().contains("seats_per_user").then_some(()).ok_or_else(String::new)
+    });
+    fs::write(cluster.path("end"), "").unwrap();
+    assert_eq!((first.code(), second.code()), (Some(0), Some(0)));
+}
+
+#[test]
+fn a_command_that_fails_or_is_cancelled_holds_nothing_and_a_seat_from_the_queue_has_a_whole_lease() {
+    let cluster = with_seats(1, 1, 3_600_000);
+    assert_eq!(Process::start(&cluster, "take sim --token-out token", "").code(), Some(2));
+    sessions(&cluster, 0);
+    assert_eq!(Process::start(&cluster, "take sim", "").code(), Some(0));
+    let waiting = [("take sim --wait 1h", ""), ("run sim --wait 1h", "true")];
+    for ((arguments, script), name) in waiting.into_iter().flat_map(|it| ["INT", "TERM", "HUP"].map(|name| (it, name)))
+    {
+        let mut command = Process::start(&cluster, arguments, script);
+        sessions(&cluster, 2);
+        command.signal(name);
+        if name == "HUP" {
+            // The tests may run under nohup.
+            drop(Command::new("kill").arg(command.0.id().to_string()).output());
+        }
+        assert_ne!(command.code(), Some(0));
+        assert_eq!(cluster.get(0, "/api/v1/seats/sim")["waiting"], 0, "{arguments}, {name}");
+    }
+    let mut next = Process::start(&cluster, "take sim --wait 1h", "");
+    sessions(&cluster, 2);
+    cluster.write("POST", "/api/v1/sessions/1/release", &json!({}));
+    assert_eq!(next.code(), Some(0));
+    let seat = &sessions(&cluster, 1)[0];
+    let [ends, beat] = ["ends", "last_beat"].map(|field| super::outages::time(&seat[field]).as_millisecond());
+    assert_eq!(ends - beat, 3_600_000);
+}
+
+#[test]
+fn a_seat_s_token_is_limited_and_its_holder_hears_that_the_license_has_ended() {
+    let cluster = with_seats(1, 1, 3_600_000);
+    let seat = cluster.write("POST", "/api/v1/sessions", &json!({"token": true}));
+    let ask =
+        |method, path, body: &str| cluster.nodes[0].ask(method, path, seat["token"].as_str().unwrap(), body.as_bytes());
+    let statuses =
+        [("POST", "/api/v1/tokens", r#"{"label":"x"}"#), ("GET", "/api/v1/backup", ""), ("GET", "/api/v1/pools", "")]
+            .map(|(method, path, body)| ask(method, path, body).unwrap().status);
+    assert_eq!(statuses, [403, 403, 200]);
+    let licenses = cluster.get(0, "/api/v1/licenses");
+    let license = licenses["items"].as_array().unwrap().iter().find(|license| license["label"] == "seats").unwrap();
+    let path = format!("/api/v1/licenses/{}", license["id"].as_str().unwrap());
+    assert_eq!(cluster.ask_any("DELETE", &path, b"").unwrap().status, 204);
+    assert_eq!(ask("POST", "/api/v1/sessions/1/beat", "").unwrap().json()["unlicensed_seats"], 1);
+    let status = String::from_utf8(cluster.cli(&["status"]).stdout).unwrap();
+    assert!(status.contains("1 in use, but licenses allow 0"), "{status}");
+}
+
+#[test]
+fn twenty_jobs_on_three_seats_never_overlap_whatever_is_killed_or_stopped() {
+    const LEASE: Duration = Duration::from_secs(6);
+    let mut cluster = with_seats(3, 3, 6_000);
+    // Each job shows that it runs, until the test lets it end.
+    let mut jobs: Vec<Process> = (0..20)
+        .map(|number| {
+            let script = format!(
+                "until [ -e end{number} ] || [ -e end ]; do echo {number} >>log; sleep 0.1; done; echo {number} >>log"
+            );
+            Process::start(&cluster, &format!("run sim --wait 1h --grace 1h --client {number}"), &script)
+        })
+        .collect();
+    let holders = |cluster: &Cluster, count| -> Vec<usize> {
+        let all = sessions(cluster, count);
+        let held = all.iter().filter(|seat| seat["state"] == "held");
+        let numbers: Vec<usize> = held.map(|seat| seat["client"].as_str().unwrap().parse().unwrap()).collect();
+        wait_for("they run", || {
+            let log = fs::read_to_string(cluster.path("log")).unwrap_or_default();
+            numbers.iter().all(|number| log.lines().any(|line| line == number.to_string())).then_some(()).ok_or(log)
+        });
+        numbers
+    };
+    let first = holders(&cluster, 20);
+    let leader = cluster.leader();
+    cluster.nodes[leader].kill();
+    jobs[first[0]].signal("TERM");
+    jobs[first[1]].signal("KILL");
+    fs::write(cluster.path(&format!("end{}", first[2])), "").unwrap();
+    let before = holders(&cluster, 17);
+    cluster.nodes[leader].start();
+    cluster.wait_ready(leader);
+
+    let ids = |cluster: &Cluster| sessions(cluster, 17).iter().map(|seat| seat["seat"].clone()).collect::<Vec<_>>();
+    let kept = ids(&cluster);
+    cluster.nodes[..2].iter().for_each(|node| signal(node.pid(), "STOP"));
+    std::thread::sleep(2 * LEASE);
+    cluster.nodes[..2].iter().for_each(|node| signal(node.pid(), "CONT"));
+    cluster.write("PATCH", "/api/v1/seats/sim", &json!({"borrow_seats": 1}));
+    assert_eq!((ids(&cluster), holders(&cluster, 17)), (kept, before));
+
+    for count in [17, 14] {
+        holders(&cluster, count)
+            .iter()
+            .for_each(|number| fs::write(cluster.path(&format!("end{number}")), "").unwrap());
+    }
+    holders(&cluster, 11);
+    fs::write(cluster.path("end"), "").unwrap();
+    for (number, job) in jobs.iter_mut().enumerate().filter(|(number, _)| !first[..2].contains(number)) {
+        assert_eq!(job.code(), Some(0), "job {number}: {}", line(&cluster, "errors"));
+    }
+    sessions(&cluster, 0);
+    let log = fs::read_to_string(cluster.path("log")).unwrap();
+    let (lines, mut running): (Vec<&str>, _) = (log.lines().collect(), BTreeSet::new());
+    for (at, job) in lines.iter().enumerate() {
+        running.insert(job);
+        assert!(running.len() <= 3, "{running:?} ran at once");
+        running.retain(|job| lines[at + 1..].contains(job));
+    }
+}
