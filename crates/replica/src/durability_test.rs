@@ -5,10 +5,11 @@ use std::time::Duration;
 use quartermaster_core::domain::cluster::node::{CreateTicket, TicketCommand};
 use quartermaster_core::domain::command::{Command, Intent};
 use quartermaster_core::domain::record::{Outcome, Record};
+use tokio::time::{Instant, sleep};
 
-use super::FlushPolicy;
 use super::apply::flusher::Order;
 use super::fixture_test::{Fixture, LONG, Node, admin, copy, long_deadline, usage};
+use super::{FlushPolicy, Unavailable};
 
 /// The flusher writes only on request, so the disk has exactly what the test asked for.
 pub(crate) fn manual_flush() -> FlushPolicy {
@@ -122,10 +123,23 @@ async fn a_node_that_joins_after_a_purge_gets_a_snapshot() {
     one.replica.stop().await;
 }
 
+/// The leader learns only with the next polls that a new member reaches the others. Until then it has no successor.
+async fn remove_leader(asked: &Node, leader: u64) -> Result<(), Unavailable> {
+    let deadline = long_deadline();
+    loop {
+        match asked.replica.remove(leader, deadline).await {
+            Err(Unavailable::Membership(why)) if why.contains("can lead") && Instant::now() < deadline => {
+                sleep(Duration::from_millis(100)).await;
+            }
+            result => return result,
+        }
+    }
+}
+
 /// Replaces the node `one` by `two`, which then hands the state of 45 reports to a third node.
 async fn pass_on(fixture: &Fixture, one: &Node, two: &Node) {
     one.replica.promote(two.id, long_deadline()).await.expect("a voter");
-    one.replica.remove(one.id, long_deadline()).await.expect("it leaves");
+    remove_leader(one, one.id).await.expect("it leaves");
     one.replica.stop().await;
     let three = fixture.join(two).await;
     assert_eq!(three.used("s1").await, 450);
@@ -215,7 +229,7 @@ async fn the_lead_is_handed_over_and_a_member_is_removed_from_any_node() {
     let [one, two, three] = fixture.three().await;
     three.replica.transfer(two.id, long_deadline()).await.expect("two leads");
     assert_eq!(two.replica.status().leader, Some(two.id));
-    one.replica.remove(two.id, long_deadline()).await.expect("the leader itself can go");
+    remove_leader(&one, two.id).await.expect("the leader itself can go");
     reports(&one, 1..=3).await;
     assert_eq!(three.used("s1").await, 30);
     let members = three.replica.status().members;
