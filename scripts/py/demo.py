@@ -1,4 +1,4 @@
-"""scripts/demo: three nodes with a license, pools and real usage; --once checks itself and ends."""
+"""scripts/demo: three nodes with licenses, a month of sample data and real agents; --once checks itself and ends."""
 
 import argparse
 import os
@@ -19,35 +19,11 @@ LOAD_SECONDS = 3.0
 AGENTS = 6  # of the slaves; the others report what this script measured
 
 
-def human(size):
-    for unit in ("B", "KiB", "MiB", "GiB"):
-        if size < 1024 or unit == "GiB":
-            return f"{size:.1f} {unit}" if unit != "B" else f"{size} B"
-        size /= 1024
-    return str(size)
-
-
-def bar(done, total, began):
-    if sys.stderr.isatty():
-        width = 30
-        filled = width * done // max(1, total)
-        line = f"\r    [{'#' * filled}{'.' * (width - filled)}] {done}/{total} reports, {time.monotonic() - began:.1f} s"
-        print(line, end="\n" if done == total else "", file=sys.stderr, flush=True)
-    elif done == total:
-        print(f"    {done} reports in {time.monotonic() - began:.1f} s", file=sys.stderr, flush=True)
-
-
 def quiet_zone():
     """A zone in which it is morning: the license day does not end while the numbers are checked."""
     ahead = 8 - time.gmtime().tm_hour
     ahead += 24 if ahead < -12 else 0
     return f"Etc/GMT{-ahead:+d}" if ahead else "UTC"
-
-
-def begin(folder, zone, plain_http=False):
-    local.say("2/4  starting three nodes, with an issuer key, a license and pools")
-    builder = local.Builder(folder, 3, plain_http, os.environ["QUARTERMASTER_BIN"], name="demo", zone=zone)
-    return builder.up(progress=lambda text: print(f"    {text}", file=sys.stderr, flush=True))
 
 
 def make_pools(cluster, fleet):
@@ -57,19 +33,6 @@ def make_pools(cluster, fleet):
         wish = {"name": name, "stack": "enterprise", "quota": quota, "slaves": fleet.members(name)}
         api.post("pools", {**wish, "description": f"demo: the {name} indexers"})
     api.close()
-
-
-def report_all(cluster, fleet, rounds):
-    """Every slave reports some rounds, through every node in turn."""
-    reporter = usage.Reporter(cluster)
-    began, done, total = time.monotonic(), 0, rounds * len(fleet.slaves)
-    for _ in range(rounds):
-        for slave in fleet.slaves:
-            reporter.turn += 1
-            reporter.send([fleet.next_report(slave)])
-            done += 1
-            if done % 10 == 0 or done == total:
-                bar(done, total, began)
 
 
 class Agents:
@@ -130,7 +93,7 @@ def check(cluster, fleet, when):
     if wrong:
         raise local.Problem(f"{when}: " + "; ".join(wrong))
     total = sum(fleet.expected().values())
-    local.say(f"{when}: every node counts {total} bytes, as measured; journal {seq} has digest {digest[:16]} everywhere")
+    local.say(f"{when}: every node counts {total} bytes, as reported; journal {seq} has digest {digest[:16]} everywhere")
 
 
 def load(cluster, fleet, stop, reporters, problems):
@@ -188,26 +151,27 @@ def kill_leader_under_load(cluster, fleet, crew):
     local.say(f"{counted} reports acknowledged, {again} of them sent twice and counted once, longest wait {gap:.2f} s")
 
 
-def screen(cluster, fleet, folder, crew):
+def screen(cluster, sample):
     """One screen: where it is, who may in, what to try."""
-    node, admin = cluster["nodes"][0], cluster["admin"]
-    other = cluster["nodes"][-1]
-    curl = f"curl -s -u {admin['username']}:$(cat {folder}/admin.password)"
-    lines = ["", f"Console: {node['api']}/ui/   user {admin['username']}   password {admin['password']}"]
-    lines += ["", "Quartermaster runs: three nodes, one truth.", ""]
-    lines += [f"  {each['name']}  {each['api']}   metrics {each['metrics']}/metrics" for each in cluster["nodes"]]
-    lines += ["", f"  CA {cluster['ca_file']}", ""]
-    lines += [f"  {size:>12}  {name}" for name, size in ((n, human(s)) for n, s in fleet.expected().items())]
+    nodes, admin, folder = cluster["nodes"], cluster["admin"], sample.folder
+    addresses = ",".join(node["api"] for node in nodes)
+    lines = ["", f"Console: {nodes[0]['api']}/ui/   user {admin['username']}   password {admin['password']}", ""]
+    lines += ["Three nodes run. The past month is sample data; the slaves live-01 to live-06 are real agents.", ""]
+    lines += [f"  {each['name']}  {each['api']}   metrics {each['metrics']}/metrics" for each in nodes]
     lines += [
         "",
-        "Try (any node answers alike):",
-        f"  {curl} {node['api']}/api/v1/cluster",
-        f"  {curl} {other['api']}/api/v1/pools/web",
-        f"  {curl} '{node['api']}/api/v1/usage/days?by=sourcetype'",
-        f"  {curl} '{node['api']}/api/v1/journal?after=0&limit=5'",
-        f"  {os.environ['QUARTERMASTER_BIN']} agent status --state-dir {crew.all[0].state}",
-        f"  kill -9 {leader_of(cluster)['pid']}     # the leader; the others go on",
-        f"  scripts/cluster up --dir {folder}     # starts again what was killed",
+        "Three things to try:",
+        "  1. Who ate the quota? On Today, open the pool web.",
+        "  2. Renew the license that expires: open it on Today, press Renew, and choose",
+        f"       {sample.renewal}",
+        "  3. Kill the leader, watch Cluster on another node, and start it again:",
+        f"       kill -9 {leader_of(cluster)['pid']}",
+        f"       scripts/cluster up --dir {folder}",
+        "",
+        "The command line:",
+        f"  alias quartermaster={os.environ['QUARTERMASTER_BIN']}",
+        f"  quartermaster login --user {admin['username']} --addr {addresses}",
+        "  quartermaster status",
         "",
         "The slaves go on reporting. Ctrl-C stops everything.",
     ]
@@ -233,6 +197,8 @@ def run_until_stopped(cluster, fleet):
 
 
 def main():
+    from sample import Sample  # in scripts/tools, which the campaigns that import this file do not see
+
     parser = argparse.ArgumentParser(prog="scripts/demo", description=__doc__)
     parser.add_argument("--once", action="store_true", help="check everything, kill the leader under load, and end")
     parser.add_argument("--dir", help="where the cluster lies (default: a new directory, removed at the end)")
@@ -241,15 +207,11 @@ def main():
     folder = options.dir or tempfile.mkdtemp(prefix="quartermaster-demo-")
     cluster = crew = None
     try:
-        # plain HTTP, on loopback: no browser trusts the CA of a new cluster
-        cluster = begin(folder, quiet_zone() if options.once else "UTC", plain_http=True)
-        local.say("3/4  measuring log files and source trees, and reporting them")
-        files = usage.measured_files(PROJECT)
-        print(f"    {len(files)} files, {human(sum(size for _, size, _ in files))}", file=sys.stderr)
-        fleet = usage.Fleet(files)
-        make_pools(cluster, fleet)
+        local.say("2/4  starting three nodes, with licenses, pools and a past")
+        sample = Sample(Path(folder), os.environ["QUARTERMASTER_BIN"])
+        cluster, fleet = sample.up(lambda text: print(f"    {text}", file=sys.stderr, flush=True)), sample.fleet
+        local.say("3/4  starting agents that measure real files")
         crew = Agents(cluster, fleet, folder)
-        report_all(cluster, fleet, rounds=max(1, len(files) // (usage.ROWS * usage.SLAVES)))
         local.say("4/4  checking")
         try:
             crew.settle()
@@ -263,7 +225,7 @@ def main():
             check(cluster, fleet, "after the leader was killed and came back")
             crew.stop()
         else:
-            screen(cluster, fleet, folder, crew)
+            screen(cluster, sample)
             crew.write()
             run_until_stopped(cluster, fleet)
     except local.Problem as problem:

@@ -239,7 +239,7 @@ class Api:
 
 def login(url, ca_file, admin, **more):
     api = Api(url, ca_file, **more)
-    api.token = api.post("login", {"username": admin["username"], "password": admin["password"]})["token"]
+    api.token = admin.get("token") or api.post("login", {key: admin[key] for key in ("username", "password")})["token"]
     return api
 
 
@@ -296,10 +296,12 @@ class Builder:
         self.admin = {"username": "admin", "password": secrets.token_urlsafe(18)}
         self.nodes = []
         self.more = []  # further flags for every node
+        self.env = {}  # further variables for commands and the first node
 
     def run(self, *arguments):
         """Runs one command of the binary; its standard output."""
-        done = subprocess.run([self.binary, *map(str, arguments)], capture_output=True, text=True, check=False)
+        env = {**os.environ, **self.env}
+        done = subprocess.run([self.binary, *map(str, arguments)], env=env, capture_output=True, text=True, check=False)
         if done.returncode != 0:
             command = " ".join(map(str, arguments[:2]))
             raise Problem(f"quartermaster {command} ended with {done.returncode}: {done.stderr.strip()}")
@@ -336,19 +338,24 @@ class Builder:
                 }
             )
 
-    def up(self, empty=False, progress=lambda text: None):
-        """Starts everything; cluster.json's content. Nothing of it runs when it fails."""
+    def up(self, empty=False, progress=lambda text: None, alone=None):
+        """Starts everything; cluster.json's content. Nothing of it runs when it fails.
+
+        `alone` gets the issuers' keys while the first node is the only one.
+        """
         self.folder.mkdir(parents=True, exist_ok=True)
         self.folder.chmod(0o700)
         write_secret(self.password_file, self.admin["password"] + "\n")
         self.plan()
         try:
             self.first(self.nodes[0])
+            progress("issuer keys")
+            keys = self.issuers()
+            if alone:
+                alone(keys)
             for node in self.nodes[1:]:
                 progress(f"joining {node['name']}")
                 self.further(node)
-            progress("issuer keys and license")
-            keys = self.issuers()
             if not empty:
                 self.license(keys["ed25519"])
             cluster = self.description(keys)
@@ -365,6 +372,7 @@ class Builder:
         reach = ["--peer", node["peer"], "--api", node["api"], "--host", "127.0.0.1", "--host", "localhost"]
         admin = ["--admin", self.admin["username"], "--admin-password-file", self.password_file]
         self.run("cluster", "init", *where, *names, *reach, *admin)
+        node["env"].update(self.env)
         wait_ready(node, start(node))
         node["id"] = self.api(node).get("cluster")["node"]
 

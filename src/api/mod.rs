@@ -3,6 +3,7 @@
 //! A dialect only translates. It never decides, retries, forwards or reads a clock. Dialects never import each other.
 
 pub mod borrow_proof;
+mod condition;
 pub mod elastic;
 pub mod error;
 mod gzip;

@@ -10,6 +10,7 @@ use quartermaster_types::api::Refusal as Numbers;
 use super::shown;
 use crate::domain::name::hex;
 use crate::domain::refusal::Refusal;
+use crate::quantity::volume;
 
 /// A refusal as text.
 pub struct RefusalMessage {
@@ -167,7 +168,7 @@ pub fn refusal(refusal: &Refusal) -> RefusalMessage {
             "give a number of bytes, or give the other pool one first",
         ),
         Refusal::QuotaBeyondStack { asked_bytes, free_bytes } => conflict(
-            format!("{asked_bytes} bytes are more than the stack has left: {free_bytes}"),
+            format!("{} are more than the stack has left: {}", volume(*asked_bytes), volume(*free_bytes)),
             Numbers::QuotaBeyondStack { asked_bytes: *asked_bytes, free_bytes: *free_bytes },
             "ask for less, or make another pool of the stack smaller first",
         ),
@@ -360,9 +361,11 @@ pub fn refusal(refusal: &Refusal) -> RefusalMessage {
         ),
         Refusal::AuditThreshold { product, read, asked, threshold } => conflict(
             format!(
-                "{asked} bytes more than the {read} that audited work of {} has read on this \
-                 license day are beyond {threshold}",
-                shown(product)
+                "{} more than the {} that audited work of {} has read on this license day are beyond {}",
+                volume(*asked),
+                volume(*read),
+                shown(product),
+                volume(*threshold)
             ),
             Numbers::AuditThreshold { r#type: shown(product), read: *read, asked: *asked, threshold: *threshold },
             "wait for the next license day, or install a license with a higher threshold",
@@ -416,6 +419,18 @@ pub fn refusal(refusal: &Refusal) -> RefusalMessage {
             "this request to reset an administrator was carried out before".to_owned(),
             Numbers::AdminResetUsed {},
             "make a new one: quartermaster cluster reset-admin",
+        ),
+        Refusal::ChangedMeanwhile { what, name } => describe(
+            StatusCode::PRECONDITION_FAILED,
+            format!("somebody changed {} meanwhile", format!("{what} {}", shown(name)).trim_end()),
+            Numbers::ChangedMeanwhile { what: what.to_string(), name: shown(name) },
+            "read it again, and make your change to what it is now",
+        ),
+        Refusal::NameTaken { what, name } => describe(
+            StatusCode::PRECONDITION_FAILED,
+            format!("{what} {} exists", shown(name)),
+            Numbers::NameTaken { what: what.to_string(), name: shown(name) },
+            "edit it, or choose another name",
         ),
         Refusal::NoSuchChoice { policy, choice } => {
             let names: Vec<&str> = policy.choices().iter().map(|choice| choice.name()).collect();

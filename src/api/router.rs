@@ -53,6 +53,8 @@ pub struct Route {
     pub is_quick: bool,
     /// Whether it may take longer than other requests: streams and long polls.
     pub is_long: bool,
+    /// Whether its object has a version: its response has an `ETag`, and a write takes `If-Match`.
+    pub is_versioned: bool,
     /// The query parameters that it supports.
     pub query: &'static [&'static str],
     /// The product's name for the permission that it needs.
@@ -133,7 +135,18 @@ impl Route {
     /// A route without optional parts.
     pub(super) const fn new(method: &'static str, path: &'static str, needs: Needs, handler: Handler) -> Route {
         let docs = Docs { id: "", summary: "", request: None, response: None, statuses: &[StatusCode::OK] };
-        Route { method, path, needs, handler, is_quick: false, is_long: false, query: &[], permission: "", docs }
+        Route {
+            method,
+            path,
+            needs,
+            handler,
+            is_quick: false,
+            is_long: false,
+            is_versioned: false,
+            query: &[],
+            permission: "",
+            docs,
+        }
     }
 
     pub(super) const fn quick(self) -> Route {
@@ -142,6 +155,10 @@ impl Route {
 
     pub(super) const fn long(self) -> Route {
         Route { is_long: true, ..self }
+    }
+
+    pub(super) const fn versioned(self) -> Route {
+        Route { is_versioned: true, ..self }
     }
 
     pub(super) const fn query(self, query: &'static [&'static str]) -> Route {

@@ -4,7 +4,7 @@ use hyper::header::USER_AGENT;
 
 use super::error::{ApiError, BadRequest};
 use super::request::Head;
-use super::{Call, Context};
+use super::{Call, Context, condition};
 use crate::auth::Credentials;
 use crate::domain::account::user::Actor;
 use crate::domain::command::{Command, IdempotencyKey};
@@ -72,7 +72,10 @@ impl Call {
     ///
     /// # Errors
     /// When a rule refuses it, or this node cannot handle it.
-    pub async fn submit(&mut self, command: Command, body: &[u8]) -> Result<Answer, ApiError> {
+    pub async fn submit(&mut self, mut command: Command, body: &[u8]) -> Result<Answer, ApiError> {
+        if self.route.is_versioned {
+            command = condition::conditional(&self.head, self.view().state.rules, command)?;
+        }
         if self.head.dry_run {
             return preview(&self.cx, &self.head, &self.caller().actor, command).await;
         }

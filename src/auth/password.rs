@@ -12,6 +12,8 @@ use tokio::time::timeout;
 use super::AuthError;
 use crate::domain::name::Name;
 
+/// How a password begins that the console made up. The console takes it only together with a new one.
+pub const ONE_TIME: &str = "one-time-";
 /// Shortest password, in bytes.
 pub const LEAST_BYTES: usize = 8;
 /// Longest password, in bytes: a longer one would only cost time.

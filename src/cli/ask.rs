@@ -52,18 +52,27 @@ pub(super) fn confirm(question: &str, yes: bool) -> Result<(), Failure> {
     if yes {
         return Ok(());
     }
-    let stdin = std::io::stdin();
-    if !stdin.is_terminal() {
-        return Err(Failure::usage(format!("not done: {question}")).hint("add --yes to skip the question"));
-    }
-    let failed = |error: std::io::Error| Failure::failed(format!("the terminal cannot be read: {error}"));
-    write(&format!("{question} [y/N] ")).map_err(failed)?;
-    let mut line = String::new();
-    stdin.read_line(&mut line).map_err(failed)?;
-    match line.trim().to_lowercase().as_str() {
+    let no_terminal = || Failure::usage(format!("not done: {question}")).hint("add --yes to skip the question");
+    match line(&format!("{} [y/N] ", super::print::plain(question)))?.ok_or_else(no_terminal)?.to_lowercase().as_str() {
         "y" | "yes" => Ok(()),
         _ => Err(Failure::usage("not done")),
     }
+}
+
+/// Asks for a line; `None` without a terminal.
+pub(super) fn line(prompt: &str) -> Result<Option<String>, Failure> {
+    let (stdin, mut line) = (std::io::stdin(), String::new());
+    if !stdin.is_terminal() {
+        return Ok(None);
+    }
+    let read = write(prompt).and_then(|()| stdin.read_line(&mut line));
+    read.map_err(|error| Failure::failed(format!("the terminal cannot be read: {error}")))?;
+    Ok(Some(line.trim().to_owned()))
+}
+
+/// Whether somebody would see a question, and can answer it.
+pub(super) fn is_terminal() -> bool {
+    std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
 }
 
 fn write(text: &str) -> std::io::Result<()> {

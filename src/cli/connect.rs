@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::{Failure, ask};
+use super::contexts::{self, Contexts, Stored};
+use super::{Failure, ask, print};
 use crate::agent::AgentSettings;
-use crate::client::{AsOf, Client, ClientConfig, Credential, Secret};
+use crate::client::{AsOf, Client, ClientConfig, Credential, Secret, url_of};
 use crate::duration;
 
 /// The default of `--addr`: a node on this machine.
@@ -34,6 +35,9 @@ pub(super) struct ClientOptions {
     /// File with a token, - for standard input; instead of user and password
     #[arg(long, global = true, env = "QUARTERMASTER_TOKEN_FILE", value_name = "FILE")]
     token_file: Option<PathBuf>,
+    /// The stored login to use [default: the current one]
+    #[arg(long, global = true, env = "QUARTERMASTER_CONTEXT", value_name = "NAME")]
+    context: Option<String>,
     /// How long to try in total, such as 500ms, 15s or 2m
     #[arg(long, global = true, env = "QUARTERMASTER_TIMEOUT", value_name = "TIME", value_parser = duration::parse, default_value = "15s")]
     timeout: Duration,
@@ -49,9 +53,59 @@ pub(super) struct ClientOptions {
     /// The client that asks about the past. It knows which moment the answers were of.
     #[arg(skip)]
     past: OnceLock<Client>,
+    /// The context that fills in what the options leave open, and its name.
+    #[arg(skip)]
+    stored: Option<(String, Stored)>,
 }
 
 impl ClientOptions {
+    /// Lets a stored context fill in what flags and variables leave open. Only `login` may name one that does not exist.
+    pub(super) fn with_context(mut self, may_be_new: bool) -> Result<ClientOptions, Failure> {
+        let given = self.given_nodes();
+        let contexts = match Contexts::read() {
+            Err(failure) if !given.is_empty() && self.context_name().is_none() => {
+                print::say(&format!("warning: {}", failure.message));
+                return Ok(self);
+            }
+            contexts => contexts?,
+        };
+        // in the client's spelling; it reports a wrong address later
+        let spelled = given.iter().map(|node| url_of(node).unwrap_or_else(|_| node.clone())).collect::<Vec<_>>();
+        let Some(name) = self.context_name().or(contexts.name_for(&spelled).map(String::as_str)) else {
+            return Ok(self);
+        };
+        let stored = match contexts.by_name.get(name) {
+            None if !may_be_new => return Err(contexts::missing(name)),
+            stored => stored.filter(|stored| stored.has_all(&spelled)).cloned(),
+        };
+        self.stored = stored.map(|stored| (name.to_owned(), stored));
+        Ok(self)
+    }
+
+    /// The context that a flag or variable names.
+    pub(super) fn context_name(&self) -> Option<&str> {
+        self.context.as_deref().filter(|name| !name.is_empty())
+    }
+
+    /// These options for a new login: with the stored user, or one that is asked for, and without the stored token.
+    pub(super) fn for_login(&self) -> Result<ClientOptions, Failure> {
+        let mut options = self.clone();
+        if options.user.is_none() && options.token_file.is_none() {
+            options.user = match self.stored() {
+                Some(stored) => Some(stored.user.clone()),
+                None => ask::line("user: ")?,
+            };
+        }
+        options.stored.iter_mut().for_each(|(_, stored)| stored.token = None);
+        Ok(options)
+    }
+
+    /// The context's name and a client with its token, if it has one.
+    pub(super) fn stored_login(&self) -> Result<Option<(String, Client)>, Failure> {
+        let Some(((name, _), token)) = self.stored.as_ref().zip(self.stored_token()?) else { return Ok(None) };
+        Ok(Some((name.clone(), self.client(Credential::Bearer(token))?)))
+    }
+
     /// A client that signs in.
     pub(super) fn connect(&self) -> Result<Client, Failure> {
         let client = self.client(self.credential()?)?;
@@ -78,13 +132,15 @@ impl ClientOptions {
 
     /// The certificate of the cluster's authority, as PEM.
     pub(super) fn authority(&self) -> Result<String, Failure> {
-        let ca = self.ca.as_ref().ok_or_else(|| Failure::usage("no CA certificate is given").hint("add --ca FILE"))?;
-        super::files::read_text(ca, super::files::FILE_BYTES)
+        self.ca_text()?.ok_or_else(|| Failure::usage("no CA certificate is given").hint("add --ca FILE"))
     }
 
     /// The CA certificates as PEM, if any are given.
     pub(super) fn ca_text(&self) -> Result<Option<String>, Failure> {
-        self.ca.as_ref().map(|_| self.authority()).transpose()
+        match &self.ca {
+            Some(path) => super::files::read_text(path, super::files::FILE_BYTES).map(Some),
+            None => Ok(self.stored().and_then(|stored| stored.ca.clone())),
+        }
     }
 
     /// Whether the credential is a token.
@@ -100,6 +156,12 @@ impl ClientOptions {
     /// Asks for confirmation, unless `yes` is set or nothing is to be changed.
     pub(super) fn confirm(&self, question: &str, yes: bool) -> Result<(), Failure> {
         ask::confirm(question, yes || self.dry_run)
+    }
+
+    /// Asks only a person who works under a stored login: scripts never were asked, even on a terminal.
+    pub(super) fn confirm_if_signed_in(&self, question: &str, yes: bool) -> Result<(), Failure> {
+        let is_stored = self.stored.is_some() && self.user.is_none() && self.token_file.is_none();
+        self.confirm(question, yes || !is_stored || !ask::is_terminal())
     }
 
     /// How long to try in total.
@@ -129,11 +191,26 @@ impl ClientOptions {
         files.take(1).cloned().collect()
     }
 
+    fn given_nodes(&self) -> Vec<String> {
+        self.addr.iter().filter(|node| !node.trim().is_empty()).cloned().collect()
+    }
+
+    fn stored(&self) -> Option<&Stored> {
+        self.stored.as_ref().map(|(_, stored)| stored)
+    }
+
+    /// With another CA, another cluster may be at the same address.
+    fn stored_token(&self) -> Result<Option<Secret>, Failure> {
+        let Some(Stored { token: Some(token), ca, .. }) = self.stored() else { return Ok(None) };
+        let lines = |pem: &String| pem.split_whitespace().collect::<String>();
+        Ok((self.ca_text()?.as_ref().map(lines) == ca.as_ref().map(lines)).then(|| Secret::new(token)))
+    }
+
     fn client(&self, credential: Credential) -> Result<Client, Failure> {
         let ca_pem = self.ca_pem()?;
-        let mut nodes: Vec<String> = self.addr.iter().filter(|node| !node.trim().is_empty()).cloned().collect();
+        let mut nodes = self.given_nodes();
         if nodes.is_empty() {
-            nodes.push(DEFAULT_ADDR.to_owned());
+            nodes = self.stored().map_or_else(|| vec![DEFAULT_ADDR.to_owned()], |stored| stored.addr.clone());
         }
         let config = ClientConfig { nodes, ca_pem, credential, timeout: Some(self.timeout), ..ClientConfig::default() };
         let client = Client::new(config)?;
@@ -149,7 +226,8 @@ impl ClientOptions {
         let read = |path: &PathBuf| {
             std::fs::read(path).map_err(|error| Failure::usage(format!("{}: {error}", path.display())))
         };
-        self.ca.as_ref().map(read).transpose()
+        let stored = self.stored().and_then(|stored| stored.ca.clone()).map(String::into_bytes);
+        Ok(self.ca.as_ref().map(read).transpose()?.or(stored))
     }
 
     /// The token of `--token-file`, for callers that send it themselves.
@@ -167,13 +245,17 @@ impl ClientOptions {
                 Ok(Credential::Basic { user: user.clone(), password: ask::read_secret(path, "password")? })
             }
             (Some(user), None) => {
+                if let Some(token) = self.stored_token()?.filter(|_| self.stored().is_some_and(|one| one.user == *user))
+                {
+                    return Ok(Credential::Bearer(token));
+                }
                 let password = ask::prompt_secret(&format!("password of {user}: "), "--password-file FILE")?;
                 Ok(Credential::Basic { user: user.clone(), password })
             }
             (None, Some(_)) => {
                 Err(Failure::usage("a password without a user").hint("add --user NAME or QUARTERMASTER_USER"))
             }
-            (None, None) => Ok(Credential::None),
+            (None, None) => Ok(self.stored_token()?.map_or(Credential::None, Credential::Bearer)),
         }
     }
 }

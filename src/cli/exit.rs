@@ -22,6 +22,7 @@ Exit codes:
     5  the cluster is not healthy, or has no quorum
     6  refused by a rule: a bad signature, an expired license, over the limit
     7  not found
+    8  config apply --check: the cluster differs from the file
   130  interrupted";
 
 /// An exit code.
@@ -43,13 +44,15 @@ pub enum Exit {
     Refused = 6,
     /// Not found.
     NotFound = 7,
+    /// The cluster differs from a configuration file.
+    Differs = 8,
     /// Interrupted.
     Interrupted = 130,
 }
 
 impl Exit {
     /// All exit codes.
-    pub const ALL: [Exit; 9] = [
+    pub const ALL: [Exit; 10] = [
         Exit::Done,
         Exit::Failed,
         Exit::Usage,
@@ -58,6 +61,7 @@ impl Exit {
         Exit::Unhealthy,
         Exit::Refused,
         Exit::NotFound,
+        Exit::Differs,
         Exit::Interrupted,
     ];
 
@@ -94,7 +98,7 @@ pub struct Failure {
 }
 
 impl Failure {
-    fn new(exit: Exit, message: impl Into<String>) -> Failure {
+    pub(super) fn new(exit: Exit, message: impl Into<String>) -> Failure {
         Failure { exit, message: message.into(), tried: Vec::new(), hint: None }
     }
 
@@ -125,6 +129,13 @@ impl Failure {
     /// The reader of standard output closed the pipe. This is not an error.
     pub(super) fn broken_pipe() -> Failure {
         Failure::new(Exit::Done, "")
+    }
+
+    /// Prints it on standard error.
+    pub(super) fn print(&self) {
+        if !self.message.is_empty() {
+            super::print::say(self.to_string().trim_end());
+        }
     }
 
     pub(super) fn hint(mut self, hint: impl Into<String>) -> Failure {
@@ -165,9 +176,12 @@ impl From<ClientError> for Failure {
             ClientError::Unknown { .. } => {
                 (Exit::Unhealthy, Some("check whether it was done before you try again".to_owned()))
             }
-            ClientError::Refused { status, error, .. } => {
-                (Exit::from_status(status), error.hint.or_else(|| status_hint(status)))
-            }
+            // every error of the API has a code
+            ClientError::Refused { status: 404, error, node, .. } if error.code.is_empty() => (
+                Exit::Failed,
+                Some(format!("{node} is no node, or a proxy that does not pass /api/v1 on: check --addr")),
+            ),
+            ClientError::Refused { status, error, .. } => (Exit::from_status(status), super::hint::of(status, &error)),
             ClientError::Strange { .. } => {
                 (Exit::Failed, Some("is that a node's API address? quartermaster health livez".to_owned()))
             }
@@ -194,19 +208,9 @@ fn unreachable_hint(tried: &[Attempt]) -> String {
     } else if find("InvalidContentType").is_some() || find("corrupt message").is_some() {
         "that node speaks plain HTTP: use http:// in --addr"
     } else {
-        "set --addr or QUARTERMASTER_ADDR to one or more nodes, for example https://10.0.0.11:8089,https://10.0.0.12:8089"
+        "set --addr or QUARTERMASTER_ADDR to one or more nodes, or store them: quartermaster login --addr URL,URL"
     };
     hint.to_owned()
-}
-
-fn status_hint(status: u16) -> Option<String> {
-    let hint = match status {
-        401 => "sign in: --user NAME --password-file FILE, or --token-file FILE",
-        403 => "see what you may do: quartermaster user rights NAME",
-        429 => "wait until the lock-out ends, or have an administrator end it: quartermaster user unlock NAME",
-        _ => return None,
-    };
-    Some(hint.to_owned())
 }
 
 impl From<ConfigError> for Failure {

@@ -6,7 +6,7 @@ use clap::Subcommand;
 use serde_json::{Value, json};
 
 use super::print::{self, Field, Kind};
-use super::{Context, Failure, csv};
+use super::{Context, Failure, csv, layout};
 use crate::client::{Client, Journal, Newest, Request};
 use crate::domain::name::hex;
 use crate::fields::pointer;
@@ -91,13 +91,14 @@ pub(super) enum JournalCommand {
     Checkpoint,
 }
 
-const COLUMNS: [Field; 6] = [
+const COLUMNS: [Field; 7] = [
     ("SEQ", pointer!(JournalRecord.seq), Kind::Plain),
     ("TIME", pointer!(JournalRecord.time), Kind::Plain),
     ("ACTOR", pointer!(JournalRecord.actor), Kind::Plain),
     ("COMMAND", pointer!(JournalRecord.command), Kind::Plain),
     ("OUTCOME", pointer!(JournalRecord.outcome), Kind::Plain),
     ("DIGEST", pointer!(JournalRecord.digest), Kind::Short),
+    ("ABOUT", pointer!(JournalRecord.about), Kind::Plain),
 ];
 
 impl JournalCommand {
@@ -208,14 +209,23 @@ impl Printer<'_> {
 
 /// A record in columns of fixed width, because the width of later records is not known yet.
 fn record_row(record: &Value, with_header: bool) -> String {
-    const WIDTHS: [usize; 6] = [8, 24, 16, 18, 8, 12];
+    const WIDTHS: [usize; 6] = [8, 20, 12, 18, 8, 0];
     let row = |cells: Vec<String>| {
         let cells = cells.iter().zip(WIDTHS).map(|(cell, width)| format!("{cell:width$}"));
-        format!("{}\n", cells.collect::<Vec<_>>().join("  ").trim_end())
+        let line = cells.collect::<Vec<_>>().join("  ");
+        match layout::terminal_width().filter(|width| line.chars().count() > *width) {
+            Some(width) => line.chars().take(width - 1).chain(['…', '\n']).collect(),
+            None => format!("{}\n", line.trim_end()),
+        }
     };
+    let columns = COLUMNS.iter().filter(|(.., kind)| *kind != Kind::Short);
     let head =
-        if with_header { row(COLUMNS.iter().map(|(head, ..)| (*head).to_owned()).collect()) } else { String::new() };
-    head + &row(COLUMNS.iter().map(|(_, at, kind)| print::cell(record.pointer(at), *kind)).collect())
+        if with_header { row(columns.clone().map(|(head, ..)| (*head).to_owned()).collect()) } else { String::new() };
+    let mut cells: Vec<String> = columns.map(|(_, at, kind)| print::cell(record.pointer(at), *kind)).collect();
+    if let Some((whole_seconds, _)) = cells[1].split_once('.') {
+        cells[1] = format!("{whole_seconds}Z");
+    }
+    head + &row(cells)
 }
 
 /// Recomputes both hash chains of a stopped node's journal.

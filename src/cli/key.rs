@@ -6,7 +6,7 @@ use clap::Subcommand;
 use serde_json::json;
 
 use super::print::{Field, Kind};
-use super::{Context, Failure, files};
+use super::{Context, Failure, files, labels};
 use crate::client::Request;
 use crate::domain::license::issuer_key::TrustedKey;
 use crate::domain::name::Name;
@@ -27,7 +27,7 @@ pub(super) enum KeyCommand {
     List,
     /// Show an issuer key
     Show {
-        /// Its id
+        /// Its label or id
         id: String,
     },
     /// Trust an issuer's public key: licenses that it signed may be installed
@@ -42,7 +42,7 @@ pub(super) enum KeyCommand {
     /// Stop trusting a key: licenses that it signed no longer count
     #[command(visible_alias = "rm", aliases = ["delete", "remove"])]
     Distrust {
-        /// Its id
+        /// Its label or id
         id: String,
         /// Do not ask for confirmation
         #[arg(short, long)]
@@ -75,7 +75,8 @@ impl KeyCommand {
                 context.out.list(&reply.json()?, &COLUMNS)
             }
             KeyCommand::Show { id } => {
-                let reply = context.client.connect()?.send(Request::get(["keys".to_owned(), id])).await?;
+                let client = context.client.connect()?;
+                let reply = client.send(Request::get(["keys", &labels::key(&client, id).await?])).await?;
                 context.out.one(&reply.json()?, &FIELDS)
             }
             KeyCommand::Trust { file, label } => {
@@ -89,7 +90,9 @@ impl KeyCommand {
                 context
                     .client
                     .confirm(&format!("distrust {id}, so that every license it signed stops counting?"), yes)?;
-                context.client.connect()?.send(Request::delete(["keys".to_owned(), id.clone()])).await?;
+                let client = context.client.connect()?;
+                let id = labels::key(&client, id).await?;
+                client.send(Request::delete(["keys", &id])).await?;
                 context.out.say(&format!("{id} is no longer trusted"));
                 Ok(())
             }

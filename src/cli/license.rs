@@ -9,7 +9,7 @@ use super::license_help::{ADD_EXAMPLES, REVOKE_EXAMPLES, SIGN_EXAMPLES};
 use super::license_summary::{say_other_terms, summary};
 use super::print::{self, Field, Kind};
 use super::replay::Replay;
-use super::{Answer, Context, Exit, Failure, files, key, now};
+use super::{Answer, Context, Exit, Failure, files, key, labels, now};
 use crate::api::native::term;
 use crate::client::{Client, Request, types};
 use crate::domain::license::issuer_key::Algorithm;
@@ -89,21 +89,24 @@ pub(super) enum LicenseCommand {
     List,
     /// Show a license
     Show {
-        /// Its id, or the beginning of it
+        /// Its label, its id, or the beginning of that
         id: String,
     },
     /// Remove a license
     #[command(visible_alias = "rm", aliases = ["delete"])]
     Remove {
-        /// Its id, or the beginning of it
+        /// Its label, its id, or the beginning of that
         id: String,
+        /// Do not ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
         #[command(flatten)]
         replay: Replay,
     },
     /// Revoke a license permanently: it is removed, and cannot be installed again
     #[command(before_help = REVOKE_EXAMPLES)]
     Revoke {
-        /// Its id; the whole id if it is not installed
+        /// Its label or id; the whole id if it is not installed
         id: String,
         /// Also revoke every other issue of it: the licenses with the same id from the issuer
         #[arg(long)]
@@ -116,7 +119,7 @@ pub(super) enum LicenseCommand {
     },
     /// Print a license's document, byte for byte
     Text {
-        /// Its id, or the beginning of it
+        /// Its label, its id, or the beginning of that
         id: String,
     },
 }
@@ -191,19 +194,20 @@ impl LicenseCommand {
             }
             LicenseCommand::Show { id } => {
                 let client = context.client.connect()?;
-                let id = full_id(&client, id).await?;
+                let id = labels::license(&client, id).await?;
                 let license = Answer::<types::License>::to(Request::get(["licenses", &id]), &client).await?;
                 context.out.one(&license.json, &FIELDS).map(|()| say_other_terms(&license.terms))
             }
-            LicenseCommand::Remove { id, replay } => {
+            LicenseCommand::Remove { id, yes, replay } => {
+                context.client.confirm_if_signed_in(&format!("remove license {id}?"), yes || replay.is_asked())?;
                 let client = context.client.connect()?;
-                let id = full_id(&client, id).await?;
+                let id = labels::license(&client, id).await?;
                 let request = Request::delete(["licenses".to_owned(), id.clone()]);
                 replay.send_and_say(context, client, request, &format!("removed license {id}")).await
             }
             LicenseCommand::Revoke { id, series, yes, replay } => {
                 let client = context.client.connect()?;
-                let id = full_id(&client, id).await?;
+                let id = labels::license(&client, id).await?;
                 context.client.confirm(&format!("revoke license {id} for ever?"), yes || replay.is_asked())?;
                 let path = ["licenses".to_owned(), id.clone(), "revoke".to_owned()];
                 let request = Request::post(path).query("series", series);
@@ -211,7 +215,7 @@ impl LicenseCommand {
             }
             LicenseCommand::Text { id } => {
                 let client = context.client.connect()?;
-                let id = full_id(&client, id).await?;
+                let id = labels::license(&client, id).await?;
                 let request = Request::get(["licenses".to_owned(), id, "text".to_owned()]).accept("text/plain");
                 context.out.text(&client.send(request).await?.text())
             }
@@ -385,7 +389,7 @@ async fn try_out(
     let client = context.client.connect()?;
     let mut request = Request::post(["licenses"]).body("text/plain; charset=utf-8", files::read(file, DOCUMENT_BYTES)?);
     if let Some(id) = instead_of {
-        request = request.query("instead_of", full_id(&client, id).await?);
+        request = request.query("instead_of", labels::license(&client, id).await?);
     }
     replay.send(context, client, request, |_| Ok(())).await
 }
@@ -398,22 +402,4 @@ async fn add_one(client: &Client, file: &std::path::Path, dry_run: bool) -> Resu
         request = request.query("dry_run", true);
     }
     Ok(Answer::to(request, client).await?)
-}
-
-/// How many hex digits a whole id has.
-const ID_DIGITS: usize = 64;
-
-/// The whole id of the installed license whose id begins with `id`; `id` itself when there is none.
-async fn full_id(client: &Client, id: String) -> Result<String, Failure> {
-    let id = id.to_lowercase();
-    if id.len() >= ID_DIGITS {
-        return Ok(id);
-    }
-    let all = client.licenses().await?;
-    let mut candidates = all.iter().map(|license| &license.id).filter(|whole| whole.starts_with(&id));
-    match (candidates.next(), candidates.next()) {
-        (Some(one), None) => Ok(one.to_owned()),
-        (Some(_), Some(_)) => Err(Failure::usage(format!("several licenses begin with {id}; give more digits"))),
-        (None, _) => Ok(id),
-    }
 }

@@ -2,9 +2,10 @@
 
 use clap::Subcommand;
 
-use super::print::{Field, Kind};
-use super::{Context, Failure};
+use super::print::{Field, Kind, grid, plain};
+use super::{Answer, Context, Failure};
 use crate::client::Request;
+use crate::client::types::{Message, Page, Severity};
 use crate::fields::pointer;
 
 #[derive(Debug, Subcommand)]
@@ -12,7 +13,7 @@ pub(super) enum MessageCommand {
     /// List current messages
     #[command(visible_alias = "ls")]
     List {
-        /// Only those of this severity: INFO, WARN or ERROR
+        /// Only those of this severity: INFO (act today), WARN or ERROR
         #[arg(long)]
         severity: Option<String>,
         /// Only those of this category
@@ -36,6 +37,20 @@ impl MessageCommand {
         let MessageCommand::List { severity, category } = self;
         let request =
             Request::get(["messages"]).query("all", true).maybe("severity", severity).maybe("category", category);
-        context.out.list(&context.client.connect()?.send(request).await?.json()?, &COLUMNS)
+        let request = request.maybe("plain", context.out.is_table().then_some(true));
+        let messages = Answer::<Page<Message>>::to(request, &context.client.connect()?).await?;
+        if !context.out.is_table() {
+            return context.out.list(&messages.json, &COLUMNS);
+        }
+        context.out.text(&grid(&["URGENCY", "CATEGORY", "TEXT"], messages.items.iter().map(row).collect(), &[]))
     }
+}
+
+fn row(message: &Message) -> Vec<String> {
+    let urgency = match message.severity {
+        Severity::Error => "problem",
+        Severity::Info => "act today",
+        _ => "warning",
+    };
+    vec![urgency.to_owned(), plain(&message.category), plain(&message.text)]
 }

@@ -9,7 +9,9 @@ mod bench;
 mod changes;
 mod cluster;
 mod compare;
+mod config;
 mod connect;
+mod contexts;
 mod csv;
 mod download;
 mod exit;
@@ -17,12 +19,16 @@ mod explain;
 mod files;
 mod group;
 mod health;
+mod hint;
 mod journal;
 mod key;
+mod labels;
+mod layout;
 mod license;
 mod license_help;
 mod license_summary;
 mod list;
+mod login;
 mod man;
 mod message;
 mod past;
@@ -41,6 +47,7 @@ mod stack;
 mod status;
 mod token;
 mod usage;
+mod usage_history;
 mod user;
 mod user_group;
 
@@ -59,10 +66,10 @@ const EXAMPLES: &str = "\
 Examples:
   quartermaster license keygen --out issuer.pem
   quartermaster license sign --key issuer.pem --claims claims.toml --out acme.lic
-  export QUARTERMASTER_ADDR=https://n1:8089,https://n2:8089 QUARTERMASTER_CA=ca.pem QUARTERMASTER_USER=admin
-  quartermaster key trust issuer.pem.pub --label 'our issuer' --password-file admin.password
-  quartermaster license add acme.lic --password-file admin.password
-  quartermaster status -o json";
+  quartermaster login --addr https://n1:8089 --ca ca.pem --user admin
+  quartermaster key trust issuer.pem.pub --label 'our issuer'
+  quartermaster license add acme.lic
+  quartermaster status";
 
 /// What `--version` shows.
 const VERSION: &str = concat!(
@@ -92,7 +99,7 @@ enum Command {
     Serve(Box<serve::Serve>),
     /// Measure files and report what is appended to them
     Agent(Box<agent::AgentCommand>),
-    /// Show whether the cluster is healthy; exit code 0 if so, 5 if not
+    /// Show what needs attention; exit code 0 if the cluster is healthy, 5 if not
     Status(status::Status),
     /// Create, join and change a cluster
     #[command(subcommand)]
@@ -139,8 +146,16 @@ enum Command {
     /// API tokens, for machines
     #[command(subcommand)]
     Token(token::TokenCommand),
-    /// Create a token to sign in with from now on: the same as `token create`
-    Login(token::Create),
+    /// Sign in, and store addresses, CA and token for the commands that follow
+    Login(login::Login),
+    /// Sign out: revoke the stored token
+    Logout,
+    /// Switch between the clusters that you have signed in to
+    #[command(subcommand)]
+    Context(login::ContextCommand),
+    /// Keep keys, licenses, settings, users, pools and seat rules in one file
+    #[command(subcommand)]
+    Config(config::ConfigCommand),
     /// Settings of the whole cluster
     #[command(subcommand)]
     Settings(settings::SettingsCommand),
@@ -185,9 +200,39 @@ impl Command {
                         | Cluster::Restore(_)
                         | Cluster::Rescue(_)
                 )
+                | Command::Logout
+                | Command::Context(_)
                 | Command::Backup(_)
                 | Command::Report(_)
                 | Command::License(License::Keygen { .. } | License::Sign { .. })
+        )
+    }
+
+    /// Whether a stored login applies. Services, probes and what works offline must not depend on who starts them.
+    const fn takes_context(&self) -> bool {
+        use backup::BackupCommand as Backup;
+        use cluster::ClusterCommand as Cluster;
+        use license::LicenseCommand as License;
+        !matches!(
+            self,
+            Command::Serve(_)
+                | Command::Agent(_)
+                | Command::Bench(_)
+                | Command::Health(_)
+                | Command::Context(_)
+                | Command::Completion { .. }
+                | Command::Man(_)
+                | Command::Version
+                | Command::Cluster(
+                    Cluster::Init(_)
+                        | Cluster::Join(_)
+                        | Cluster::Cert(_)
+                        | Cluster::ResetAdmin(_)
+                        | Cluster::Restore(_)
+                        | Cluster::Rescue(_)
+                )
+                | Command::Backup(Backup::Inspect { .. } | Backup::Verify { .. })
+                | Command::License(License::Keygen { .. } | License::Sign { .. } | License::Inspect { .. })
         )
     }
 }
@@ -211,11 +256,17 @@ impl Cli {
             Err(error) => error.exit(),
         };
         if let Command::Seat(seat::SeatCommand::Run(run)) = &cli.command {
-            return run.run(&Context { client: cli.client, out: Output::new(cli.output) });
+            return match cli.client.with_context(false) {
+                Ok(client) => run.run(&Context { client, out: Output::new(cli.output) }),
+                Err(failure) => {
+                    failure.print();
+                    ExitCode::from(seat::run::FAILED)
+                }
+            };
         }
         cli.run().map_or_else(
             |failure| {
-                eprint!("{failure}");
+                failure.print();
                 ExitCode::from(failure.exit)
             },
             |()| ExitCode::SUCCESS,
@@ -240,6 +291,8 @@ impl Cli {
         if let Command::Serve(serve) = command {
             return serve.run();
         }
+        let is_login = matches!(command, Command::Login(_));
+        let client = if command.takes_context() { client.with_context(is_login)? } else { client };
         let context = Context { client, out: Output::new(output) };
         if let Command::Agent(agent) = command {
             return agent.run(&context);
@@ -299,7 +352,10 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::UserGroup(command) => command.run(context).await,
         Command::Role(command) => command.run(context).await,
         Command::Token(command) => command.run(context).await,
-        Command::Login(create) => create.run(context).await,
+        Command::Login(login) => login.run(context).await,
+        Command::Logout => login::logout(context).await,
+        Command::Context(command) => command.run(context),
+        Command::Config(command) => command.run(context).await,
         Command::Settings(command) => command.run(context).await,
         Command::Journal(command) => command.run(context).await,
         Command::Report(command) => command.run(context).await,

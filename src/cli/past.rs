@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::cluster::ClusterCommand as Cluster;
+use super::config::ConfigCommand as Config;
 use super::group::GroupCommand as Group;
 use super::journal::JournalCommand as Journal;
 use super::key::KeyCommand as Key;
@@ -57,12 +58,13 @@ pub(super) fn check(command: &Command) -> Result<(), Failure> {
         | Command::Seat(
             Seat::List | Seat::Show { .. } | Seat::Sessions { .. } | Seat::Queue { .. } | Seat::History { .. },
         )
-        | Command::Usage(Usage::History { .. } | Usage::Hours | Usage::Changes { .. })
+        | Command::Usage(Usage::History(_) | Usage::Hours | Usage::Changes(_))
         | Command::User(User::List { .. } | User::Show { .. } | User::Rights { .. } | User::Whoami)
         | Command::UserGroup(UserGroup::List | UserGroup::Show { .. })
         | Command::Role(Role::List | Role::Show { .. })
         | Command::Token(Token::List { .. })
         | Command::Settings(Settings::Show)
+        | Command::Config(Config::Export)
         | Command::Journal(Journal::Tail { follow: false, .. } | Journal::Show { .. } | Journal::Explain { .. }) => {
             Ok(())
         }

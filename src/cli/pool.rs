@@ -1,21 +1,25 @@
 //! `pool`: shares of a stack's volume, each for some of the slaves.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
 use clap::Subcommand;
 use serde_json::{Map, Value, json};
 
 use super::list::{self, Names};
-use super::print::{Field, Kind};
+use super::print::{self, Field, Kind, shown};
 use super::replay::Replay;
 use super::search::Search;
-use super::{Context, Failure};
-use crate::client::Request;
-use crate::client::types::Pool;
+use super::{Answer, Context, Failure, labels};
+use crate::client::types::{Page, Pool, Slave};
+use crate::client::{Client, Request};
 use crate::fields::pointer;
+use crate::health::quoted;
 use crate::quantity;
 
 const EXAMPLES: &str = "\
 Examples:
-  quartermaster pool create web --stack enterprise --quota 500GB --slave 4F2C… --slave 9A01…
+  quartermaster pool create web --stack enterprise --quota 500GB --slave web-1,web-2
   quartermaster pool create rest --stack enterprise --quota MAX --slave '*'
   quartermaster pool edit web --quota 600GB
   quartermaster pool edit web --quota 400GB --replay 30d
@@ -49,7 +53,7 @@ pub(super) enum PoolCommand {
         /// Bytes a day, such as 50MB or 1TB (powers of 1024), or MAX
         #[arg(long, value_parser = quota)]
         quota: Value,
-        /// A slave's GUID, or * for all slaves that no pool names; may be given several times
+        /// A slave's GUID or label, or * for all slaves that no pool names; may be given several times
         #[arg(long = "slave", value_name = "GUID", value_parser = list::names)]
         slaves: Vec<Names>,
         /// What it is for
@@ -65,7 +69,7 @@ pub(super) enum PoolCommand {
         /// Bytes a day, such as 50MB or 1TB (powers of 1024), or MAX
         #[arg(long, value_parser = quota)]
         quota: Option<Value>,
-        /// A slave's GUID, or *; may be given several times; replaces the present ones
+        /// A slave's GUID or label, or *; may be given several times; replaces the present ones
         #[arg(long = "slave", value_name = "GUID", value_parser = list::names)]
         slaves: Vec<Names>,
         /// Add the slaves to the present ones
@@ -85,6 +89,9 @@ pub(super) enum PoolCommand {
     Delete {
         /// Its name
         name: String,
+        /// Do not ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
         #[command(flatten)]
         replay: Replay,
     },
@@ -97,10 +104,10 @@ const COLUMNS: [Field; 7] = [
     ("USED TODAY", pointer!(Pool.used_bytes), Kind::Bytes),
     ("WARNINGS", pointer!(Pool.warning_count), Kind::Plain),
     ("IN VIOLATION", pointer!(Pool.in_violation), Kind::Plain),
-    ("SLAVES", pointer!(Pool.slaves), Kind::Plain),
+    ("SLAVES", pointer!(Pool.slaves), Kind::Few),
 ];
 
-const FIELDS: [Field; 12] = [
+pub(super) const FIELDS: [Field; 12] = [
     ("Name", pointer!(Pool.name), Kind::Plain),
     ("Stack", pointer!(Pool.stack), Kind::Plain),
     ("Description", pointer!(Pool.description), Kind::Plain),
@@ -109,7 +116,7 @@ const FIELDS: [Field; 12] = [
     ("Used today", pointer!(Pool.used_bytes), Kind::Bytes),
     ("Warnings", pointer!(Pool.warning_count), Kind::Plain),
     ("In violation", pointer!(Pool.in_violation), Kind::Plain),
-    ("Slaves", pointer!(Pool.slaves), Kind::Plain),
+    ("Slaves", pointer!(Pool.slaves), Kind::Few),
     ("Slaves that used it", pointer!(Pool.slaves_used_bytes), Kind::Count),
     ("Fixed", pointer!(Pool.fixed), Kind::Plain),
     ("Created", pointer!(Pool.created), Kind::Plain),
@@ -123,12 +130,11 @@ impl PoolCommand {
                 let request = Request::get(["pools"]).query("all", true).maybe("stack", stack);
                 context.out.list(&search.list(&client, request, |pool: &Pool| vec![&pool.name]).await?, &COLUMNS)
             }
-            PoolCommand::Show { name } => {
-                context.out.one(&client.send(Request::get(["pools", &name])).await?.json()?, &FIELDS)
-            }
+            PoolCommand::Show { name } => show(context, &client, &name).await,
             PoolCommand::Create { name, stack, quota, slaves, description, replay } => {
-                let description = description.unwrap_or_default();
-                let body = json!({ "name": name, "stack": stack, "quota": quota, "slaves": list::all(slaves), "description": description });
+                let (description, slaves) =
+                    (description.unwrap_or_default(), labels::slaves(&client, list::all(slaves)).await?);
+                let body = json!({ "name": name, "stack": stack, "quota": quota, "slaves": slaves, "description": description });
                 let request = Request::post(["pools"]).json(&body);
                 replay.send(context, client, request, |pool| context.out.one(&pool, &FIELDS)).await
             }
@@ -137,7 +143,7 @@ impl PoolCommand {
                 body.extend(quota.map(|quota| ("quota".to_owned(), quota)));
                 body.extend(description.map(|text| ("description".to_owned(), text.into())));
                 if no_slaves || !slaves.is_empty() {
-                    body.insert("slaves".to_owned(), list::all(slaves).into());
+                    body.insert("slaves".to_owned(), labels::slaves(&client, list::all(slaves)).await?.into());
                 }
                 if append {
                     body.insert("append_slaves".to_owned(), true.into());
@@ -148,13 +154,50 @@ impl PoolCommand {
                 let request = Request::patch(["pools", &name]).json(&body);
                 replay.send(context, client, request, |pool| context.out.one(&pool, &FIELDS)).await
             }
-            PoolCommand::Delete { name, replay } => {
+            PoolCommand::Delete { name, yes, replay } => {
+                context.client.confirm_if_signed_in(&format!("delete pool {name}?"), yes || replay.is_asked())?;
                 replay
                     .send_and_say(context, client, Request::delete(["pools", &name]), &format!("deleted pool {name}"))
                     .await
             }
         }
     }
+}
+
+/// Shows a pool; for people, with its slaves, the largest first.
+async fn show(context: &Context, client: &Client, name: &str) -> Result<(), Failure> {
+    let pool = Answer::<Pool>::to(Request::get(["pools", name]), client).await?;
+    context.out.one(&pool.json, &FIELDS)?;
+    if !context.out.is_table() {
+        return Ok(());
+    }
+    let mut labels = pool.slave_labels.clone();
+    if pool.slaves.iter().any(|slave| slave == "*") {
+        let members = client.send(Request::get(["slaves"]).query("pool", name).query("all", true)).await?;
+        labels.extend(members.read::<Page<Slave>>()?.items.into_iter().map(|slave| (slave.slave, slave.label)));
+    }
+    let named = pool.slaves.iter().filter(|slave| *slave != "*").map(|slave| (slave, &0));
+    let used: BTreeMap<&String, &u64> = named.chain(pool.slaves_used_bytes.iter().flatten()).collect();
+    let mut used: Vec<_> = used.into_iter().collect();
+    used.sort_by_key(|(_, bytes)| Reverse(**bytes));
+    let row = |(slave, bytes): (&String, &u64)| {
+        let share = format!("{} %", u128::from(*bytes) * 100 / u128::from(pool.used_bytes.max(1)));
+        vec![
+            shown(labels.get(slave).unwrap_or(slave), Kind::Plain),
+            shown(bytes, Kind::Bytes),
+            share,
+            print::plain(slave),
+        ]
+    };
+    if !used.is_empty() {
+        let table =
+            print::grid(&["SLAVE", "USED TODAY", "SHARE", "GUID"], used.into_iter().map(row).collect(), &[1, 2]);
+        context.out.text(&format!("\n{table}"))?;
+    }
+    if pool.slaves_next.as_ref().is_some_and(Option::is_some) {
+        context.out.say(&format!("more slaves used it: quartermaster usage history --top --pool {}", quoted(name)));
+    }
+    Ok(())
 }
 
 /// A quota as the API takes it: a number, or `MAX`.

@@ -3,12 +3,13 @@
 use std::io::{ErrorKind, IsTerminal as _, Write as _};
 use std::time::Duration;
 
-use comfy_table::{CellAlignment, ContentArrangement, Table, presets};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde_json::Value;
 
 use super::Failure;
 use super::csv::csv;
+pub(super) use super::layout::grid;
+use super::layout::labelled;
 use super::list::in_list;
 use crate::client::types::Page;
 use crate::domain::time::Moment;
@@ -38,12 +39,16 @@ pub(super) enum Kind {
     Quota,
     /// A time span in milliseconds, shown as the commands read it.
     Span,
+    /// A time span in milliseconds, rounded.
+    Wait,
     /// A short time in microseconds, shown in milliseconds.
     Micros,
     /// A content hash, of which only the beginning is shown.
     Short,
     /// A list or an object, of which only the number of entries is shown.
     Count,
+    /// A list, of which only the number of entries is shown unless it is short.
+    Few,
     /// A text of several lines, such as a key in PEM, that people copy.
     Lines,
 }
@@ -59,6 +64,9 @@ pub(super) const ITEMS: &str = {
 
 /// How many hex digits of a hash are shown.
 const HASH_DIGITS: usize = 12;
+
+/// The longest list that a column of [`Kind::Few`] shows.
+const FEW_BYTES: usize = 40;
 
 /// Writes data to standard output in the chosen format.
 #[derive(Debug, Clone, Copy)]
@@ -84,6 +92,11 @@ impl Output {
     /// Whether data is written as comma-separated values.
     pub(super) fn is_csv(self) -> bool {
         self.format == Format::Csv
+    }
+
+    /// Whether data is written for people.
+    pub(super) fn is_table(self) -> bool {
+        self.format == Format::Table
     }
 
     /// Whether data is written for programs.
@@ -134,7 +147,8 @@ impl Output {
 
 /// Prints a message on standard error. A closed standard error is ignored: it does not undo what the command did.
 pub(super) fn say(message: &str) {
-    drop(writeln!(std::io::stderr().lock(), "{message}"));
+    let lines: Vec<String> = message.split('\n').map(plain).collect();
+    drop(writeln!(std::io::stderr().lock(), "{}", lines.join("\n")));
 }
 
 /// A table without borders.
@@ -146,29 +160,12 @@ pub(super) fn table(items: &[Value], columns: &[Field]) -> String {
     grid(&heads, rows.collect(), &right)
 }
 
-/// A table of `rows` under `heads`. The columns in `right` hold numbers and are aligned to the right.
-pub(super) fn grid(heads: &[&str], rows: Vec<Vec<String>>, right: &[usize]) -> String {
-    let mut table = Table::new();
-    table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
-    table.set_header(heads);
-    table.add_rows(rows);
-    for column in 0..heads.len() {
-        if let Some(column_style) = table.column_mut(column) {
-            column_style.set_padding((0, 2));
-            if right.contains(&column) {
-                column_style.set_cell_alignment(CellAlignment::Right);
-            }
-        }
-    }
-    table.lines().map(|line| format!("{}\n", line.trim_end())).collect()
-}
-
 /// One object with a line for each field. Absent fields are left out.
 pub(super) fn lines(value: &Value, fields: &[Field]) -> String {
     let present =
         fields.iter().filter(|(_, at, kind)| value.pointer(at).is_some_and(|v| !v.is_null() || *kind == Kind::Quota));
     let width = fields.iter().map(|(head, ..)| head.len()).max().unwrap_or_default();
-    present.map(|(head, at, kind)| format!("{head:width$}  {}\n", cell(value.pointer(at), *kind))).collect()
+    present.map(|(head, at, kind)| labelled(head, width, &cell(value.pointer(at), *kind))).collect()
 }
 
 /// A value in a table's cell.
@@ -182,6 +179,10 @@ pub(super) fn cell(value: Option<&Value>, kind: Kind) -> String {
             number.as_u64().map_or_else(|| number.to_string(), quantity::human)
         }
         (Kind::Span, Value::Number(number)) => number.as_u64().map_or_else(|| number.to_string(), duration::format),
+        (Kind::Wait, Value::Number(number)) => duration::rough(number.as_u64().unwrap_or_default() / 1_000),
+        (Kind::Few, Value::Array(items)) => Some(cell(Some(value), Kind::Plain))
+            .filter(|text| items.len() == 1 || text.len() <= FEW_BYTES)
+            .unwrap_or_else(|| format!("{} in all", items.len())),
         (Kind::Micros, Value::Number(number)) => format!("{:.1} ms", number.as_f64().unwrap_or_default() / 1_000.0),
         (Kind::Short, Value::String(text)) => text.chars().take(HASH_DIGITS).collect(),
         (_, Value::Null) => "-".to_owned(),
@@ -195,6 +196,11 @@ pub(super) fn cell(value: Option<&Value>, kind: Kind) -> String {
             let items: Vec<String> = items.iter().map(|item| in_list(&cell(Some(item), kind))).collect();
             if items.is_empty() { "-".to_owned() } else { items.join(",") }
         }
+        (_, Value::Object(entries)) if entries.is_empty() => "-".to_owned(),
+        (_, Value::Object(entries)) => {
+            let entries = entries.iter().map(|(name, value)| format!("{}={}", plain(name), cell(Some(value), kind)));
+            entries.collect::<Vec<_>>().join(" ")
+        }
         (_, other) => other.to_string(),
     }
 }
@@ -206,7 +212,9 @@ pub(super) fn shown(value: impl serde::Serialize, kind: Kind) -> String {
 
 /// A text without control characters: names come from other users and must not control the terminal.
 pub(super) fn plain(text: &str) -> String {
-    text.chars().map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect()
+    // these turn the rest of the line around
+    let overrides = |c| matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    text.chars().map(|c| if c.is_control() || overrides(c) { '\u{fffd}' } else { c }).collect()
 }
 
 /// Formats a moment, for tables and JSON.
@@ -263,6 +271,11 @@ mod tests {
         assert_eq!(lines[1].split_whitespace().collect::<Vec<_>>(), ["prod", "MAX", "1.5", "KB"]);
         assert!(!text.contains('\u{1b}') && !text.contains('|') && !text.contains('+'));
         assert!(lines[2].starts_with("dev") && lines[2].ends_with('-'));
+    }
+
+    #[test]
+    fn a_name_cannot_turn_the_line_around() {
+        assert_eq!(plain("a\u{202e}b\u{2067}\u{5d0}"), "a\u{fffd}b\u{fffd}\u{5d0}");
     }
 
     #[test]

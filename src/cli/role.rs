@@ -32,6 +32,9 @@ pub(super) enum RoleCommand {
     Delete {
         /// Its name
         name: String,
+        /// Do not ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
     },
 }
 
@@ -55,7 +58,8 @@ impl RoleCommand {
                 let request = Request::put(["roles", &name]).json(&json!({ "rights": rights }));
                 context.out.one(&client.send(request).await?.json()?, &COLUMNS)
             }
-            RoleCommand::Delete { name } => {
+            RoleCommand::Delete { name, yes } => {
+                context.client.confirm_if_signed_in(&format!("delete role {name}?"), yes)?;
                 client.send(Request::delete(["roles", &name])).await?;
                 context.out.say(&format!("deleted role {name}"));
                 Ok(())
@@ -64,7 +68,7 @@ impl RoleCommand {
     }
 }
 
-fn right(text: &str) -> Result<String, String> {
+pub(super) fn right(text: &str) -> Result<String, String> {
     let known = Right::ALL.iter().map(|right| right.name()).find(|name| *name == text);
     known
         .map(str::to_owned)

@@ -131,7 +131,7 @@ fn interval(text: &str) -> Result<Duration, duration::DurationError> {
 }
 
 /// Parses `NAME=CHOICE`, with a known policy and one of its choices.
-fn choice(text: &str) -> Result<(Policy, Choice), String> {
+pub(super) fn choice(text: &str) -> Result<(Policy, Choice), String> {
     let (name, choice_name) = text.split_once('=').ok_or("write NAME=CHOICE")?;
     let known = || Policy::ALL.map(Policy::name).join(", ");
     let policy = Policy::named(name).ok_or_else(|| format!("no policy {name}; there are {}", known()))?;

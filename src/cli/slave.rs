@@ -5,9 +5,10 @@ use std::time::Duration;
 use clap::Subcommand;
 use serde_json::json;
 
+use super::list::{self, Names};
 use super::print::{Field, Kind};
 use super::search::Search;
-use super::{Context, Exit, Failure, now};
+use super::{Context, Exit, Failure, labels, now};
 use crate::client::types::Slave;
 use crate::client::{Client, Request};
 use crate::duration;
@@ -21,6 +22,9 @@ pub(super) enum SlaveCommand {
         /// Only those of this pool
         #[arg(long)]
         pool: Option<String>,
+        /// Only those in this state
+        #[arg(long, value_parser = ["active", "silent", "orphan", "violating"])]
+        state: Option<String>,
         #[command(flatten)]
         search: Search,
         /// Most slaves to list [default: all]
@@ -29,21 +33,31 @@ pub(super) enum SlaveCommand {
     },
     /// Show a slave
     Show {
-        /// Its GUID
+        /// Its GUID or label
         guid: String,
     },
     /// Change a slave's label
     Edit {
-        /// Its GUID
+        /// Its GUID or label
         guid: String,
         /// Its label
         #[arg(long)]
         label: String,
     },
+    /// Move slaves into a pool, and out of those that name them
+    #[command(visible_alias = "mv")]
+    Move {
+        /// Their GUIDs or labels
+        #[arg(required = true, value_name = "SLAVE", value_parser = list::names)]
+        slaves: Vec<Names>,
+        /// The pool
+        #[arg(long, value_name = "POOL")]
+        to: String,
+    },
     /// Forget slaves that will not come back; their bytes stay in the totals
     #[command(visible_alias = "rm", aliases = ["delete", "remove"])]
     Forget {
-        /// Its GUID
+        /// Its GUID or label
         #[arg(required_unless_present = "silent_for")]
         guid: Option<String>,
         /// All slaves that have not reported for this long, such as 7d
@@ -65,6 +79,17 @@ const COLUMNS: [Field; 7] = [
     ("LAST REPORT", pointer!(Slave.last_report), Kind::Plain),
 ];
 
+/// What tells people most comes first: a narrow terminal loses the last columns.
+const FOR_PEOPLE: [Field; 7] = [
+    COLUMNS[1],
+    COLUMNS[2],
+    COLUMNS[3],
+    COLUMNS[4],
+    ("STATE", pointer!(Slave.state), Kind::Plain),
+    COLUMNS[6],
+    COLUMNS[0],
+];
+
 const FIELDS: [Field; 12] = [
     ("GUID", pointer!(Slave.slave), Kind::Plain),
     ("Label", pointer!(Slave.label), Kind::Plain),
@@ -84,28 +109,35 @@ impl SlaveCommand {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let client = context.client.connect()?;
         match self {
-            SlaveCommand::List { pool, search, limit } => {
-                let request = Request::get(["slaves"]).maybe("pool", pool);
+            SlaveCommand::List { pool, state, search, limit } => {
+                let request = Request::get(["slaves"]).maybe("pool", pool).maybe("state", state);
                 let request = match limit {
                     Some(limit) => request.query("limit", limit),
                     None => request.query("all", true),
                 };
-                context.out.list(
-                    &search.list(&client, request, |slave: &Slave| vec![&slave.slave, &slave.label]).await?,
-                    &COLUMNS,
-                )
+                let slaves = search.list(&client, request, |slave: &Slave| vec![&slave.slave, &slave.label]).await?;
+                context.out.list(&slaves, if context.out.is_table() { &FOR_PEOPLE } else { &COLUMNS })
             }
             SlaveCommand::Show { guid } => {
+                let guid = labels::slave(&client, guid).await?;
                 context.out.one(&client.send(Request::get(["slaves", &guid])).await?.json()?, &FIELDS)
             }
             SlaveCommand::Edit { guid, label } => {
+                let guid = labels::slave(&client, guid).await?;
                 let request = Request::patch(["slaves", &guid]).json(&json!({ "label": label }));
                 context.out.one(&client.send(request).await?.json()?, &FIELDS)
+            }
+            SlaveCommand::Move { slaves, to } => {
+                let slaves = labels::slaves(&client, list::all(slaves)).await?;
+                let request = Request::post(["pools", &to, "slaves"]).json(&json!({ "slaves": slaves }));
+                context.out.one(&client.send(request).await?.json()?, &super::pool::FIELDS)
             }
             SlaveCommand::Forget { silent_for: Some(span), yes, .. } => {
                 forget_silent(context, &client, span, yes).await
             }
-            SlaveCommand::Forget { guid, .. } => forget(context, &client, &guid.unwrap_or_default()).await,
+            SlaveCommand::Forget { guid, .. } => {
+                forget(context, &client, &labels::slave(&client, guid.unwrap_or_default()).await?).await
+            }
         }
     }
 }

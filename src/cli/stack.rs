@@ -25,7 +25,7 @@ const COLUMNS: [Field; 6] = [
     ("ACTIVE", pointer!(Stack.active), Kind::Plain),
     ("QUOTA", pointer!(Stack.quota_bytes), Kind::Bytes),
     ("USED TODAY", pointer!(Stack.used_bytes), Kind::Bytes),
-    ("POOLS", pointer!(Stack.pools), Kind::Plain),
+    ("POOLS", pointer!(Stack.pools), Kind::Few),
 ];
 
 const FIELDS: [Field; 13] = [
@@ -41,7 +41,7 @@ const FIELDS: [Field; 13] = [
     ("Features", pointer!(Stack.features), Kind::Plain),
     ("Sourcetypes", pointer!(Stack.sourcetypes), Kind::Plain),
     ("Pools", pointer!(Stack.pools), Kind::Plain),
-    ("Licenses", pointer!(Stack.licenses), Kind::Plain),
+    ("Licenses", pointer!(Stack.licenses), Kind::Short),
 ];
 
 impl StackCommand {

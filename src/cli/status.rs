@@ -6,23 +6,22 @@ use serde_json::json;
 
 use super::cluster::time;
 use super::print::{ITEMS, plain};
-use super::{Answer, Context, Failure, now};
-use crate::client::types::{Cluster, Forecast, Identity, Member, Message, Page, Stack};
-use crate::client::{Client, ClientError, Request, host_of};
-use crate::domain::time::Moment;
+use super::{Answer, Context, Failure, layout};
+use crate::client::types::{
+    Attention, AttentionItem, Cluster, Forecast, Identity, Message, Page, Severity, Stack, Topic,
+};
+use crate::client::{Client, ClientError, Request};
 use crate::fields::pointer;
-use crate::health::{Voters, backup_error, next_upgrade_step, problems};
+use crate::health::{self, Advice as _, Voters, backup_error, has_leader, problems};
 use crate::quantity::human;
 
 #[derive(Debug, Args)]
 pub(super) struct Status {}
 
-/// From how many days before their end certificates are shown.
-const CERTIFICATE_DAYS: u64 = 30;
 /// How many items of the forecast fit on the screen.
 const FORECASTS: usize = 8;
-/// How many of the worst messages are shown.
-const MESSAGES: usize = 5;
+/// How many of the worst messages are requested.
+const MESSAGES: usize = 6;
 
 /// All that `status` shows. A part is `None` if the node refuses it, or is too old to know it.
 struct Overview {
@@ -31,30 +30,32 @@ struct Overview {
     identity: Option<Answer<Identity>>,
     messages: Option<Answer<Page<Message>>>,
     forecast: Option<Answer<Forecast>>,
+    attention: Option<Answer<Attention>>,
 }
 
 impl Status {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
-        let client = context.client.connect()?;
-        let cluster = cluster(&client).await?;
-        let worst = Request::get(["messages"]).query("sort", "severity").query("limit", MESSAGES + 1);
+        let (client, cluster) = best_informed(&context.client.connect()?).await?;
+        let worst = Request::get(["messages"]).query("sort", "severity").query("limit", MESSAGES);
         let all = Overview {
             stacks: part(&client, Request::get(["stacks"]).query("all", true)).await?,
             identity: part(&client, Request::get(["whoami"])).await?,
             messages: part(&client, worst.query("plain", !context.out.is_json())).await?,
             // without a leader no report arrives, which says nothing of the pace
             forecast: if has_leader(&cluster) { part(&client, Request::get(["forecast"])).await? } else { None },
+            attention: part(&client, Request::get(["attention"])).await?,
             cluster,
         };
-        let problems = problems(&all.cluster, |time| time.to_string());
+        let (problems, attention) = (problems(&all.cluster, |time| time.to_string()), all.attention());
         let status = json!({
             "healthy": problems.is_empty(), "troubles": problems, "cluster": all.cluster.json,
             "stacks": all.stacks.as_ref().map(|stacks| stacks.part(ITEMS)),
             "notices": all.identity.as_ref().map(|identity| &identity.notices),
             "forecast": all.forecast.as_ref().map(|forecast| forecast.part(pointer!(Forecast.items))),
             "messages": all.messages.as_ref().map(|messages| messages.part(ITEMS)),
+            "attention": attention,
         });
-        context.out.either(&status, || all.text(&problems))?;
+        context.out.either(&status, || all.text(problems.is_empty(), &attention))?;
         match problems.first() {
             None => Ok(()),
             Some(problem) => Err(Failure::unhealthy(problem.clone()).hint("see quartermaster cluster status")),
@@ -70,35 +71,50 @@ async fn part<T: DeserializeOwned>(client: &Client, request: Request) -> Result<
     }
 }
 
-/// The cluster's state from any node that responds; if it is cut off from the others, from one that knows a leader.
-/// Without a quorum, it may be stale.
+/// The cluster's state. Without a quorum, it may be stale.
 pub(super) async fn cluster(client: &Client) -> Result<Answer<Cluster>, Failure> {
+    Ok(best_informed(client).await?.1)
+}
+
+/// Any node that responds, and its view; if it is cut off from the others, one that knows a leader.
+async fn best_informed(client: &Client) -> Result<(Client, Answer<Cluster>), Failure> {
     let first = ask(client).await?;
-    if has_leader(&first) || client.answered_as_of().is_some() {
-        return Ok(first);
-    }
-    for node in client.nodes() {
-        if let Ok(other) = ask(&client.only(&node)?).await
-            && has_leader(&other)
-        {
-            return Ok(other);
+    if !has_leader(&first) && client.answered_as_of().is_none() {
+        for node in client.nodes() {
+            let node = client.only(&node)?;
+            if let Ok(other) = ask(&node).await
+                && has_leader(&other)
+            {
+                return Ok((node, other));
+            }
         }
     }
-    Ok(first)
+    Ok((client.clone(), first))
 }
 
 async fn ask(client: &Client) -> Result<Answer<Cluster>, ClientError> {
     Answer::to(Request::get(["cluster"]).query("consistency", "stale"), client).await
 }
 
-const fn has_leader(cluster: &Cluster) -> bool {
-    cluster.leader.is_some() && cluster.quorum_lost_ms.is_none() && !cluster.removed
-}
-
 impl Overview {
-    fn text(&self, problems: &[String]) -> String {
-        let cluster = &*self.cluster;
-        let mut lines = summary(cluster, problems.is_empty());
+    /// The node's list; for an older node, what its other responses tell.
+    fn attention(&self) -> Vec<AttentionItem> {
+        if let Some(attention) = &self.attention {
+            return attention.items.clone();
+        }
+        let mut items = health::attention(&self.cluster, |time| time.to_string());
+        items.extend(self.messages.iter().flat_map(|messages| &messages.items).map(|message| {
+            let item = health::item(message.severity.clone(), Topic::License, &message.category, &message.text);
+            item.next("see all messages", "message list")
+        }));
+        let notices = self.identity.iter().flat_map(|identity| &identity.notices);
+        items.extend(notices.map(|notice| health::item(Severity::Info, Topic::License, "license_notice", notice)));
+        health::sort(&mut items);
+        items
+    }
+
+    fn text(&self, is_healthy: bool, attention: &[AttentionItem]) -> String {
+        let mut lines = summary(&self.cluster, is_healthy);
         for Stack { id, used_bytes, quota_bytes, .. } in self.stacks.iter().flat_map(|stacks| &stacks.items) {
             let percent = used_bytes / (quota_bytes / 100).max(1);
             lines.push((
@@ -106,26 +122,21 @@ impl Overview {
                 format!("{id}: {} of {} today ({percent} %)", human(*used_bytes), human(*quota_bytes)),
             ));
         }
-        let messages = self.messages.as_ref().map_or(&[][..], |messages| &messages.items);
-        lines.extend(messages.iter().take(MESSAGES).map(|message| ("Message", message.text.clone())));
-        lines.extend(
-            (messages.len() > MESSAGES).then(|| ("Message", "quartermaster message list shows all".to_owned())),
-        );
-        let forecast = self.forecast.as_ref().map_or(&[][..], |forecast| &forecast.items);
-        lines.extend(forecast.iter().take(FORECASTS).map(|item| ("Forecast", item.text.clone())));
-        lines
-            .extend((forecast.len() > FORECASTS).then(|| ("Forecast", "-o json shows what runs out later".to_owned())));
-        let members = cluster.members.iter();
-        lines.extend(
-            members.clone().filter_map(|member| ending_certificates(member, now())).map(|line| ("Certificates", line)),
-        );
-        lines.extend(members.filter_map(short_past).map(|line| ("Past", line)));
-        lines.extend(next_upgrade_step(cluster).map(|next| ("Upgrade", next)));
-        lines.extend(
-            self.identity.iter().flat_map(|identity| &identity.notices).map(|notice| ("Notice", notice.clone())),
-        );
-        lines.extend(problems.iter().map(|problem| ("Problem", problem.clone())));
-        lines.into_iter().map(|(head, line)| format!("{head:12}  {}\n", plain(&line))).collect()
+        let forecast = self.forecast.iter().flat_map(|forecast| &forecast.items).map(|item| item.text.clone());
+        let mut forecast = forecast.filter(|text| attention.iter().all(|item| !text.starts_with(&item.text)));
+        lines.extend(forecast.by_ref().take(FORECASTS).map(|text| ("Forecast", text)));
+        lines.extend(forecast.next().map(|_| ("Forecast", "-o json shows what runs out later".to_owned())));
+        for item in attention {
+            let head = match item.severity {
+                Severity::Error => "Problem",
+                Severity::Warn => "Warning",
+                _ => "Note",
+            };
+            lines.extend([("", String::new()), (head, item.text.clone())]);
+            lines.extend((!item.next_step.is_empty()).then(|| ("  next", item.next_step.clone())));
+            lines.extend(item.command.clone().map(|command| ("", command)));
+        }
+        lines.into_iter().map(|(head, line)| layout::labelled(head, 12, &plain(&line))).collect()
     }
 }
 
@@ -160,56 +171,10 @@ fn backup(cluster: &Cluster) -> Option<String> {
     })
 }
 
-/// That a member keeps fewer days than is set, and what takes the room.
-fn short_past(member: &Member) -> Option<String> {
-    let past = member.short_past.as_ref()?;
-    let [audit, limit] = [past.audit_bytes, past.retention_bytes].map(human);
-    Some(format!(
-        "{} keeps only {} of {} days; audit records take {audit} of the {limit} that --retention-bytes allows",
-        member.name, past.days, past.retention_days
-    ))
-}
-
-/// That a member's certificates end soon, and how to renew them.
-fn ending_certificates(member: &Member, now: Moment) -> Option<String> {
-    let days = member.certificates_end?.millis().checked_sub(now.0).map(|ms| ms / (24 * 3_600_000));
-    let (node, name, host) = (member.id, &member.name, host_of(&member.api).ok()?);
-    let when = days.map_or("have ended".to_owned(), |days| format!("end in {days}d"));
-    (days < Some(CERTIFICATE_DAYS)).then(|| {
-        format!(
-            "those of {name} {when}; renew them: quartermaster cluster cert --operator-dir operator --node {node} \
-             --out-dir {name}.certs --host {host}, and --host for each other name that its clients use"
-        )
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::types::{Backup, Backups, ShortPast};
-
-    #[test]
-    fn certificates_that_end_soon_are_shown_with_the_command_that_renews_them() {
-        let day = |number: u64| Moment(number * 24 * 3_600_000);
-        let (name, api) = ("n2".into(), "https://n2.example:8089".into());
-        let member = Member { id: 2, name, api, certificates_end: Some(day(100).into()), ..Member::default() };
-        assert_eq!(ending_certificates(&member, day(69)), None);
-        let soon = ending_certificates(&member, day(91)).expect("a line");
-        assert!(
-            soon.contains("n2 end in 9d") && soon.contains("--node 2 --out-dir n2.certs --host n2.example"),
-            "{soon}"
-        );
-        assert!(ending_certificates(&member, day(102)).expect("a line").contains("have ended"));
-    }
-
-    #[test]
-    fn a_past_that_is_shorter_than_set_is_shown() {
-        let past = ShortPast { days: 0, retention_days: 35, audit_bytes: 89 << 20, retention_bytes: 64 << 20 };
-        let line =
-            short_past(&Member { name: "n1".into(), short_past: Some(past), ..Member::default() }).expect("a line");
-        assert!(line.starts_with("n1 keeps only 0 of 35 days; audit records take 89 MB of the 64 MB"), "{line}");
-        assert_eq!(short_past(&Member::default()), None);
-    }
+    use crate::client::types::{Backup, Backups};
 
     #[test]
     fn the_last_good_backup_is_shown_and_why_the_last_one_failed() {

@@ -136,7 +136,7 @@ fn an_error_of_the_cluster_has_its_exit_code() {
     let refused = |status| ClientError::Refused {
         node: "http://n1".to_owned(),
         status,
-        error: Box::new(ApiError { message: "no".to_owned(), ..ApiError::default() }),
+        error: Box::new(ApiError { code: "no".to_owned(), message: "no".to_owned(), ..ApiError::default() }),
         retry_after: None,
     };
     for (error, exit) in [
@@ -152,6 +152,11 @@ fn an_error_of_the_cluster_has_its_exit_code() {
         (refused(422), Exit::Refused),
         (refused(429), Exit::NotAllowed),
         (refused(500), Exit::Failed),
+        // a proxy's own page
+        (
+            ClientError::Refused { node: String::new(), status: 404, error: Box::default(), retry_after: None },
+            Exit::Failed,
+        ),
     ] {
         assert_eq!(Failure::from(error.clone()).exit, exit, "{error:?}");
     }

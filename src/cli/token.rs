@@ -7,9 +7,9 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 
 use super::print::{Field, Kind};
-use super::{Answer, Context, Failure, files};
-use crate::client::Request;
+use super::{Answer, Context, Failure, files, labels};
 use crate::client::types::TokenAnswer;
+use crate::client::{Client, Request};
 use crate::duration;
 use crate::fields::name;
 use crate::fields::pointer;
@@ -36,8 +36,8 @@ pub(super) enum TokenCommand {
     /// Revoke a token
     #[command(visible_alias = "rm", aliases = ["delete", "remove"])]
     Revoke {
-        /// Its id
-        id: u64,
+        /// Its id or label
+        id: String,
     },
 }
 
@@ -51,10 +51,10 @@ pub(super) struct Create {
     ttl: Option<Duration>,
     /// Whose it is [default: yours]
     #[arg(long = "of", value_name = "NAME")]
-    owner: Option<String>,
+    pub(super) owner: Option<String>,
     /// File for the token, which only you can read [default: standard output]
     #[arg(long, value_name = "FILE")]
-    out: Option<PathBuf>,
+    pub(super) out: Option<PathBuf>,
 }
 
 const COLUMNS: [Field; 6] = [
@@ -74,9 +74,10 @@ impl TokenCommand {
                 let request = Request::get(["tokens"]).query("all", true).maybe("user", owner);
                 context.out.list(&client.send(request).await?.json()?, &COLUMNS)
             }
-            TokenCommand::Create(create) => create.run(context).await,
+            TokenCommand::Create(create) => create.show(context, create.request(&client).await?),
             TokenCommand::Revoke { id } => {
-                client.send(Request::delete(["tokens".to_owned(), id.to_string()])).await?;
+                let id = labels::token(&client, id).await?;
+                client.send(Request::delete(["tokens", &id])).await?;
                 context.out.say(&format!("token {id} is revoked"));
                 Ok(())
             }
@@ -85,16 +86,18 @@ impl TokenCommand {
 }
 
 impl Create {
-    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
-        let Create { label, ttl, owner, out } = self;
-        let body = json!({ "label": label, "ttl_ms": ttl.map(duration::millis), "user": owner });
-        let request = Request::post(["tokens"]).json(&body);
-        let made = Answer::<TokenAnswer>::to(request, &context.client.connect()?).await?;
+    pub(super) async fn request(&self, client: &Client) -> Result<Answer<TokenAnswer>, Failure> {
+        let body = json!({ "label": self.label, "ttl_ms": self.ttl.map(duration::millis), "user": self.owner });
+        Ok(Answer::to(Request::post(["tokens"]).json(&body), client).await?)
+    }
+
+    /// Prints the token, or writes it to its file.
+    pub(super) fn show(&self, context: &Context, made: Answer<TokenAnswer>) -> Result<(), Failure> {
         let line = format!("{}\n", made.token);
         context.out.say(&format!("token {}; it is shown only once", made.facts.id));
-        let Some(path) = out else { return context.out.either(&made.json, || line) };
+        let Some(path) = &self.out else { return context.out.either(&made.json, || line) };
         if !context.client.is_dry_run() {
-            files::write_new(&path, line.as_bytes(), true)?;
+            files::write_new(path, line.as_bytes(), true)?;
         }
         context.out.one(&made.without(name!(TokenAnswer.token)), &COLUMNS)
     }

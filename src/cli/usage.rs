@@ -1,4 +1,4 @@
-//! `usage`: reports usage, and shows its history.
+//! `usage`: reports usage.
 
 use std::path::PathBuf;
 
@@ -6,11 +6,11 @@ use clap::{Args, Subcommand, ValueEnum};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use super::print::{self, Field, Kind, shown};
-use super::{Answer, Context, Failure, csv, files};
-use crate::client::types::{Date, UsageChanges, UsageDay, UsageHistory, UsageHours};
+use super::print::{self, Field, Kind};
+use super::usage_history::{Changes, History};
+use super::{Answer, Context, Failure, files};
+use crate::client::types::UsageHours;
 use crate::client::{Report, Request, Row};
-use crate::fields::name;
 use crate::fields::pointer;
 use crate::quantity;
 
@@ -19,6 +19,8 @@ Examples:
   quartermaster usage report --slave 4F2C… --sequence 17 --bytes 120MB --sourcetype syslog
   quartermaster usage report --file reports.ndjson
   quartermaster usage history --from 2026-11-01 --to 2026-11-22 --by sourcetype
+  quartermaster usage history --top --pool web
+  quartermaster usage history --top --pool web --by sourcetype
 
 A file holds one report, {\"reports\":[…]}, a list of reports, or one report a line. Each report is counted once,
 however often it is sent: the slave's sequence, or the report_id, identifies it.";
@@ -31,50 +33,12 @@ const REPORTS_PER_REQUEST: usize = 1_000;
 pub(super) enum UsageCommand {
     /// Report usage
     Report(Box<ReportArgs>),
-    /// Show usage by license day
-    History {
-        /// The first day, such as 2026-11-01
-        #[arg(long, value_name = "DAY")]
-        from: Option<String>,
-        /// The last day
-        #[arg(long, value_name = "DAY")]
-        to: Option<String>,
-        /// What to group the usage by
-        #[arg(long, default_value = "pool")]
-        by: Dimension,
-    },
+    /// Show usage by license day, or with --top who used most
+    History(History),
     /// Show usage of the last 48 hours
     Hours,
     /// Show the largest changes against the same weekday a week before
-    Changes {
-        /// The day, such as 2026-11-22 [default: yesterday]
-        #[arg(long)]
-        day: Option<String>,
-        /// What to group the usage by
-        #[arg(long, default_value = "pool")]
-        by: Dimension,
-        /// How many
-        #[arg(long, default_value_t = 10)]
-        limit: u64,
-    },
-}
-
-#[derive(Debug, Clone, Copy, ValueEnum)]
-pub(super) enum Dimension {
-    /// Pools
-    Pool,
-    /// Stacks
-    Stack,
-    /// Slaves
-    Slave,
-    /// Sourcetypes
-    Sourcetype,
-    /// Hosts
-    Host,
-    /// Sources
-    Source,
-    /// Indexes
-    Index,
+    Changes(Changes),
 }
 
 #[derive(Debug, Args)]
@@ -128,57 +92,18 @@ const RESULT: [Field; 5] = [
 const HOUR: [Field; 2] =
     [("START", pointer!(UsageHour.start), Kind::Plain), ("USED", pointer!(UsageHour.bytes), Kind::Bytes)];
 
-const CHANGE: [Field; 3] = [
-    ("NAME", pointer!(UsageChange.name), Kind::Plain),
-    ("A WEEK BEFORE", pointer!(UsageChange.before_bytes), Kind::Bytes),
-    ("USED", pointer!(UsageChange.used_bytes), Kind::Bytes),
-];
-
 impl UsageCommand {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         match self {
             UsageCommand::Report(report) => report.send(context).await,
-            UsageCommand::History { from, to, by } => {
-                let request =
-                    Request::get(["usage", "days"]).maybe("from", from.as_ref()).maybe("to", to).maybe("by", by.name());
-                let history = Answer::<UsageHistory>::to(request, &context.client.connect()?).await?;
-                say_if_not_kept(history.from, history.kept_from.filter(|_| from.is_some()));
-                context.out.either(&history.json, || {
-                    if context.out.is_csv() {
-                        csv::csv(&day_rows(&history.days), &DAY)
-                    } else {
-                        history_table(&history)
-                    }
-                })
-            }
+            UsageCommand::History(history) => history.run(context).await,
             UsageCommand::Hours => {
                 let hours =
                     Answer::<UsageHours>::to(Request::get(["usage", "hours"]), &context.client.connect()?).await?;
                 context.out.either(&hours.json, || context.out.table(hours.rows(pointer!(UsageHours.hours)), &HOUR))
             }
-            UsageCommand::Changes { day, by, limit } => {
-                let request = Request::get(["usage", "changes"]).maybe("day", day).maybe("by", by.name());
-                let changes =
-                    Answer::<UsageChanges>::to(request.query("limit", limit), &context.client.connect()?).await?;
-                context.out.say(&format!("{} against {}", changes.day, changes.against));
-                say_if_not_kept(changes.against, Some(changes.kept_from));
-                let rows = changes.rows(pointer!(UsageChanges.rows));
-                context.out.either(&changes.json, || context.out.table(rows, &CHANGE))
-            }
+            UsageCommand::Changes(changes) => changes.run(context).await,
         }
-    }
-}
-
-impl Dimension {
-    fn name(self) -> Option<String> {
-        self.to_possible_value().map(|value| value.get_name().to_owned())
-    }
-}
-
-/// Says so if a day is earlier than what the cluster keeps.
-fn say_if_not_kept(day: Date, kept_from: Option<Date>) {
-    if let Some(first) = kept_from.filter(|first| day < *first) {
-        print::say(&format!("this usage is known from {first} on"));
     }
 }
 
@@ -250,47 +175,6 @@ fn parse(text: &str) -> Result<Vec<Report>, String> {
         }
     }
     if reports.is_empty() { Err("no reports".to_owned()) } else { Ok(reports) }
-}
-
-const DAY: [Field; 6] = [
-    ("DAY", pointer!(UsageDay.day), Kind::Plain),
-    ("NAME", pointer!(UsageRow.name), Kind::Plain),
-    ("USED", pointer!(UsageRow.used_bytes), Kind::Bytes),
-    ("QUOTA", pointer!(UsageRow.quota_bytes), Kind::Bytes),
-    ("OVER", pointer!(UsageRow.over), Kind::Plain),
-    ("CLOSED", pointer!(UsageDay.closed), Kind::Plain),
-];
-
-/// The rows of all days, each with its day. Totals are left out, so that a spreadsheet does not count bytes twice.
-fn day_rows(days: &[UsageDay]) -> Vec<Value> {
-    let rows = days.iter().flat_map(|day| {
-        day.rows.iter().map(|row| {
-            let mut row = json!(row);
-            row[name!(UsageDay.day)] = json!(day.day);
-            row[name!(UsageDay.closed)] = json!(day.closed);
-            row
-        })
-    });
-    rows.collect()
-}
-
-/// A table with a line for each day and name.
-fn history_table(history: &UsageHistory) -> String {
-    let mut rows = Vec::new();
-    for day in &history.days {
-        let (total, closed) = (shown(day.bytes, Kind::Bytes), shown(day.closed, Kind::Plain));
-        rows.push(vec![day.day.to_string(), "(all)".to_owned(), total, String::new(), closed]);
-        rows.extend(day.rows.iter().map(|row| {
-            vec![
-                day.day.to_string(),
-                shown(&row.name, Kind::Plain),
-                shown(row.used_bytes, Kind::Bytes),
-                shown(row.quota_bytes, Kind::Bytes),
-                shown(row.over, Kind::Plain),
-            ]
-        }));
-    }
-    print::grid(&["DAY", &history.by.to_uppercase(), "USED", "QUOTA", "CLOSED/OVER"], rows, &[2, 3])
 }
 
 #[cfg(test)]

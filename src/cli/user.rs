@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::Subcommand;
-use serde_json::{Map, Value, json};
+use serde_json::{Map, json};
 
 use super::list::{self, Names};
 use super::print::{Field, Kind, grid, lines, shown};
 use super::search::Search;
-use super::{Answer, Context, Failure, ask};
-use crate::client::Request;
+use super::{Answer, Context, Failure, ask, labels};
 use crate::client::types::{KnownRight, LockOut, Page, Rights, User};
+use crate::client::{Client, Request};
 use crate::fields::pointer;
 
 const EXAMPLES: &str = "\
@@ -45,7 +45,7 @@ pub(super) enum UserCommand {
         /// A role; may be given several times
         #[arg(long = "role", value_name = "ROLE", value_parser = list::names)]
         roles: Vec<Names>,
-        /// The one slave that it may report for
+        /// The one slave that it may report for, by GUID or label
         #[arg(long, value_name = "GUID")]
         slave: Option<String>,
         /// File with its password, - for standard input; without it you are prompted
@@ -65,7 +65,7 @@ pub(super) enum UserCommand {
         /// Enable the user again
         #[arg(long)]
         enable: bool,
-        /// The one slave that it may report for
+        /// The one slave that it may report for, by GUID or label
         #[arg(long, value_name = "GUID", conflicts_with = "any_slave")]
         slave: Option<String>,
         /// Let it report for any slave
@@ -90,6 +90,9 @@ pub(super) enum UserCommand {
     Delete {
         /// Its name
         name: String,
+        /// Do not ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
     },
     /// Show a user's rights, with each product's names for them; without a name, show all rights
     Rights {
@@ -140,6 +143,7 @@ impl UserCommand {
                 })
             }
             UserCommand::Create { name, roles, slave, new_password_file } => {
+                let slave = slave_id(&client, slave).await?;
                 let password = ask::new_secret(new_password_file.as_deref(), "password", "--new-password-file FILE")?;
                 let body =
                     json!({ "name": name, "password": password.expose(), "roles": list::all(roles), "slave": slave });
@@ -154,7 +158,7 @@ impl UserCommand {
                     body.insert("disabled".to_owned(), disable.into());
                 }
                 if any_slave || slave.is_some() {
-                    body.insert("slave".to_owned(), slave.map_or(Value::Null, Value::from));
+                    body.insert("slave".to_owned(), slave_id(&client, slave).await?.into());
                 }
                 if body.is_empty() {
                     return Err(Failure::usage("nothing to change").hint("see quartermaster user edit --help"));
@@ -173,7 +177,8 @@ impl UserCommand {
                 out.say(&format!("{name} can log in again from every address"));
                 Ok(())
             }
-            UserCommand::Delete { name } => {
+            UserCommand::Delete { name, yes } => {
+                context.client.confirm_if_signed_in(&format!("delete user {name} and its tokens?"), yes)?;
                 client.send(Request::delete(["users", &name])).await?;
                 out.say(&format!("deleted user {name}"));
                 Ok(())
@@ -189,6 +194,10 @@ impl UserCommand {
             UserCommand::Whoami => out.one(&client.send(Request::get(["whoami"])).await?.json()?, &WHOAMI),
         }
     }
+}
+
+async fn slave_id(client: &Client, slave: Option<String>) -> Result<Option<String>, Failure> {
+    Ok(labels::slaves(client, slave.into_iter().collect()).await?.pop())
 }
 
 fn lock_out(lock: &LockOut) -> String {

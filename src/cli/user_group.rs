@@ -52,6 +52,9 @@ pub(super) enum UserGroupCommand {
     Delete {
         /// Its name
         name: String,
+        /// Do not ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
     },
 }
 
@@ -87,7 +90,8 @@ impl UserGroupCommand {
                     Request::patch(path(&name)).json(&json!({ "add": list::all(add), "remove": list::all(remove) }));
                 out.one(&client.send(request).await?.json()?, &FIELDS)
             }
-            UserGroupCommand::Delete { name } => {
+            UserGroupCommand::Delete { name, yes } => {
+                context.client.confirm_if_signed_in(&format!("delete user group {name}?"), yes)?;
                 client.send(Request::delete(path(&name))).await?;
                 out.say(&format!("deleted user group {name}"));
                 Ok(())

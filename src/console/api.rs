@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use hyper::header::{HeaderValue, USER_AGENT};
 use hyper::{HeaderMap, Method, StatusCode};
-use quartermaster_types::api::{Done, ErrorDetail, ErrorResponse};
+use quartermaster_types::api::{Done, ErrorDetail, ErrorResponse, Refusal};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::Instant;
@@ -58,6 +58,11 @@ impl Problem {
         Problem { status: reply.status, message: error.message.clone(), error, record }
     }
 
+    /// The rule's refusal, if it was one.
+    pub(super) fn refusal(&self) -> Option<Refusal> {
+        Refusal::from_parts(&self.error.code, &self.error.numbers)
+    }
+
     pub(super) fn may_have_been_done(&self) -> bool {
         self.error.done == Done::Unknown
     }
@@ -73,11 +78,13 @@ pub(super) struct Call {
     pub(super) key: String,
     /// A person's reason, for the journal; may be empty.
     pub(super) reason: String,
+    /// `If-Match` or `If-None-Match`, and its value.
+    pub(super) condition: Option<(&'static str, String)>,
 }
 
 impl Call {
     pub(super) fn new(method: Method, url: Url, body: impl Into<Bytes>) -> Call {
-        Call { method, url, body: body.into(), key: String::new(), reason: String::new() }
+        Call { method, url, body: body.into(), key: String::new(), reason: String::new(), condition: None }
     }
 }
 
@@ -133,7 +140,10 @@ impl Api {
     fn request(&self, call: &Call) -> Result<Request> {
         let mut headers = HeaderMap::new();
         headers.insert(USER_AGENT, HeaderValue::from_static("quartermaster-console"));
-        for (name, text) in [("idempotency-key", &call.key), ("quartermaster-reason", &call.reason)] {
+        let condition = call.condition.as_ref().map(|(name, text)| (*name, text));
+        for (name, text) in
+            [("idempotency-key", &call.key), ("quartermaster-reason", &call.reason)].into_iter().chain(condition)
+        {
             if !text.is_empty() {
                 let value = HeaderValue::from_bytes(text.as_bytes());
                 headers.insert(name, value.map_err(|_invalid| Problem::bad_input("the form has control characters"))?);

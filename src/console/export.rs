@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use futures_util::stream;
-use quartermaster_types::api::{JournalPage, Page, UsageHistory, UsageRow};
+use quartermaster_types::api::{JournalPage, License, Page, Term, UsageHistory, UsageRow};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
@@ -11,6 +11,7 @@ use super::url::Url;
 use super::visit::Visit;
 use crate::api::reply::Reply;
 use crate::csv;
+use crate::domain::name::NAME_CHARS;
 use crate::fields::{name, names};
 
 /// Rows that are asked for at a time.
@@ -21,9 +22,28 @@ const FILTERS: [&str; 14] = [
     "from", "to",
 ];
 
+/// The last two are the sums of its terms.
+const LICENSE_COLUMNS: &[&str] = &[
+    name!(License.id),
+    name!(License.label),
+    name!(License.owner),
+    name!(License.format),
+    name!(License.kind),
+    name!(License.state),
+    name!(License.issue),
+    name!(License.key),
+    name!(License.created),
+    name!(License.starts),
+    name!(License.expires),
+    name!(License.installed),
+    name!(License.terms),
+    "quota_bytes",
+    "seats",
+];
+
 /// The lists by their path in the API, and their columns.
 const LISTS: [(&str, &[&str]); 13] = [
-    ("licenses", names!(License: id label owner format kind state issue key created starts expires installed terms)),
+    ("licenses", LICENSE_COLUMNS),
     ("keys", names!(Key: id label algorithm trusted_since distrusted_since public_key)),
     (
         "pools",
@@ -61,7 +81,7 @@ const LISTS: [(&str, &[&str]); 13] = [
     (
         "journal",
         names!(JournalRecord:
-            seq time actor credential token_id command outcome class origin asked refusal repeats events digest
+            seq time actor credential token_id command outcome class origin asked refusal repeats events digest about
         ),
     ),
     (
@@ -72,6 +92,7 @@ const LISTS: [(&str, &[&str]); 13] = [
             name!(UsageRow.used_bytes),
             name!(UsageRow.quota_bytes),
             name!(UsageRow.over),
+            name!(UsageRow.label),
         ],
     ),
 ];
@@ -96,10 +117,14 @@ pub(super) async fn serve(visit: &Visit, file: &str) -> Result<Reply> {
         "jsonl" => ("application/x-ndjson", String::new(), |row, _| format!("{row}\n")),
         _ => return Err(Problem::no_page()),
     };
+    let mut stem = format!("{list}-{}", visit.clock.days_ago(0));
     let first = if list == "usage" {
         let days = Url::api("usage/days").with("from", visit.param("from")).with("to", visit.param("to"));
         let period: UsageHistory = visit.api.get(days.clone().with("by", "stack").with("limit", 1)).await?;
-        days.with("by", visit.param("by")).with("from", period.from).with("to", period.to)
+        let by: String = visit.param("by").chars().filter(char::is_ascii_lowercase).take(NAME_CHARS).collect();
+        stem = format!("usage-by-{}-{}-to-{}", if by.is_empty() { "pool" } else { &by }, period.from, period.to);
+        let days = days.with("by", visit.param("by")).with("pool", visit.param("pool"));
+        days.with("from", period.from).with("to", period.to)
     } else {
         FILTERS.iter().fold(Url::api(list), |url, name| url.with(name, visit.param(name))).with("limit", PIECE)
     };
@@ -115,7 +140,10 @@ pub(super) async fn serve(visit: &Visit, file: &str) -> Result<Reply> {
             piece = rows.map(|rows| rows.iter().map(|row| line(row, columns)).collect());
         }
     });
-    Ok(attachment(Reply::stream(kind, Box::pin(stream::poll_fn(move |cx| receiver.poll_recv(cx)))), file))
+    Ok(attachment(
+        Reply::stream(kind, Box::pin(stream::poll_fn(move |cx| receiver.poll_recv(cx)))),
+        &format!("{stem}.{ending}"),
+    ))
 }
 
 /// Has the browser save a reply under this name, which must not be a user's text.
@@ -124,18 +152,37 @@ pub(super) fn attachment(mut reply: Reply, name: &str) -> Reply {
     reply.with("content-disposition", &format!("attachment; filename=\"{name}\""))
 }
 
+fn license(license: &License) -> Value {
+    let (mut quota_bytes, mut seats) = (0_u64, 0_u64);
+    for term in &license.terms {
+        match term {
+            Term::Volume { quota_bytes: bytes, .. } => quota_bytes = quota_bytes.saturating_add(*bytes),
+            Term::Seats { count, .. } => seats = seats.saturating_add(*count),
+            _ => {}
+        }
+    }
+    let mut row = json!(license);
+    (row["quota_bytes"], row["seats"]) = (quota_bytes.into(), seats.into());
+    row
+}
+
 impl Reader {
     async fn piece(&mut self) -> Result<Vec<Value>> {
         let Some(url) = self.next.take() else { return Ok(Vec::new()) };
-        let (rows, next) = match self.list {
+        let (mut rows, next): (Vec<Value>, _) = match self.list {
             "usage" => return self.day(url).await,
             "journal" => {
                 let page: JournalPage = self.api.get(url.clone()).await?;
                 let next = (page.next < self.last_record).then(|| page.next.to_string());
                 (page.records.iter().map(|record| json!(record)).collect(), next)
             }
+            "licenses" => {
+                let page: Page<License> = self.api.get(url.clone()).await?;
+                (page.items.iter().map(license).collect(), page.next)
+            }
             _ => self.api.get(url.clone()).await.map(|page: Page<Value>| (page.items, page.next))?,
         };
+        rows.iter_mut().filter_map(Value::as_object_mut).for_each(|row| drop(row.remove(name!(Pool.etag))));
         self.next = next.filter(|next| next != url.param("after")).map(|next| url.with("after", next));
         Ok(rows)
     }
@@ -153,6 +200,7 @@ impl Reader {
             used_bytes: rest,
             quota_bytes: None,
             over: None,
+            label: None,
         }));
         let mut rows: Vec<Value> = day.rows.iter().map(|row| json!(row)).collect();
         rows.iter_mut().for_each(|row| row[name!(UsageDay.day)] = date.into());

@@ -5,12 +5,15 @@
 use quartermaster_types::api::Page;
 use serde::de::DeserializeOwned;
 
+use super::api::Result;
 use super::url::Url;
-use super::view::{Block, Cell, Control, Form, Input, Link, Section, Table, grouped};
+use super::view::{Block, Cell, Control, Form, Input, Link, Section, Sorting, Table, grouped};
 use super::visit::Visit;
 
 /// Rows on a page.
 pub(super) const ROWS: usize = 50;
+/// Most rows that are sorted: one page of the API.
+const SORTED: usize = 10_000;
 
 /// A parameter of the API that the reader can set.
 #[derive(Clone, Copy)]
@@ -34,19 +37,60 @@ pub(super) struct List<'a> {
     pub(super) heads: &'a [&'a str],
     /// What stands there while it has no rows.
     pub(super) empty: &'static str,
+    /// For a list that may be too long to be sorted here: the heads that the API sorts by, and its words for them.
+    pub(super) orders: &'a [(&'a str, &'a str)],
+    /// The head that it is sorted by at first, with `-` in front for descending; empty: as the API lists it.
+    pub(super) sorted_by: &'a str,
 }
 
 impl List<'_> {
     pub(super) async fn section<T: DeserializeOwned>(self, visit: &Visit, row: impl Fn(&T) -> Vec<Cell>) -> Section {
-        let url =
-            self.filtered(visit, Url::api(self.name)).with("limit", ROWS).with("after", self.param(visit, "after"));
-        let page: Page<T> = match visit.api.get(url).await {
-            Ok(page) => page,
-            Err(problem) => return Section::new(self.title).blocks(self.form(visit)).block(problem),
+        let sorting = self.sorting(visit);
+        let page = if self.sorts_by(&sorting.head) {
+            self.sorted_page(visit, &sorting, row).await
+        } else {
+            let url = self.filtered(visit, Url::api(self.name)).with("after", self.param(visit, "after"));
+            visit.api.get(url.with("limit", ROWS)).await.map(|Page::<T> { items, next, total }| Page {
+                items: items.iter().map(row).collect(),
+                next,
+                total,
+            })
         };
-        let mut section = self.with_rows(visit, page.items.iter().map(row).collect(), &page.next.unwrap_or_default());
-        section.note = page.total.map(|total| grouped(total as u64)).unwrap_or_default();
-        section
+        match page {
+            Ok(page) => {
+                let mut section = self.with_rows(visit, page.items, &page.next.unwrap_or_default());
+                section.note = page.total.map(|total| grouped(total as u64)).unwrap_or_default();
+                if self.sorts_by(&sorting.head) && self.orders.is_empty() && page.total > Some(SORTED) {
+                    section.note += &format!(", sorted among the first {}", grouped(SORTED as u64));
+                }
+                section
+            }
+            Err(problem) => Section::new(self.title).blocks(self.form(visit)).block(problem),
+        }
+    }
+
+    /// A page of the list in another order. `after` counts the rows before it.
+    async fn sorted_page<T: DeserializeOwned>(
+        &self,
+        visit: &Visit,
+        sorting: &Sorting,
+        row: impl Fn(&T) -> Vec<Cell>,
+    ) -> Result<Page<Vec<Cell>>> {
+        let skipped = self.param(visit, "after").parse().unwrap_or(0).min(SORTED - ROWS);
+        let (end, url) = (skipped + ROWS, self.filtered(visit, Url::api(self.name)));
+        let order = self.orders.iter().find(|(head, _)| *head == sorting.head);
+        let sign = if sorting.is_descending { "-" } else { "" };
+        let url = match order {
+            Some((_, word)) => url.with("sort", format!("{sign}{word}")).with("limit", SORTED.min(end + 1)),
+            None => url.with("limit", SORTED),
+        };
+        let page: Page<T> = visit.api.get(url).await?;
+        let mut rows: Vec<Vec<Cell>> = page.items.iter().map(row).collect();
+        if order.is_none() {
+            sorting.sort(self.heads, &mut rows);
+        }
+        let next = (rows.len() > end).then(|| end.to_string());
+        Ok(Page { items: rows.into_iter().skip(skipped).take(ROWS).collect(), next, total: page.total })
     }
 
     /// The section with these rows. `next` is where the next page begins, if there is one.
@@ -65,8 +109,18 @@ impl List<'_> {
         Section::new(self.title)
             .links([self.export(visit, "CSV", "csv")])
             .blocks(self.form(visit))
-            .block(Table::new(self.heads, rows).or(empty))
+            .block(Table::new(self.heads, rows).sortable(&self.sorting(visit), |head| self.sorts_by(head)).or(empty))
             .blocks((!pages.is_empty()).then_some(Block::Links(pages)))
+    }
+
+    fn sorting(&self, visit: &Visit) -> Sorting {
+        visit.sorting(self.name, self.sorted_by)
+    }
+
+    /// The journal has one order: that in which things happened.
+    fn sorts_by(&self, head: &str) -> bool {
+        let is_offered = self.orders.is_empty() || self.orders.iter().any(|(known, _)| *known == head);
+        self.name != "journal" && self.heads.contains(&head) && is_offered
     }
 
     pub(super) fn export(&self, visit: &Visit, label: &'static str, ending: &str) -> Link {
@@ -95,7 +149,9 @@ impl List<'_> {
         let input = |filter: &Filter| {
             let (name, label, control) = match *filter {
                 Filter::Typed(name, label, kind) => (name, label, Control::Line(kind)),
-                Filter::Choice(name, label, values) => (name, label, Control::select([""].iter().chain(values))),
+                Filter::Choice(name, label, values) => {
+                    (name, label, Control::words([""].iter().chain(values).copied()))
+                }
             };
             Input::new(&self.key(name), label, control).value(self.param(visit, name))
         };

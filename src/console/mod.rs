@@ -104,12 +104,13 @@ impl Console {
         if let Some(values) = posted.as_ref().filter(|values| session::is_sign_in(values)) {
             let cookie = match self.sessions.sign_in(&mut api, values).await {
                 Ok(cookie) => cookie,
-                Err(problem) => return Ok(session::sign_in_page(head, carried, Some(problem))),
+                Err(problem) => return Ok(session::refused_page(head, values, carried, problem)),
             };
             let reply = if carried.is_empty() {
                 Url::of(head).redirect()
             } else {
-                let visit = Visit::begin(api).await?;
+                let mut visit = Visit::begin(api).await?;
+                visit.with_attention().await;
                 visit.show(forms::resume(&visit, carried).await)
             };
             return Ok(reply.with("set-cookie", &cookie));
@@ -127,6 +128,9 @@ impl Console {
 
 async fn route(visit: &mut Visit, posted: Option<Values>) -> Result<Reply> {
     visit.go_to_moment().await?;
+    if visit.api.head.path.get(1).is_none_or(|folder| folder != "export") {
+        visit.with_attention().await;
+    }
     let path: Vec<&str> = visit.api.head.path[1..].iter().map(String::as_str).collect();
     let page: Result<Page> = match (path.as_slice(), posted) {
         (["do", _], Some(values)) => return forms::submit(visit, values).await,

@@ -16,8 +16,10 @@ use super::api::{self, Api, Call, Problem, Result};
 use super::forms::Values;
 use super::url::Url;
 use super::view::{Control, Form, Input, Notice, Page, Section, Tone, bare_page};
+use crate::api::login::check_password;
 use crate::api::reply::Reply;
 use crate::api::request::Head;
+use crate::auth::password::ONE_TIME;
 use crate::auth::{Credentials, token};
 use crate::domain::name::{Hash, sha256};
 use crate::replica::Consistency;
@@ -33,6 +35,8 @@ const LOCAL_SESSIONS: usize = 1_000;
 
 const USER: &str = "_user";
 const PASSWORD: &str = "_password";
+/// The password that takes the place of a one-time password, twice.
+const NEW_PASSWORD: [&str; 2] = ["_new_password", "_repeated"];
 
 /// A session is a token of the API's login. That is a write, so without a majority a node keeps read-only sessions of its
 /// own here.
@@ -66,7 +70,10 @@ impl Sessions {
         if is_plain(&api.head) && !is_loopback(&api.head) {
             return Err(Problem::bad_input("open the console with https://; plain HTTP works on loopback only"));
         }
-        let (user, password) = (values.get(USER), values.get(PASSWORD));
+        let (user, mut password) = (values.get(USER), values.get(PASSWORD));
+        if password.starts_with(ONE_TIME) {
+            password = replace_one_time(api, values).await?;
+        }
         if api.has_majority() {
             let body = json!({"username": user, "password": password, "label": "console"});
             match api.write(&Call::new(Method::POST, Url::api("login"), body.to_string())).await {
@@ -115,12 +122,40 @@ impl Sessions {
     }
 }
 
+/// Sets the password that the form has besides a one-time password, and returns it.
+async fn replace_one_time<'a>(api: &Api, values: &'a Values) -> Result<&'a str> {
+    let (user, old) = (values.get(USER), values.get(PASSWORD));
+    let [new, repeated] = NEW_PASSWORD.map(|name| values.get(name));
+    let checked = check_password(&api.cx, &api.head, user.to_owned(), old.to_owned()).await;
+    let (caller, _) = checked.map_err(|error| Problem::of(&api.head, error))?;
+    if new.is_empty() || new.starts_with(ONE_TIME) {
+        return Err(Problem::bad_input("this is a one-time password: type it again, and choose your own"));
+    }
+    if new != repeated {
+        return Err(Problem::bad_input("the two new passwords differ"));
+    }
+    let call =
+        Call::new(Method::PUT, Url::api("users").join(user).join("password"), json!({"password": new}).to_string());
+    Api { credential: Some(Credentials::Verified(caller.actor)), ..api.clone() }.write(&call).await?;
+    Ok(new)
+}
+
 pub(super) fn is_sign_in(values: &Values) -> bool {
     values.has(USER)
 }
 
 /// The sign-in form. It carries along what was typed into another form.
 pub(super) fn sign_in_page(head: &Head, carried: Values, problem: Option<Problem>) -> Reply {
+    form_page(head, carried, problem, None)
+}
+
+/// The sign-in form once more. After a one-time password, it asks for a new one.
+pub(super) fn refused_page(head: &Head, sent: &Values, carried: Values, problem: Problem) -> Reply {
+    let newcomer = sent.get(PASSWORD).starts_with(ONE_TIME).then(|| sent.get(USER));
+    form_page(head, carried, Some(problem), newcomer)
+}
+
+fn form_page(head: &Head, carried: Values, problem: Option<Problem>, newcomer: Option<&str>) -> Reply {
     let mut page = Page::new("", "Sign in");
     page.status = problem.as_ref().map_or(StatusCode::UNAUTHORIZED, |problem| problem.status);
     page.notices.extend(problem.map(|problem| match problem.status {
@@ -130,14 +165,19 @@ pub(super) fn sign_in_page(head: &Head, carried: Values, problem: Option<Problem
     if !carried.is_empty() {
         page = page.notice(Notice::new(Tone::Info, "Your session has ended. Sign in to go on with your form."));
     }
-    let inputs = vec![
-        Input { is_required: true, autocomplete: "username", ..Input::new(USER, "User name", Control::Line("text")) },
-        Input {
-            is_required: true,
-            autocomplete: "current-password",
-            ..Input::new(PASSWORD, "Password", Control::Line("password"))
-        },
+    let input = |name, label, kind, autocomplete| Input {
+        is_required: true,
+        autocomplete,
+        ..Input::new(name, label, Control::Line(kind))
+    };
+    let mut inputs = vec![
+        input(USER, "User name", "text", "username").value(newcomer.unwrap_or_default()),
+        input(PASSWORD, "Password", "password", "current-password"),
     ];
+    if newcomer.is_some() {
+        let names = NEW_PASSWORD.into_iter().zip(["New password", "The new password again"]);
+        inputs.extend(names.map(|(name, label)| input(name, label, "password", "new-password")));
+    }
     let form = Form { hidden: carried.into_pairs(), ..Form::post(&Url::of(head), inputs, "Sign in") };
     bare_page(&page.section(Section::new("").block(form))).with("www-authenticate", "Cookie realm=\"quartermaster\"")
 }
@@ -152,7 +192,12 @@ pub(super) fn check_origin(head: &Head, own_url: &str) -> Result<()> {
         }
         (None, None) => false,
     };
-    let message = "this form did not come from the console, so nothing was done";
+    let is_open = |host| head.header(ORIGIN).is_some_and(|origin| origin.strip_prefix("http://") == Some(host));
+    let message = if head.header(HOST).is_some_and(is_open) {
+        "the console takes forms from other machines only over HTTPS: give the proxy a certificate, and use https://"
+    } else {
+        "this form did not come from the console, so nothing was done"
+    };
     if is_ours { Ok(()) } else { Err(Problem::new(StatusCode::FORBIDDEN, message)) }
 }
 

@@ -3,17 +3,18 @@
 use std::time::Duration;
 
 use hyper::{Method, StatusCode};
-use quartermaster_types::api::{Identity, Timestamp};
+use quartermaster_types::api::{Attention, AttentionItem, Identity, Timestamp};
 use tokio::time::Instant;
 
 use super::api::{Api, Problem, Result, header};
-use super::screens::SCREENS;
+use super::screens::{self, attention};
 use super::url::Url;
-use super::view::{Cell, Clock, Frame, Link, Notice, Page, Tone, framed_page};
+use super::view::{Cell, Clock, Frame, Link, Notice, Page, Sorting, Tone, framed_page};
 use super::{forms, list};
 use crate::api::reply::Reply;
 use crate::auth::Credentials;
 use crate::domain::account::user::Right;
+use crate::domain::name::{hex, sha256};
 use crate::duration;
 use crate::replica::{Consistency, Zone};
 
@@ -31,6 +32,10 @@ pub(super) struct Visit {
     /// The record of the past that is shown.
     record: Option<String>,
     cluster: String,
+    /// The rules in force.
+    pub(super) rules: u32,
+    /// What needs attention; `None` for those who may not see it.
+    pub(super) attention: Option<Vec<AttentionItem>>,
 }
 
 impl Visit {
@@ -53,7 +58,8 @@ impl Visit {
             calendar: view.state.calendar,
         };
         let cluster = view.state.cluster_name.to_string();
-        Ok(Visit { identity, clock, age: (!is_fresh).then_some(view.age), record: None, cluster, api })
+        let (age, rules) = ((!is_fresh).then_some(view.age), view.state.rules);
+        Ok(Visit { identity, clock, age, record: None, cluster, rules, attention: None, api })
     }
 
     /// From here on, reads are about the moment in the parameter `at`, if there is one.
@@ -68,6 +74,19 @@ impl Visit {
         self.record = header(&reply, "quartermaster-at-record").map(str::to_owned);
         self.api = past;
         Ok(())
+    }
+
+    /// Asks what needs attention, for the frame.
+    pub(super) async fn with_attention(&mut self) {
+        if self.may(Right::View) {
+            self.attention = self.api.get::<Attention>(Url::api("attention")).await.ok().map(|all| all.items);
+        }
+    }
+
+    /// A text that follows from these parts, and that nobody can make without this session.
+    pub(super) fn seal(&self, parts: &[&str]) -> String {
+        let secret = if let Some(Credentials::Token(token)) = &self.api.credential { token } else { "" };
+        hex(&sha256(&[parts.join("\n").as_bytes(), b"\n", secret.as_bytes()])[..12])
     }
 
     pub(super) fn is_past(&self) -> bool {
@@ -103,7 +122,7 @@ impl Visit {
 
     /// This page, without the note on what was just done.
     pub(super) fn here(&self) -> Url {
-        Url::of(&self.api.head).with("done", "").with("record", "")
+        Url::of(&self.api.head).with("done", "").with("record", "").with("seal", "")
     }
 
     /// Another page, as of the same moment.
@@ -114,6 +133,17 @@ impl Visit {
     /// A name that leads to its page.
     pub(super) fn named(&self, page: &'static str, name: &str) -> Cell {
         if name.is_empty() { Cell::text("") } else { Cell::text(name).link(self.page(page).with("name", name)) }
+    }
+
+    /// A slave by its label, which leads to its page.
+    pub(super) fn slave(&self, id: &str, label: Option<&str>) -> Cell {
+        let label = label.filter(|label| !label.trim().is_empty()).unwrap_or(id);
+        Cell::text(label).link(self.page("slave").with("name", id))
+    }
+
+    /// How the table with this name is sorted. `default` is a head, with `-` in front for descending.
+    pub(super) fn sorting(&self, table: &str, default: &str) -> Sorting {
+        Sorting::new(list::first_pages(self.here()), table, default)
     }
 
     /// The link to the journal's records about something.
@@ -133,7 +163,7 @@ impl Visit {
         page.is_live &= !self.is_past();
         let status = self.api.cx.replica.status();
         let own = status.members.iter().find(|member| member.id == status.node);
-        let others = status.members.iter().filter(|member| member.id != status.node);
+        let others = status.members.iter().filter(|member| member.id != status.node && member.down_since.is_none());
         let frame = Frame {
             cluster: &self.cluster,
             user: self.named("user", &self.identity.username),
@@ -141,7 +171,8 @@ impl Visit {
             others: others.map(|other| (&*other.member.name, other.member.api.trim_end_matches('/'))).collect(),
             takes_writes: self.age.is_none(),
             shown: self.shown(),
-            screens: SCREENS.iter().map(|(name, title)| (*name, *title, self.page(name))).collect(),
+            screens: screens::open_to(self).map(|(name, title)| (name, title, self.page(name))).collect(),
+            attention: self.attention.as_ref().map(|items| attention::summary(self, items)),
             here: list::first_pages(self.here()).with("at", ""),
             at: if self.is_past() { self.clock.zone.format(self.clock.now, "%FT%T") } else { String::new() },
         };

@@ -353,6 +353,14 @@ fn address(node: &str) -> Result<Url, ClientError> {
     Ok(url)
 }
 
+/// A node's address as [`Client::nodes`] spells it.
+///
+/// # Errors
+/// If `node` is not a valid address.
+pub fn url_of(node: &str) -> Result<String, ClientError> {
+    Ok(display_url(&address(node)?))
+}
+
 /// The host in a node's address, without brackets.
 ///
 /// # Errors

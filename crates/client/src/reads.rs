@@ -123,7 +123,11 @@ impl Client {
         self.send(Request::get(["journal", &seq.to_string()])).await?.read()
     }
 
-    async fn list<T: DeserializeOwned>(&self, path: &str) -> Result<Vec<T>, ClientError> {
+    /// All items of a list below `/api/v1`, such as `users`.
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub async fn list<T: DeserializeOwned>(&self, path: &str) -> Result<Vec<T>, ClientError> {
         let (mut items, mut after) = (Vec::new(), None);
         loop {
             let request = Request::get([path]).query("limit", PAGE).maybe("after", after);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use reqwest::header::{HeaderName, IF_MATCH, IF_NONE_MATCH};
 use reqwest::{Method, Url};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -20,6 +21,8 @@ pub struct Request {
     query: Vec<(String, String)>,
     pub(crate) body: Option<(&'static str, Bytes)>,
     pub(crate) key: Option<String>,
+    /// The header of a conditional write.
+    pub(crate) condition: Option<(HeaderName, String)>,
     pub(crate) accept: Option<&'static str>,
     pub(crate) long_poll: Duration,
     /// Whether the caller reads a successful response piece by piece.
@@ -40,6 +43,7 @@ impl Request {
             query: Vec::new(),
             body: None,
             key: None,
+            condition: None,
             accept: None,
             long_poll: Duration::ZERO,
             is_download: false,
@@ -117,6 +121,21 @@ impl Request {
     #[must_use]
     pub fn key(mut self, key: impl Into<String>) -> Request {
         self.key = Some(key.into());
+        self
+    }
+
+    /// Writes only if the object still has this `etag`; otherwise the refusal is `changed_meanwhile`. Before rules 7,
+    /// objects have none, and the write has no condition.
+    #[must_use]
+    pub fn if_match(mut self, etag: Option<&str>) -> Request {
+        self.condition = etag.map(|etag| (IF_MATCH, etag.to_owned()));
+        self
+    }
+
+    /// Lets a PUT create its object, but not replace one; otherwise the refusal is `name_taken`. Needs rules 7.
+    #[must_use]
+    pub fn if_absent(mut self) -> Request {
+        self.condition = Some((IF_NONE_MATCH, "*".to_owned()));
         self
     }
 

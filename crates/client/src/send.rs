@@ -202,6 +202,10 @@ impl Client {
         if let Some(value) = request.key.as_deref().and_then(|key| HeaderValue::from_str(key).ok()) {
             headers.insert("idempotency-key", value);
         }
+        if let Some((name, value)) = &request.condition {
+            // the node refuses an empty one: a condition is never dropped
+            headers.insert(name, HeaderValue::from_str(value).unwrap_or(HeaderValue::from_static("")));
+        }
         if let Some(reason) = self.reason.as_ref().filter(|_| !request.is_read()) {
             headers.insert("quartermaster-reason", reason.clone());
         }

@@ -86,6 +86,25 @@ pub fn human(bytes: u64) -> String {
     }
 }
 
+/// A number with a noun whose plural ends in s: "1 seat", "2 seats".
+#[must_use]
+pub fn counted(number: u64, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}
+
+/// Formats `bytes` so that [`bytes`] reads them back exactly: with a unit, unless that would round them.
+#[must_use]
+pub fn exact(amount: u64) -> String {
+    Some(human(amount)).filter(|text| bytes(text) == Ok(amount)).unwrap_or_else(|| amount.to_string())
+}
+
+/// Formats a limit for a sentence: one that is rounded comes with its exact bytes.
+#[must_use]
+pub fn volume(amount: u64) -> String {
+    let rounded = human(amount);
+    if bytes(&rounded) == Ok(amount) { rounded } else { format!("{rounded} ({amount} bytes)") }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

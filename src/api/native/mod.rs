@@ -15,6 +15,7 @@ mod times;
 pub(crate) use handlers::license::term;
 pub(crate) use handlers::settings::default_settings;
 use hyper::StatusCode;
+pub(crate) use journal_view::seat::rules as seat_rules;
 
 use super::error::ApiError;
 use super::reply::Reply;

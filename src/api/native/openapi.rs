@@ -3,6 +3,7 @@
 use serde_json::{Map, Value, json};
 use utoipa::{PartialSchema as _, ToSchema as _};
 
+use super::handlers::slave::ORDERS;
 use super::routes::ROUTES;
 use super::schema::{DryRunChanges, DryRunReplay, Refusal};
 use crate::api::KEY_BYTES;
@@ -136,6 +137,15 @@ fn parameters(route: &Route) -> Vec<Value> {
         };
         all.push(header("Idempotency-Key", "two requests with the same key are the same request", KEY_BYTES));
         all.push(header("Quartermaster-Reason", "why it is done, for the audit trail", REASON_CHARS));
+        if route.is_versioned {
+            let conditions = [
+                ("If-Match", "only if the object still has this ETag, else 412; needs rules 7"),
+                ("If-None-Match", "*: only if the object does not exist, else 412; needs rules 7"),
+            ];
+            all.extend(conditions.map(
+                |(name, says)| json!({"name": name, "in": "header", "description": says, "schema": {"type": "string"}}),
+            ));
+        }
     }
     all
 }
@@ -153,6 +163,14 @@ fn of_route(route: &Route, name: &str) -> Option<(&'static str, Value)> {
         ("listJournal", "object") => ("only records about the pool, license, slave, user or type with this name", text),
         ("listJournal", "brief") => ("large records may come without their events", json!({"type": "boolean"})),
         ("listJournal", "audit") => ("leave out usage reports and other bulk records", json!({"type": "boolean"})),
+        ("listSlaves", "sort") => {
+            let orders: Vec<_> = ORDERS.iter().flat_map(|(name, _)| [(*name).to_owned(), format!("-{name}")]).collect();
+            ("the first `limit` in this order, and the total; - reverses it", json!({"type": "string", "enum": orders}))
+        }
+        ("listSlaves", "name") => ("only those with this GUID or label; may be given several times", text),
+        ("listJournal", "search") => ("words that all occur in actor, command or about, in any case", text),
+        ("usageDays" | "usageTop" | "usageChanges", "pool") => ("only this pool; by slave or sourcetype", text),
+        ("usageTop", "day") => ("the license day; by default today", kind("from")),
         ("usageChanges", "day") => ("the license day; by default yesterday", kind("from")),
         _ => return None,
     })
@@ -234,7 +252,14 @@ fn responses(route: &Route) -> Value {
     let mut responses = Map::from_iter([("default".to_owned(), error)]);
     match route.docs.response {
         Some(shape) => {
-            let good = |says: &str| json!({"description": says, "content": content(shape)});
+            let good = |says: &str| {
+                let mut response = json!({"description": says, "content": content(shape)});
+                if route.is_versioned {
+                    let says = "the version of what can be edited, for If-Match; since rules 7";
+                    response["headers"] = json!({"ETag": {"description": says, "schema": {"type": "string"}}});
+                }
+                response
+            };
             if !route.reads() {
                 responses.insert("200".to_owned(), good("a preview, where dry_run was asked for"));
             }

@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 use hyper::StatusCode;
 
 use super::handlers::{
-    account, audit, backup, cluster, forecast, history, journal, license, openapi, pool, seat, session, settings,
-    slave, usage, user_group,
+    account, attention, audit, backup, cluster, forecast, history, journal, license, openapi, pool, seat, session,
+    settings, slave, usage, user_group,
 };
 use super::schema;
 use crate::api::Needs;
@@ -56,13 +56,16 @@ pub static ROUTES: &[Route] = &[
         .statuses(CREATED),
     now("GET", "/api/v1/users/{name}", AUTHENTICATED, account::get_user)
         .operation("getUser", "Show a user; anybody may see themselves")
+        .versioned()
         .response(one::<schema::User>()),
     later("PATCH", "/api/v1/users/{name}", MANAGE_USERS, |call| Box::pin(account::edit_user(call)))
         .operation("editUser", "Change a user's roles, slave, or whether it is disabled")
+        .versioned()
         .request(one::<schema::UserChanges>())
         .response(one::<schema::User>()),
     later("DELETE", "/api/v1/users/{name}", MANAGE_USERS, |call| Box::pin(account::delete_user(call)))
-        .operation("deleteUser", "Delete a user and its tokens"),
+        .operation("deleteUser", "Delete a user and its tokens")
+        .versioned(),
     later("PUT", "/api/v1/users/{name}/password", AUTHENTICATED, |call| Box::pin(account::set_password(call)))
         .operation("setPassword", "Set a password: one's own, or anybody's with the right manage_users")
         .request(one::<schema::NewPassword>()),
@@ -81,30 +84,37 @@ pub static ROUTES: &[Route] = &[
         .query(&["limit", "after", "all", "search"]),
     now("GET", "/api/v1/user-groups/{name}", MANAGE_USERS, user_group::get)
         .operation("getUserGroup", "Show a group of users")
+        .versioned()
         .response(one::<schema::UserGroup>()),
     later("PUT", "/api/v1/user-groups/{name}", MANAGE_USERS, |call| Box::pin(user_group::put(call)))
         .operation("putUserGroup", "Create or replace a group of users")
+        .versioned()
         .request(one::<schema::NewUserGroup>())
         .response(one::<schema::UserGroup>()),
     later("PATCH", "/api/v1/user-groups/{name}", MANAGE_USERS, |call| Box::pin(user_group::edit(call)))
         .operation("editUserGroup", "Take users into a group and out of it")
+        .versioned()
         .request(one::<schema::UserGroupChanges>())
         .response(one::<schema::UserGroup>()),
     later("DELETE", "/api/v1/user-groups/{name}", MANAGE_USERS, |call| Box::pin(user_group::delete(call)))
-        .operation("deleteUserGroup", "Delete a group of users; its members stay"),
+        .operation("deleteUserGroup", "Delete a group of users; its members stay")
+        .versioned(),
     now("GET", "/api/v1/roles", VIEW, account::list_roles)
         .operation("listRoles", "List roles")
         .response(page::<schema::Role>())
         .query(&["limit", "after", "all"]),
     now("GET", "/api/v1/roles/{name}", VIEW, account::get_role)
         .operation("getRole", "Show a role")
+        .versioned()
         .response(one::<schema::Role>()),
     later("PUT", "/api/v1/roles/{name}", MANAGE_USERS, |call| Box::pin(account::put_role(call)))
         .operation("putRole", "Create or replace a role")
+        .versioned()
         .request(one::<schema::RoleRights>())
         .response(one::<schema::Role>()),
     later("DELETE", "/api/v1/roles/{name}", MANAGE_USERS, |call| Box::pin(account::delete_role(call)))
-        .operation("deleteRole", "Delete a role that nobody has"),
+        .operation("deleteRole", "Delete a role that nobody has")
+        .versioned(),
     now("GET", "/api/v1/tokens", AUTHENTICATED, account::list_tokens)
         .operation("listTokens", "List one's own tokens; with manage_users, everybody's")
         .response(page::<schema::Token>())
@@ -185,32 +195,43 @@ pub static ROUTES: &[Route] = &[
         .statuses(CREATED),
     now("GET", "/api/v1/pools/{name}", VIEW, pool::get)
         .operation("getPool", "Show a pool and what each slave used of it today")
+        .versioned()
         .response(one::<schema::Pool>())
         .query(&["slaves_after"])
         .quick(),
     later("PATCH", "/api/v1/pools/{name}", EDIT_POOLS, |call| Box::pin(pool::edit(call)))
         .operation("editPool", "Change a pool; absent fields stay")
+        .versioned()
         .query(&["replay"])
         .request(one::<schema::PoolChanges>())
         .response(one::<schema::Pool>())
         .quick(),
     later("DELETE", "/api/v1/pools/{name}", EDIT_POOLS, |call| Box::pin(pool::delete(call)))
         .operation("deletePool", "Delete a pool")
+        .versioned()
         .query(&["replay"]),
+    later("POST", "/api/v1/pools/{name}/slaves", EDIT_POOLS, |call| Box::pin(pool::move_slaves(call)))
+        .operation("moveSlaves", "Move slaves into a pool, out of the pools that name them")
+        .query(&["replay"])
+        .request(one::<schema::MovedSlaves>())
+        .response(one::<schema::Pool>()),
     now("GET", "/api/v1/slaves", VIEW, slave::list)
         .operation("listSlaves", "List slaves")
         .response(page::<schema::Slave>())
-        .query(&["limit", "after", "all", "pool", "state", "search"]),
+        .query(&["limit", "after", "all", "pool", "state", "search", "name", "sort"]),
     now("GET", "/api/v1/slaves/{guid}", VIEW, slave::get)
         .operation("getSlave", "Show a slave")
+        .versioned()
         .response(one::<schema::Slave>())
         .quick(),
     later("PATCH", "/api/v1/slaves/{guid}", EDIT_POOLS, |call| Box::pin(slave::edit(call)))
         .operation("editSlave", "Label a slave")
+        .versioned()
         .request(one::<schema::SlaveChanges>())
         .response(one::<schema::Slave>()),
     later("DELETE", "/api/v1/slaves/{guid}", EDIT_POOLS, |call| Box::pin(slave::forget(call)))
-        .operation("forgetSlave", "Forget a slave that will not come back"),
+        .operation("forgetSlave", "Forget a slave that will not come back")
+        .versioned(),
     now("GET", "/api/v1/messages", VIEW, slave::list_messages)
         .operation("listMessages", "List messages that stand now")
         .response(page::<schema::Message>())
@@ -228,14 +249,21 @@ pub static ROUTES: &[Route] = &[
     now("GET", "/api/v1/usage/days", VIEW, history::days)
         .operation("usageDays", "Usage by license day and dimension")
         .response(one::<schema::UsageHistory>())
-        .query(&["from", "to", "by", "limit", "name"]),
+        .query(&["from", "to", "by", "limit", "name", "pool"]),
+    now("GET", "/api/v1/usage/top", VIEW, history::top)
+        .operation("usageTop", "The largest users of a day: share, average, peak, and the same weekday a week before")
+        .response(one::<schema::UsageTop>())
+        .query(&["by", "day", "limit", "pool"]),
     now("GET", "/api/v1/usage/hours", VIEW, history::hours)
         .operation("usageHours", "Usage of the last 48 hours, by stack")
         .response(one::<schema::UsageHours>()),
     now("GET", "/api/v1/usage/changes", VIEW, history::changes)
         .operation("usageChanges", "The largest changes of a day's usage against the same weekday a week before")
         .response(one::<schema::UsageChanges>())
-        .query(&["by", "day", "limit"]),
+        .query(&["by", "day", "limit", "pool"]),
+    now("GET", "/api/v1/attention", VIEW, attention::get)
+        .operation("getAttention", "What needs attention, the worst first, each with its next step")
+        .response(one::<schema::Attention>()),
     now("GET", "/api/v1/forecast", VIEW, forecast::get)
         .operation("getForecast", "When today's quotas, the warnings left, seats and licenses run out")
         .response(one::<schema::Forecast>()),
@@ -245,13 +273,16 @@ pub static ROUTES: &[Route] = &[
         .query(&["limit", "after", "all"]),
     now("GET", "/api/v1/seats/{type}", AUTHENTICATED, seat::get_type)
         .operation("getSeatType", "Show a seat type with its rules and reservations")
+        .versioned()
         .response(one::<schema::SeatType>()),
     later("PATCH", "/api/v1/seats/{type}", MANAGE_SEATS, |call| Box::pin(seat::set_rules(call)))
         .operation("setSeatRules", "Change who may have how much of a seat type; absent fields stay")
+        .versioned()
         .request(one::<schema::SeatRulesChanges>())
         .response(one::<schema::SeatType>()),
     later("PUT", "/api/v1/seats/{type}/reservations/{for}", MANAGE_SEATS, |call| Box::pin(seat::reserve(call)))
         .operation("reserveSeats", "Keep seats for user:NAME or group:NAME; 0 ends it")
+        .versioned()
         .request(one::<schema::NewReservation>())
         .response(one::<schema::SeatType>()),
     now("GET", "/api/v1/seats/{type}/queue", AUTHENTICATED, seat::queue)
@@ -303,13 +334,16 @@ pub static ROUTES: &[Route] = &[
         .request(one::<schema::ReleaseRequest>()),
     now("GET", "/api/v1/settings", VIEW, settings::get)
         .operation("getSettings", "Show the cluster's settings")
+        .versioned()
         .response(one::<schema::Settings>()),
     later("PATCH", "/api/v1/settings", MANAGE_CLUSTER, |call| Box::pin(settings::change(call)))
         .operation("changeSettings", "Change the cluster's settings; absent fields stay")
+        .versioned()
         .request(one::<schema::SettingsChanges>())
         .response(one::<schema::Settings>()),
     later("PUT", "/api/v1/settings/policies/{name}", MANAGE_CLUSTER, |call| Box::pin(settings::set_policy(call)))
         .operation("setPolicy", "Choose for one policy, where a product and its documentation differ")
+        .versioned()
         .request(one::<schema::NewChoice>())
         .response(one::<schema::Settings>()),
     later("GET", "/api/v1/reports/true-up", READ_JOURNAL, |call| Box::pin(audit::true_up(call)))
@@ -364,7 +398,7 @@ pub static ROUTES: &[Route] = &[
         .response(one::<schema::JournalPage>())
         .query(&[
             "after", "before", "limit", "kind", "actor", "outcome", "wait_ms", "cluster", "from", "to", "object",
-            "audit", "brief",
+            "audit", "brief", "search",
         ])
         .long(),
     now("GET", "/api/v1/journal/checkpoint", VIEW, audit::checkpoint)

@@ -130,6 +130,8 @@ pub(super) fn describe(refusal: &Refusal) -> ErrorReply {
         | Refusal::SeatEnded { .. }
         | Refusal::NotYourSeat { .. }
         | Refusal::SeatTokenOnly { .. }
+        | Refusal::ChangedMeanwhile { .. }
+        | Refusal::NameTaken { .. }
         | Refusal::SeatNotGranted { .. }
         | Refusal::SeatIsBorrowed { .. }
         | Refusal::BorrowBeyondLimit { .. }

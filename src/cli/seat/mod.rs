@@ -14,8 +14,8 @@ use clap::Subcommand;
 use serde_json::{Value, json};
 
 use super::print::{Field, Kind};
-use super::{Answer, Context, Failure, print};
-use crate::client::{ClientError, Reply, Request};
+use super::{Answer, Context, Failure, labels, print};
+use crate::client::{Client, ClientError, Reply, Request};
 use crate::duration::{self, millis};
 use crate::fields::pointer;
 
@@ -62,18 +62,18 @@ pub(super) enum SeatCommand {
     Take(take::Take),
     /// Send a heartbeat, which keeps your session or queue entry for another lease
     Beat {
-        /// Its id
-        id: u64,
+        /// The session's id, or its user or client
+        id: String,
     },
     /// Return your seat, or leave the queue
     Return {
-        /// Its id
-        id: u64,
+        /// The session's id, or its user or client
+        id: String,
     },
     /// End somebody's session or queue entry
     Release {
-        /// Its id
-        id: u64,
+        /// The session's id, or its user or client
+        id: String,
         /// Also a borrowed seat, whose holder works offline until its proof ends
         #[arg(long)]
         even_borrowed: bool,
@@ -97,8 +97,8 @@ pub(super) enum SeatCommand {
     Rules(Box<change::Rules>),
     /// Borrow your seat for offline use, until a fixed end
     Borrow {
-        /// The session's id
-        id: u64,
+        /// The session's id, or its user or client
+        id: String,
         /// For how long, such as 12h or 7d
         #[arg(long = "for", value_name = "TIME", value_parser = duration::parse)]
         span: Duration,
@@ -179,10 +179,10 @@ const SESSION: [Field; 12] = [
     ("Reservation", pointer!(Seat.reservation), Kind::Plain),
     ("Since", pointer!(Seat.since), Kind::Plain),
     ("Ends", pointer!(Seat.ends), Kind::Plain),
-    ("Next beat in ms", pointer!(Seat.next_beat_in_ms), Kind::Plain),
+    ("Next beat in", pointer!(Seat.next_beat_in_ms), Kind::Wait),
     ("Position", pointer!(Seat.position), Kind::Plain),
-    ("Estimated wait in ms", pointer!(Seat.estimate_ms), Kind::Plain),
-    ("Waited in ms", pointer!(Seat.waited_ms), Kind::Plain),
+    ("Estimated wait", pointer!(Seat.estimate_ms), Kind::Wait),
+    ("Waited", pointer!(Seat.waited_ms), Kind::Wait),
 ];
 
 const QUEUE: [Field; 6] = [
@@ -191,7 +191,7 @@ const QUEUE: [Field; 6] = [
     ("USER", pointer!(Seat.user), Kind::Plain),
     ("CLIENT", pointer!(Seat.client), Kind::Plain),
     ("SINCE", pointer!(Seat.since), Kind::Plain),
-    ("ESTIMATE IN MS", pointer!(Seat.estimate_ms), Kind::Plain),
+    ("ESTIMATE", pointer!(Seat.estimate_ms), Kind::Wait),
 ];
 
 const DAYS: [Field; 9] = [
@@ -222,20 +222,22 @@ impl SeatCommand {
                 out.list(&ask(context, request).await?, &SESSIONS)
             }
             SeatCommand::Beat { id } => {
-                let seat = as_holder(context, Request::post(["sessions", &id.to_string(), "beat"])).await?.json()?;
+                let (client, id) = session(context, id).await?;
+                let seat = as_holder(context, &client, Request::post(["sessions", &id, "beat"])).await?.json()?;
                 if let Some(seats) = seat.pointer(pointer!(Seat.unlicensed_seats)) {
                     print::say(&format!("warning: no license covers {seats} of the held seats of this type"));
                 }
                 out.one(&seat, &SESSION)
             }
             SeatCommand::Return { id } => {
-                as_holder(context, Request::delete(["sessions", &id.to_string()])).await?;
+                let (client, id) = session(context, id).await?;
+                as_holder(context, &client, Request::delete(["sessions", &id])).await?;
                 out.say(&format!("returned {id}"));
                 Ok(())
             }
             SeatCommand::Release { id, even_borrowed } => {
-                let body = json!({ "even_borrowed": even_borrowed });
-                ask(context, Request::post(["sessions", &id.to_string(), "release"]).json(&body)).await?;
+                let ((client, id), body) = (session(context, id).await?, json!({ "even_borrowed": even_borrowed }));
+                client.send(Request::post(["sessions", &id, "release"]).json(&body)).await?;
                 out.say(&format!("released {id}"));
                 Ok(())
             }
@@ -247,9 +249,9 @@ impl SeatCommand {
                 out.one(&ask(context, request.json(&json!({ "seats": seats }))).await?, &TYPE)
             }
             SeatCommand::Borrow { id, span, out: file } => {
-                let request = Request::post(["sessions", &id.to_string(), "borrow"]);
-                let request = request.json(&json!({ "for_ms": millis(span) }));
-                proof::save(context, Answer::to(request, &context.client.connect()?).await?, file.as_deref())
+                let (client, id) = session(context, id).await?;
+                let request = Request::post(["sessions", &id, "borrow"]).json(&json!({ "for_ms": millis(span) }));
+                proof::save(context, Answer::to(request, &client).await?, file.as_deref())
             }
             SeatCommand::History { name, from, to } => {
                 let request = Request::get(["seats", &name, "history"]).maybe("from", from).maybe("to", to);
@@ -259,9 +261,14 @@ impl SeatCommand {
     }
 }
 
+async fn session(context: &Context, name: String) -> Result<(Client, String), Failure> {
+    let client = context.client.connect()?;
+    labels::seat(&client, name).await.map(|id| (client, id))
+}
+
 /// Sends a request about the caller's own seat. A seat's token is deleted with the seat, so no node can say that.
-async fn as_holder(context: &Context, request: Request) -> Result<Reply, Failure> {
-    context.client.connect()?.send(request).await.map_err(|error| match error {
+async fn as_holder(context: &Context, client: &Client, request: Request) -> Result<Reply, Failure> {
+    client.send(request).await.map_err(|error| match error {
         ClientError::Refused { status: 401, .. } if context.client.has_token() => {
             Failure::from(error).hint("if this is the seat's own token, the seat has ended: take one again")
         }

@@ -48,7 +48,8 @@ const NOTICE: Duration = Duration::from_secs(30);
 /// Has the wrapper's process id, in the supervisor alone.
 const WRAPPER: &str = "QUARTERMASTER_SEAT_WRAPPER";
 /// The variables that the job does not get.
-const HIDDEN: [&str; 4] = [WRAPPER, "QUARTERMASTER_USER", "QUARTERMASTER_PASSWORD_FILE", "QUARTERMASTER_TOKEN_FILE"];
+const HIDDEN: [&str; 5] =
+    [WRAPPER, "QUARTERMASTER_CONTEXT", "QUARTERMASTER_USER", "QUARTERMASTER_PASSWORD_FILE", "QUARTERMASTER_TOKEN_FILE"];
 /// Where schedulers and CI systems put a job's id.
 const JOB_IDS: [&str; 6] = ["SLURM_JOB_ID", "PBS_JOBID", "LSB_JOBID", "CI_JOB_ID", "GITHUB_RUN_ID", "BUILD_TAG"];
 /// `si_code` of a signal from the kernel, such as a terminal's Ctrl-C.

@@ -1,4 +1,4 @@
-// Every page works without this script. It keeps a page up to date, and adds a key and the reader's own time.
+// Every page works without this script. It keeps a page up to date, keeps what was typed, and adds a key and local time.
 
 const EVERY_MS = 5000;
 const PATIENCE_MS = 10000;
@@ -42,7 +42,7 @@ async function refresh() {
     byId("outdated").hidden = !isRefused;
     if (answer.ok) {
       const fresh = new DOMParser().parseFromString(await answer.text(), "text/html");
-      for (const id of ["state", "main"]) patch(byId(id), fresh.getElementById(id));
+      for (const id of ["state", "attention", "main"]) patch(byId(id), fresh.getElementById(id));
     }
     return !isRefused;
   } catch {
@@ -78,6 +78,29 @@ document.addEventListener("pointerover", ({ target }) => {
 });
 
 // The browser forgets the form that led here, which may have had a password: a reload does not send it again.
-history.replaceState(null, "", location.href);
+history.replaceState(history.state, "", location.href);
+
+/** Back shows a form as it was sent, with the version that it began with. Secrets and its key are not kept. */
+function keepTyped(form) {
+  const isKept = (input) =>
+    input.name && !["password", "file"].includes(input.type) && !["_key", "_previewed"].includes(input.name);
+  const inputs = [...form.elements].filter(isKept);
+  const typed = history.state?.typed;
+  for (const input of typed ? inputs : []) {
+    const values = typed.filter(([name]) => name === input.name).map(([, value]) => value);
+    if (input.type === "checkbox") input.checked = values.includes(input.value);
+    else input.value = values[0] ?? "";
+  }
+  form.addEventListener("submit", () => {
+    const sent = inputs.filter((input) => (input.type !== "checkbox" || input.checked) && !input.value.includes("PRIVATE KEY"));
+    history.replaceState({ typed: sent.map((input) => [input.name, input.value]) }, "");
+  });
+}
+
+document.querySelectorAll("main form.edit").forEach(keepTyped);
+
+// On a phone, the screens are in one line that scrolls.
+const current = document.querySelector("nav [aria-current]");
+if (current) current.closest("ul").scrollLeft = current.offsetLeft - innerWidth / 3;
 
 if ("live" in document.body.dataset) keepUpToDate();

@@ -88,6 +88,11 @@ impl Action {
         !self.route().reads()
     }
 
+    /// Whether it is taken only on the version that the form began with. A reservation is set whatever it was.
+    pub(super) fn is_conditional(&self) -> bool {
+        self.route().is_versioned && self.operation != "reserveSeats"
+    }
+
     pub(super) fn missing_right(&self, visit: &Visit) -> Option<Right> {
         let Needs::Right(right) = self.route().needs else { return None };
         (!visit.may(right)).then_some(right)
@@ -99,8 +104,7 @@ impl Action {
         let mut fields = Map::new();
         for field in self.fields {
             let value = field.parse(values)?;
-            if route.method != "PATCH" || values.get(&field.before()) != fingerprint(values.get(field.name).as_bytes())
-            {
+            if route.method != "PATCH" || values.get(&field.before()) != values.get(field.name) {
                 fields.insert(field.name.to_owned(), value);
             }
         }

@@ -18,6 +18,7 @@ pub(super) fn find(id: &str) -> Option<(&'static str, &'static Action)> {
         ("journal", JOURNAL),
         ("cluster", CLUSTER),
         ("people", PEOPLE),
+        ("settings", CHANGES_OF_SETTINGS),
     ];
     screens.into_iter().find_map(|(screen, actions)| Some((screen, actions.iter().find(|action| action.id == id)?)))
 }
@@ -28,9 +29,18 @@ const USER: Subject = Subject::Item("users", name!(User.name));
 
 const NAME: Field = field("name", "Name", Kind::Name, "");
 const QUOTA: Field = field("quota", "Quota", Kind::Name, "A day, such as 500GB. MAX is what the other pools leave.");
-const SLAVES: Field = field("slaves", "Slaves", Kind::Names, "A GUID on each line. * takes all that no pool names.");
+const SLAVES: Field =
+    field("slaves", "Slaves", Kind::Slaves, "A label or a GUID on each line. * takes all that no pool names.");
 const DESCRIPTION: Field = field("description", "Description", Kind::Text, "");
-const PASSWORD: Field = field("password", "Password", Kind::Password, "At least 8 characters.");
+const PASSWORD: Field = field(
+    "password",
+    "Password",
+    Kind::Password,
+    "Leave it empty to get a one-time password, which the user replaces at the first sign-in.",
+);
+const LICENSE_FILE: Field = field("text", "License file", Kind::Document, "");
+const TO_POOL: Field = field("name", "To pool", Kind::Pool, "");
+const MOVING: &str = "The next reports count in the new pool. What was used today stays where it was counted.";
 const ROLES: Field = field(name!(User.roles), "Roles", Kind::Roles, "");
 const RIGHTS: Field = field(name!(Role.rights), "Rights", Kind::Rights, "");
 const MEMBERS: Field = field(name!(UserGroup.members), "Members", Kind::Names, "A user on each line.");
@@ -79,13 +89,23 @@ pub(in crate::console) const SETTINGS: &[Field] = &[
 
 const LICENSES: &[Action] = &[
     Action {
-        fields: &[field("text", "License file", Kind::Document, "")],
+        fields: &[LICENSE_FILE],
         effect: "A license in any of the known formats, signed with a trusted key. You see what it changes before \
                  it is installed.",
         confirm: Confirm::Preview,
         replays: true,
         body: |_, fields| plain(&fields["text"]),
-        ..action("install-license", "Install license", "Install or renew", "installLicense")
+        ..action("install-license", "Install license", "Install", "installLicense")
+    },
+    Action {
+        subject: LICENSE,
+        fields: &[LICENSE_FILE],
+        effect: "Choose the license that follows this one. You see what changes when it starts, and how the last \
+                 days would have been with it alone. The old one counts until it expires.",
+        confirm: Confirm::Preview,
+        replays: true,
+        body: |_, fields| plain(&fields["text"]),
+        ..action("renew-license", "Renew license", "Renew", "installLicense")
     },
     Action {
         subject: LICENSE,
@@ -150,11 +170,19 @@ const POOLS: &[Action] = &[
     },
     Action {
         subject: SLAVE,
-        fields: &[field("name", "To pool", Kind::Name, "The pool's name.")],
-        effect: "Its next reports count in the new pool. What it has used today stays where it was counted.",
-        body: |slave, _| json!({"slaves": [slave], "append_slaves": true}).to_string(),
+        fields: &[TO_POOL],
+        effect: MOVING,
+        body: |slave, _| json!({"slaves": [slave]}).to_string(),
         then: Then::Page("slave"),
-        ..action("move-slave", "Move slave", "Move", "editPool")
+        ..action("move-slave", "Move slave", "Move", "moveSlaves")
+    },
+    Action {
+        subject: Subject::Item("pools", name!(Pool.name)),
+        fields: &[field("moved", "Slaves", Kind::PoolSlaves, "The largest come first."), TO_POOL],
+        effect: MOVING,
+        body: |_, fields| json!({"slaves": fields["moved"]}).to_string(),
+        then: Then::Page("pool"),
+        ..action("move-slaves", "Move slaves", "Move slaves", "moveSlaves")
     },
     Action {
         subject: SLAVE,
@@ -192,7 +220,7 @@ const USAGE: &[Action] = &[Action {
 
 const SEATS: &[Action] = &[
     Action {
-        subject: Subject::Item("sessions", name!(Seat.user)),
+        subject: Subject::Seat,
         fields: &[field("even_borrowed", "Even if it is borrowed", Kind::Flag, "Its proof stays good until it ends.")],
         effect: "The session ends at once, and its seat goes to the next in the queue.",
         confirm: Confirm::Name,
@@ -300,14 +328,15 @@ const PEOPLE: &[Action] = &[
         ..action("create-token", "Create token", "New token", "createToken")
     },
     Action {
-        subject: Subject::Named,
+        subject: Subject::Token,
         effect: "Whatever uses this token is refused from now on.",
         confirm: Confirm::Name,
         ..action("revoke-token", "Revoke token", "Revoke", "deleteToken")
     },
     Action {
+        subject: Subject::New("roles"),
         fields: &[NAME, RIGHTS],
-        effect: "It replaces a role of the same name.",
+        effect: "A role is a set of rights that you can give to users and groups.",
         ..action("create-role", "Create role", "New role", "putRole")
     },
     Action {
@@ -323,14 +352,16 @@ const PEOPLE: &[Action] = &[
         ..action("delete-role", "Delete role", "Delete", "deleteRole")
     },
     Action {
+        subject: Subject::New("user-groups"),
         fields: &[NAME, ROLES, MEMBERS],
-        effect: "It replaces a group of the same name.",
+        effect: "Members have the group's roles besides their own.",
         ..action("create-user-group", "Create group", "New group", "putUserGroup")
     },
     Action {
         subject: Subject::Item("user-groups", name!(UserGroup.name)),
         fields: &[ROLES, MEMBERS],
         effect: "Members have the group's roles besides their own.",
+        confirm: Confirm::Preview,
         ..action("edit-user-group", "Edit group", "Edit", "putUserGroup")
     },
     Action {
@@ -339,8 +370,12 @@ const PEOPLE: &[Action] = &[
         confirm: Confirm::Name,
         ..action("delete-user-group", "Delete group", "Delete", "deleteUserGroup")
     },
+];
+
+const CHANGES_OF_SETTINGS: &[Action] = &[
     Action {
         subject: Subject::Settings,
+        confirm: Confirm::Preview,
         fields: SETTINGS,
         effect: "They hold for the whole cluster. Write times as 30s, 15m, 12h or 7d.",
         ..action("edit-settings", "Edit settings", "Edit", "changeSettings")

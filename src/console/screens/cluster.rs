@@ -1,7 +1,8 @@
 //! Cluster: does it take writes, and how many more nodes may fail?
 
-use quartermaster_types::api::{Cluster, Member, MemberRole};
+use quartermaster_types::api::{AttentionItem, Cluster, Member, MemberRole, Topic};
 
+use super::attention;
 use crate::console::api::Result;
 use crate::console::url::Url;
 use crate::console::view::{Block, Cell, Notice, Page, Section, Table, Tone, sentence};
@@ -21,6 +22,16 @@ const WITHOUT_MAJORITY: &[(&str, &str)] = &[
     ),
 ];
 
+const NODE_DOWN: &[(&str, &str)] = &[
+    ("Start the node. It catches up by itself, and nothing is lost meanwhile.", "systemctl start quartermaster"),
+    ("If it does not start, its log says why.", "journalctl --unit quartermaster --lines 50"),
+    ("If it runs, repair the network between the peer ports. Ask it whom it hears.", "quartermaster status --addr URL"),
+    (
+        "Only if its disk is lost: remove it, and join the machine again with a new ticket.",
+        "quartermaster cluster ticket --operator-dir operator --out ticket --host HOST",
+    ),
+];
+
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let cluster: Cluster = visit.api.get(Url::api("cluster")).await?;
     let members = &cluster.members;
@@ -33,14 +44,14 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         page = page
             .section(Section::new("Nodes").block(table).block(Block::Empty("The journal does not say who was up.")));
     } else {
-        let mut problems = problems(visit, &cluster).into_iter();
-        page = page.notice(problems.next().map(|worst| problems.fold(Notice::new(Tone::Bad, worst), Notice::more)));
-        let upgrade = health::next_upgrade_step(&cluster).map(|step| sentence(&step));
+        let own = visit.attention.iter().flatten().filter(|item| item.topic == Topic::Cluster);
+        let is_one_down = visit.age.is_none() && !members.iter().all(health::is_up);
+        let steps = if visit.age.is_some() { Some(WITHOUT_MAJORITY) } else { is_one_down.then_some(NODE_DOWN) };
         page = page
-            .notice(upgrade.map(|step| Notice::new(Tone::Info, "An upgrade is under way.").more(step)))
             .section(Section::new("").block(tiles(visit, &cluster)))
             .section(Section::new("Nodes").block(nodes(visit, &cluster)))
-            .section(visit.age.map(|_| Section::new("What to do").block(Block::Steps(WITHOUT_MAJORITY))));
+            .section(steps.map(|steps| Section::new("What to do").block(Block::steps(steps))));
+        page = own.map(notice).fold(page, Page::notice);
     }
     let restored = cluster.restored_from.first().map(|old| ("Restored from", Cell::code(&old.cluster_id)));
     let facts = [
@@ -53,11 +64,8 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     Ok(page.section(Section::new("Identity").block(Block::facts(facts.into_iter().chain(restored)))))
 }
 
-/// What `quartermaster status` calls problems, and a backup that failed.
-pub(super) fn problems(visit: &Visit, cluster: &Cluster) -> Vec<String> {
-    let now = if visit.is_past() { Vec::new() } else { health::problems(cluster, |time| visit.clock.minute(time)) };
-    let backup = health::backup_error(cluster).map(|error| format!("the last backup failed: {error}"));
-    now.into_iter().chain(backup).map(|problem| sentence(&problem)).collect()
+fn notice(item: &AttentionItem) -> Notice {
+    Notice::new(attention::tone(item.severity), sentence(&item.text)).more(sentence(&item.next_step))
 }
 
 fn tiles(visit: &Visit, cluster: &Cluster) -> Block {

@@ -1,6 +1,6 @@
 //! Journal: what happened, who did it, and why not?
 
-use quartermaster_types::api::{Event, Explanation, JournalPage, JournalRecord, Origin};
+use quartermaster_types::api::{Event, Explanation, JournalPage, JournalRecord, Origin, TokenKind};
 use serde_json::{Value, json};
 
 use crate::console::api::Problem;
@@ -18,22 +18,20 @@ const TAG: &str = "event";
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let has_bulk = visit.param("bulk") == "true";
-    // people type a command as the page shows it
-    let kind = visit.param("journal.kind").trim().to_lowercase().replace(' ', "_");
     let list = List {
         title: "Newest first",
         name: "journal",
-        only: &[("audit", if has_bulk || !kind.is_empty() { "" } else { "true" }), ("kind", &kind)],
+        only: &[("audit", if has_bulk { "" } else { "true" })],
         filters: &[
-            Filter::Typed("object", "About", "search"),
-            Filter::Typed("actor", "Who", "text"),
-            Filter::Typed("kind", "What", "text"),
+            Filter::Typed("search", "Who or what", "search"),
+            Filter::Typed("object", "All about the name", "text"),
             Filter::Choice("outcome", "Outcome", &["done", "refused", "repeated"]),
             Filter::Typed("from", "From", "datetime-local"),
             Filter::Typed("to", "To", "datetime-local"),
         ],
         heads: &HEADS,
         empty: "Nothing has happened yet.",
+        ..List::default()
     };
     let toggle = if has_bulk { ("Hide reports and heartbeats", "") } else { ("Show reports and heartbeats", "true") };
     let page = Page::new("journal", "Journal")
@@ -64,7 +62,7 @@ pub(super) fn rows(visit: &Visit, page: &JournalPage) -> Vec<Vec<Cell>> {
             visit.named("record", &seq),
             visit.clock.time(record.time),
             Cell::text(&record.actor).note(origin(record).address),
-            Cell::text(words(&record.command)).note(about(record)),
+            Cell::text(what(record)).note(about(record)),
             outcome(record),
             Cell::links(record.refusal.is_some().then_some(why).into_iter().collect()),
         ]
@@ -77,51 +75,15 @@ fn origin(record: &JournalRecord) -> Origin {
     record.origin.clone().unwrap_or_default()
 }
 
-/// The name of what a record is about.
-fn about(record: &JournalRecord) -> String {
+fn about(record: &JournalRecord) -> &str {
+    record.about.as_deref().unwrap_or_default()
+}
+
+/// What was done, as people call it.
+fn what(record: &JournalRecord) -> String {
     match record.events.first() {
-        Some(Event::LicenseInstalled { license }) => license.label.clone(),
-        Some(Event::KeyTrusted { key }) => key.label.clone(),
-        Some(Event::TokenPut { token }) => token.user.clone(),
-        Some(
-            Event::SeatTaken { r#type: name, .. }
-            | Event::SeatQueued { r#type: name, .. }
-            | Event::SeatsReserved { r#type: name, .. }
-            | Event::SeatRulesSet { r#type: name, .. }
-            | Event::WorkAsked { r#type: name, .. }
-            | Event::ReportJudged { slave: name, .. }
-            | Event::GapClosed { slave: name, .. }
-            | Event::EpochClosed { slave: name, .. }
-            | Event::SlaveEdited { slave: name, .. }
-            | Event::SlaveForgotten { slave: name }
-            | Event::PoolCreated { pool: name, .. }
-            | Event::PoolEdited { pool: name, .. }
-            | Event::PoolDeleted { pool: name }
-            | Event::UserPut { user: name, .. }
-            | Event::UserDeleted { user: name }
-            | Event::UserUnlocked { user: name }
-            | Event::LockedOut { user: name, .. }
-            | Event::RolePut { role: name, .. }
-            | Event::RoleDeleted { role: name }
-            | Event::GroupActivated { group: name }
-            | Event::UserGroupPut { group: name, .. }
-            | Event::UserGroupMembers { group: name, .. }
-            | Event::UserGroupDeleted { group: name }
-            | Event::ClusterInitialized { name, .. }
-            | Event::ClusterRestored { name, .. }
-            | Event::NodeJoined { name, .. }
-            | Event::LicenseRemoved { license: name }
-            | Event::LicenseStarted { license: name }
-            | Event::LicenseExpired { license: name }
-            | Event::LicenseRevoked { license: name, .. },
-        ) => name.clone(),
-        Some(
-            Event::DayClosed { day, .. }
-            | Event::DaySettled { day, .. }
-            | Event::CalendarChanged { day, .. }
-            | Event::TimeSet { day, .. },
-        ) => day.to_string(),
-        _ => record.asked.as_ref().map(|asked| asked.object.clone()).unwrap_or_default(),
+        Some(Event::TokenPut { token }) if token.kind == TokenKind::Session => "Sign-in".to_owned(),
+        _ => words(&record.command),
     }
 }
 
@@ -159,8 +121,8 @@ pub(super) async fn record(visit: &Visit) -> Result<Page> {
         ("Digest", Cell::code(&record.digest)),
     ];
     let neighbor = |label, seq: u64| Link::new(label, Url::page("record").with("name", seq));
-    let mut page = Page::new("journal", &format!("Record {seq}: {}", words(&record.command).to_lowercase()))
-        .lead(&about(&record))
+    let mut page = Page::new("journal", &format!("Record {seq}: {}", what(&record).to_lowercase()))
+        .lead(about(&record))
         .links((seq > 1).then(|| neighbor("Previous", seq - 1)))
         .links((seq < visit.api.cx.replica.status().applied_seq).then(|| neighbor("Next", seq + 1)))
         .links([Link::new("Everything as of then", Url::page("").with("at", seq))])

@@ -30,7 +30,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
             if is_idle { Cell::badge(Tone::Info, "valid").note("Its group is not active") } else { state(license) },
             gives(license),
             visit.clock.end(license.expires),
-            Cell::text(&license.format),
+            Cell::text(words(&license.format)),
         ]
     });
     let rows = groups.items.iter().map(|group| {
@@ -74,7 +74,7 @@ pub(super) async fn license(visit: &Visit) -> Result<Page> {
     let origin = names!(License: format kind issue key created installed id).map(|name| field(name, &all[name]));
     let page = Page::new("licenses", name(&license))
         .links(visit.history(id))
-        .links(visit.actions(&["license-text", "remove-license", "revoke-license"], id))
+        .links(visit.actions(&["renew-license", "license-text", "remove-license", "revoke-license"], id))
         .section(Section::new("License").half().block(facts(visit, &license)))
         .section(Section::new("Origin").half().block(Block::facts(origin)));
     let terms = all[name!(License.terms)].as_array().into_iter().flatten();

@@ -1,12 +1,15 @@
-//! The eight screens, each in a file with the pages of its single things.
+//! The screens, each in a file with the pages of its single things.
 
+pub(super) mod attention;
 mod cluster;
 mod journal;
 pub(super) mod licenses;
 mod people;
 mod pools;
 mod seats;
+mod settings;
 mod today;
+mod top;
 mod usage;
 
 use futures_util::FutureExt as _;
@@ -14,9 +17,10 @@ use futures_util::FutureExt as _;
 use super::api::{Problem, Result};
 use super::view::Page;
 use super::visit::Visit;
+use crate::domain::account::user::Right;
 
 /// Their paths below `/ui/`, and their titles.
-pub(super) const SCREENS: [(&str, &str); 8] = [
+const SCREENS: [(&str, &str); 9] = [
     ("", "Today"),
     ("licenses", "Licenses"),
     ("pools", "Pools and slaves"),
@@ -24,11 +28,23 @@ pub(super) const SCREENS: [(&str, &str); 8] = [
     ("seats", "Seats"),
     ("journal", "Journal"),
     ("cluster", "Cluster"),
-    ("people", "People and settings"),
+    ("people", "People"),
+    ("settings", "Settings"),
 ];
 
+/// The screens that have something for this user.
+pub(super) fn open_to(visit: &Visit) -> impl Iterator<Item = (&'static str, &'static str)> {
+    SCREENS.into_iter().filter(|(name, _)| match *name {
+        "journal" => visit.may(Right::ReadJournal),
+        "seats" => visit.may(Right::View) || visit.may(Right::TakeSeats),
+        "people" => true,
+        _ => visit.may(Right::View),
+    })
+}
+
 pub(super) async fn show(visit: &Visit, name: &str) -> Result<Page> {
-    let page = match name {
+    let first = open_to(visit).next().map_or("", |(name, _)| name);
+    let page = match if name.is_empty() { first } else { name } {
         "" => today::screen(visit).boxed(),
         "messages" => today::messages(visit).boxed(),
         "licenses" => licenses::screen(visit).boxed(),
@@ -43,6 +59,7 @@ pub(super) async fn show(visit: &Visit, name: &str) -> Result<Page> {
         "record" => journal::record(visit).boxed(),
         "cluster" => cluster::screen(visit).boxed(),
         "people" => people::screen(visit).boxed(),
+        "settings" => settings::screen(visit).boxed(),
         "user" => people::user(visit).boxed(),
         _ => return Err(Problem::no_page()),
     };

@@ -1,29 +1,23 @@
-//! People and settings: who may do what?
+//! People: who may do what?
 
-use quartermaster_types::api::{Rights, Role, Settings, Token, User, UserGroup};
-use serde_json::{Value, json};
+use quartermaster_types::api::{Rights, Role, Slave, Token, TokenKind, User, UserGroup};
 
-use crate::api::native::default_settings;
 use crate::console::api::Result;
-use crate::console::forms::SETTINGS;
 use crate::console::list::{List, SEARCH};
 use crate::console::url::Url;
-use crate::console::view::{Block, Cell, Page, Section, Table, Tone, words};
+use crate::console::view::{Block, Cell, Page, Section, Table, Tone, glossary, sentence, words};
 use crate::console::visit::Visit;
 use crate::domain::account::user::Right;
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
-    let page = Page::new("people", "People and settings");
+    let page = Page::new("people", "People");
     let page = if visit.may(Right::ManageUsers) {
         page.section(users(visit).await).section(groups(visit).await)
     } else {
         page.lead("Other users and their groups are shown with the right manage_users.")
     };
-    let page = page.section(roles(visit).await).section(tokens(visit, "").await);
-    Ok(match visit.api.get(Url::api("settings")).await {
-        Ok(all) => page.section(settings(visit, &all)).section(policies(visit, &all)),
-        Err(problem) => page.section(Section::new("Settings").block(problem)),
-    })
+    let roles = if visit.may(Right::View) { Some(roles(visit).await) } else { None };
+    Ok(page.section(roles).section(tokens(visit, "").await))
 }
 
 async fn users(visit: &Visit) -> Section {
@@ -60,10 +54,10 @@ async fn groups(visit: &Visit) -> Section {
 }
 
 async fn roles(visit: &Visit) -> Section {
-    let list = List { title: "Roles", name: "roles", heads: &["Role", "Rights", "Actions"], ..List::default() };
+    let list = List { title: "Roles", name: "roles", heads: &["Role", "Allows", "Actions"], ..List::default() };
     let row = |role: &Role| {
         let actions = visit.actions(if role.builtin { &[] } else { &["edit-role", "delete-role"] }, &role.name);
-        vec![Cell::text(&role.name), Cell::names(&role.rights), Cell::links(actions)]
+        vec![Cell::text(&role.name), Cell::text(sentence(&glossary::role(role))), Cell::links(actions)]
     };
     list.section(visit, row).await.links(visit.actions(&["create-role"], ""))
 }
@@ -77,17 +71,18 @@ async fn tokens(visit: &Visit, user: &str) -> Section {
         filters: &[SEARCH],
         heads: &["Token", "User", "Label", "Kind", "Made", "Ends", "Actions"],
         empty: "No tokens.",
+        ..List::default()
     };
     let row = |token: &Token| {
         vec![
-            Cell::text(token.id.to_string()).note(if Some(token.id) == visit.identity.token_id {
+            Cell::text(token.id.to_string()).amount(token.id).note(if Some(token.id) == visit.identity.token_id {
                 "This session"
             } else {
                 ""
             }),
             visit.named("user", &token.user),
             Cell::text(&token.label),
-            Cell::text(token.kind.as_str()),
+            Cell::text(if token.kind == TokenKind::Session { "sign-in" } else { token.kind.as_str() }),
             visit.clock.relative(token.created),
             visit.clock.relative(token.expires),
             Cell::links(visit.actions(&["revoke-token"], &token.id.to_string())),
@@ -96,33 +91,24 @@ async fn tokens(visit: &Visit, user: &str) -> Section {
     list.section(visit, row).await.links(visit.actions(&["create-token"], ""))
 }
 
-fn settings(visit: &Visit, settings: &Settings) -> Section {
-    let [settings, defaults] = [settings, &default_settings()].map(|all| json!(all));
-    let rows = SETTINGS.iter().map(|setting| {
-        let value = |of: &Value| Cell::field(&visit.clock, setting.name, &of[setting.name]);
-        vec![Cell::text(setting.label), value(&settings), value(&defaults)]
-    });
-    let table = Table::new(&["Setting", "Value", "Default"], rows);
-    Section::new("Settings").half().links(visit.actions(&["edit-settings"], "")).block(Block::Table(table))
-}
-
-fn policies(visit: &Visit, settings: &Settings) -> Section {
-    let rows = settings.policies.iter().map(|(name, choice)| {
-        vec![Cell::text(words(name)), Cell::text(choice), Cell::links(visit.actions(&["set-policy"], name))]
-    });
-    Section::new("Policies").half().block(Block::Table(Table::new(&["Policy", "Choice", "Actions"], rows)))
-}
-
 pub(super) async fn user(visit: &Visit) -> Result<Page> {
     let name = visit.name()?;
     let url = Url::api("users").join(name);
     let (user, rights): (User, Rights) = (visit.api.get(url.clone()).await?, visit.api.get(url.join("rights")).await?);
+    let slave = match &user.slave {
+        None => Cell::text(""),
+        Some(id) => visit
+            .api
+            .get(Url::api("slaves").join(id))
+            .await
+            .map_or(Cell::text(id), |slave: Slave| visit.slave(id, Some(&slave.label))),
+    };
     let facts = [
         ("State", state(&user)),
         ("Roles", Cell::names(&user.roles)),
         ("Groups", Cell::names(&user.groups)),
         ("Rights", Cell::names(&rights.rights)),
-        ("Reports only for", Cell::names(&user.slave)),
+        ("Reports only for", slave),
         ("Created", visit.clock.time(user.created)),
     ];
     let products = rights

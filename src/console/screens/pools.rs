@@ -2,12 +2,13 @@
 
 use quartermaster_types::api::{self as api, Pool, Slave, SlaveState, Stack};
 
-use super::usage;
+use super::{top, usage};
 use crate::console::api::Result;
 use crate::console::list::{Filter, List, SEARCH};
 use crate::console::url::Url;
-use crate::console::view::{Block, Cell, Page, Section, Table, Tone, joined};
+use crate::console::view::{Block, Cell, Link, Page, Section, Table, Tone, joined};
 use crate::console::visit::Visit;
+use crate::domain::state::RULES_7;
 
 /// Most stacks on a page.
 const STACKS: usize = 1_000;
@@ -30,7 +31,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let pools = List {
         title: "Pools",
         name: "pools",
-        filters: &[SEARCH, Filter::Typed("stack", "Stack", "text"), Filter::Choice("sort", "Show", &["fullest"])],
+        filters: &[SEARCH, Filter::Typed("stack", "Stack", "text")],
         heads: &["Pool", "State", "Used today", "Days over", "Slaves"],
         empty: "The first license brings one pool that takes everybody.",
         ..List::default()
@@ -56,12 +57,21 @@ pub(super) async fn pool(visit: &Visit) -> Result<Page> {
         ("Days over", window(visit, &stacks(visit).await?, &pool)),
         ("Slaves", Cell::number(pool.slave_count).note(format!("{} in violation", pool.violating_slaves))),
     ];
+    let is_kept = visit.rules >= RULES_7;
+    let more = is_kept
+        .then(|| Link::new("Other periods, CSV", visit.page("usage").with("pool", name).with("by", "sourcetype")));
+    let largest =
+        async |by| if is_kept { Some(top::section(visit, by, name, visit.param("day")).await.half()) } else { None };
+    let (of_slaves, of_sourcetypes) = (largest("slave").await, largest("sourcetype").await);
     Ok(Page::new("pools", name)
         .lead(&pool.description)
         .links(visit.history(name))
-        .links(visit.actions(if pool.fixed { &[] } else { &["edit-pool", "delete-pool"] }, name))
+        .links(visit.actions(if pool.fixed { &[] } else { &["edit-pool", "move-slaves", "delete-pool"] }, name))
         .section(Section::new("").block(Block::tiles(tiles)))
-        .section(Section::new("Last 30 days").block(usage::of_one(visit, "pool", name).await))
+        .section(Section::new("Last 30 days").links(more).block(usage::of_pool(visit, name).await))
+        .section(is_kept.then(|| top::days(visit, &pool.warning_days)))
+        .section(of_slaves)
+        .section(of_sourcetypes)
         .section(slaves(visit, name).await))
 }
 
@@ -84,7 +94,7 @@ pub(super) async fn slave(visit: &Visit) -> Result<Page> {
         .links(visit.history(id))
         .links(visit.actions(&["move-slave", "label-slave", "forget-slave"], id))
         .section(Section::new("Slave").half().block(Block::facts(facts)))
-        .section(Section::new("Last 30 days").half().block(usage::of_one(visit, "slave", id).await)))
+        .section(Section::new("Last 30 days").half().block(usage::of_slave(visit, id).await)))
 }
 
 /// The slaves of a pool, or all.
@@ -96,11 +106,12 @@ async fn slaves(visit: &Visit, pool: &str) -> Section {
         filters: &[SEARCH, Filter::Choice("state", "State", SlaveState::WORDS)],
         heads: &["Slave", "State", "Pool", "Used today", "Warnings", "Last report"],
         empty: "Slaves appear with their first report.",
+        orders: &[("Slave", "label"), ("Used today", "used"), ("Warnings", "warnings"), ("Last report", "last_report")],
+        sorted_by: "-Used today",
     };
     let row = |slave: &Slave| {
-        let (id, label) = (&slave.slave, &slave.label);
         vec![
-            Cell::text(label).link(visit.page("slave").with("name", id)).note(id),
+            visit.slave(&slave.slave, Some(&slave.label)),
             slave_state(slave),
             visit.named("pool", slave.pool.as_deref().unwrap_or_default()),
             Cell::bytes(slave.used_bytes),

@@ -11,6 +11,7 @@ use crate::console::url::Url;
 use crate::console::view::{Block, Cell, Chart, Notice, Page, Section, Table, Tone, Unit};
 use crate::console::visit::Visit;
 use crate::domain::account::user::Right;
+use crate::fields::name;
 
 pub(super) const TYPE_HEADS: [&str; 7] = ["Type", "Held", "Waiting", "Free", "Reserved", "Borrowed", "Workers"];
 pub(super) const NO_SEATS: &str = "No license grants seats.";
@@ -52,7 +53,11 @@ pub(super) async fn seat_type(visit: &Visit) -> Result<Page> {
         Section::new(title).half().block(Block::Chart(Chart::new(title, Unit::Seats, &[series], &bars)))
     };
     let all = json!(seats.rules);
-    let rules = SEAT_RULES.iter().map(|rule| (rule.label, Cell::field(&visit.clock, rule.name, &all[rule.name])));
+    let names_others = |rule: &str| [name!(SeatRules.allow), name!(SeatRules.deny)].contains(&rule);
+    let rules = SEAT_RULES
+        .iter()
+        .filter(|rule| visit.may(Right::View) || !names_others(rule.name))
+        .map(|rule| (rule.label, Cell::field(&visit.clock, rule.name, &all[rule.name])));
     let reservations =
         seats.reservations.iter().flatten().map(|reservation| {
             vec![Cell::text(&reservation.principal), Cell::share(reservation.used, reservation.seats)]
@@ -68,18 +73,23 @@ pub(super) async fn seat_type(visit: &Visit) -> Result<Page> {
         .section(sessions(visit, name).await)
         .section(refusals(visit, name).await)
         .section(Section::new("Limits").half().block(Block::facts(rules)))
-        .section(Section::new("Reservations").half().block(reservations)))
+        .section(visit.may(Right::View).then(|| Section::new("Reservations").half().block(reservations))))
 }
 
 /// Who holds a seat of a type, or of any, and who waits for one.
 async fn sessions(visit: &Visit, seat_type: &str) -> Section {
     let list = List {
-        title: "Holders and queue",
+        title: if visit.may(Right::View) { "Holders and queue" } else { "Your seats" },
         name: "sessions",
         only: &[("type", seat_type)],
         filters: &[SEARCH, Filter::Choice("state", "State", SeatState::WORDS)],
         heads: &["User", "Type", "State", "From", "Since", "Last heard", "Ends", "Actions"],
-        empty: "Nobody holds a seat or waits for one.",
+        empty: if visit.may(Right::View) {
+            "Nobody holds a seat or waits for one."
+        } else {
+            "You hold no seat, and wait for none. Those of others are not shown."
+        },
+        ..List::default()
     };
     let row = |seat: &Seat| {
         let state = match seat.state {

@@ -3,27 +3,22 @@
 use std::cmp::Reverse;
 
 use quartermaster_types::api::{
-    self as api, Cluster, Forecast, ForecastKind, Message, Pool, SeatType, Severity, Slave,
+    self as api, Cluster, Forecast, ForecastKind, Key, License, Message, Pool, SeatDay, SeatType, Severity, Slave,
 };
 
-use super::{cluster, licenses, pools, seats, usage};
+use super::{attention, licenses, pools, seats, usage};
 use crate::console::api::Result;
 use crate::console::list::{Filter, List};
 use crate::console::url::Url;
-use crate::console::view::{Block, Cell, Link, Notice, Page, Section, Table, Tone, grouped, sentence};
+use crate::console::view::{Block, Cell, Link, Notice, Page, Section, Step, Table, Tone, sentence};
 use crate::console::visit::Visit;
 
 /// Rows of each short list.
 const FEW: usize = 5;
+/// How far back a first seat is looked for, in days.
+const YEAR: u16 = 365;
 /// Most seat types among which the scarcest are sought.
 const SEAT_TYPES: usize = 1_000;
-const MESSAGE_HEADS: [&str; 3] = ["Level", "What", "Look at"];
-
-const FIRST_STEPS: &[(&str, &str)] = &[
-    ("Trust the key that signs your licenses.", "quartermaster key trust issuer.pem.pub"),
-    ("Install a license.", "quartermaster license add acme.lic"),
-    ("Send a first report.", "quartermaster usage report --slave web-1 --sequence 1 --bytes 120MB"),
-];
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let few = |list, sort: &str| Url::api(list).with("sort", sort).with("limit", FEW);
@@ -33,11 +28,6 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let mut seats = visit.api.get::<api::Page<SeatType>>(Url::api("seats").with("limit", SEAT_TYPES)).await?.items;
     seats.sort_by_key(|seats| (Reverse(seats.waiting), seats.free));
     seats.truncate(FEW);
-    let first_steps = (slaves == 0 && seats.is_empty()).then(|| {
-        Section::new("First steps")
-            .links(visit.actions(&["trust-key", "install-license"], ""))
-            .block(Block::Steps(FIRST_STEPS))
-    });
     let active = stacks.iter().filter(|stack| stack.active);
     let tiles = active.take(FEW).map(|stack| {
         ("Used today", Cell::volume(stack.used_bytes, stack.quota_bytes).note(format!("Stack {}", stack.id)))
@@ -46,61 +36,84 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         ("Day ends", visit.clock.end(Some(cluster.day_ends))),
         ("Known slaves", Cell::number(slaves).link(visit.page("pools"))),
     ]);
-    let messages = visit.api.get(few("messages", "severity").with("plain", true)).await?;
     let fullest: api::Page<Pool> = visit.api.get(few("pools", "fullest")).await?;
     let fullest = fullest.items.iter().filter(|pool| pool.active);
     let fullest = fullest.map(|pool| vec![visit.named("pool", &pool.name), pools::used(pool)]);
     let held = Table::new(&seats::TYPE_HEADS[..3], seats.iter().map(|seats| seats::type_row(visit, seats)));
     Ok(Page::new("", "Today")
         .lead(&format!("License day {}", cluster.day))
-        .section(first_steps)
-        .section(attention(visit, &cluster, &messages, &seats))
         .section(Section::new("").block(Block::tiles(tiles)))
+        .section(needs_attention(visit))
+        .section(first_steps(visit, slaves, &seats).await?)
         .section(
             Section::new("Fullest pools")
                 .half()
                 .block(Table::new(&["Pool", "Used today"], fullest).or("No pools yet.")),
         )
         .section(Section::new("Seats").half().block(held.or(seats::NO_SEATS)))
-        .section(Section::new("Forecast").block(forecast(visit).await))
-        .section(Section::new("Last 48 hours").block(usage::hours(visit).await)))
+        .section(Section::new("Last 48 hours").block(usage::hours(visit).await))
+        .section(Section::new("Forecast").block(forecast(visit).await)))
 }
 
-/// The cluster's problems, then the worst messages, seats that are waited for, and what licenses have to say.
-fn attention(visit: &Visit, cluster: &Cluster, messages: &api::Page<Message>, seats: &[SeatType]) -> Section {
-    let row = |tone, level, text: &str, link| vec![Cell::badge(tone, level), Cell::text(sentence(text)), link];
-    let mut rows = Vec::new();
-    for problem in cluster::problems(visit, cluster) {
-        rows.push(row(Tone::Bad, "error", &problem, Cell::text("Cluster").link(visit.page("cluster"))));
+fn needs_attention(visit: &Visit) -> Option<Section> {
+    let items = visit.attention.as_ref()?;
+    if items.is_empty() {
+        return Some(Section::new("").block(Block::Notice(Notice::new(Tone::Good, "Nothing needs attention."))));
     }
-    rows.extend(messages.items.iter().map(|message| message_row(visit, message)));
-    for seats in seats.iter().filter(|seats| seats.waiting > 0) {
-        let text = format!("{} in the queue for a seat", seats.waiting);
-        rows.push(row(Tone::Warning, "warning", &text, visit.named("seat-type", &seats.product)));
+    let section = Section::new("Needs attention").links([Link::new("All messages", visit.page("messages"))]);
+    Some(section.block(Block::Table(attention::table(visit, items))))
+}
+
+/// The way from a new cluster to its first use, until that has come.
+async fn first_steps(visit: &Visit, slaves: u64, seats: &[SeatType]) -> Result<Option<Section>> {
+    if slaves > 0 {
+        return Ok(None);
     }
-    for notice in visit.identity.notices.iter().filter(|_| !visit.is_past()) {
-        rows.push(row(Tone::Info, "notice", notice, Cell::text("Licenses").link(visit.page("licenses"))));
+    for kind in seats {
+        let url = Url::api("seats").join(&kind.product).join("history").with("from", visit.clock.days_ago(YEAR));
+        if visit.api.get::<api::Page<SeatDay>>(url).await?.items.iter().any(|day| day.peak_used > 0) {
+            return Ok(None);
+        }
     }
-    if rows.is_empty() {
-        return Section::new("").block(Block::Notice(Notice::new(Tone::Good, "Nothing needs attention.")));
-    }
-    let mut section = Section::new("Needs attention").block(Block::Table(Table::new(&MESSAGE_HEADS, rows)));
-    if let Some(total) = messages.total.filter(|total| *total > FEW) {
-        section.note = format!("the worst of {} messages", grouped(total as u64));
-        section = section.links([Link::new("All messages", visit.page("messages"))]);
-    }
-    section
+    let has_key = !visit.api.get::<api::Page<Key>>(Url::api("keys").with("limit", 1)).await?.items.is_empty();
+    let licenses: api::Page<License> = visit.api.get(Url::api("licenses")).await?;
+    let has_license = licenses.items.iter().any(|license| license.format != "builtin");
+    let step = |text, command, is_done| Step { text, command, is_done };
+    let mut steps = vec![
+        step(
+            "Get the public key of your license's issuer, or make a key to issue your own.",
+            "quartermaster license keygen --out issuer.pem",
+            has_key,
+        ),
+        step("Trust the public key.", "quartermaster key trust issuer.pem.pub", has_key),
+        step(
+            "Get a license file from the issuer, or sign your own.",
+            "echo 'quota = \"100GB\"' | quartermaster license sign --key issuer.pem --claims - --out acme.lic",
+            has_license,
+        ),
+        step("Install it.", "quartermaster license add acme.lic", has_license),
+        step("Send a first report.", "quartermaster usage report --slave web-1 --sequence 1 --bytes 120MB", false),
+    ];
+    steps.extend(
+        (!seats.is_empty())
+            .then(|| step("Or run a program under a seat.", "quartermaster seat run TYPE -- sleep 60", false)),
+    );
+    let next: &[&str] = match (has_key, has_license) {
+        (false, _) => &["trust-key"],
+        (true, false) => &["install-license"],
+        (true, true) => &[],
+    };
+    Ok(Some(Section::new("First steps").links(visit.actions(next, "")).block(Block::Steps(steps))))
 }
 
 fn message_row(visit: &Visit, message: &Message) -> Vec<Cell> {
     let level = match message.severity {
-        Severity::Error => Cell::badge(Tone::Bad, "error"),
-        Severity::Warn => Cell::badge(Tone::Warning, "warning"),
-        _ => Cell::badge(Tone::Warning, "over quota"),
+        Severity::Info => Cell::badge(Tone::Warning, "over quota"),
+        other => attention::level(other),
     };
     let about = match message {
         Message { license: Some(id), .. } => licenses::link(visit, "License", id),
-        Message { slave: Some(slave), .. } => visit.named("slave", slave),
+        Message { slave: Some(slave), .. } => visit.slave(slave, Some("Slave")),
         Message { pool: Some(pool), .. } => visit.named("pool", pool),
         Message { stack: Some(stack), .. } => Cell::text(stack).link(visit.page("pools")),
         Message { .. } => Cell::text("Licenses").link(visit.page("licenses")),
@@ -132,8 +145,9 @@ pub(super) async fn messages(visit: &Visit) -> Result<Page> {
         name: "messages",
         only: &[("plain", "true")],
         filters: &[Filter::Choice("severity", "Level", &["ERROR", "WARN", "INFO"])],
-        heads: &MESSAGE_HEADS,
-        empty: "Nothing needs attention.",
+        heads: &attention::HEADS,
+        empty: "There are no messages.",
+        ..List::default()
     };
     let section = list.section(visit, |message| message_row(visit, message)).await;
     Ok(Page::new("", "All messages").lead("A message goes when its cause goes.").section(section))

@@ -8,6 +8,7 @@ use super::Clock;
 use crate::console::api::plain;
 use crate::console::url::Url;
 use crate::duration;
+use crate::fields::name;
 use crate::quantity;
 
 /// Most characters of one text on a page. Exports have all.
@@ -40,7 +41,7 @@ impl Tone {
 #[derive(Template)]
 #[template(path = "console/link.html")]
 pub(crate) struct Link {
-    pub(super) label: &'static str,
+    pub(super) label: String,
     pub(crate) url: Url,
     /// What it acts on, for those who hear it without its row.
     pub(crate) about: String,
@@ -50,8 +51,8 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    pub(crate) const fn new(label: &'static str, url: Url) -> Link {
-        Link { label, url, about: String::new(), is_dangerous: false, disabled: None }
+    pub(crate) fn new(label: impl Into<String>, url: Url) -> Link {
+        Link { label: label.into(), url, about: String::new(), is_dangerous: false, disabled: None }
     }
 }
 
@@ -65,6 +66,8 @@ pub(crate) struct Cell {
     note: String,
     url: Option<Url>,
     look: Look,
+    /// What it is sorted by, before its text.
+    amount: Option<i128>,
 }
 
 #[derive(Default)]
@@ -102,16 +105,42 @@ impl Cell {
     }
 
     pub(crate) fn number(number: u64) -> Cell {
-        Cell::figure(grouped(number))
+        Cell::figure(grouped(number)).amount(number)
     }
 
     pub(crate) fn bytes(bytes: u64) -> Cell {
-        Cell { exact: format!("{} bytes", grouped(bytes)), ..Cell::figure(quantity::human(bytes)) }
+        Cell { exact: format!("{} bytes", grouped(bytes)), ..Cell::figure(quantity::human(bytes)) }.amount(bytes)
+    }
+
+    /// By how much a volume rose or fell.
+    pub(crate) fn change(before: u64, now: u64) -> Cell {
+        let sign = if now < before { '−' } else { '+' };
+        Cell::figure(format!("{sign}{}", quantity::human(now.abs_diff(before))))
+            .amount(i128::from(now) - i128::from(before))
+    }
+
+    /// A volume, and how many thousandths of the whole it is.
+    pub(crate) fn part(bytes: u64, permille: u64) -> Cell {
+        let percent = (permille + 5) / 10;
+        let text = format!("{} · {percent}%", quantity::human(bytes));
+        Cell { text, look: Look::Meter(percent.into(), Tone::Info), ..Cell::bytes(bytes) }
+    }
+
+    pub(crate) fn amount(self, amount: impl Into<i128>) -> Cell {
+        Cell { amount: Some(amount.into()), ..self }
+    }
+
+    pub(super) fn sort_key(&self) -> (Option<i128>, String) {
+        (self.amount, self.text.to_lowercase())
+    }
+
+    pub(super) const fn is_amount(&self) -> bool {
+        self.amount.is_some()
     }
 
     /// A moment in some words, and in RFC 3339.
     pub(super) fn time(text: &str, exact: Timestamp) -> Cell {
-        Cell { look: Look::Time, exact: exact.to_string(), ..Cell::text(text) }
+        Cell { look: Look::Time, exact: exact.to_string(), ..Cell::text(text) }.amount(exact.millis())
     }
 
     pub(crate) fn badge(tone: Tone, text: &str) -> Cell {
@@ -138,11 +167,14 @@ impl Cell {
         };
         let percent =
             percent.filter(|percent| *percent < 1_000).map(|percent| format!(" · {percent}%")).unwrap_or_default();
+        let fullness = i128::from(used) * 1_000_000 / i128::from(all.max(1));
         Cell { look: Look::Meter(filled, tone), ..Cell::text(format!("{} of {}{percent}", unit(used), unit(all))) }
+            .amount(fullness)
     }
 
     pub(crate) fn days(text: &str, days: Vec<(String, bool)>) -> Cell {
-        Cell { look: Look::Days(days), ..Cell::text(text) }
+        let over = days.iter().filter(|(_, is_over)| *is_over).count() as u64;
+        Cell { look: Look::Days(days), ..Cell::text(text) }.amount(over)
     }
 
     pub(crate) fn links(links: Vec<Link>) -> Cell {
@@ -154,6 +186,8 @@ impl Cell {
         match (value, value.as_u64()) {
             (_, Some(bytes)) if name.ends_with("bytes") => Cell::bytes(bytes),
             (_, Some(ms @ 1..)) if name.ends_with("_ms") => Cell::figure(duration::format(ms)),
+            (_, Some(0)) if name == name!(Settings.backup_every_ms) => Cell::figure("never"),
+            (Value::String(word), _) if name == "state" => Cell::text(words(word)),
             (_, Some(number)) => Cell::figure(number.to_string()),
             (Value::Bool(yes), _) => Cell::text(if *yes { "yes" } else { "no" }),
             (Value::String(text), _) => text.parse().map_or_else(|_| Cell::text(text), |time| clock.time(time)),

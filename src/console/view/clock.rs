@@ -47,6 +47,8 @@ impl Clock {
 
     /// When something ends, if it does.
     pub(crate) fn end(&self, time: Option<Timestamp>) -> Cell {
-        time.map_or(Cell::text("never"), |time| self.relative(time).note(self.zone.format(time, "%F\u{a0}%R")))
+        time.map_or(Cell::text("never").amount(u64::MAX), |time| {
+            self.relative(time).note(self.zone.format(time, "%F\u{a0}%R"))
+        })
     }
 }

@@ -2,6 +2,7 @@
 
 use askama::Template;
 
+use super::cell::{readable, words};
 use crate::console::url::Url;
 
 #[derive(Default, Template)]
@@ -36,8 +37,27 @@ pub(crate) enum Control {
     /// A file, or its text.
     Document,
     Checkbox,
-    Select(Vec<String>),
-    Checkboxes(Vec<String>),
+    Select(Vec<Choice>),
+    Checkboxes(Vec<Choice>),
+}
+
+/// One option of a select, or one checkbox.
+pub(crate) struct Choice {
+    value: String,
+    label: String,
+    /// What it means; may be empty.
+    note: String,
+}
+
+impl Choice {
+    pub(crate) fn new(value: &str, label: &str, note: &str) -> Choice {
+        Choice { value: value.to_owned(), label: readable(label), note: readable(note) }
+    }
+
+    /// A name that stands for itself. The empty one is "any".
+    pub(crate) fn name(name: &str) -> Choice {
+        Choice::new(name, if name.is_empty() { "any" } else { name }, "")
+    }
 }
 
 impl Form {
@@ -54,7 +74,7 @@ impl Form {
 
 impl Input {
     pub(crate) fn new(name: &str, label: &str, control: Control) -> Input {
-        let (name, label) = (name.to_owned(), super::cell::readable(label));
+        let (name, label) = (name.to_owned(), readable(label));
         Input { name, label, hint: "", value: String::new(), control, is_required: false, autocomplete: "off" }
     }
 
@@ -69,6 +89,12 @@ impl Input {
 
 impl Control {
     pub(crate) fn select(choices: impl IntoIterator<Item = impl ToString>) -> Control {
-        Control::Select(choices.into_iter().map(|choice| choice.to_string()).collect())
+        Control::Select(choices.into_iter().map(|choice| Choice::name(&choice.to_string())).collect())
+    }
+
+    /// A select of the API's words, shown in plain ones.
+    pub(crate) fn words<'a>(choices: impl IntoIterator<Item = &'a str>) -> Control {
+        let choice = |word: &str| Choice::new(word, &words(if word.is_empty() { "any" } else { word }), "");
+        Control::Select(choices.into_iter().map(choice).collect())
     }
 }

@@ -3,10 +3,9 @@
 use askama::Template;
 
 use super::cell::readable;
-use super::{Link, Tone, sentence, words};
+use super::{Link, Tone, sentence};
 use crate::console::api::Problem;
 use crate::console::url::Url;
-use crate::quantity;
 
 /// The errors whose hints name a route of the API.
 const FOR_PROGRAMMERS: [&str; 4] = ["bad_body", "membership", "unauthenticated", "unknown_path"];
@@ -42,11 +41,6 @@ impl From<Problem> for Notice {
                 .more("The cluster did not answer in time. Send the form again as it is: it is not done twice.");
         }
         let mut notice = Notice::new(Tone::Bad, sentence(&problem.message));
-        for (name, number) in problem.error.numbers.as_object().into_iter().flatten() {
-            if let Some(bytes) = number.as_u64().filter(|_| name.ends_with("_bytes")) {
-                notice = notice.more(format!("{}: {}.", words(name), quantity::human(bytes)));
-            }
-        }
         if !FOR_PROGRAMMERS.contains(&problem.error.code.as_str()) {
             notice = notice.more(sentence(&problem.error.hint));
         }

@@ -50,12 +50,25 @@ pub(crate) enum Block {
     Tiles(Vec<(Term, Cell)>),
     Facts(Vec<(Term, Cell)>),
     /// What to do, each with its command.
-    Steps(&'static [(&'static str, &'static str)]),
+    Steps(Vec<Step>),
     Links(Vec<Link>),
     Notice(Notice),
     Table(Table),
     Chart(Chart),
     Form(Form),
+}
+
+/// One thing to do.
+pub(crate) struct Step {
+    pub(crate) text: &'static str,
+    pub(crate) command: &'static str,
+    pub(crate) is_done: bool,
+}
+
+/// What needs attention, as the frame shows it.
+pub(crate) struct Summary {
+    pub(crate) badge: Cell,
+    pub(crate) list: Option<Table>,
 }
 
 /// What is around the page of somebody who is signed in.
@@ -66,6 +79,7 @@ pub(crate) struct Frame<'a> {
     /// Names and URLs of the other nodes, for when this one stops answering.
     pub(crate) others: Vec<(&'a str, &'a str)>,
     pub(crate) takes_writes: bool,
+    pub(crate) attention: Option<Summary>,
     pub(crate) shown: String,
     pub(crate) screens: Vec<(&'static str, &'static str, Url)>,
     /// Where the time control leads, and its value.
@@ -184,6 +198,11 @@ impl Section {
 impl Block {
     pub(crate) fn text(text: impl AsRef<str>) -> Block {
         Block::Text(readable(text.as_ref()))
+    }
+
+    /// Steps of which none is known to be done.
+    pub(crate) fn steps(steps: &[(&'static str, &'static str)]) -> Block {
+        Block::Steps(steps.iter().map(|&(text, command)| Step { text, command, is_done: false }).collect())
     }
 
     pub(crate) fn tiles(tiles: impl IntoIterator<Item = (&'static str, Cell)>) -> Block {

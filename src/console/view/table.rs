@@ -5,7 +5,8 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::glossary::Term;
-use super::{Block, Cell, Clock, words};
+use super::{Block, Cell, Clock, Sorting, words};
+use crate::console::url::Url;
 
 /// Fields that say what a row is about, and so come first.
 const NAMES: [&str; 8] = ["day", "user", "name", "label", "type", "pool", "slave", "stack"];
@@ -15,6 +16,8 @@ const NAMES: [&str; 8] = ["day", "user", "name", "label", "type", "pool", "slave
 pub(crate) struct Table {
     pub(super) heads: Vec<Term>,
     rows: Vec<Vec<Cell>>,
+    /// For each column that sorts: where its head leads, and its `aria-sort`.
+    orders: Vec<Option<(Url, &'static str)>>,
 }
 
 impl Table {
@@ -25,7 +28,32 @@ impl Table {
         if rows.iter().all(|row| row.last().is_some_and(Cell::is_blank)) {
             heads.pop();
         }
-        Table { heads, rows }
+        Table { heads, rows, orders: Vec::new() }
+    }
+
+    /// Makes links of the heads that `sorts` says yes to. The rows are in their order already.
+    pub(crate) fn sortable(self, sorting: &Sorting, sorts: impl Fn(&str) -> bool) -> Table {
+        let order = |(column, head): (usize, &Term)| {
+            let cells = || self.rows.iter().filter_map(|row| row.get(column));
+            let can_sort = self.rows.len() > 1 && sorts(&head.label) && cells().all(|cell| cell.class() != "buttons");
+            can_sort.then(|| sorting.link(&head.label, cells().any(Cell::is_amount)))
+        };
+        Table { orders: self.heads.iter().enumerate().map(order).collect(), ..self }
+    }
+
+    /// A table that has all its rows, and so sorts them itself.
+    pub(crate) fn sorted(heads: &[&str], rows: impl IntoIterator<Item = Vec<Cell>>, sorting: &Sorting) -> Table {
+        let mut rows: Vec<Vec<Cell>> = rows.into_iter().collect();
+        sorting.sort(heads, &mut rows);
+        Table::new(heads, rows).sortable(sorting, |_| true)
+    }
+
+    fn order(&self, column: usize) -> Option<&(Url, &'static str)> {
+        self.orders.get(column)?.as_ref()
+    }
+
+    fn is_sortable(&self) -> bool {
+        self.orders.iter().any(Option::is_some)
     }
 
     /// Objects of any kind, with a column for each field.

@@ -9,16 +9,18 @@ use super::cluster::policy::{Choice, Policy};
 use super::cluster::restore::RestoreCluster;
 use super::cluster::settings::ChangeSettings;
 use super::cluster::time::SetTime;
+pub use super::command_kind::{Class, CommandKind};
 use super::job::JobCommand;
 use super::license::in_force::{ReplaceLicense, StartGrant};
 use super::license::issuer_key::TrustedKey;
 use super::license::{License, LicenseId};
 use super::name::{Hash, Name};
 use super::origin::Origin;
-use super::pool::{CreatePool, EditPool};
+use super::pool::{CreatePool, EditPool, MoveSlaves};
 use super::seat::SeatCommand;
 use super::slave::EditSlave;
 use super::usage::batch::ReportBatch;
+use super::version::Conditional;
 
 /// Identifies an intent for ever: the node that accepted it, that node's run, and its number in that run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -169,281 +171,11 @@ pub enum Command {
     Backup(BackupCommand),
     /// Goes on from a backup or a surviving disk, as another cluster.
     RestoreCluster(Box<RestoreCluster>),
-}
-
-/// The kind of command that a record answers. Determines the record's chain. New variants go at the end.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum CommandKind {
-    /// No command: something expired.
-    PassTime,
-    /// No command: a license day ended.
-    CloseDay,
-    /// [`Command::InitCluster`]
-    InitCluster,
-    /// [`Command::ChangeSettings`]
-    ChangeSettings,
-    /// [`Command::AdoptRules`]
-    AdoptRules,
-    /// [`Command::TrustKey`]
-    TrustKey,
-    /// [`Command::DistrustKey`]
-    DistrustKey,
-    /// [`Command::InstallLicense`]
-    InstallLicense,
-    /// [`Command::RemoveLicense`]
-    RemoveLicense,
-    /// [`Command::GrantBuiltin`]
-    GrantBuiltin,
-    /// [`Command::ActivateGroup`]
-    ActivateGroup,
-    /// [`Command::CreatePool`]
-    CreatePool,
-    /// [`Command::EditPool`]
-    EditPool,
-    /// [`Command::DeletePool`]
-    DeletePool,
-    /// [`Command::ReportUsage`]
-    ReportUsage,
-    /// [`Command::EditSlave`]
-    EditSlave,
-    /// [`Command::ForgetSlave`]
-    ForgetSlave,
-    /// [`UserCommand::CreateUser`]
-    CreateUser,
-    /// [`UserCommand::EditUser`]
-    EditUser,
-    /// [`UserCommand::ChangePassword`]
-    ChangePassword,
-    /// [`UserCommand::DeleteUser`]
-    DeleteUser,
-    /// [`UserCommand::PutRole`]
-    PutRole,
-    /// [`UserCommand::DeleteRole`]
-    DeleteRole,
-    /// [`UserCommand::CreateToken`]
-    CreateToken,
-    /// [`UserCommand::RevokeToken`]
-    RevokeToken,
-    /// [`UserCommand::LockOut`]
-    LockOut,
-    /// [`TicketCommand::Create`]
-    CreateTicket,
-    /// [`TicketCommand::Revoke`]
-    RevokeTicket,
-    /// [`NodeCommand::Join`]
-    JoinNode,
-    /// [`NodeCommand::Remove`]
-    RemoveNode,
-    /// [`Command::Mark`]
-    Mark,
-    /// A license expired; before rules 7, also that one started.
-    ExpireLicense,
-    /// [`SeatCommand::Checkout`]
-    TakeSeat,
-    /// [`SeatCommand::Heartbeat`]
-    KeepSeat,
-    /// [`SeatCommand::Claim`]
-    ClaimSeat,
-    /// [`SeatCommand::Return`]
-    ReturnSeat,
-    /// [`SeatCommand::Release`]
-    ReleaseSeat,
-    /// [`SeatCommand::Borrow`]
-    BorrowSeat,
-    /// [`SeatCommand::Reserve`]
-    ReserveSeats,
-    /// [`SeatCommand::SetRules`]
-    SetSeatRules,
-    /// Free seats were granted to clients in the queue.
-    GrantSeats,
-    /// Leases ended.
-    ExpireSeats,
-    /// [`UserCommand::PutUserGroup`]
-    PutUserGroup,
-    /// [`UserCommand::EditUserGroup`]
-    EditUserGroup,
-    /// [`UserCommand::DeleteUserGroup`]
-    DeleteUserGroup,
-    /// [`JobCommand::Submit`]
-    SubmitJob,
-    /// [`JobCommand::Cancel`]
-    CancelJob,
-    /// [`JobCommand::Close`]
-    CloseSession,
-    /// The time of a job ended, or its result was forgotten.
-    EndJob,
-    /// [`Command::SetPolicy`]
-    SetPolicy,
-    /// [`Command::ReplaceLicense`]
-    ReplaceLicense,
-    /// [`Command::StartGrant`]
-    StartGrant,
-    /// [`Command::RevokeLicense`]
-    RevokeLicense,
-    /// [`UserCommand::UnlockUser`]
-    UnlockUser,
-    /// [`UserCommand::ResetAdmin`]
-    ResetAdmin,
-    /// [`Command::SetTime`]
-    SetTime,
-    /// [`Command::Backup`]
-    Backup,
-    /// [`Command::RestoreCluster`]
-    RestoreCluster,
-    /// A license started.
-    StartLicense,
-    /// [`NodeCommand::Update`]
-    UpdateNode,
-    /// Leases were extended after an outage.
-    ExtendSeats,
-}
-
-/// Which of the two chains a record belongs to.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Class {
-    /// Kept until the operator prunes.
-    Audit,
-    /// Kept for a number of days or bytes. The audit chain holds each day's chain head, which proves these records.
-    Bulk,
-}
-
-impl CommandKind {
-    /// The kinds whose records are [`Class::Bulk`].
-    pub const BULK: [CommandKind; 4] =
-        [CommandKind::PassTime, CommandKind::ReportUsage, CommandKind::Mark, CommandKind::KeepSeat];
-
-    /// The chain of every record of this kind. [`CommandKind::BULK`] lists those of [`Class::Bulk`].
-    #[must_use]
-    pub const fn class(self) -> Class {
-        match self {
-            CommandKind::PassTime | CommandKind::ReportUsage | CommandKind::Mark | CommandKind::KeepSeat => Class::Bulk,
-            CommandKind::CloseDay
-            | CommandKind::StartLicense
-            | CommandKind::ExpireLicense
-            | CommandKind::InitCluster
-            | CommandKind::ChangeSettings
-            | CommandKind::AdoptRules
-            | CommandKind::TrustKey
-            | CommandKind::DistrustKey
-            | CommandKind::InstallLicense
-            | CommandKind::RemoveLicense
-            | CommandKind::GrantBuiltin
-            | CommandKind::ActivateGroup
-            | CommandKind::CreatePool
-            | CommandKind::EditPool
-            | CommandKind::DeletePool
-            | CommandKind::EditSlave
-            | CommandKind::ForgetSlave
-            | CommandKind::CreateUser
-            | CommandKind::EditUser
-            | CommandKind::ChangePassword
-            | CommandKind::DeleteUser
-            | CommandKind::PutRole
-            | CommandKind::DeleteRole
-            | CommandKind::CreateToken
-            | CommandKind::RevokeToken
-            | CommandKind::LockOut
-            | CommandKind::CreateTicket
-            | CommandKind::RevokeTicket
-            | CommandKind::JoinNode
-            | CommandKind::RemoveNode
-            | CommandKind::UpdateNode
-            | CommandKind::TakeSeat
-            | CommandKind::ClaimSeat
-            | CommandKind::ReturnSeat
-            | CommandKind::ReleaseSeat
-            | CommandKind::BorrowSeat
-            | CommandKind::ReserveSeats
-            | CommandKind::SetSeatRules
-            | CommandKind::GrantSeats
-            | CommandKind::ExtendSeats
-            | CommandKind::ExpireSeats
-            | CommandKind::PutUserGroup
-            | CommandKind::EditUserGroup
-            | CommandKind::DeleteUserGroup
-            | CommandKind::SubmitJob
-            | CommandKind::CancelJob
-            | CommandKind::CloseSession
-            | CommandKind::EndJob
-            | CommandKind::SetPolicy
-            | CommandKind::ReplaceLicense
-            | CommandKind::StartGrant
-            | CommandKind::RevokeLicense
-            | CommandKind::UnlockUser
-            | CommandKind::ResetAdmin
-            | CommandKind::SetTime
-            | CommandKind::Backup
-            | CommandKind::RestoreCluster => Class::Audit,
-        }
-    }
-
-    /// The kind's name as the journal, the CLI and the metrics write it.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            CommandKind::PassTime => "pass_time",
-            CommandKind::CloseDay => "close_day",
-            CommandKind::InitCluster => "init_cluster",
-            CommandKind::ChangeSettings => "change_settings",
-            CommandKind::AdoptRules => "adopt_rules",
-            CommandKind::TrustKey => "trust_key",
-            CommandKind::DistrustKey => "distrust_key",
-            CommandKind::InstallLicense => "install_license",
-            CommandKind::RemoveLicense => "remove_license",
-            CommandKind::GrantBuiltin => "grant_builtin",
-            CommandKind::ActivateGroup => "activate_group",
-            CommandKind::CreatePool => "create_pool",
-            CommandKind::EditPool => "edit_pool",
-            CommandKind::DeletePool => "delete_pool",
-            CommandKind::ReportUsage => "report_usage",
-            CommandKind::EditSlave => "edit_slave",
-            CommandKind::ForgetSlave => "forget_slave",
-            CommandKind::CreateUser => "create_user",
-            CommandKind::EditUser => "edit_user",
-            CommandKind::ChangePassword => "change_password",
-            CommandKind::DeleteUser => "delete_user",
-            CommandKind::PutRole => "put_role",
-            CommandKind::DeleteRole => "delete_role",
-            CommandKind::CreateToken => "create_token",
-            CommandKind::RevokeToken => "revoke_token",
-            CommandKind::LockOut => "lock_out",
-            CommandKind::CreateTicket => "create_ticket",
-            CommandKind::RevokeTicket => "revoke_ticket",
-            CommandKind::JoinNode => "join_node",
-            CommandKind::RemoveNode => "remove_node",
-            CommandKind::UpdateNode => "update_node",
-            CommandKind::Mark => "mark",
-            CommandKind::StartLicense => "start_license",
-            CommandKind::ExpireLicense => "expire_license",
-            CommandKind::TakeSeat => "take_seat",
-            CommandKind::KeepSeat => "keep_seat",
-            CommandKind::ClaimSeat => "claim_seat",
-            CommandKind::ReturnSeat => "return_seat",
-            CommandKind::ReleaseSeat => "release_seat",
-            CommandKind::BorrowSeat => "borrow_seat",
-            CommandKind::ReserveSeats => "reserve_seats",
-            CommandKind::SetSeatRules => "set_seat_rules",
-            CommandKind::GrantSeats => "grant_seats",
-            CommandKind::ExtendSeats => "extend_seats",
-            CommandKind::ExpireSeats => "expire_seats",
-            CommandKind::PutUserGroup => "put_user_group",
-            CommandKind::EditUserGroup => "edit_user_group",
-            CommandKind::DeleteUserGroup => "delete_user_group",
-            CommandKind::SubmitJob => "ask_work",
-            CommandKind::CancelJob => "cancel_work",
-            CommandKind::CloseSession => "close_session",
-            CommandKind::EndJob => "end_work",
-            CommandKind::SetPolicy => "set_policy",
-            CommandKind::ReplaceLicense => "replace_license",
-            CommandKind::StartGrant => "start_grant",
-            CommandKind::RevokeLicense => "revoke_license",
-            CommandKind::UnlockUser => "unlock_user",
-            CommandKind::ResetAdmin => "reset_admin",
-            CommandKind::SetTime => "set_time",
-            CommandKind::Backup => "back_up",
-            CommandKind::RestoreCluster => "restore_cluster",
-        }
-    }
+    /// A command that is carried out only if its object is as expected. Only under rules 7 or newer, like the commands
+    /// after it.
+    Conditional(Box<Conditional>),
+    /// Moves slaves into a pool, out of those that name them.
+    MoveSlaves(MoveSlaves),
 }
 
 impl Command {
@@ -484,6 +216,8 @@ impl Command {
             Command::ChangeSchedule { .. } => CommandKind::ChangeSettings,
             Command::Backup(_) => CommandKind::Backup,
             Command::RestoreCluster(_) => CommandKind::RestoreCluster,
+            Command::Conditional(conditional) => conditional.command.kind(),
+            Command::MoveSlaves(_) => CommandKind::MoveSlaves,
         }
     }
 }

@@ -14,6 +14,7 @@ pub mod answered;
 pub mod checkpoint;
 pub mod cluster;
 pub mod command;
+mod command_kind;
 pub mod deadline;
 pub mod deduplication;
 pub mod event;
@@ -31,6 +32,7 @@ pub mod slave;
 pub mod state;
 pub mod time;
 pub mod usage;
+pub mod version;
 
 use cluster::node::{NodeCommand, TicketCommand};
 use command::{Command, CommandKind, Intent};
@@ -53,8 +55,17 @@ pub fn pass_time(state: &State, stamp: &Stamp, budget: usize) -> Option<(Command
 /// # Errors
 /// When a rule refuses the intent.
 pub fn decide<'a>(state: &State, stamp: &Stamp, intent: &'a Intent) -> Result<Decided<'a>, Refusal> {
+    decide_command(state, stamp, intent, &intent.command)
+}
+
+fn decide_command<'a>(
+    state: &State,
+    stamp: &Stamp,
+    intent: &Intent,
+    command: &'a Command,
+) -> Result<Decided<'a>, Refusal> {
     let actor = &intent.actor;
-    let events = match &intent.command {
+    let events = match command {
         Command::InitCluster(init) => cluster::init(state, stamp, init),
         Command::ChangeSettings(change) => cluster::settings::change(state, change),
         Command::AdoptRules { rules } => cluster::adopt(state, *rules),
@@ -67,6 +78,7 @@ pub fn decide<'a>(state: &State, stamp: &Stamp, intent: &'a Intent) -> Result<De
         Command::CreatePool(create) => pool::create(state, create),
         Command::EditPool(edit) => pool::edit(state, edit),
         Command::DeletePool { pool } => pool::delete(state, pool),
+        Command::MoveSlaves(request) => pool::move_slaves(state, request),
         Command::ReportUsage { reports } => return usage::count_reports(state, actor, reports),
         Command::EditSlave(edit) => slave::edit(state, edit),
         Command::ForgetSlave { slave } => slave::forget(state, slave),
@@ -88,6 +100,7 @@ pub fn decide<'a>(state: &State, stamp: &Stamp, intent: &'a Intent) -> Result<De
         Command::ChangeSchedule { settings, schedule } => cluster::backup::change(state, settings, *schedule),
         Command::Backup(command) => cluster::backup::decide(state, command),
         Command::RestoreCluster(restore) => cluster::restore::restore(state, restore),
+        Command::Conditional(inner) => return inner.check(state, decide_command(state, stamp, intent, &inner.command)),
     };
     events.map(Decided::from)
 }

@@ -100,6 +100,10 @@ impl RefusedRequest {
             Command::ActivateGroup { group } => RefusedRequest::new(group, &[]),
             Command::CreatePool(create) => RefusedRequest::new(&create.pool, &[("quota_bytes", bytes(create.quota))]),
             Command::EditPool(edit) => RefusedRequest::new(&edit.pool, &[("quota_bytes", edit.quota.and_then(bytes))]),
+            Command::MoveSlaves(request) => {
+                RefusedRequest::new(&request.pool, &[("slaves", Some(request.slaves.len() as u64))])
+            }
+            Command::Conditional(conditional) => RefusedRequest::from_command(&conditional.command),
             Command::DeletePool { pool } => RefusedRequest::new(pool, &[]),
             Command::ReportUsage { reports } => RefusedRequest::new("", &[("reports", Some(reports.len() as u64))]),
             Command::EditSlave(edit) => RefusedRequest::new(&edit.slave, &[]),

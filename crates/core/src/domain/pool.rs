@@ -1,14 +1,17 @@
 //! Pools: they divide a stack's volume among slaves. Nothing in here depends on the caller or the dialect.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::event::{DayUse, Event};
 use super::license::stack::{DayCounter, POOLABLE_GROUP, group_of_stack};
-use super::name::{Map, Name, Set, SlaveId, check_name, check_new_name, check_text};
+use super::name::{Map, Name, Set, SlaveId, check_name, check_new_name, check_range, check_text, shortened};
 use super::refusal::Refusal;
 use super::slave::spelling;
 use super::state::{RULES_7, State};
 use super::time::{Day, Moment};
+use super::usage::placement;
 
 /// A pool's number: never reused within a cluster, so that history survives a deleted name.
 pub type PoolUid = u32;
@@ -122,12 +125,23 @@ pub struct EditPool {
     pub description: Option<Name>,
 }
 
+/// Moves slaves into a pool.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MoveSlaves {
+    /// Its name.
+    pub pool: Name,
+    /// Their GUIDs.
+    pub slaves: Vec<SlaveId>,
+}
+
 /// Most pools in the cluster, because closing a day visits all of them.
 pub const POOLS: usize = 10_000;
 /// Most slaves that one pool names, because an edit carries all of them.
 pub const NAMED_SLAVES: usize = 10_000;
+/// Most slaves in all pools that one move takes slaves out of, because its record carries them.
+const MOVE_NAMES: usize = 10 * NAMED_SLAVES;
 /// Longest description, in characters.
-const DESCRIPTION_CHARS: usize = 1_000;
+pub const DESCRIPTION_CHARS: usize = 1_000;
 
 /// The values of a new pool.
 pub(super) struct NewPool<'a> {
@@ -159,7 +173,7 @@ impl Pool {
 }
 
 /// Name prefix of the pools that are created with a stack's first license.
-const AUTOMATIC_PREFIX: &str = "auto_generated_pool_";
+pub const AUTOMATIC_PREFIX: &str = "auto_generated_pool_";
 
 /// Whether the stack's pools can be neither edited nor deleted.
 pub(super) fn is_fixed_stack(stack: &str) -> bool {
@@ -240,6 +254,37 @@ pub(super) fn edit(state: &State, edit: &EditPool) -> Result<Vec<Event>, Refusal
     Ok(vec![Event::PoolEdited { name: pool.name.clone(), quota, members, description }])
 }
 
+/// Takes slaves out of all pools that name them, and puts them into one. The pool for all slaves takes them without
+/// their names.
+pub(super) fn move_slaves(state: &State, request: &MoveSlaves) -> Result<Vec<Event>, Refusal> {
+    let target = editable(state, &request.pool)?;
+    check_range("slaves", request.slaves.len() as u64, 1, NAMED_SLAVES as u64)?;
+    let takes_all = placement::pool_for_all(state).is_some_and(|pool| pool.uid == target.uid);
+    let (mut sources, mut members) = (BTreeMap::<&Name, Members>::new(), target.members.clone());
+    for asked in &request.slaves {
+        let id = spelling::known_as(state, asked);
+        let (slave, named_by) = (state.slaves.get(&id), state.pools.by_slave.get(&id));
+        if slave.is_none() && named_by.is_none() {
+            return Err(Refusal::NoSuchSlave { slave: shortened(asked) });
+        }
+        for name in named_by.into_iter().flatten().filter(|name| **name != target.name) {
+            sources.entry(name).or_insert_with(|| state.pools.by_name[name].members.clone()).named.remove(&id);
+        }
+        if !takes_all || slave.is_some_and(|slave| !slave.requested_pool.is_empty()) {
+            members.named.insert(id);
+        }
+    }
+    check_size(&members)?;
+    let remaining: usize = sources.values().map(|members| members.named.len()).sum();
+    check_range("slaves that stay in the pools they leave", remaining as u64, 0, MOVE_NAMES as u64)?;
+    let joined = (members != target.members).then_some((&target.name, members));
+    let edits = sources.into_iter().chain(joined).map(|(name, members)| {
+        let Pool { quota, description, .. } = &state.pools.by_name[name];
+        Event::PoolEdited { name: name.clone(), quota: *quota, members, description: description.clone() }
+    });
+    Ok(edits.collect())
+}
+
 /// Deletes a pool; its usage stays in the totals of the days.
 pub(super) fn delete(state: &State, name: &Name) -> Result<Vec<Event>, Refusal> {
     let pool = editable(state, name)?;
@@ -281,9 +326,7 @@ fn check_quota(state: &State, stack: &Name, pool: &Name, asked: Quota, had: Opti
 
 /// Allows at most one pool for all slaves per stack, and no slave that two pools of a stack name.
 fn check_members(state: &State, stack: &Name, pool: &Name, after: &Members, before: &Members) -> Result<(), Refusal> {
-    if after.named.len() > NAMED_SLAVES {
-        return Err(Refusal::TooMany { what: "slaves named by a pool".into(), limit: NAMED_SLAVES as u64 });
-    }
+    check_size(after)?;
     if let Some(other) = state.pools.catch_all.get(stack).filter(|other| after.all && *other != pool) {
         return Err(Refusal::CatchAllExists { pool: other.clone() });
     }
@@ -296,6 +339,13 @@ fn check_members(state: &State, stack: &Name, pool: &Name, after: &Members, befo
         {
             return Err(Refusal::SlaveInOtherPool { slave: slave.clone(), pool: other.clone() });
         }
+    }
+    Ok(())
+}
+
+fn check_size(members: &Members) -> Result<(), Refusal> {
+    if members.named.len() > NAMED_SLAVES {
+        return Err(Refusal::TooMany { what: "slaves named by a pool".into(), limit: NAMED_SLAVES as u64 });
     }
     Ok(())
 }

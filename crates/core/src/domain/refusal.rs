@@ -423,4 +423,16 @@ pub enum Refusal {
     AdminResetUsed,
     /// The token of this seat was used for a credential or for another seat.
     SeatTokenOnly { id: u64 },
+    /// The object no longer has the version that the request expects.
+    ChangedMeanwhile {
+        /// Its kind.
+        what: Name,
+        name: Name,
+    },
+    /// The request expects that no such object exists.
+    NameTaken {
+        /// Its kind.
+        what: Name,
+        name: Name,
+    },
 }

@@ -4,9 +4,12 @@ use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use super::pools;
 use super::select::smallest;
 use super::usage::{Dimension, OTHER, UsageHistory, totals_on};
 use crate::domain::event::{DayTotals, DayUse};
+use crate::domain::name::Name;
+use crate::domain::pool::PoolUid;
 use crate::domain::state::State;
 use crate::domain::time::Day;
 
@@ -29,6 +32,12 @@ impl By {
     pub fn parse(name: &str) -> Option<By> {
         let mut all = [By::Pool, By::Stack, By::Slave].into_iter().chain(Dimension::ALL.map(By::Dimension));
         all.find(|by| by.name() == name)
+    }
+
+    /// Whether it is known for each pool.
+    #[must_use]
+    pub const fn is_in_pools(self) -> bool {
+        matches!(self, By::Slave | By::Dimension(Dimension::Sourcetype))
     }
 
     /// Its name in requests.
@@ -61,13 +70,50 @@ pub struct Breakdown<'a> {
     pub usage: &'a UsageHistory,
     /// The grouping.
     pub by: By,
+    /// Only what was counted in the pools with these numbers: those that had one name. Only [`By::is_in_pools`].
+    pub pools: Option<&'a [PoolUid]>,
+}
+
+fn bare(name: &str, bytes: u64) -> Row<'_> {
+    Row { used_bytes: Reverse(bytes), name: name.into(), quota_bytes: None }
 }
 
 impl<'a> Breakdown<'a> {
+    /// All bytes of a day with these totals.
+    #[must_use]
+    pub fn bytes(self, totals: &DayTotals) -> u64 {
+        let of_pools = |pools: &[PoolUid]| pools.iter().filter_map(|uid| Some(totals.pools.get(uid)?.used_bytes)).sum();
+        self.pools.map_or(totals.bytes, of_pools)
+    }
+
+    /// The rows of some pools. What is not known by name is [`OTHER`].
+    fn rows_in_pools(self, day: Day, totals: &DayTotals, pools: &[PoolUid]) -> impl Iterator<Item = Row<'a>> + use<'a> {
+        let closed = (day != self.state.calendar.today).then_some(day);
+        let mut names: Vec<(&Name, u64)> = Vec::new();
+        for &uid in pools.iter().filter(|uid| totals.pools.contains_key(*uid)) {
+            match (self.by, closed) {
+                (By::Slave, None) => names.extend(pools::slaves_used_of(self.state, uid, None)),
+                (By::Slave, Some(day)) => names.extend(self.usage.pools.slaves(day, uid)),
+                _ => names.extend(self.usage.pools.sourcetypes(closed, uid)),
+            }
+        }
+        if pools.len() > 1 {
+            let mut sums: BTreeMap<&Name, u64> = BTreeMap::new();
+            names.drain(..).for_each(|(name, bytes)| *sums.entry(name).or_default() += bytes);
+            names.extend(sums);
+        }
+        names.retain(|(name, _)| *name != OTHER);
+        let rest = names.iter().fold(self.bytes(totals), |rest, (_, bytes)| rest.saturating_sub(*bytes));
+        let rows = names.into_iter().map(|(name, bytes)| bare(name, bytes)).chain([bare(OTHER, rest)]);
+        rows.filter(|row| row.used_bytes.0 > 0)
+    }
+
     /// The rows of a day with these totals, in no order. A closed day with too many slaves has one row for all.
     #[must_use]
     pub fn rows(self, day: Day, totals: &'a DayTotals) -> Box<dyn Iterator<Item = Row<'a>> + 'a> {
-        let bare = |name: &'a str, bytes| Row { used_bytes: Reverse(bytes), name: name.into(), quota_bytes: None };
+        if let Some(pools) = self.pools {
+            return Box::new(self.rows_in_pools(day, totals, pools));
+        }
         let with_quota = |name, used: &DayUse| Row {
             used_bytes: Reverse(used.used_bytes),
             name,
@@ -102,6 +148,9 @@ impl<'a> Breakdown<'a> {
     /// The day from which on all days are kept in this grouping: one of them without rows had no usage.
     #[must_use]
     pub fn kept_from(self) -> Day {
+        if self.pools.is_some() {
+            return self.usage.pools.since().unwrap_or(Day(self.state.calendar.today.0 + 1));
+        }
         let has_rows = |day: Day| match self.by {
             By::Pool | By::Stack => true,
             By::Slave => self.usage.slaves.on(day).is_some(),
@@ -111,6 +160,11 @@ impl<'a> Breakdown<'a> {
         let lost = days.iter().rev().find(|(day, totals)| totals.bytes > 0 && !has_rows(**day));
         let first = lost.map(|(day, _)| Day(day.0 + 1)).or_else(|| days.keys().next().copied());
         first.unwrap_or(self.state.calendar.today)
+    }
+
+    /// Whether a row [`OTHER`] may stand for names that are not kept.
+    pub(super) const fn has_other(self) -> bool {
+        self.pools.is_some() || matches!(self.by, By::Dimension(_))
     }
 
     /// The names whose usage differs most between two kept days, each with its bytes on both. A name is left out if one
@@ -125,7 +179,7 @@ impl<'a> Breakdown<'a> {
                 *sum = sum.saturating_add(row.used_bytes.0);
             }
         }
-        let other = names.get(OTHER).copied().filter(|_| matches!(self.by, By::Dimension(_))).unwrap_or_default();
+        let other = names.get(OTHER).copied().filter(|_| self.has_other()).unwrap_or_default();
         let is_known = |bytes: &[u64; 2]| bytes.iter().zip(other).all(|(bytes, other)| *bytes > 0 || other == 0);
         let changed = names.into_iter().filter(|(_, bytes)| bytes[0] != bytes[1] && is_known(bytes));
         let largest = smallest(changed.map(|(name, bytes)| (Reverse(bytes[0].abs_diff(bytes[1])), name, bytes)), most);

@@ -3,7 +3,7 @@
 use std::cell::LazyCell;
 
 use quartermaster_types::duration;
-use quartermaster_types::quantity::human;
+use quartermaster_types::quantity::{counted, human};
 
 use super::excess::{Excess, exceeded};
 use super::expiry::{Coverage, Loss};
@@ -159,6 +159,18 @@ pub fn worst(state: &State, categories: &[Category], most: usize) -> (Vec<Messag
     (ranks.into_iter().flatten().take(most).map(|cause| cause.view(state)).collect(), total)
 }
 
+/// The first `most` messages of each category, the worst category first, with how many it has in all.
+#[must_use]
+pub fn by_category(state: &State, categories: &[Category], most: usize) -> Vec<(Vec<MessageView>, usize)> {
+    let mut ranks = Category::ALL.map(|_| (Vec::new(), 0));
+    for cause in causes(state, categories) {
+        let (first, total) = &mut ranks[cause.category().rank()];
+        first.extend((*total < most).then(|| cause.view(state)));
+        *total += 1;
+    }
+    ranks.into_iter().filter(|(_, total)| *total > 0).collect()
+}
+
 /// One message.
 #[must_use]
 pub fn message(state: &State, id: &str) -> Option<MessageView> {
@@ -275,21 +287,27 @@ impl<'a> Cause<'a> {
             }
         };
         let (id, [pool, slave, stack]) = (hex(&self.id(state)), self.names().map(Name::from));
-        let (plain, license) = (self.plain(state.now).unwrap_or_else(|| description.clone()), self.license());
+        let (plain, license) = (self.plain(state).unwrap_or_else(|| description.clone()), self.license());
         MessageView { id, category: self.category(), created, description, plain, pool, slave, stack, license }
     }
 
     /// The text for people, where it differs from the usual one.
-    fn plain(&self, now: Moment) -> Option<String> {
-        let distance = |license: &License| duration::rough(license.expires.seconds().abs_diff(now.seconds()));
+    fn plain(&self, state: &State) -> Option<String> {
+        let distance = |license: &License| duration::rough(license.expires.seconds().abs_diff(state.now.seconds()));
         Some(match self {
             Cause::PoolOver { pool, quota } => {
-                format!("pool {} has exceeded its quota of {}", pool.name, human(*quota))
+                let used = human(pool.used.on(state.calendar.today));
+                format!("pool {} is over its quota: {used} of {} today", pool.name, human(*quota))
             }
-            Cause::Warnings { pool, most } => format!("pool {} contains slave(s) with {most} warnings", pool.name),
-            Cause::Violating { pool, slaves } => format!("pool {} contains {slaves} slave(s) in violation", pool.name),
+            Cause::Warnings { pool, most } => {
+                format!("slaves of pool {} have {}", pool.name, counted(*most as u64, "warning"))
+            }
+            Cause::Violating { pool, slaves } => {
+                format!("pool {} has {} in violation", pool.name, counted(*slaves, "slave"))
+            }
             Cause::StackOver(stack) => {
-                format!("stack {} has exceeded its quota of {}", stack.id, human(stack.quota_bytes))
+                let used = human(stack.used.on(state.calendar.today));
+                format!("stack {} is over its quota: {used} of {} today", stack.id, human(stack.quota_bytes))
             }
             Cause::Expiring(license, losses) => {
                 ending(license, &format!("ends in {}", distance(license)), losses, false)

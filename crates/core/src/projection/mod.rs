@@ -1,6 +1,7 @@
 //! Read-only views: pure functions over one frozen state. Nothing is decided here, and nothing is stored except the
 //! usage history, which is built from records.
 
+pub mod about;
 pub mod allowance;
 pub mod breakdown;
 pub mod changes;
@@ -11,6 +12,7 @@ pub mod groups;
 pub mod hours;
 pub mod messages;
 pub mod pool_hours;
+pub mod pool_usage;
 pub mod pools;
 pub mod seats;
 pub mod select;
@@ -18,6 +20,7 @@ pub mod slave_search;
 pub mod slave_usage;
 pub mod slaves;
 pub mod subject;
+pub mod top;
 pub mod trail;
 pub mod usage;
 pub mod what_if;

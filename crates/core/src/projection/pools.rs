@@ -6,7 +6,7 @@ use std::ops::Bound;
 use super::select::smallest;
 use crate::domain::license::warning::{self, PoolWarnings};
 use crate::domain::name::{Map, Name, SlaveId};
-use crate::domain::pool::{self, Pool, Quota};
+use crate::domain::pool::{self, Pool, PoolUid, Quota};
 use crate::domain::slave::table::SlaveKey;
 use crate::domain::state::State;
 use crate::domain::time::Day;
@@ -88,7 +88,16 @@ pub fn slaves_used<'a>(
     pool: &Pool,
     after: Option<&str>,
 ) -> impl Iterator<Item = (SlaveId, u64)> + 'a {
-    let uid = Some(pool.uid);
+    slaves_used_of(state, pool.uid, after).map(|(slave, bytes)| (slave.clone(), bytes))
+}
+
+/// The same by the pool's number, also after it was deleted.
+pub(super) fn slaves_used_of<'a>(
+    state: &'a State,
+    pool: PoolUid,
+    after: Option<&str>,
+) -> impl Iterator<Item = (&'a SlaveId, u64)> + use<'a> {
+    let uid = Some(pool);
     // No slave has an empty id, so without `after` the range begins before all slaves.
     let after = SlaveKey::from(SlaveId::from(after.unwrap_or_default()));
     let today = state.calendar.today;
@@ -101,6 +110,6 @@ pub fn slaves_used<'a>(
         .filter(move |slave| slave.used.day == today)
         .filter_map(move |slave| {
             let bytes = slave.by_pool.iter().find(|(pool, _)| *pool == uid).map(|(_, bytes)| *bytes)?;
-            Some((slave.id.clone(), bytes))
+            Some((&slave.id, bytes))
         })
 }

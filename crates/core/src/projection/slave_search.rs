@@ -1,10 +1,11 @@
 //! Finds slaves by pool, status and name. A search may pass all slaves, so it looks up as little as it can for each.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use super::select::Search;
+use super::select::{Search, smallest};
 use super::slaves::{self, SlaveStatus, SlaveView};
 use crate::domain::license::warning;
 use crate::domain::name::Name;
@@ -22,6 +23,19 @@ pub struct SlaveFilter {
     pub status: Option<Name>,
     /// Those that have this in their GUID or label.
     pub search: Search,
+    /// Those whose GUID or label is one of these; any if there are none.
+    pub names: BTreeSet<Name>,
+}
+
+/// What slaves can be sorted by, besides their GUID.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SlaveOrder {
+    Label,
+    /// Bytes today.
+    Used,
+    /// How many warnings count.
+    Warnings,
+    LastReport,
 }
 
 type Slaves<'a> = Box<dyn Iterator<Item = &'a Arc<Slave>> + 'a>;
@@ -29,6 +43,38 @@ type Slaves<'a> = Box<dyn Iterator<Item = &'a Arc<Slave>> + 'a>;
 impl SlaveFilter {
     /// The slaves that fit, ordered by GUID and starting after `after`.
     pub fn slaves<'a>(&'a self, state: &'a State, after: Option<&'a str>) -> impl Iterator<Item = SlaveView<'a>> {
+        self.fitting(state, after).map(|slave| slaves::view(state, slave))
+    }
+
+    /// The first `most` slaves that fit in another order, and how many fit.
+    #[must_use]
+    pub fn sorted<'a>(
+        &'a self,
+        state: &'a State,
+        (order, descending): (SlaveOrder, bool),
+        most: usize,
+    ) -> (Vec<SlaveView<'a>>, usize) {
+        let mut warnings = BTreeMap::new();
+        let keys = self.fitting(state, None).map(|slave| match order {
+            SlaveOrder::Label => (0, &slave.label, &slave.id),
+            SlaveOrder::Used => (slave.used.on(state.calendar.today), &slave.label, &slave.id),
+            SlaveOrder::Warnings => {
+                let count = warnings.entry(slave.placement).or_insert_with(|| warning::of_slave(state, slave).len());
+                (*count as u64, &slave.label, &slave.id)
+            }
+            SlaveOrder::LastReport => (slave.last_report.0, &slave.label, &slave.id),
+        });
+        let mut total = 0;
+        let keys = keys.inspect(|_| total += 1);
+        let first = if descending {
+            smallest(keys.map(Reverse), most).into_iter().map(|Reverse(key)| key).collect()
+        } else {
+            smallest(keys, most)
+        };
+        (first.into_iter().filter_map(|(.., id)| slaves::slave(state, id)).collect(), total)
+    }
+
+    fn fitting<'a>(&'a self, state: &'a State, after: Option<&'a str>) -> Slaves<'a> {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         let all = state.slaves.range(from, Bound::Unbounded);
         let in_pool: Slaves<'a> = match self.pool.as_ref().map(|name| state.pools.by_name.get(name)) {
@@ -46,11 +92,12 @@ impl SlaveFilter {
         let found = in_pool.filter(|slave| {
             self.search.is_in(&slave.id) || (slave.label != slave.id && self.search.is_in(&slave.label))
         });
-        let fitting = match &self.status {
+        let names = &self.names;
+        let found = found.filter(|slave| names.is_empty() || names.contains(&slave.id) || names.contains(&slave.label));
+        match &self.status {
             Some(status) => with_status(state, status, found),
             None => Box::new(found),
-        };
-        fitting.map(|slave| slaves::view(state, slave))
+        }
     }
 }
 

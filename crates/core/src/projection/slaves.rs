@@ -82,6 +82,12 @@ pub fn slave<'a>(state: &'a State, id: &str) -> Option<SlaveView<'a>> {
     state.slaves.get(id).map(|slave| view(state, slave))
 }
 
+/// A slave's label; its GUID if it has none, or is not known.
+#[must_use]
+pub fn label<'a>(state: &'a State, id: &'a str) -> &'a str {
+    state.slaves.get(id).map(|slave| slave.label.as_str()).filter(|label| !label.trim().is_empty()).unwrap_or(id)
+}
+
 pub(super) fn view<'a>(state: &'a State, slave: &'a Arc<Slave>) -> SlaveView<'a> {
     let today = state.calendar.today;
     let active_pool = placement::pool_of(state, &slave.id, &slave.requested_pool).map(|pool| &pool.name);

@@ -25,14 +25,15 @@ pub struct Subject {
 }
 
 impl Subject {
-    /// Whatever has this name. A license has its id and its label.
+    /// Whatever has this name. A license and a slave have their id and their label.
     #[must_use]
     pub fn new(state: &State, name: &str) -> Subject {
         let labelled = state.licensing.licenses.values().filter(|license| license.label == name);
         let node = state.nodes.by_id.iter().rev().find(|(_, node)| node.address.name == name).map(|(id, _)| *id);
+        let (id, labelled_slave) = (known_as(state, name), || state.slaves.values().find(|slave| slave.label == name));
         Subject {
             name: name.into(),
-            slave: known_as(state, name),
+            slave: state.slaves.get(&id).or_else(labelled_slave).map_or_else(|| id.clone(), |slave| slave.id.clone()),
             session: name.parse().ok(),
             node,
             licenses: labelled.map(|license| license.id).chain(from_hex(name)).collect(),

@@ -2,13 +2,16 @@
 //! decision depends on it.
 
 use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 
 use super::hours::Hours;
 use super::pool_hours::PoolHours;
+use super::pool_usage::PoolUsage;
 use super::slave_usage::SlaveDays;
 use crate::domain::cluster::settings::Settings;
 use crate::domain::event::{DayTotals, Event};
 use crate::domain::name::{Map, Name, text_hash};
+use crate::domain::pool::PoolUid;
 use crate::domain::record::{Outcome, Record};
 use crate::domain::slave::ReportStatus;
 use crate::domain::state::{RULES_7, State};
@@ -23,6 +26,8 @@ pub const NAMES_PER_DAY: usize = 2_000;
 const SLOTS: usize = 1_024;
 /// With fewer names than this, there is no lookup cache.
 const TABLE_THRESHOLD: usize = 4;
+/// Among how many of the last pairs of pool and sourcetype a row looks for its own.
+const RECENT_PAIRS: usize = 16;
 /// The name under which the rest is summed up.
 pub const OTHER: &str = "(other)";
 
@@ -82,6 +87,8 @@ pub struct UsageHistory {
     pub hours: Hours,
     /// The same by pool.
     pub pool_hours: PoolHours,
+    /// The largest sourcetypes and slaves of each pool, in chunks of their own, too.
+    pub pools: PoolUsage,
 }
 
 /// A history as stored in checkpoints: the open day is stored like all others.
@@ -122,7 +129,7 @@ impl UsageHistory {
     /// their names, and must be [added](UsageHistory::add) after the last record. `decoded` has the record's
     /// [reports](Outcome::reports) if they are decoded already; if it is empty, they are read from the record.
     pub fn fold_record(&mut self, record: &Record, decoded: &[CountedReport<'_>], sums: &mut Sums) {
-        sums.0.iter_mut().for_each(|sums| sums.numbers.clear());
+        sums.dimensions.iter_mut().for_each(|sums| sums.numbers.clear());
         if decoded.is_empty() {
             record.outcome.reports().iter().for_each(|report| self.count(report, sums));
         } else {
@@ -162,6 +169,7 @@ impl UsageHistory {
         self.hours.follow(record, state);
         self.pool_hours.follow(record, state);
         let Outcome::Done(events) = &record.outcome else { return };
+        self.pools.follow(events, state);
         if let [Event::DayClosed(closed)] | [Event::DayClosed(closed), Event::DaySettled { .. }, ..] = &events[..] {
             let most = if state.rules >= RULES_7 { usize::MAX } else { self.retention_days as usize };
             self.slaves.close(closed.day, state, most);
@@ -214,10 +222,16 @@ impl UsageHistory {
     fn count(&mut self, counted_report: &CountedReport<'_>, sums: &mut Sums) {
         let rows = counted_report.report.rows.iter().filter(|row| row.bytes > 0);
         match counted_report.status {
-            ReportStatus::Accepted => rows.for_each(|row| sums.add(row)),
+            ReportStatus::Accepted => {
+                let pool = counted_report.pool.filter(|_| self.pools.is_counted());
+                rows.for_each(|row| sums.add(row, pool));
+            }
             ReportStatus::Late(day) => {
                 self.slaves.add_late(day, counted_report.report.slave, counted_report.bytes);
                 for row in rows {
+                    if let Some(pool) = counted_report.pool {
+                        self.pools.add_late(day, pool, [counted_report.report.slave, &row.sourcetype], row.bytes);
+                    }
                     for dimension in Dimension::ALL {
                         add(self.days.entry((day, dimension)).or_default(), &dimension.value(row), row.bytes);
                     }
@@ -229,7 +243,9 @@ impl UsageHistory {
 
     /// Adds the sums of the open day's reports.
     pub fn add(&mut self, sums: &mut Sums) {
-        for (names, sums) in self.open.iter_mut().zip(&mut sums.0) {
+        let sourcetypes = &sums.dimensions[Dimension::Sourcetype as usize].names;
+        sums.pools.drain(..).for_each(|(pool, name, bytes)| self.pools.add(pool, &sourcetypes[name].0, bytes));
+        for (names, sums) in self.open.iter_mut().zip(&mut sums.dimensions) {
             sums.names.drain(..).for_each(|(name, bytes)| add(names, &name, bytes));
         }
     }
@@ -237,7 +253,11 @@ impl UsageHistory {
 
 /// Bytes by dimension and name, in the order in which the names came.
 #[derive(Default)]
-pub struct Sums([NameSums; Dimension::ALL.len()]);
+pub struct Sums {
+    dimensions: [NameSums; Dimension::ALL.len()],
+    /// Bytes by pool and the index of the sourcetype's name. A pair may occur more than once.
+    pools: SmallVec<[(PoolUid, usize, u64); 4]>,
+}
 
 /// Bytes by name. A name that the lookup cache did not find again occurs more than once: only the sum counts.
 #[derive(Default)]
@@ -250,29 +270,35 @@ struct NameSums {
 }
 
 impl Sums {
-    fn add(&mut self, row: &RowRef<'_>) {
-        for dimension in Dimension::ALL {
-            self.0[dimension as usize].add(dimension.value(row), row.bytes);
+    fn add(&mut self, row: &RowRef<'_>, pool: Option<PoolUid>) {
+        let [sourcetypes, hosts, sources, indexes] = &mut self.dimensions;
+        let sourcetype = sourcetypes.add(row.sourcetype, row.bytes);
+        hosts.add(row.host, row.bytes);
+        sources.add(row.source, row.bytes);
+        indexes.add(row.index, row.bytes);
+        let Some(pool) = pool else { return };
+        match self.pools.iter_mut().rev().take(RECENT_PAIRS).find(|pair| (pair.0, pair.1) == (pool, sourcetype)) {
+            Some((.., sum)) => *sum = sum.saturating_add(row.bytes),
+            None => self.pools.push((pool, sourcetype, row.bytes)),
         }
     }
 }
 
 impl NameSums {
-    fn add(&mut self, name: CodedText<'_>, bytes: u64) {
-        let Some(number) = name.number() else {
-            self.find(&name, bytes);
-            return;
-        };
+    /// Adds to a name. Returns its index.
+    fn add(&mut self, name: CodedText<'_>, bytes: u64) -> usize {
+        let Some(number) = name.number() else { return self.find(&name, bytes) };
         if let Some(at) = self.numbers.get(number).and_then(|at| usize::from(*at).checked_sub(1)) {
             let sum = &mut self.names[at].1;
             *sum = sum.saturating_add(bytes);
-            return;
+            return at;
         }
         let at = self.find(&name, bytes);
         if number >= self.numbers.len() {
             self.numbers.resize(number + 1, 0);
         }
         self.numbers[number] = u16::try_from(at + 1).unwrap_or_default();
+        at
     }
 
     /// Adds to a name that is found by its text. Returns its index.

@@ -29,6 +29,8 @@ const SLAVES: u8 = 2;
 const HOURS: u8 = 3;
 /// The tag of the projection's chunks with recent usage by pool, which is counted since rules 7 only.
 const POOL_HOURS: u8 = 4;
+/// The tag of the projection's chunks with each pool's sourcetypes and slaves, which are counted since rules 7 only.
+const POOLS: u8 = 5;
 /// The format of the projection in a checkpoint.
 const USAGE_FORMAT: u8 = 1;
 /// The size of the projection's chunks in bytes.
@@ -151,6 +153,10 @@ pub(crate) fn chunks<E>(frozen: &FrozenState, mut put: impl FnMut(&[u8]) -> Resu
         let hours = codec::encode(USAGE_FORMAT, &frozen.usage.pool_hours);
         hours.chunks(CHUNK_BYTES).try_for_each(|chunk| tagged(POOL_HOURS, chunk))?;
     }
+    if frozen.usage.pools.is_counted() {
+        let pools = codec::encode(USAGE_FORMAT, &frozen.usage.pools);
+        pools.chunks(CHUNK_BYTES).try_for_each(|chunk| tagged(POOLS, chunk))?;
+    }
     if frozen.state.rules < RULES_6 || frozen.usage.slaves.is_empty() {
         return Ok(());
     }
@@ -172,7 +178,7 @@ pub(crate) fn from_chunks(
     let damaged = |what: &str| Unloadable::Damaged(format!("the checkpoint at record {seq} {what}"));
     let broken = |error: codec::Malformed| damaged(&format!("does not decode: {error}"));
     let (mut state, mut usage, mut slaves, mut hours) = (Loader::default(), Vec::new(), Vec::new(), Vec::new());
-    let mut pool_hours = Vec::new();
+    let (mut pool_hours, mut pools) = (Vec::new(), Vec::new());
     for chunk in chunks {
         let chunk = chunk?;
         match chunk.split_first() {
@@ -182,6 +188,7 @@ pub(crate) fn from_chunks(
             Some((&SLAVES, chunk)) => slaves.extend_from_slice(chunk),
             Some((&HOURS, chunk)) => hours.extend_from_slice(chunk),
             Some((&POOL_HOURS, chunk)) => pool_hours.extend_from_slice(chunk),
+            Some((&POOLS, chunk)) => pools.extend_from_slice(chunk),
             Some(_) | None => return Err(damaged("has a chunk of an unknown kind")),
         }
     }
@@ -198,6 +205,9 @@ pub(crate) fn from_chunks(
     }
     if !pool_hours.is_empty() {
         usage.pool_hours = codec::decode(USAGE_FORMAT, &pool_hours).map_err(broken)?;
+    }
+    if !pools.is_empty() {
+        usage.pools = codec::decode(USAGE_FORMAT, &pools).map_err(broken)?;
     }
     if !slaves.is_empty() {
         usage.slaves = codec::decode(USAGE_FORMAT, &slaves).map_err(broken)?;

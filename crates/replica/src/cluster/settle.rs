@@ -43,7 +43,12 @@ pub(crate) fn allows_reads(shared: &Shared) -> bool {
 
 /// Whether an encoded intent is refused while time must be set, because it would count on the wrong license day.
 pub(crate) fn needs_right_time(intent: &[u8]) -> bool {
-    Intent::decode(intent).is_ok_and(|intent| match intent.command {
+    Intent::decode(intent).is_ok_and(|intent| counts_on_a_day(&intent, &intent.command))
+}
+
+fn counts_on_a_day(intent: &Intent, command: &Command) -> bool {
+    match command {
+        Command::Conditional(conditional) => counts_on_a_day(intent, &conditional.command),
         Command::ReportUsage { .. }
         | Command::Seat(_)
         | Command::Job(_)
@@ -57,6 +62,7 @@ pub(crate) fn needs_right_time(intent: &[u8]) -> bool {
         | Command::ActivateGroup { .. }
         | Command::CreatePool(_)
         | Command::EditPool(_)
+        | Command::MoveSlaves(_)
         | Command::DeletePool { .. } => true,
         // A new cluster grants its built-in licenses before it serves.
         Command::GrantBuiltin { .. } => intent.actor != system(),
@@ -75,7 +81,7 @@ pub(crate) fn needs_right_time(intent: &[u8]) -> bool {
         | Command::SetPolicy { .. }
         | Command::EditSlave(_)
         | Command::ForgetSlave { .. } => false,
-    })
+    }
 }
 
 /// Keeps asking the clocks, and has the step made that they call for.

@@ -66,6 +66,9 @@ pub struct User {
     /// From where it is locked out after too many wrong passwords, at most 100 addresses; absent if it is not.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lock_outs: Vec<LockOut>,
+    /// Its version, as in the header `ETag`: send it in `If-Match`. Absent before rules 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub etag: Option<String>,
 }
 
 /// An address from which a user cannot log in for now.
@@ -134,6 +137,9 @@ pub struct UserGroup {
     /// Who is in it; not in lists.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub members: Option<Vec<String>>,
+    /// Its version, as in the header `ETag`: send it in `If-Match`. Absent before rules 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub etag: Option<String>,
 }
 
 /// A role.
@@ -147,6 +153,9 @@ pub struct Role {
     pub rights: Vec<String>,
     /// Whether it came with the cluster and cannot be changed.
     pub builtin: bool,
+    /// Its version, as in the header `ETag`: send it in `If-Match`. Absent before rules 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub etag: Option<String>,
 }
 
 /// A token, once.

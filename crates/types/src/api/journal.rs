@@ -153,6 +153,9 @@ pub struct JournalRecord {
     /// Why it came out so; only with `explain=true`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub explanation: Option<Explanation>,
+    /// The name or label of what it is mainly about; absent if it has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub about: Option<String>,
 }
 
 /// The explanation of a record. Names that end in `_bytes` are volumes, those in `_ms` time spans.

@@ -7,6 +7,7 @@
 mod macros;
 
 mod account;
+mod attention;
 mod backup;
 mod cluster;
 mod error;
@@ -22,6 +23,7 @@ mod time;
 mod usage;
 
 pub use account::*;
+pub use attention::*;
 pub use backup::*;
 pub use cluster::*;
 pub use error::*;

@@ -47,6 +47,12 @@ pub struct Pool {
     pub violating_slaves: u64,
     /// When it was made.
     pub created: Timestamp,
+    /// The labels of the slaves that it names, by GUID; only of those that have one. Not in lists.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub slave_labels: BTreeMap<String, String>,
+    /// Its version, as in the header `ETag`: send it in `If-Match`. Absent before rules 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub etag: Option<String>,
 }
 
 /// A slave.

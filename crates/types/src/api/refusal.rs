@@ -107,6 +107,8 @@ refusals! {
     NeedsAcknowledgement = "needs_acknowledgement" { from: String, to: String, older: bool }
     SignedBasicRefused = "signed_basic_refused" {}
     AdminResetUsed = "admin_reset_used" {}
+    ChangedMeanwhile = "changed_meanwhile" { what: String, name: String }
+    NameTaken = "name_taken" { what: String, name: String }
     NoSuchChoice = "no_such_choice" { policy: String, choices: Vec<String> }
 }
 

@@ -56,6 +56,9 @@ pub struct SeatType {
     /// Its reservations. Not in lists.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reservations: Option<Vec<SeatReservation>>,
+    /// Its version, as in the header `ETag`: send it in `If-Match`. Absent before rules 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub etag: Option<String>,
 }
 
 /// Who may have how much of a type. Users and groups are written `user:NAME` and `group:NAME`.

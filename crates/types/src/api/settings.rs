@@ -41,4 +41,7 @@ pub struct Settings {
     /// What was chosen where a product and its documentation differ: policy to choice.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub policies: BTreeMap<String, String>,
+    /// Its version, as in the header `ETag`: send it in `If-Match`. Absent before rules 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub etag: Option<String>,
 }

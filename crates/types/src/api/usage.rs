@@ -34,11 +34,11 @@ pub struct UsageDay {
     pub day: Date,
     /// Whether it has ended.
     pub closed: bool,
-    /// All bytes.
+    /// All bytes; with `pool`, all of that pool.
     pub bytes: u64,
     /// Bytes of slaves that were in no pool.
     pub unpooled_bytes: u64,
-    /// Reports counted.
+    /// Reports counted, in all pools.
     pub reports: u64,
     /// By the dimension, the largest first.
     pub rows: Vec<UsageRow>,
@@ -59,6 +59,9 @@ pub struct UsageRow {
     /// Whether more was used than allowed; for pools and stacks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub over: Option<bool>,
+    /// A slave's label, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label: Option<String>,
 }
 
 /// Usage of the last 48 hours, by when it was reported.
@@ -109,4 +112,48 @@ pub struct UsageChange {
     pub used_bytes: u64,
     /// Bytes a week before.
     pub before_bytes: u64,
+    /// A slave's label, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label: Option<String>,
+}
+
+/// The largest users of a license day.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct UsageTop {
+    /// The day.
+    pub day: Date,
+    /// The dimension.
+    pub by: String,
+    /// All bytes of the day; with `pool`, all of that pool.
+    pub bytes: u64,
+    /// From this day on, all days are kept by this dimension.
+    pub kept_from: Date,
+    /// The largest first.
+    pub rows: Vec<UsageTopRow>,
+}
+
+/// One value of the dimension on a day, beside the 30 days before. Days on which it is not known are left out.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct UsageTopRow {
+    /// The pool, stack, slave, sourcetype, host, source or index; `(other)` for what is not kept by name.
+    pub name: String,
+    /// A slave's label, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label: Option<String>,
+    /// Bytes on the day.
+    pub used_bytes: u64,
+    /// Its share of the day's bytes, in thousandths.
+    pub share_permille: u64,
+    /// Its average a day; null if no earlier day is known.
+    pub average_bytes: Option<u64>,
+    /// Its most on one day; null if it has used nothing before.
+    pub peak_bytes: Option<u64>,
+    /// That day.
+    pub peak_day: Option<Date>,
+    /// Bytes on the same weekday a week before; null if they are not known.
+    pub before_bytes: Option<u64>,
 }

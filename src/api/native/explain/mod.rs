@@ -21,7 +21,7 @@ use crate::domain::name::Name;
 use crate::domain::record::{Outcome, Record, Stored};
 use crate::domain::state::State;
 use crate::domain::time::Moment;
-use crate::quantity;
+use crate::quantity::volume;
 use crate::replica::past::{HistoryError, Query, Scope, When};
 use crate::replica::{Unavailable, View, Zone};
 
@@ -168,14 +168,4 @@ fn of_record(record: &Record, time: &TimeFormat<'_>) -> (Explanation, Vec<Subjec
         }
     };
     (explanation, subjects)
-}
-
-/// A volume in a sentence. It is a bound, so a rounded one comes with its exact bytes.
-fn volume(bytes: u64) -> String {
-    let rounded = quantity::human(bytes);
-    if quantity::bytes(&rounded).is_ok_and(|exact| exact == bytes) {
-        rounded
-    } else {
-        format!("{rounded} ({bytes} bytes)")
-    }
 }

@@ -311,6 +311,14 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
         Refusal::NotYourSeat { id } => {
             because("Only its holder may use a seat.", [format!("{actor} had held seat {id}.")], [Seat(*id)])
         }
+        Refusal::ChangedMeanwhile { .. } => because(
+            "An edit that names a version is made only to that version.",
+            [format!("Nobody had changed it since {actor} read it.")],
+            [],
+        ),
+        Refusal::NameTaken { what, name } => {
+            because("What is new needs a name of its own.", [format!("There had been no {what} {}.", shown(name))], [])
+        }
         Refusal::SeatTokenOnly { id } => because(
             "A seat's token makes no credential and touches no other seat.",
             [format!("{actor} had used a password, a login or an API token.")],

@@ -1,12 +1,13 @@
 //! Records that were carried out: what they are about, which numbers they changed, and the warnings of a closed day.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use serde_json::json;
 
 use super::Fill as _;
 use super::{Explanation, ROWS, Subject, Whose, rules, tables, volume};
-use crate::api::native::journal_view::{pool_name, report_status};
+use crate::api::native::journal_view::{members, pool_name, report_status};
 use crate::domain::event::{DayClosed, DayUse, Event, ReportCounted};
 use crate::domain::job::JobEvent;
 use crate::domain::license::warning;
@@ -16,7 +17,7 @@ use crate::domain::record::{Outcome, Record};
 use crate::domain::seat::event::SeatEvent;
 use crate::domain::slave::ReportStatus;
 use crate::domain::state::State;
-use crate::projection::pools;
+use crate::projection::{pools, slaves};
 
 /// What the record's events are about. Adds the numbers that they hold.
 pub(super) fn subjects(explanation: &mut Explanation, record: &Record) -> Vec<Subject> {
@@ -99,6 +100,9 @@ pub(super) fn changes(explanation: &mut Explanation, record: &Record, before: &S
     let Outcome::Done(events) = &record.outcome else { return };
     warnings(explanation, record, before);
     for event in events {
+        if let Event::PoolEdited { name, .. } | Event::PoolDeleted { name } = event {
+            moved_slaves(explanation, name, [before, after]);
+        }
         match (event, events.len()) {
             (Event::DayClosed(closed), _) => closed_day(explanation, closed, before, after),
             (Event::Seat(SeatEvent::Ended { ids, .. }), _) => {
@@ -126,6 +130,19 @@ pub(super) fn changes(explanation: &mut Explanation, record: &Record, before: &S
             _other => {}
         }
     }
+}
+
+/// The slaves that a pool names in only one of two states.
+fn moved_slaves(explanation: &mut Explanation, pool: &Name, states: [&State; 2]) {
+    let [before, after] = states.map(|state| {
+        state.pools.by_name.get(pool).map(|pool| members(&pool.members).into_iter().collect()).unwrap_or_default()
+    });
+    let mut list = |table, these: &BTreeSet<String>, others| {
+        let row = |slave: &String| json!({"slave": slave, "label": slaves::label(states[1], slave), "pool": pool});
+        explanation.table(table, these.difference(others), row);
+    };
+    list("added_slaves", &after, &before);
+    list("removed_slaves", &before, &after);
 }
 
 /// The day that a record closes.

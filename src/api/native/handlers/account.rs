@@ -4,6 +4,7 @@ use hyper::StatusCode;
 
 use super::list::{self, Rows};
 use super::{Call, Result, bad_body, done, missing};
+use crate::api::condition::etag;
 use crate::api::login::{self, TokenRequest};
 use crate::api::native::journal_view::{credential, name_list, token_kind};
 use crate::api::native::schema;
@@ -16,6 +17,7 @@ use crate::domain::command::Command;
 use crate::domain::name::{Name, Set};
 use crate::domain::state::RULES_6;
 use crate::domain::state::State;
+use crate::domain::version::Object;
 use crate::replica::Consistency;
 
 /// How long an API token is valid by default: a year.
@@ -50,7 +52,7 @@ pub(in crate::api::native) async fn delete_user(call: &mut Call) -> Result {
 pub(in crate::api::native) fn list_roles(call: &Call) -> Result {
     list::reply(call, Some(call.view().state.accounts.roles.len()), |view, after, limit| {
         let roles = view.state.accounts.roles.range::<_, str>(list_after(after));
-        Rows::collect(roles.map(|(name, role)| (name, Some(self::role(name, role)))), limit)
+        Rows::collect(roles.map(|(name, role)| (name, Some(self::role(&view.state, name, role)))), limit)
     })
 }
 
@@ -137,6 +139,7 @@ pub(in crate::api::native) fn user(state: &State, name: &str, user: &User) -> sc
         slave: user.slave.as_ref().map(ToString::to_string),
         created: user.created.into(),
         lock_outs: lock_outs(state, name),
+        etag: etag(state, Object::User(name)),
     }
 }
 
@@ -159,7 +162,8 @@ pub(super) fn groups_of(state: &State, name: &str) -> Vec<String> {
 
 fn one_user(state: &State, name: &str, status: StatusCode) -> Result {
     let user = state.accounts.users.get(name).ok_or_else(|| missing("user", name))?;
-    Ok(Reply::json(status, &self::user(state, name, user)))
+    let user = self::user(state, name, user);
+    Ok(Reply::json(status, &user).with_etag(user.etag.as_ref()))
 }
 
 pub(super) fn names(texts: Vec<String>) -> Set<Name> {
@@ -220,17 +224,19 @@ pub(in crate::api::native) async fn unlock_user(call: &mut Call) -> Result {
     one_user(&answer.view.state, &name, StatusCode::OK)
 }
 
-fn role(name: &str, role: &Role) -> schema::Role {
+fn role(state: &State, name: &str, role: &Role) -> schema::Role {
     schema::Role {
         name: name.to_owned(),
         rights: role.rights.iter().map(|right| right.name().into()).collect(),
         builtin: role.builtin,
+        etag: etag(state, Object::Role(name)),
     }
 }
 
 fn one_role(state: &State, name: &str) -> Result {
     let role = state.accounts.roles.get(name).ok_or_else(|| missing("role", name))?;
-    Ok(Reply::ok(&self::role(name, role)))
+    let role = self::role(state, name, role);
+    Ok(Reply::ok(&role).with_etag(role.etag.as_ref()))
 }
 
 pub(in crate::api::native) async fn put_role(call: &mut Call) -> Result {

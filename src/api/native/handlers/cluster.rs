@@ -162,7 +162,7 @@ async fn after_change(call: &Call) -> Result {
 
 /// The cluster as the API shows it. Everything comes from the same state, including position and digest, except the
 /// status of the members, which is what this node knows.
-fn cluster(call: &Call, state: &State) -> schema::Cluster {
+pub(super) fn cluster(call: &Call, state: &State) -> schema::Cluster {
     let status = call.cx.replica.status();
     let ancestor = |old: &Ancestor| schema::Ancestor { cluster_id: old.cluster_id.to_string(), seq: old.seq };
     schema::Cluster {

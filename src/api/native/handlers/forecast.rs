@@ -14,7 +14,7 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
     Ok(Reply::ok(&schema::Forecast { day_ends_at: state.calendar.ends.into(), items }))
 }
 
-fn item(Item { at, name, basis }: Item<'_>, now: Moment) -> schema::ForecastItem {
+pub(super) fn item(Item { at, name, basis }: Item<'_>, now: Moment) -> schema::ForecastItem {
     let left = span(at.0.saturating_sub(now.0));
     let used_up = |what: &str, quota: Quota| {
         let [used, quota, pace] = [quota.used_bytes, quota.quota_bytes, quota.bytes_per_hour].map(human);

@@ -168,11 +168,11 @@ fn fitting(stored: &Stored, filter: &Filter, state: &State) -> Result<Option<sch
     let brief = if stored.bytes.len() > LARGE_BYTES { Record::decode_without_events(&stored.bytes) } else { None };
     match &brief {
         Some(brief) if !filter.matches_but_for_object(brief) => return Ok(None),
-        Some(brief) if filter.is_brief && filter.matches(brief) => return Ok(Some(show(brief))),
+        Some(brief) if filter.is_brief && filter.matches(brief, state) => return Ok(Some(show(brief))),
         Some(_) | None => {}
     }
     let record = decode(stored)?;
-    Ok(filter.matches(&record).then(|| show(&brief.filter(|_| filter.is_brief).unwrap_or(record))))
+    Ok(filter.matches(&record, state).then(|| show(&brief.filter(|_| filter.is_brief).unwrap_or(record))))
 }
 
 pub(super) fn decode(stored: &Stored) -> Result<Record> {

@@ -1,5 +1,6 @@
 //! Which records of the journal a client asks for, and between which positions they can be.
 
+use std::cell::LazyCell;
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,12 +12,19 @@ use super::{Call, Result};
 use crate::api::error::BadRequest;
 use crate::api::native::{as_of, journal_view, times};
 use crate::api::refusal_messages;
+use crate::domain::account::user::TokenKind;
 use crate::domain::command::CommandKind;
+use crate::domain::event::Event;
 use crate::domain::record::{Outcome, Record};
 use crate::domain::state::State;
 use crate::domain::time::{Moment, NEVER};
+use crate::projection::about::about;
+use crate::projection::select::Search;
 use crate::projection::subject::Subject;
 use crate::replica::{Page, Replica, Zone};
+
+/// Most words of a search that count.
+const WORDS: usize = 10;
 
 /// Which records a client requests.
 pub(super) struct Filter {
@@ -24,6 +32,8 @@ pub(super) struct Filter {
     actor: Option<String>,
     outcome: Option<String>,
     object: Option<Subject>,
+    /// Words that all occur in a record's actor, its command or what it is about.
+    words: Vec<Search>,
     times: RangeInclusive<Moment>,
     /// Whether only audit records can fit.
     pub(super) is_audit_only: bool,
@@ -61,11 +71,22 @@ impl Filter {
         if then.is_some() {
             positions.end = positions.end.min(end);
         }
-        Ok(Filter { kind, actor, outcome, object, times, is_audit_only, is_brief, positions, then })
+        let words =
+            call.head.param("search").unwrap_or_default().split_whitespace().take(WORDS).map(Search::new).collect();
+        Ok(Filter { kind, actor, outcome, object, words, times, is_audit_only, is_brief, positions, then })
     }
 
-    pub(super) fn matches(&self, record: &Record) -> bool {
+    pub(super) fn matches(&self, record: &Record, state: &State) -> bool {
+        let about = LazyCell::new(|| about(record, state).unwrap_or_default());
+        let occurs = |word: &Search| {
+            let is_sign_in = || matches!(record.outcome.events().first(), Some(Event::TokenPut { token }) if token.kind == TokenKind::Session);
+            word.is_in(&record.actor.user)
+                || word.is_in(record.kind.name())
+                || (record.kind == CommandKind::CreateToken && word.is_in("sign-in") && is_sign_in())
+                || word.is_in(&about)
+        };
         self.matches_but_for_object(record)
+            && self.words.iter().all(occurs)
             && self.object.as_ref().is_none_or(|object| object.is_in(record) || is_in_refusal(object, record))
     }
 

@@ -101,7 +101,7 @@ fn one_key(state: &State, id: &str, status: StatusCode) -> Result {
 
 pub(in crate::api::native) async fn trust_key(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::NewKey>().await?;
-    let public = PublicKey::parse(&request.public_key).map_err(|error| bad_body(format!("public_key: {error}")))?;
+    let public = PublicKey::parse(&request.public_key).map_err(|error| bad_body(format!("the public key: {error}")))?;
     let id = public.id();
     let answer = call.submit(Command::TrustKey(public.trusted(request.label.into())), &body).await?;
     one_key(&answer.view.state, &id, StatusCode::CREATED)

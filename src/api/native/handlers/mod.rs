@@ -1,6 +1,7 @@
 //! The handlers of `/api/v1`. They translate requests into commands or queries, and the results into replies.
 
 pub(super) mod account;
+pub(super) mod attention;
 pub(super) mod audit;
 pub(super) mod backup;
 pub(super) mod cluster;

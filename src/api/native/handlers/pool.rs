@@ -6,14 +6,17 @@ use hyper::StatusCode;
 
 use super::account::list_after;
 use super::list::{self, Rows};
-use super::{Call, Result, bad_body, done, missing};
+use super::{Call, Result, bad_body, done, missing, slave};
+use crate::api::condition::etag;
 use crate::api::native::journal_view::members;
 use crate::api::native::schema::{self, QuotaWord};
 use crate::api::reply::Reply;
+use crate::api::submit::needs_upgrade;
 use crate::domain::command::Command;
 use crate::domain::name::SlaveId;
-use crate::domain::pool::{CreatePool, EditPool, Members, Pool, Quota};
-use crate::domain::state::State;
+use crate::domain::pool::{CreatePool, EditPool, Members, MoveSlaves, Pool, Quota};
+use crate::domain::state::{RULES_7, State};
+use crate::domain::version::Object;
 use crate::projection::pools::{self, PoolView};
 use crate::quantity;
 
@@ -29,12 +32,12 @@ pub(in crate::api::native) fn list(call: &Call) -> Result {
     if let Some(limit) = list::sorted(call, "fullest")? {
         let fitting: Vec<&Pool> = state.pools.by_name.values().filter(fits).collect();
         let fullest = pools::views(state, pools::fullest(state, &fitting, limit));
-        return Ok(list::top(fullest.map(|view| pool(&view)), fitting.len()));
+        return Ok(list::top(fullest.map(|view| pool(state, &view)), fitting.len()));
     }
     list::reply(call, total, move |view, after, limit| {
         let later = view.state.pools.by_name.range::<_, str>(list_after(after));
         let Rows { items, next } = Rows::collect(later.map(|(name, pool)| (name, Some(pool).filter(&fits))), limit);
-        Rows { items: pools::views(&view.state, items).map(|view| pool(&view)).collect(), next }
+        Rows { items: pools::views(&view.state, items).map(|found| pool(&view.state, &found)).collect(), next }
     })
 }
 
@@ -93,13 +96,25 @@ pub(in crate::api::native) async fn edit(call: &mut Call) -> Result {
     one(&answer.view.state, &name, None, StatusCode::OK)
 }
 
+pub(in crate::api::native) async fn move_slaves(call: &mut Call) -> Result {
+    let (request, body) = call.json::<schema::MovedSlaves>().await?;
+    if call.view().state.rules < RULES_7 {
+        return Err(needs_upgrade("moving slaves").into());
+    }
+    let slaves = request.slaves.iter().map(|slave| slave.trim().into()).collect();
+    let answer = call.submit(Command::MoveSlaves(MoveSlaves { pool: call.name(0).into(), slaves }), &body).await?;
+    one(&answer.view.state, call.name(0), None, StatusCode::OK)
+}
+
 fn one(state: &State, name: &str, after: Option<&str>, status: StatusCode) -> Result {
     let view = pools::pool(state, name).ok_or_else(|| missing("pool", name))?;
-    let mut answer = pool(&view);
+    let mut answer = pool(state, &view);
     let (used, next) = slaves_used(state, view.pool, after);
     answer.slaves_used_bytes = Some(used);
     answer.slaves_next = Some(next.as_deref().map(list::cursor));
-    Ok(Reply::json(status, &answer))
+    let named = view.pool.members.named.iter();
+    answer.slave_labels = named.filter_map(|id| Some((id.to_string(), slave::own_label(state, id)?))).collect();
+    Ok(Reply::json(status, &answer).with_etag(answer.etag.as_ref()))
 }
 
 /// One page of the bytes that each slave used of a pool today.
@@ -116,7 +131,7 @@ fn slaves_used(state: &State, pool: &Pool, after: Option<&str>) -> (BTreeMap<Str
     (used, None)
 }
 
-fn pool(view: &PoolView<'_>) -> schema::Pool {
+fn pool(state: &State, view: &PoolView<'_>) -> schema::Pool {
     let pool = view.pool;
     schema::Pool {
         name: pool.name.to_string(),
@@ -136,5 +151,7 @@ fn pool(view: &PoolView<'_>) -> schema::Pool {
         slave_count: view.warnings.slaves,
         violating_slaves: view.warnings.violating,
         created: pool.created.into(),
+        slave_labels: BTreeMap::new(),
+        etag: etag(state, Object::Pool(&pool.name)),
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::account::list_after;
 use super::list::{self, Rows};
 use super::{Call, Result, bad_body, date, missing, session};
+use crate::api::condition::etag;
 use crate::api::native::journal_view::seat::rules;
 use crate::api::native::schema;
 use crate::api::reply::Reply;
@@ -18,6 +19,7 @@ use crate::domain::seat::rules::{ChangeSeatRules, Principal};
 use crate::domain::seat::{SeatCommand, proofs};
 use crate::domain::state::State;
 use crate::domain::time::Day;
+use crate::domain::version::Object;
 use crate::projection::seats::{self, TypeView};
 
 /// How many days of history are returned by default: a month.
@@ -70,6 +72,7 @@ fn kind(state: &State, view: &TypeView<'_>) -> schema::SeatType {
         expires: kind.expires.unless_never(),
         rules: None,
         reservations: None,
+        etag: etag(state, Object::SeatType(&kind.name)),
     }
 }
 
@@ -87,7 +90,7 @@ fn one(state: &State, name: &str) -> Result {
         used: kept.used,
     });
     answer.reservations = Some(reservations.collect());
-    Ok(Reply::ok(&answer))
+    Ok(Reply::ok(&answer).with_etag(answer.etag.as_ref()))
 }
 
 fn principal(text: &str) -> Result<Principal> {

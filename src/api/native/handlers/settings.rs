@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::{Call, Result, bad_body, missing};
+use crate::api::condition::etag;
 use crate::api::native::schema;
 use crate::api::reply::Reply;
 use crate::api::submit::needs_upgrade;
@@ -15,6 +16,7 @@ use crate::domain::cluster::settings::{ChangeSettings, Settings};
 use crate::domain::command::Command;
 use crate::domain::state::RULES_6;
 use crate::domain::state::{RULES_7, State};
+use crate::domain::version::Object;
 use crate::replica::{Consistency, is_zone};
 
 /// How long the answer to a new time zone may wait for the new end of the open day.
@@ -23,7 +25,7 @@ const DAY_MOVES: Duration = Duration::from_millis(500);
 const LOOK_AGAIN: Duration = Duration::from_millis(10);
 
 pub(in crate::api::native) fn get(call: &Call) -> Result {
-    Ok(Reply::ok(&all(&call.view().state)))
+    Ok(reply(&all(&call.view().state)))
 }
 
 pub(in crate::api::native) async fn set_policy(call: &mut Call) -> Result {
@@ -32,7 +34,7 @@ pub(in crate::api::native) async fn set_policy(call: &mut Call) -> Result {
     let names = || policy.choices().iter().map(|choice| choice.name()).collect::<Vec<_>>().join(" or ");
     let choice = Choice::named(&request.choice).ok_or_else(|| bad_body(format!("choice is {}", names())))?;
     let answer = call.submit(Command::SetPolicy { policy, choice }, &body).await?;
-    Ok(Reply::ok(&all(&answer.view.state)))
+    Ok(reply(&all(&answer.view.state)))
 }
 
 pub(in crate::api::native) async fn change(call: &mut Call) -> Result {
@@ -75,7 +77,11 @@ pub(in crate::api::native) async fn change(call: &mut Call) -> Result {
         // only the leader knows it, once it has moved
         settings.day_ends = None;
     }
-    Ok(Reply::ok(&settings))
+    Ok(reply(&settings))
+}
+
+fn reply(settings: &schema::Settings) -> Reply {
+    Reply::ok(settings).with_etag(settings.etag.as_ref())
 }
 
 /// The settings of a new cluster.
@@ -91,6 +97,7 @@ fn all(state: &State) -> schema::Settings {
         day_ends: Some(state.calendar.ends.into()),
         backup_every_ms: Some(state.backups.every_ms),
         backup_keep: Some(state.backups.keep),
+        etag: etag(state, Object::Settings),
         ..settings(&state.settings)
     }
 }
@@ -111,5 +118,6 @@ pub(in crate::api::native) fn settings(settings: &Settings) -> schema::Settings 
         day_ends: None,
         backup_every_ms: None,
         backup_keep: None,
+        etag: None,
     }
 }

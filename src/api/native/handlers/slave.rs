@@ -2,6 +2,8 @@
 
 use super::list::{self, Rows};
 use super::{Call, PLAIN, Result, done, missing};
+use crate::api::condition::etag;
+use crate::api::error::BadRequest;
 use crate::api::native::fast_json::write;
 use crate::api::native::schema;
 use crate::api::reply::Reply;
@@ -10,9 +12,18 @@ use crate::domain::name::{Name, hex};
 use crate::domain::slave::EditSlave;
 use crate::domain::slave::spelling::known_as;
 use crate::domain::state::State;
+use crate::domain::version::Object;
 use crate::projection::messages::{self, Category, MessageView};
-use crate::projection::slave_search::SlaveFilter;
+use crate::projection::slave_search::{SlaveFilter, SlaveOrder};
 use crate::projection::slaves::{self, SlaveStatus, SlaveView};
+
+/// What slaves can be sorted by.
+pub(in crate::api::native) const ORDERS: [(&str, SlaveOrder); 4] = [
+    ("label", SlaveOrder::Label),
+    ("used", SlaveOrder::Used),
+    ("warnings", SlaveOrder::Warnings),
+    ("last_report", SlaveOrder::LastReport),
+];
 
 pub(in crate::api::native) fn get(call: &Call) -> Result {
     one(&call.view().state, call.name(0))
@@ -37,14 +48,32 @@ pub(in crate::api::native) fn get_message(call: &Call) -> Result {
 
 fn one(state: &State, id: &str) -> Result {
     let slave = slaves::slave(state, &known_as(state, id)).ok_or_else(|| missing("slave", id))?;
-    Ok(write::slave_reply(&self::slave(slave)))
+    let etag = etag(state, Object::Slave(&slave.slave.id));
+    Ok(write::slave_reply(&self::slave(slave)).with_etag(etag.as_ref()))
+}
+
+/// A slave's label, unless that is its GUID.
+pub(super) fn own_label(state: &State, id: &str) -> Option<String> {
+    Some(slaves::label(state, id)).filter(|label| *label != id).map(str::to_owned)
 }
 
 pub(in crate::api::native) fn list(call: &Call) -> Result {
     let param = |name| call.head.param(name).map(Name::from);
-    let filter = SlaveFilter { pool: param("pool"), status: param("state"), search: list::search(call) };
-    let all = filter.pool.is_none() && filter.status.is_none() && filter.search.is_empty();
-    let total = all.then(|| call.view().state.slaves.len());
+    let state = &call.view().state;
+    let names = call.head.query.iter().filter(|(param, _)| param == "name");
+    let names = names.flat_map(|(_, name)| [name.into(), known_as(state, name)]).collect();
+    let filter = SlaveFilter { pool: param("pool"), status: param("state"), search: list::search(call), names };
+    if let Some(sort) = call.head.param("sort").filter(|sort| !sort.is_empty()) {
+        let (name, descending) = sort.strip_prefix('-').map_or((sort, false), |name| (name, true));
+        let (_, order) = ORDERS.into_iter().find(|(known, _)| *known == name).ok_or_else(|| BadRequest::BadQuery {
+            name: "sort",
+            what: format!("{}; - in front reverses it", ORDERS.map(|(name, _)| name).join(", ")),
+        })?;
+        let (first, total) = filter.sorted(state, (order, descending), list::sorted(call, sort)?.unwrap_or_default());
+        return Ok(list::top(first.into_iter().map(slave), total));
+    }
+    let all = filter.pool.is_none() && filter.status.is_none() && filter.search.is_empty() && filter.names.is_empty();
+    let total = all.then(|| state.slaves.len());
     list::reply(call, total, move |view, after, limit| {
         Rows::collect(filter.slaves(&view.state, after).map(|found| (&found.slave.id, Some(slave(found)))), limit)
     })

@@ -7,6 +7,7 @@ use hyper::StatusCode;
 use super::account::{groups_of, list_after, must_be_or, names};
 use super::list::{self, Rows};
 use super::{Call, Result, bad_body, done, missing};
+use crate::api::condition::etag;
 use crate::api::native::journal_view::name_list;
 use crate::api::native::schema;
 use crate::api::reply::Reply;
@@ -16,6 +17,7 @@ use crate::domain::account::user::{Right, UserCommand};
 use crate::domain::account::user_group::UserGroup;
 use crate::domain::command::Command;
 use crate::domain::state::State;
+use crate::domain::version::Object;
 
 pub(in crate::api::native) fn list(call: &Call) -> Result {
     let search = list::search(call);
@@ -23,7 +25,8 @@ pub(in crate::api::native) fn list(call: &Call) -> Result {
     list::reply(call, total, move |view, after, limit| {
         let groups = view.state.accounts.user_groups.by_name().range::<_, str>(list_after(after));
         Rows::collect(
-            groups.map(|(name, group)| (name, search.is_in(name).then(|| self::group(name, group, false)))),
+            groups
+                .map(|(name, group)| (name, search.is_in(name).then(|| self::group(&view.state, name, group, false)))),
             limit,
         )
     })
@@ -43,18 +46,20 @@ pub(in crate::api::native) fn list_rights(_call: &Call) -> Result {
     Ok(list::whole(Right::ALL.into_iter().map(known_right).collect()))
 }
 
-fn group(name: &str, group: &UserGroup, whole: bool) -> schema::UserGroup {
+fn group(state: &State, name: &str, group: &UserGroup, whole: bool) -> schema::UserGroup {
     schema::UserGroup {
         name: name.to_owned(),
         roles: name_list(&group.roles),
         member_count: group.members.len(),
         members: whole.then(|| name_list(&group.members)),
+        etag: etag(state, Object::UserGroup(name)),
     }
 }
 
 fn one_group(state: &State, name: &str, status: StatusCode) -> Result {
     let group = state.accounts.user_groups.get(name).ok_or_else(|| missing("user group", name))?;
-    Ok(Reply::json(status, &self::group(name, group, true)))
+    let group = self::group(state, name, group, true);
+    Ok(Reply::json(status, &group).with_etag(group.etag.as_ref()))
 }
 
 pub(in crate::api::native) async fn put(call: &mut Call) -> Result {

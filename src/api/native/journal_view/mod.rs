@@ -20,6 +20,7 @@ use crate::domain::record::{Outcome, Record, Stored};
 use crate::domain::slave::{ReportRefusal, ReportStatus};
 use crate::domain::state::State;
 use crate::domain::time::Day;
+use crate::projection::about::about;
 
 /// One record, as it was stored and decoded. The names of pools are taken from `state`.
 pub fn record(stored: &Stored, record: &Record, state: &State) -> JournalRecord {
@@ -55,6 +56,7 @@ pub fn record(stored: &Stored, record: &Record, state: &State) -> JournalRecord 
         asked: record.details.as_ref().and_then(|details| details.refused_request.as_ref()).map(asked),
         digest: hex(&stored.digest),
         explanation: None,
+        about: about(record, state),
     }
 }
 

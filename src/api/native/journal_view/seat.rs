@@ -51,7 +51,7 @@ pub(super) fn event(event: SeatEvent) -> Event {
 }
 
 /// A type's rules, as responses have them.
-pub(in crate::api::native) fn rules(rules: &SeatRules) -> schema::SeatRules {
+pub(crate) fn rules(rules: &SeatRules) -> schema::SeatRules {
     let names = |names: &Set<Principal>| names.iter().map(ToString::to_string).collect();
     schema::SeatRules {
         allow: rules.allow.as_ref().map(names),

@@ -52,6 +52,14 @@ pub struct PoolChanges {
     pub description: Option<String>,
 }
 
+/// Slaves that move into a pool.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct MovedSlaves {
+    /// Their GUIDs. Each has reported, or is named by a pool.
+    pub slaves: Vec<String>,
+}
+
 /// Changes to a slave.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

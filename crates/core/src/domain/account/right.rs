@@ -47,9 +47,11 @@ fn needs(state: &State, command: &Command) -> Needs {
         | Command::CreatePool(_)
         | Command::EditPool(_)
         | Command::DeletePool { .. }
+        | Command::MoveSlaves(_)
         | Command::EditSlave(_)
         | Command::ForgetSlave { .. } => Needs::Right(Right::EditPools),
         Command::ReportUsage { .. } => Needs::Right(Right::ReportUsage),
+        Command::Conditional(conditional) => needs(state, &conditional.command),
         Command::User(command) => needs_of_user(state, command),
         Command::Seat(command) => needs_of_seat(state, command),
         Command::Job(command) => needs_of_job(state, command),

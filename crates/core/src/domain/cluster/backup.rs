@@ -163,11 +163,10 @@ pub(in crate::domain) fn decide(state: &State, command: &BackupCommand) -> Resul
 }
 
 /// Changes settings and the schedule together. Without a change there is no event.
-pub(in crate::domain) fn change(
-    state: &State,
-    change: &ChangeSettings,
-    schedule: ChangeSchedule,
-) -> Result<Vec<Event>, Refusal> {
+///
+/// # Errors
+/// If a value is out of its range.
+pub fn change(state: &State, change: &ChangeSettings, schedule: ChangeSchedule) -> Result<Vec<Event>, Refusal> {
     let mut events = settings::change(state, change)?;
     let Backups { every_ms, keep, .. } = *state.backups;
     let (new_every, new_keep) = (schedule.every_ms.unwrap_or(every_ms), schedule.keep.unwrap_or(keep));

@@ -180,7 +180,11 @@ pub(super) fn change(state: &State, product: &Name, changes: &ChangeSeatRules) -
     Ok(if rules == *now { vec![] } else { vec![Event::Seat(event)] })
 }
 
-fn check(rules: &SeatRules) -> Result<(), Refusal> {
+/// Checks the names and the ranges.
+///
+/// # Errors
+/// If one is not valid.
+pub fn check(rules: &SeatRules) -> Result<(), Refusal> {
     let listed = rules.allow.iter().flatten().chain(&rules.deny).chain(rules.priorities.keys());
     let mut count = 0;
     for principal in listed {

@@ -172,7 +172,7 @@ pub type PoolBytes = SmallVec<[(Option<PoolUid>, u64); 1]>;
 pub struct Slave {
     /// Its GUID.
     pub id: SlaveId,
-    /// What people call it; its GUID until an operator changes it.
+    /// What people call it; its GUID until it gets the name of its host, or an operator changes it.
     pub label: Name,
     /// When it first reported.
     pub first_report: Moment,

@@ -36,6 +36,18 @@ fn uuid(id: &str) -> Option<String> {
     (bare.len() == DIGITS || bare.eq_ignore_ascii_case(&text)).then_some(text)
 }
 
+/// Whether a slave's id is a UUID, and so says nothing to people.
+#[must_use]
+pub fn is_uuid(id: &str) -> bool {
+    uuid(id).is_some()
+}
+
+/// One text for all spellings of a GUID, for comparing them.
+#[must_use]
+pub fn canonical(id: &str) -> String {
+    uuid(id).unwrap_or_else(|| id.trim().to_owned())
+}
+
 /// Whether two GUIDs mean the same slave.
 pub(in crate::domain) fn is_same(one: &str, other: &str) -> bool {
     one == other || uuid(one).is_some_and(|one| uuid(other) == Some(one))

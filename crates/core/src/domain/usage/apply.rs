@@ -7,13 +7,15 @@ use super::id_hash;
 use super::report::{CodedText, CountedReport, ReportRef};
 use super::{late, sequence};
 use crate::domain::license::stack::DayCounter;
-use crate::domain::name::{Name, SlaveId};
+use crate::domain::name::{Name, SlaveId, is_name};
 use crate::domain::pool::PoolUid;
+use crate::domain::slave::spelling::is_uuid;
 use crate::domain::slave::{Epochs, Level, PoolBytes, REPORT_ID_MEMORY_MS, Range, ReportStatus, Slave};
-use crate::domain::state::State;
+use crate::domain::state::{RULES_7, State};
 use crate::domain::time::{Day, Moment};
 
 /// What a counted report changes besides the slave itself.
+#[derive(Default)]
 struct SlaveChange {
     /// Pools that the slave used on an earlier day and that its bytes are no longer in.
     left_pools: Vec<Option<PoolUid>>,
@@ -23,6 +25,8 @@ struct SlaveChange {
     placement: Option<u64>,
     /// Whether the slave is in another pool than before, or for the first time in any.
     changed_pool: bool,
+    /// Whether these are its first bytes today.
+    is_first_today: bool,
 }
 
 /// Applies the results of reports.
@@ -47,21 +51,19 @@ fn apply_report<'a>(state: &mut State, counted: &'a CountedReport<'_>, usage: &m
     }
     let change = if let Some(slave) = state.slaves.reporter_mut(counted) {
         let slave = Arc::make_mut(slave);
-        let change = SlaveChange {
-            left_pools: Vec::new(),
-            is_new_in_pool: false,
-            placement: Some(slave.placement),
-            changed_pool: false,
-        };
+        let change = SlaveChange { placement: Some(slave.placement), ..SlaveChange::default() };
         slave.add_report(counted, (now, day, open), change)
     } else {
         let id = SlaveId::from(report.slave);
         let mut slave = Slave::new(&id, now);
-        let change = SlaveChange { left_pools: Vec::new(), is_new_in_pool: false, placement: None, changed_pool: true };
+        let change = SlaveChange { changed_pool: true, ..SlaveChange::default() };
         let change = slave.add_report(counted, (now, day, open), change);
         state.slaves.add(id, Arc::new(slave));
         change
     };
+    if change.is_first_today && state.rules >= RULES_7 {
+        label_by_host(state, report);
+    }
     if !report.levels.is_empty() {
         state.usage.slaves_with_gauges.insert(report.slave.into());
     }
@@ -128,6 +130,7 @@ impl Slave {
             let before = std::mem::take(&mut self.by_pool);
             change.left_pools = before.into_iter().map(|(pool, _)| pool).filter(|pool| *pool != counted.pool).collect();
         }
+        change.is_first_today = self.used.on(today) == 0;
         self.used.add(today, counted.bytes);
         if counted.disallowed > 0 {
             self.disallowed.add(today, counted.disallowed);
@@ -138,6 +141,23 @@ impl Slave {
             self.by_pool.push((counted.pool, counted.bytes));
             change.is_new_in_pool = true;
         }
+    }
+}
+
+/// Labels a slave that is known only by a UUID with its host, if the report has exactly one.
+#[cold]
+fn label_by_host(state: &mut State, report: &ReportRef<'_>) {
+    // A report that is squashed loses its hosts, but not in the record that a replay reads.
+    let is_whole = report.rows.len() <= state.settings.squash_threshold as usize;
+    let Some(host) = report.rows.first().map(|row| row.host.text()).filter(|host| is_whole && is_name(host)) else {
+        return;
+    };
+    if report.rows.iter().all(|row| row.host.text() == host)
+        && let Some(slave) = state.slaves.get_mut(report.slave)
+        && slave.label == slave.id
+        && is_uuid(&slave.id)
+    {
+        Arc::make_mut(slave).label = host.into();
     }
 }
 

@@ -1,12 +1,11 @@
-//! What the API's answer about a cluster says of its health, for `quartermaster status` and the console alike.
+//! What the API's answer about a cluster says of its health, for the API, `status` and the console alike.
 
-use quartermaster_types::api::{Cluster, Member, MemberRole, Timestamp};
+mod attention;
+
+pub(crate) use attention::{Advice, attention, item, problems, quoted, sort};
+use quartermaster_types::api::{Cluster, Member, MemberRole};
 
 use crate::duration;
-
-/// A member that is behind by more records than this is reported as a problem. Under load, some hundred records are
-/// always in flight.
-const MAX_LAG: u64 = 10_000;
 
 /// How many members vote, and how many of them are up.
 pub(crate) struct Voters {
@@ -30,6 +29,11 @@ impl Voters {
     }
 }
 
+/// Whether the node that answered knows a leader that has a majority.
+pub(crate) const fn has_leader(cluster: &Cluster) -> bool {
+    cluster.leader.is_some() && cluster.quorum_lost_ms.is_none() && !cluster.removed
+}
+
 pub(crate) const fn is_up(member: &Member) -> bool {
     member.applied_seq.is_some() && member.down_since.is_none()
 }
@@ -51,42 +55,6 @@ fn why_not_working(member: &Member) -> Option<String> {
 pub(crate) fn backup_error(cluster: &Cluster) -> Option<&str> {
     let backups = cluster.backups.as_ref()?;
     backups.last_scheduled.iter().chain(&backups.last).find_map(|backup| backup.error.as_deref())
-}
-
-/// The problems of a cluster, worst first. `time` writes the times in them.
-pub(crate) fn problems(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<String> {
-    let mut problems = Vec::new();
-    if cluster.removed {
-        problems.push(format!("node {} was removed from the cluster: stop it, and ask another node", cluster.node));
-    } else if let Some(ms) = cluster.quorum_lost_ms {
-        problems.push(format!("no majority has confirmed a leader for {} s: the cluster takes no writes", ms / 1_000));
-    } else if cluster.leader.is_none() {
-        problems.push("no leader is known: the cluster has no quorum, or an election is under way".to_owned());
-    }
-    problems.extend(time_problem(cluster));
-    let applied = furthest(cluster);
-    for member in &cluster.members {
-        let name = &member.name;
-        if let Some(since) = member.down_since {
-            problems.push(format!("node {name} is down since {}", time(since)));
-            continue;
-        }
-        if !member.damaged_files.is_empty() {
-            problems.push(format!("node {name} has damaged files ({}): replace it", member.damaged_files.join(", ")));
-        }
-        // Without a quorum no node takes writes, which the first problem says.
-        let is_said =
-            member.takes_writes == Some(false) && cluster.quorum_lost_ms.is_some() && member.disk_hangs_ms.is_none();
-        problems.extend(why_not_working(member).filter(|_| !is_said));
-        match member.applied_seq {
-            None => problems.push(format!("node {name} does not respond")),
-            Some(seq) if applied - seq > MAX_LAG => {
-                problems.push(format!("node {name} is behind by {} records", applied - seq));
-            }
-            Some(_) => {}
-        }
-    }
-    problems
 }
 
 /// The last record that any member has applied.

@@ -1,0 +1,172 @@
+//! Versions of what people edit, and commands that are carried out only for a version (`If-Match`), since rules 7.
+//!
+//! A version is a hash of the fields that can be edited. So it needs no state, and usage never changes it.
+
+use serde::{Deserialize, Serialize};
+
+use super::account::user::UserCommand;
+use super::command::Command;
+use super::name::{Name, blake3, shortened};
+use super::refusal::Refusal;
+use super::seat::SeatCommand;
+use super::slave::spelling::known_as;
+use super::state::{RULES_7, State};
+use crate::codec;
+
+/// The format number of what a version is the hash of, and of the command inside a [`Conditional`].
+const FORMAT: u8 = 1;
+
+/// A hash of an object's editable fields.
+pub type Version = [u8; 8];
+
+/// Something that can be edited.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Object<'a> {
+    Pool(&'a str),
+    /// A slave's label.
+    Slave(&'a str),
+    User(&'a str),
+    Role(&'a str),
+    UserGroup(&'a str),
+    /// A seat type's rules and reservations.
+    SeatType(&'a str),
+    /// The settings, with the schedule of backups and the policies.
+    Settings,
+}
+
+/// What must hold of an object. New variants go at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Condition {
+    /// It has one of these versions.
+    OneOf(Vec<Version>),
+    /// It exists.
+    Exists,
+    /// It does not exist.
+    Absent,
+}
+
+/// A command, and what must hold of the object that it changes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Conditional {
+    pub condition: Condition,
+    /// Never a conditional one itself.
+    #[serde(with = "plain_command")]
+    pub command: Command,
+}
+
+impl<'a> Object<'a> {
+    /// What a command changes, if that has a version.
+    #[must_use]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "most commands edit nothing")]
+    pub fn of(command: &'a Command) -> Option<Object<'a>> {
+        Some(match command {
+            Command::EditPool(edit) => Object::Pool(&edit.pool),
+            Command::DeletePool { pool } => Object::Pool(pool),
+            Command::EditSlave(edit) => Object::Slave(&edit.slave),
+            Command::ForgetSlave { slave } => Object::Slave(slave),
+            Command::User(UserCommand::EditUser { name, .. } | UserCommand::DeleteUser { name }) => Object::User(name),
+            Command::User(UserCommand::PutRole { name, .. } | UserCommand::DeleteRole { name }) => Object::Role(name),
+            Command::User(
+                UserCommand::PutUserGroup { name, .. }
+                | UserCommand::EditUserGroup { name, .. }
+                | UserCommand::DeleteUserGroup { name },
+            ) => Object::UserGroup(name),
+            Command::Seat(SeatCommand::SetRules { product, .. } | SeatCommand::Reserve { product, .. }) => {
+                Object::SeatType(product)
+            }
+            Command::ChangeSettings(_) | Command::ChangeSchedule { .. } | Command::SetPolicy { .. } => Object::Settings,
+            _other => return None,
+        })
+    }
+
+    /// Its version; `None` if it does not exist, and before rules 7.
+    #[must_use]
+    pub fn version(self, state: &State) -> Option<Version> {
+        if state.rules < RULES_7 {
+            return None;
+        }
+        let accounts = &state.accounts;
+        Some(match self {
+            Object::Pool(name) => {
+                let pool = state.pools.by_name.get(name)?;
+                hash(&(pool.uid, pool.quota, &pool.members, &pool.description))
+            }
+            Object::Slave(id) => hash(&state.slaves.get(&known_as(state, id))?.label),
+            Object::User(name) => {
+                let user = accounts.users.get(name)?;
+                hash(&(user.created, &user.roles, user.disabled, &user.slave))
+            }
+            Object::Role(name) => hash(&accounts.roles.get(name)?.rights),
+            Object::UserGroup(name) => hash(accounts.user_groups.get(name)?),
+            Object::SeatType(name) => {
+                let product = &state.seats.types.get(name)?.name;
+                let reserved: Vec<_> =
+                    state.seats.reservations_of(product).map(|(of, kept)| (of, kept.seats)).collect();
+                hash(&(&*state.seats.rules_of(product), reserved))
+            }
+            Object::Settings => hash(&(&state.settings, state.backups.every_ms, state.backups.keep, &state.policies)),
+        })
+    }
+
+    /// Its kind and its name, for messages.
+    fn words(self) -> (Name, Name) {
+        let (what, name) = match self {
+            Object::Pool(name) => ("pool", name),
+            Object::Slave(name) => ("slave", name),
+            Object::User(name) => ("user", name),
+            Object::Role(name) => ("role", name),
+            Object::UserGroup(name) => ("user group", name),
+            Object::SeatType(name) => ("seat type", name),
+            Object::Settings => ("settings", ""),
+        };
+        (what.into(), shortened(name))
+    }
+}
+
+fn hash(fields: &impl Serialize) -> Version {
+    let whole = codec::with_encoded(FORMAT, fields, |bytes| blake3(&[bytes]));
+    std::array::from_fn(|at| whole[at])
+}
+
+impl Conditional {
+    /// Lets what was `decided` of the command stand if the condition holds. As in HTTP, "not found" goes first.
+    pub(super) fn check<T>(&self, state: &State, decided: Result<T, Refusal>) -> Result<T, Refusal> {
+        let Some(object) = Object::of(&self.command) else {
+            return Err(Refusal::RuleBroken { what: "this command takes no condition".into() });
+        };
+        let (what, name) = object.words();
+        match (&self.condition, object.version(state)) {
+            (Condition::Absent, None) | (Condition::Exists, Some(_)) => decided,
+            (Condition::OneOf(versions), Some(version)) if versions.contains(&version) => decided,
+            (Condition::Absent, Some(_)) => Err(Refusal::NameTaken { what, name }),
+            (Condition::OneOf(_), Some(_)) => Err(Refusal::ChangedMeanwhile { what, name }),
+            (Condition::OneOf(_) | Condition::Exists, None) => {
+                decided.and(Err(Refusal::ChangedMeanwhile { what, name }))
+            }
+        }
+    }
+}
+
+/// Encodes the inner command as bytes, so that its variant is known before it is decoded. Damaged bytes could otherwise
+/// nest commands until the stack overflows.
+mod plain_command {
+    use serde::de::Error as _;
+    use serde::{Deserialize as _, Deserializer, Serialize as _, Serializer};
+
+    use super::{Command, FORMAT, codec};
+
+    /// The number of [`Command::Conditional`].
+    const CONDITIONAL: u32 = 30;
+
+    pub(super) fn serialize<S: Serializer>(command: &Command, to: S) -> Result<S::Ok, S::Error> {
+        codec::encode(FORMAT, command).serialize(to)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Command, D::Error> {
+        let bytes = Vec::<u8>::deserialize(from)?;
+        match codec::decode_front::<u32>(FORMAT, &bytes).map_err(D::Error::custom)? {
+            (CONDITIONAL, _) => Err(D::Error::custom("a condition inside a condition")),
+            _ => codec::decode(FORMAT, &bytes).map_err(D::Error::custom),
+        }
+    }
+}

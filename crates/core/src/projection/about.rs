@@ -1,0 +1,73 @@
+//! What a record is about, in the words that people know: for lists of records, and for searches.
+
+use super::slaves::label;
+use crate::domain::command::CommandKind;
+use crate::domain::event::Event;
+use crate::domain::job::JobEvent;
+use crate::domain::license::LicenseId;
+use crate::domain::name::{from_hex, hex};
+use crate::domain::record::{Outcome, Record};
+use crate::domain::seat::event::SeatEvent;
+use crate::domain::state::State;
+
+/// The name of the pool, user or other thing that a record is mainly about. Labels are those of `state`.
+#[must_use]
+pub fn about(record: &Record, state: &State) -> Option<String> {
+    match &record.outcome {
+        // A move ends with the pool that the slaves go to.
+        Outcome::Done(events) if record.kind == CommandKind::MoveSlaves => of_event(events.last()?, state),
+        Outcome::Done(events) => events.iter().find_map(|event| of_event(event, state)),
+        Outcome::Counted(batch) => batch.reports().first().map(|counted| label(state, counted.report.slave).to_owned()),
+        Outcome::Refused(_) => {
+            let asked = &record.details.as_ref()?.refused_request.as_ref()?.object;
+            let name = from_hex(asked).map_or_else(|| label(state, asked).to_owned(), |id| license(state, &id));
+            Some(name).filter(|name| !name.is_empty())
+        }
+        Outcome::Repeated { .. } => None,
+    }
+}
+
+/// A license's label while it is installed, and else the beginning of its id.
+fn license(state: &State, id: &LicenseId) -> String {
+    state.licensing.licenses.get(id).map_or_else(|| hex(&id[..6]), |license| license.label.to_string())
+}
+
+fn of_event(event: &Event, state: &State) -> Option<String> {
+    let name: &str = match event {
+        Event::ClusterInitialized { name, .. }
+        | Event::KeyDistrusted { key: name }
+        | Event::GroupActivated { group: name }
+        | Event::PoolCreated { name, .. }
+        | Event::PoolEdited { name, .. }
+        | Event::PoolDeleted { name }
+        | Event::UserPut { name, .. }
+        | Event::UserDeleted { name }
+        | Event::UserUnlocked { name }
+        | Event::LockedOut { user: name, .. }
+        | Event::RolePut { name, .. }
+        | Event::RoleDeleted { name }
+        | Event::UserGroupPut { name, .. }
+        | Event::UserGroupMembers { name, .. }
+        | Event::UserGroupDeleted { name }
+        | Event::SlaveEdited { label: name, .. }
+        | Event::Seat(SeatEvent::Reserved { product: name, .. } | SeatEvent::RulesSet { product: name, .. }) => name,
+        Event::KeyTrusted { key } => &key.label,
+        Event::LicenseInstalled { license } => &license.label,
+        Event::TokenPut { token } => &token.user,
+        Event::NodeJoined { address, .. } => &address.name,
+        Event::PolicySet { policy, .. } => policy.name(),
+        Event::Seat(SeatEvent::Taken { session, .. }) => &session.product,
+        Event::Seat(SeatEvent::Queued { entry }) => &entry.product,
+        Event::Job(JobEvent::Asked { job }) => &job.product,
+        Event::ReportCounted(report) => label(state, &report.slave),
+        Event::SlaveForgotten { slave } => label(state, slave),
+        Event::LicenseRemoved { license: id }
+        | Event::LicenseStarted { license: id }
+        | Event::LicenseExpired { license: id }
+        | Event::LicenseRevoked { license: id, .. } => return Some(license(state, id)),
+        Event::Seat(SeatEvent::Ended { ids, .. }) => return ids.first().map(|id| format!("seat {id}")),
+        Event::DayClosed(closed) => return Some(closed.day.to_string()),
+        _without_name => return None,
+    };
+    Some(name.to_owned())
+}

@@ -1,0 +1,175 @@
+//! The largest sourcetypes and slaves of each pool, by day. Counted since rules 7; no decision depends on it.
+//!
+//! What is left out to keep this small is not lost: readers take it from the pool's total.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::select::smallest;
+use super::usage::NAMES_PER_DAY;
+use crate::domain::event::Event;
+use crate::domain::name::{Map, NAME_CHARS, Name};
+use crate::domain::pool::PoolUid;
+use crate::domain::state::{RULES_7, State};
+use crate::domain::time::Day;
+
+/// How many closed days are kept.
+pub const DAYS: usize = 35;
+/// Most sourcetypes of all pools on the open day. One pool has at most [`NAMES_PER_DAY`].
+const OPEN_NAMES: usize = 20_000;
+/// Most sourcetypes, and most slaves, that a closed day keeps of one pool.
+const PER_POOL: usize = 100;
+/// The same of all pools. With many pools, each has fewer.
+const PER_DAY: usize = 20_000;
+/// Most known slaves among which the largest are looked for: that holds up the end of a day.
+const SEARCHED: usize = 250_000;
+
+/// Bytes by pool and name.
+type Bytes = Map<(PoolUid, Name), u64>;
+
+/// The largest names of one kind on a closed day.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Largest {
+    bytes: Bytes,
+    /// How many a pool may have. One with fewer has lost none.
+    room: usize,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Closed {
+    sourcetypes: Largest,
+    slaves: Largest,
+}
+
+/// Usage by day, pool and name. Cloning is cheap.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PoolUsage {
+    /// The first day that was counted from its start; `None` until counting begins.
+    since: Option<Day>,
+    /// The sourcetypes of the open day. Its slaves are in the state.
+    open: Bytes,
+    /// How many of them each pool has.
+    counts: Map<PoolUid, usize>,
+    closed: Map<Day, Closed>,
+}
+
+fn of_pool(bytes: &Bytes, pool: PoolUid) -> impl Iterator<Item = (&Name, u64)> {
+    let from = bytes.range((pool, Name::default())..);
+    from.take_while(move |((other, _), _)| *other == pool).map(|((_, name), bytes)| (name, *bytes))
+}
+
+impl Largest {
+    fn of<'a>(all: impl Iterator<Item = (PoolUid, &'a Name, u64)>, room: usize) -> Largest {
+        let mut pools: BTreeMap<PoolUid, Vec<_>> = BTreeMap::new();
+        all.for_each(|(pool, name, bytes)| pools.entry(pool).or_default().push((Reverse(bytes), name)));
+        let kept = pools.into_iter().flat_map(|(pool, names)| {
+            smallest(names, room).into_iter().map(move |(Reverse(bytes), name)| ((pool, name.clone()), bytes))
+        });
+        Largest { bytes: kept.collect(), room }
+    }
+
+    fn add_late(&mut self, pool: PoolUid, name: &str, bytes: u64) {
+        let key = (pool, Name::from(name));
+        if let Some(sum) = self.bytes.get_mut(&key) {
+            *sum = sum.saturating_add(bytes);
+        } else if is_short(name) && self.bytes.len() < PER_DAY && of_pool(&self.bytes, pool).count() < self.room {
+            self.bytes.insert(key, bytes);
+        }
+    }
+}
+
+/// Whether a name is short enough to be kept.
+fn is_short(name: &str) -> bool {
+    name.chars().count() <= NAME_CHARS
+}
+
+impl PoolUsage {
+    /// Whether counting has begun.
+    #[must_use]
+    pub const fn is_counted(&self) -> bool {
+        self.since.is_some()
+    }
+
+    /// The day from which on all days are whole.
+    pub(super) const fn since(&self) -> Option<Day> {
+        self.since
+    }
+
+    /// Adds bytes of the open day.
+    pub(super) fn add(&mut self, pool: PoolUid, sourcetype: &Name, bytes: u64) {
+        let key = (pool, sourcetype.clone());
+        if let Some(sum) = self.open.get_mut(&key) {
+            *sum = sum.saturating_add(bytes);
+        } else if self.open.len() < OPEN_NAMES && is_short(sourcetype) {
+            let count = self.counts.entry(pool).or_default();
+            if *count < NAMES_PER_DAY {
+                *count += 1;
+                self.open.insert(key, bytes);
+            }
+        }
+    }
+
+    /// Adds a row of a late report.
+    pub(super) fn add_late(&mut self, day: Day, pool: PoolUid, [slave, sourcetype]: [&str; 2], bytes: u64) {
+        if let Some(closed) = self.closed.get_mut(&day) {
+            closed.slaves.add_late(pool, slave, bytes);
+            closed.sourcetypes.add_late(pool, sourcetype, bytes);
+        }
+    }
+
+    /// Takes note of a record's events. `state` is the one after it.
+    pub(super) fn follow(&mut self, events: &[Event], state: &State) {
+        let today = state.calendar.today;
+        for event in events {
+            match event {
+                Event::RulesAdopted { .. } if state.rules >= RULES_7 && self.since.is_none() => {
+                    self.since = Some(Day(today.0 + u32::from(state.usage.today.bytes > 0)));
+                }
+                Event::DayClosed(closed) if self.is_counted() => self.close(closed.day, state),
+                Event::TimeSet { wrong: Some(_), .. } if self.is_counted() => {
+                    // some of these days got other dates
+                    *self = PoolUsage { since: Some(today), ..PoolUsage::default() };
+                }
+                _other => {}
+            }
+        }
+    }
+
+    fn close(&mut self, day: Day, state: &State) {
+        let room = (PER_DAY / state.pools.by_name.len().max(1)).min(PER_POOL);
+        let open = std::mem::take(&mut self.open);
+        self.counts.clear();
+        let sourcetypes = Largest::of(open.iter().map(|((pool, name), bytes)| (*pool, name, *bytes)), room);
+        let slaves = state.slaves.values().filter(|slave| slave.used.day == day).flat_map(|slave| {
+            slave
+                .by_pool
+                .iter()
+                .filter(|(_, bytes)| *bytes > 0)
+                .filter_map(|(pool, bytes)| Some(((*pool)?, &slave.id, *bytes)))
+        });
+        let slaves = if state.slaves.len() <= SEARCHED { Largest::of(slaves, room) } else { Largest::default() };
+        self.closed.insert(day, Closed { sourcetypes, slaves });
+        // Days that an outage skipped take late reports, too.
+        for (skipped, ..) in state.calendar.late_days().filter(|(late, ..)| *late > day) {
+            let empty = Largest { room, ..Largest::default() };
+            self.closed.insert(skipped, Closed { sourcetypes: empty.clone(), slaves: empty });
+        }
+        while let Some(oldest) = self.closed.get_min().map(|(day, _)| *day).filter(|_| self.closed.len() > DAYS) {
+            self.closed.remove(&oldest);
+            self.since = self.since.max(Some(Day(oldest.0 + 1)));
+        }
+    }
+
+    /// The sourcetypes that are known of a pool on a closed day or, without one, on the open day.
+    pub(super) fn sourcetypes(&self, closed: Option<Day>, pool: PoolUid) -> impl Iterator<Item = (&Name, u64)> {
+        let bytes = closed.map_or(Some(&self.open), |day| Some(&self.closed.get(&day)?.sourcetypes.bytes));
+        bytes.into_iter().flat_map(move |bytes| of_pool(bytes, pool))
+    }
+
+    /// The slaves that are known of a pool on a closed day.
+    pub(super) fn slaves(&self, day: Day, pool: PoolUid) -> impl Iterator<Item = (&Name, u64)> {
+        self.closed.get(&day).into_iter().flat_map(move |closed| of_pool(&closed.slaves.bytes, pool))
+    }
+}

@@ -1,0 +1,68 @@
+//! The largest users of a day, each beside what it usually uses.
+
+use std::collections::BTreeMap;
+
+use super::breakdown::Breakdown;
+use super::select::smallest;
+use super::usage::{OTHER, totals_on};
+use crate::domain::time::Day;
+
+/// Over how many days before it averages and peaks are taken.
+pub const DAYS: u32 = 30;
+const WEEK: u32 = 7;
+
+/// One name on a day, and on those before it. A day on which it may be among [`OTHER`] does not count.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct TopRow {
+    pub name: String,
+    pub used_bytes: u64,
+    /// The bytes of each of the last [`DAYS`] days that counts, the earliest first.
+    earlier: Vec<(Day, u64)>,
+}
+
+impl TopRow {
+    /// Its average on the earlier days.
+    #[must_use]
+    pub fn average_bytes(&self) -> Option<u64> {
+        let sum: u128 = self.earlier.iter().map(|(_, bytes)| u128::from(*bytes)).sum();
+        sum.checked_div(self.earlier.len() as u128)?.try_into().ok()
+    }
+
+    /// The earlier day on which it used most, unless it used nothing.
+    #[must_use]
+    pub fn peak(&self) -> Option<(Day, u64)> {
+        self.earlier.iter().copied().max_by_key(|(_, bytes)| *bytes).filter(|(_, bytes)| *bytes > 0)
+    }
+
+    /// What it used on the same weekday a week before `day`.
+    #[must_use]
+    pub fn week_before(&self, day: Day) -> Option<u64> {
+        self.earlier.iter().find(|(earlier, _)| *earlier == day.back(WEEK)).map(|(_, bytes)| *bytes)
+    }
+}
+
+/// The `most` largest names of a day, the largest first.
+#[must_use]
+pub fn top(breakdown: Breakdown<'_>, day: Day, most: usize) -> Vec<TopRow> {
+    let totals = totals_on(breakdown.state, day).unwrap_or_default();
+    let largest = smallest(breakdown.rows(day, &totals).filter(|row| row.used_bytes.0 > 0), most);
+    let places: BTreeMap<&str, usize> = largest.iter().map(|row| &*row.name).zip(0..).collect();
+    let mut rows: Vec<TopRow> = largest
+        .iter()
+        .map(|row| TopRow { name: row.name.to_string(), used_bytes: row.used_bytes.0, earlier: Vec::new() })
+        .collect();
+    for earlier in (day.back(DAYS).max(breakdown.kept_from()).0..day.0).map(Day) {
+        let totals = totals_on(breakdown.state, earlier).unwrap_or_default();
+        let (mut found, mut has_other) = (vec![None; rows.len()], false);
+        for row in breakdown.rows(earlier, &totals) {
+            has_other |= breakdown.has_other() && row.name == OTHER;
+            if let Some(&place) = places.get(&*row.name) {
+                *found[place].get_or_insert(0) += row.used_bytes.0;
+            }
+        }
+        for (row, bytes) in rows.iter_mut().zip(found) {
+            row.earlier.extend(bytes.or((!has_other).then_some(0)).map(|bytes| (earlier, bytes)));
+        }
+    }
+    rows
+}

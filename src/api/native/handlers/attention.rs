@@ -1,0 +1,170 @@
+//! What needs attention: the cluster's health, messages and the forecast in one list, each with its next step.
+
+use super::{Call, Result, cluster, forecast};
+use crate::api::native::as_of;
+use crate::api::native::schema::{Attention, AttentionItem, Severity, Topic};
+use crate::api::reply::Reply;
+use crate::domain::account::license::notices;
+use crate::domain::license::{Format, Standing};
+use crate::domain::name::hex;
+use crate::domain::state::State;
+use crate::domain::usage::is_silent;
+use crate::health::{self, Advice as _, item, quoted};
+use crate::projection::forecast::{Basis, Item, forecast};
+use crate::projection::messages::{self, Category, MessageView};
+use crate::quantity::counted;
+use crate::replica::Zone;
+
+/// Most items of one kind. One more stands for the rest.
+const PER_KIND: usize = 3;
+/// How long a slave that fell silent is listed. After that it was probably retired.
+const SILENT_MS: u64 = 3 * 86_400_000;
+
+pub(in crate::api::native) fn get(call: &Call) -> Result {
+    let (state, usage) = (&call.view().state, &call.view().usage);
+    let (mut items, mut has_leader) = (Vec::new(), true);
+    // the journal does not say how the nodes were
+    if !as_of::is_asked(&call.head) {
+        let (cluster, zone) = (cluster::cluster(call, state), Zone::named(&state.settings.zone));
+        has_leader = health::has_leader(&cluster);
+        items = health::attention(&cluster, |time| zone.format(time, "%F %R"));
+    }
+    items.extend(no_license(state));
+    // a closed day's warning is among its pool's warnings
+    let categories: Vec<_> = Category::ALL.into_iter().filter(|one| *one != Category::LicenseWindow).collect();
+    for (first, total) in messages::by_category(state, &categories, PER_KIND) {
+        items.extend(first.iter().map(of_message));
+        items.extend(first.first().filter(|_| total > PER_KIND).map(|one| more_messages(one, total - PER_KIND)));
+    }
+    // without a leader no report arrives, which says nothing of the pace or of the slaves
+    if has_leader {
+        add_forecast(&mut items, forecast(state, usage), state);
+        items.extend(silent_slaves(state));
+    }
+    items.extend(notices(state).iter().take(PER_KIND).map(|notice| {
+        item(Severity::Info, Topic::License, "license_notice", notice.as_str()).next("ask the license's issuer", "")
+    }));
+    health::sort(&mut items);
+    Ok(Reply::ok(&Attention { items }))
+}
+
+/// That no license counts but those with which every cluster begins.
+fn no_license(state: &State) -> Option<AttentionItem> {
+    let mut valid = state.licensing.licenses.values().filter(|one| one.standing(state, state.now) == Standing::Valid);
+    let is_chosen = |group: &str| group == &*state.licensing.active_group && !group.is_empty();
+    let has_license =
+        valid.any(|one| one.format != Format::Builtin || one.meters().any(|meter| is_chosen(&meter.group)));
+    (!has_license).then(|| {
+        item(Severity::Warn, Topic::License, "no_license", "no valid license is installed")
+            .next("trust the issuer's key, and install a license", "license add FILE")
+    })
+}
+
+fn of_message(message: &MessageView) -> AttentionItem {
+    let (pool, id) = (quoted(&message.pool), message.license.map(|id| hex(&id)).unwrap_or_default());
+    let who = format!("usage history --top --pool {pool}");
+    let (severity, topic, step, command) = match message.category {
+        Category::LicenseExpired => {
+            (Severity::Error, Topic::License, "install a renewal, or remove the license", "license add FILE".to_owned())
+        }
+        Category::PoolViolatedSlaveCount => {
+            (Severity::Error, Topic::Pool, "keep the pool within its quota until warnings leave the window", who)
+        }
+        Category::StackOverQuota => {
+            let step = "see which pool used most; a license that is added before midnight avoids the warning";
+            (Severity::Warn, Topic::Stack, step, "usage history --top".to_owned())
+        }
+        Category::PoolOverQuota => {
+            (Severity::Warn, Topic::Pool, "see who used it; a larger quota before midnight avoids the warning", who)
+        }
+        Category::LimitExceeded => {
+            (Severity::Warn, Topic::License, "use less, or install a larger license", "license list".to_owned())
+        }
+        Category::LicenseExpiring => {
+            (Severity::Warn, Topic::License, "install a renewal", "license add FILE --dry-run".to_owned())
+        }
+        Category::PoolWarningCount | Category::LicenseWindow => {
+            let command = format!("pool edit {pool} --quota SIZE --replay 30d");
+            (Severity::Warn, Topic::Pool, "see who used it on those days, or try a larger quota", command)
+        }
+        Category::OrphanSlave => (
+            Severity::Warn,
+            Topic::Slave,
+            "move it into a pool",
+            format!("slave move {} --to POOL", quoted(&message.slave)),
+        ),
+    };
+    let name = match topic {
+        Topic::Pool => &message.pool,
+        Topic::Stack => &message.stack,
+        Topic::Slave => &message.slave,
+        _ => id.as_str(),
+    };
+    item(severity, topic, message.category.name(), &message.plain).next(step, &command).about(name)
+}
+
+fn more_messages(one: &MessageView, rest: usize) -> AttentionItem {
+    let AttentionItem { severity, topic, kind, .. } = of_message(one);
+    let what = match one.category {
+        Category::LicenseExpired => "expired licenses",
+        Category::PoolViolatedSlaveCount => "pools with slaves in violation",
+        Category::StackOverQuota => "stacks over their quota",
+        Category::PoolOverQuota => "pools over their quota",
+        Category::LimitExceeded => "limits that are exceeded",
+        Category::LicenseExpiring => "licenses that expire soon",
+        Category::PoolWarningCount | Category::LicenseWindow => "pools with warnings",
+        Category::OrphanSlave => "slaves in no pool",
+    };
+    item(severity, topic, &kind, format!("more {what}: {rest}"))
+        .next("see all messages", &format!("message list --category {kind}"))
+}
+
+/// Adds what runs out. Licenses have their messages.
+fn add_forecast(items: &mut Vec<AttentionItem>, forecast: Vec<Item<'_>>, state: &State) {
+    for found in forecast {
+        let name = quoted(found.name);
+        let (who, queue) = (format!("usage history --top --pool {name}"), format!("seat sessions --type {name}"));
+        let (severity, topic, kind, step, command) = match found.basis {
+            Basis::Stack(_) => {
+                (Severity::Warn, Topic::Stack, "stack_runs_out", "see which pool uses most", "usage history --top")
+            }
+            Basis::Pool(_) => {
+                (Severity::Warn, Topic::Pool, "pool_runs_out", "see who uses it, or raise its quota", &*who)
+            }
+            Basis::Warnings { .. } => {
+                (Severity::Warn, Topic::Pool, "violation_ahead", "see who uses it, or raise its quota", &*who)
+            }
+            Basis::NoSeats { waiting, .. } => {
+                let severity = if waiting > 0 { Severity::Warn } else { Severity::Info };
+                (severity, Topic::Seats, "no_seat_free", "release a seat that is not needed, or license more", &*queue)
+            }
+            Basis::Seats { .. } => (Severity::Info, Topic::Seats, "seats_run_out", "license more in time", &*queue),
+            Basis::License(_) => continue,
+        };
+        let found = forecast::item(found, state.now);
+        match items.iter().filter(|other| other.kind == kind).count() {
+            0..PER_KIND => {
+                let text = found.text.trim_end_matches('.');
+                items.push(item(severity, topic, kind, text).next(step, command).about(&found.name));
+            }
+            PER_KIND => {
+                items.push(
+                    item(severity, topic, kind, "more of these follow").next("see the forecast", "status -o json"),
+                );
+            }
+            _ => {}
+        }
+    }
+}
+
+fn silent_slaves(state: &State) -> Option<AttentionItem> {
+    let lately = state.slaves.values().filter(|slave| slave.last_report.plus_ms(SILENT_MS) > state.now);
+    let mut silent = lately.filter(|slave| is_silent(state, slave));
+    let (first, others) = (silent.next()?, silent.count() as u64);
+    let (text, name) = match others {
+        0 => (format!("slave {} has stopped reporting", first.label), &*first.id),
+        _ => (format!("{} have stopped reporting", counted(others + 1, "slave")), ""),
+    };
+    let step = "check the agents: what they do not report is not counted";
+    Some(item(Severity::Info, Topic::Slave, "slave_silent", text).next(step, "slave list --state silent").about(name))
+}

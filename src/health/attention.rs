@@ -1,0 +1,241 @@
+//! What needs attention in a cluster's nodes and backups, each with its next step.
+
+use quartermaster_types::api::{AttentionItem, Cluster, Member, Severity, Timestamp, Topic};
+
+use super::{backup_error, furthest, next_upgrade_step, time_problem, why_not_working};
+use crate::duration;
+use crate::quantity::human;
+
+/// A member that is behind by more records than this is reported as a problem. Under load, some hundred records are
+/// always in flight.
+const MAX_LAG: u64 = 10_000;
+
+const DAY_MS: u64 = 86_400_000;
+/// From how many days before their end certificates are listed.
+const CERTIFICATE_DAYS: u64 = 30;
+/// After how many days the last good backup is too old.
+const BACKUP_DAYS: u64 = 7;
+/// A disk is nearly full with less than this free, or less than a tenth.
+const FREE_BYTES: u64 = 1 << 30;
+
+/// An item without its next step.
+pub(crate) fn item(severity: Severity, topic: Topic, kind: &str, text: impl Into<String>) -> AttentionItem {
+    let (kind, text) = (kind.to_owned(), text.into());
+    AttentionItem { severity, kind, text, next_step: String::new(), command: None, topic, name: None }
+}
+
+/// Completes an item.
+pub(crate) trait Advice {
+    /// Sets its next step, and the arguments of the command for it, if there are any.
+    fn next(self, step: &str, arguments: &str) -> Self;
+
+    /// Sets the name of what it is about, unless that is empty.
+    fn about(self, name: &str) -> Self;
+}
+
+impl Advice for AttentionItem {
+    fn next(self, step: &str, arguments: &str) -> AttentionItem {
+        let command = (!arguments.is_empty()).then(|| format!("quartermaster {arguments}"));
+        AttentionItem { next_step: step.to_owned(), command, ..self }
+    }
+
+    fn about(self, name: &str) -> AttentionItem {
+        AttentionItem { name: (!name.is_empty()).then(|| name.to_owned()), ..self }
+    }
+}
+
+/// A name as one word of a shell's command.
+pub(crate) fn quoted(name: &str) -> String {
+    let is_plain = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "_-.:@/".contains(c));
+    if is_plain { name.to_owned() } else { format!("'{}'", name.replace('\'', r"'\''")) }
+}
+
+/// Puts the worst first. Within a severity, the cluster's own items come first if they are errors, and else last.
+pub(crate) fn sort(items: &mut [AttentionItem]) {
+    items.sort_by_key(|item| match (item.severity, item.topic == Topic::Cluster) {
+        (Severity::Error, is_cluster) => (0, !is_cluster),
+        (Severity::Warn, is_cluster) => (1, is_cluster),
+        (_, is_cluster) => (2, is_cluster),
+    });
+}
+
+/// What makes a cluster unhealthy, worst first. `time` writes the times in it.
+pub(crate) fn problems(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<String> {
+    errors(cluster, time).into_iter().map(|item| item.text).collect()
+}
+
+/// The same with next steps, and with what is not urgent yet.
+pub(crate) fn attention(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<AttentionItem> {
+    let mut items = errors(cluster, time);
+    for member in &cluster.members {
+        items.extend([disk(member), certificates(member, cluster.time), short_past(member)].into_iter().flatten());
+    }
+    items.extend(backup(cluster));
+    items.extend(
+        next_upgrade_step(cluster)
+            .map(|step| item(Severity::Info, Topic::Cluster, "upgrade", "an upgrade is under way").next(&step, "")),
+    );
+    items
+}
+
+fn warning(kind: &str, text: impl Into<String>) -> AttentionItem {
+    item(Severity::Warn, Topic::Cluster, kind, text)
+}
+
+fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<AttentionItem> {
+    const START: &str = "start it, or repair its network; replace it only if its disk is lost";
+    const MAJORITY: &str = "start the nodes that are down, or repair the network between them";
+    let mut items = Vec::new();
+    let mut add = |kind, text: String, step| {
+        items.push(item(Severity::Error, Topic::Cluster, kind, text).next(step, "cluster status"));
+    };
+    if cluster.removed {
+        let text = format!("node {} was removed from the cluster: stop it, and ask another node", cluster.node);
+        add("node_removed", text, "take it out of the clients' addresses");
+    } else if let Some(ms) = cluster.quorum_lost_ms {
+        let text = format!("no majority has confirmed a leader for {} s: the cluster takes no writes", ms / 1_000);
+        add("no_majority", text, MAJORITY);
+    } else if cluster.leader.is_none() {
+        let text = "no leader is known: the cluster has no quorum, or an election is under way".to_owned();
+        add("no_majority", text, MAJORITY);
+    }
+    if let Some(text) = time_problem(cluster) {
+        add("time_not_set", text, "check the nodes' clocks first");
+    }
+    let applied = furthest(cluster);
+    for member in &cluster.members {
+        let name = &member.name;
+        if let Some(since) = member.down_since {
+            add("node_down", format!("node {name} is down since {}", time(since)), START);
+            continue;
+        }
+        if !member.damaged_files.is_empty() {
+            let text = format!("node {name} has damaged files ({}): replace it", member.damaged_files.join(", "));
+            add("node_damaged", text, "remove it, and join it again with an empty disk");
+        }
+        // Without a quorum no node takes writes, which the first problem says.
+        let is_said =
+            member.takes_writes == Some(false) && cluster.quorum_lost_ms.is_some() && member.disk_hangs_ms.is_none();
+        if let Some(text) = why_not_working(member).filter(|_| !is_said) {
+            add("node_not_working", text, "read its log, and check its disk and its network");
+        }
+        match member.applied_seq.map(|seq| applied - seq) {
+            None => add("node_down", format!("node {name} does not respond"), START),
+            Some(lag) if lag > MAX_LAG => {
+                let step = "wait while it catches up; if it does not, check its disk and its network";
+                add("node_behind", format!("node {name} is behind by {lag} records"), step);
+            }
+            Some(_) => {}
+        }
+    }
+    items
+}
+
+fn disk(member: &Member) -> Option<AttentionItem> {
+    let (free, total) = member.disk_free_bytes.zip(member.disk_total_bytes)?;
+    (free < FREE_BYTES.max(total / 10)).then(|| {
+        warning("disk_nearly_full", format!("node {} has {} of {} free", member.name, human(free), human(total)))
+            .next("enlarge its disk, or keep fewer usage records", "settings set --retention-bytes SIZE")
+    })
+}
+
+fn certificates(member: &Member, now: Timestamp) -> Option<AttentionItem> {
+    let days = member.certificates_end?.millis().checked_sub(now.millis()).map(|ms| ms / DAY_MS);
+    let (node, name) = (member.id, &member.name);
+    let host = member.api.parse::<hyper::Uri>().ok()?.host()?.trim_matches(['[', ']']).to_owned();
+    let when = days.map_or("have ended".to_owned(), |days| format!("end in {days}d"));
+    let folder = quoted(&format!("{name}.certs"));
+    (days < Some(CERTIFICATE_DAYS)).then(|| {
+        warning("certificates_ending", format!("the certificates of {name} {when}")).next(
+            "renew them, with --host for each name that its clients use",
+            &format!("cluster cert --operator-dir operator --node {node} --out-dir {folder} --host {}", quoted(&host)),
+        )
+    })
+}
+
+/// That a member keeps fewer days than is set, and what takes the room.
+fn short_past(member: &Member) -> Option<AttentionItem> {
+    let past = member.short_past.as_ref()?;
+    let [audit, limit] = [past.audit_bytes, past.retention_bytes].map(human);
+    let text = format!(
+        "{} keeps only {} of {} days; audit records take {audit} of the {limit} for records",
+        member.name, past.days, past.retention_days
+    );
+    let item = item(Severity::Info, Topic::Cluster, "short_past", text);
+    Some(item.next("give records more room", "settings set --retention-bytes SIZE"))
+}
+
+fn backup(cluster: &Cluster) -> Option<AttentionItem> {
+    let good = cluster.backups.as_ref()?.last_good.as_ref();
+    let age = good.map(|good| cluster.time.millis().saturating_sub(good.ended.millis()));
+    let item = match (backup_error(cluster), age) {
+        (Some(error), _) => warning("backup_failed", format!("the last backup failed: {error}")),
+        (None, None) => warning("no_backup", "no backup was ever made"),
+        (None, Some(ms)) if ms > BACKUP_DAYS * DAY_MS => {
+            warning("backup_old", format!("the last good backup is {} old", duration::rough(ms / 1_000)))
+        }
+        (None, Some(_)) => return None,
+    };
+    Some(item.next("make one, and schedule them in the settings", "backup save FILE"))
+}
+
+#[cfg(test)]
+mod tests {
+    use quartermaster_types::api::{Backup, Backups, ShortPast};
+
+    use super::*;
+
+    fn day(number: u64) -> Timestamp {
+        Timestamp::from_millis(number * DAY_MS)
+    }
+
+    #[test]
+    fn certificates_that_end_soon_are_listed_with_the_command_that_renews_them() {
+        let (name, api) = ("n2".into(), "https://n2.example:8089".into());
+        let member = Member { id: 2, name, api, certificates_end: Some(day(100)), ..Member::default() };
+        assert_eq!(certificates(&member, day(69)), None);
+        let soon = certificates(&member, day(91)).expect("an item");
+        assert!(soon.text.contains("n2 end in 9d"), "{soon:?}");
+        assert!(soon.command.expect("a command").ends_with("--node 2 --out-dir n2.certs --host n2.example"));
+        assert!(certificates(&member, day(102)).expect("an item").text.contains("have ended"));
+    }
+
+    #[test]
+    fn a_past_that_is_shorter_than_set_is_listed() {
+        let past = ShortPast { days: 0, retention_days: 35, audit_bytes: 89 << 20, retention_bytes: 64 << 20 };
+        let item = short_past(&Member { name: "n1".into(), short_past: Some(past), ..Member::default() });
+        assert!(
+            item.expect("an item")
+                .text
+                .starts_with("n1 keeps only 0 of 35 days; audit records take 89 MB of the 64 MB")
+        );
+        assert_eq!(short_past(&Member::default()), None);
+    }
+
+    #[test]
+    fn a_disk_is_nearly_full_below_a_tenth_or_a_gigabyte() {
+        for (free_mb, total_mb, is_listed) in [(9_000, 100_000, true), (11_000, 100_000, false), (900, 2_000, true)] {
+            let (disk_free_bytes, disk_total_bytes) = (Some(free_mb << 20), Some(total_mb << 20));
+            assert_eq!(disk(&Member { disk_free_bytes, disk_total_bytes, ..Member::default() }).is_some(), is_listed);
+        }
+    }
+
+    #[test]
+    fn a_backup_is_missed_if_there_is_none_or_it_failed_or_is_a_week_old() {
+        let kind = |last, last_good| {
+            let backups = Some(Backups { last, last_good, ..Backups::default() });
+            backup(&Cluster { backups, time: day(10), ..Cluster::default() }).map(|item| item.kind)
+        };
+        let made = |number| Some(Backup { ended: day(number), ..Backup::default() });
+        assert_eq!(kind(None, None).as_deref(), Some("no_backup"));
+        assert_eq!(kind(made(4), made(4)), None);
+        assert_eq!(kind(made(2), made(2)).as_deref(), Some("backup_old"));
+        let failed = Some(Backup { error: Some("disk full".into()), ..Backup::default() });
+        assert_eq!(kind(failed, made(9)).as_deref(), Some("backup_failed"));
+    }
+
+    #[test]
+    fn a_name_in_a_command_stays_one_word() {
+        assert_eq!(["web-1", "a b", "it's; $(x)"].map(quoted), ["web-1", "'a b'", r"'it'\''s; $(x)'"]);
+    }
+}
