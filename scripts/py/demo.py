@@ -38,19 +38,21 @@ def make_pools(cluster, fleet):
 class Agents:
     """Slaves that real agents report for: logs that grow and turn over, and files that lie still."""
 
-    def __init__(self, cluster, fleet, folder):
+    def __init__(self, cluster, fleet, folder, hurry):
+        # the self-check wants many rotations soon; a demo that stays open must leave the machine alone
+        self.pause, scan_ms = (0.02, 200) if hurry else (2.0, 5_000)
         agents.report_often(cluster)
         self.slaves, self.all = fleet.hand_over(AGENTS), []
         for number, slave in enumerate(self.slaves):
             where = Path(folder) / "agents" / slave.host
             tree = agents.make_tree(where / "files")
-            self.all.append(agents.Agent(cluster, where, slave.guid, slave.host, [tree], seed=number))
+            self.all.append(agents.Agent(cluster, where, slave.guid, slave.host, [tree], scan_ms, seed=number))
             self.all[-1].start()
         self.write()
 
     def write(self):
         for agent in self.all:
-            agent.logs.start()
+            agent.logs.start(self.pause)
 
     def settle(self):
         """Stops the writing, and waits until every byte of every agent's files is counted."""
@@ -211,7 +213,7 @@ def main():
         sample = Sample(Path(folder), os.environ["QUARTERMASTER_BIN"])
         cluster, fleet = sample.up(lambda text: print(f"    {text}", file=sys.stderr, flush=True)), sample.fleet
         local.say("3/4  starting agents that measure real files")
-        crew = Agents(cluster, fleet, folder)
+        crew = Agents(cluster, fleet, folder, hurry=options.once)
         local.say("4/4  checking")
         try:
             crew.settle()

@@ -237,7 +237,7 @@ MUTANTS = [
     Mutant(
         "names of one record are taken for those of the next",
         "crates/core/src/projection/usage.rs",
-        "        sums.0.iter_mut().for_each(|sums| sums.numbers.clear());\n",
+        "        sums.dimensions.iter_mut().for_each(|sums| sums.numbers.clear());\n",
         "",
         [["--test", "rules", "batches"]],
     ),

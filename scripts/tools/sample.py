@@ -24,10 +24,11 @@ GB = 1 << 30
 DAYS = 30
 HOURS = 48
 HOUR = timedelta(hours=1)
-AUTOMATIC = "auto_generated_pool_enterprise"
+LIVE = "live"
+"""The pool of the real agents."""
 NOISY, NOISE = "web-07", "app:debug"
 """The slave on which somebody left debug logging on, two days ago, and its source type."""
-NOISE_GB_AN_HOUR = 11
+NOISE_GB_AN_HOUR = 21
 SEAT_TYPE, SEATS = "simulator", 4
 
 
@@ -85,7 +86,7 @@ class Fleet:
 
     def hand_over(self, count: int) -> list[Slave]:
         """More slaves, for real agents to report for."""
-        self.measured = [Slave(self.guid(), f"live-{number:02d}", AUTOMATIC) for number in range(1, count + 1)]
+        self.measured = [Slave(self.guid(), f"live-{number:02d}", LIVE) for number in range(1, count + 1)]
         return self.measured
 
     def everyone(self) -> list[Slave]:
@@ -191,13 +192,14 @@ class Sample:
         """One of each format. The largest expires soon, and its renewal lies ready."""
         soon, later = (self.fleet.midnight(-days).date().isoformat() for days in (19, 384))
         owner = "Sample Company"
-        volume = {"id": str(uuid.uuid4()), "label": "Sample volume", "owner": owner, "quota": "900GB", "expires": soon}
+        volume = {"id": str(uuid.uuid4()), "label": "Sample volume", "owner": owner, "quota": "1400GB", "expires": soon}
         seats = [{"type": SEAT_TYPE, "count": SEATS, "workers": 16, "description": "Sample solver"}]
+        search = {"type": "platinum", "issued_to": owner, "issuer": "sample"}
         licenses: list[tuple[str, dict[str, Any]]] = [
             ("native", volume),
             ("native", {"label": "Sample seats", "owner": owner, "seats": seats, "expires": later}),
-            ("splunk", {"label": "Sample add-on", "quota": "124GB", "expiration_time": later}),
-            ("elastic", {"type": "platinum", "issued_to": owner, "issuer": "sample", "max_nodes": 12, "expiry_date": later}),
+            ("splunk", {"label": "Sample add-on", "quota": "136GB", "expiration_time": later}),
+            ("elastic", {**search, "uid": "sample-search", "max_nodes": 12, "expiry_date": later}),
             ("redis", {"owner": owner, "shards_limit": 24, "expiration_date": later}),
             ("immuta", {"seats": 50, "expires": later}),
             ("nuix", {"shortname": "review", "description": "Sample review", "count": 10, "workers": 20, "expiry": later}),
@@ -205,7 +207,7 @@ class Sample:
         for form, claims in licenses:
             document = self.sign(form, claims, self.folder / "issuer" / "signed.license")
             self.api.post("licenses", document.read_bytes(), kind="text/plain")
-        renewal = {**volume, "label": "Sample renewal", "quota": "1200GB", "starts": soon, "expires": later}
+        renewal = {**volume, "label": "Sample renewal", "quota": "1800GB", "starts": soon, "expires": later}
         self.sign("native", renewal, self.renewal)
 
     def create_pools_and_users(self) -> None:
@@ -213,9 +215,12 @@ class Sample:
             slaves = [slave.guid for slave in self.fleet.slaves if slave.pool == name]
             wish = {"name": name, "stack": "enterprise", "quota": pool.quota_gb * GB, "slaves": slaves}
             self.api.post("pools", {**wish, "description": f"{pool.description} (sample data)"})
-        self.api.call("PATCH", f"pools/{AUTOMATIC}", {"description": "Real agents, measuring files on this machine"})
+        self.api.call("DELETE", "pools/auto_generated_pool_enterprise")
+        wish = {"name": LIVE, "stack": "enterprise", "quota": "5GB", "slaves": ["*"]}
+        self.api.post("pools", {**wish, "description": "Real agents that measure files on this machine"})
         month = 30 * 24 * 3_600_000
-        self.api.call("PATCH", f"seats/{SEAT_TYPE}", {"lease_ms": month, "place_ms": month})
+        for kind in (SEAT_TYPE, "review"):
+            self.api.call("PATCH", f"seats/{kind}", {"lease_ms": month, "place_ms": month})
         for number in range(1, SEATS + 4):
             name = f"engineer-{number}"
             self.api.post("users", {"name": name, "password": secrets.token_urlsafe(18), "roles": ["seat_holder"]})
@@ -237,3 +242,5 @@ class Sample:
         for number in range(len(self.holders)):
             with contextlib.suppress(local.Refused):
                 self.take(number, queue=number < len(self.holders) - 1)
+        for holder in self.holders[:3]:
+            holder.post("sessions", {"type": "review", "workers": 2})

@@ -14,6 +14,7 @@ pub(super) fn of(status: u16, error: &ApiError) -> Option<String> {
         (Some(Refusal::NoSeatLeft { .. }), _) => "wait for one with --wait, or see who holds them",
         (Some(Refusal::NoWorkersLeft { .. }), _) => "ask for fewer workers, wait with --wait, or see who holds them",
         (Some(Refusal::SeatIsBorrowed { .. }), _) => "have it returned, or end it while its proof stays valid",
+        _ if error.code == "membership" => "see the members and their versions",
         (_, Some(hint)) if hint.contains("quartermaster ") => return Some(hint.to_owned()),
         (_, Some(hint)) => hint,
         (_, None) => return None,
@@ -22,7 +23,7 @@ pub(super) fn of(status: u16, error: &ApiError) -> Option<String> {
         (Some(refusal), _) => for_refusal(&refusal),
         (None, 403) => "user whoami",
         (None, 404) => error.numbers["what"].as_str().map_or("", list_of),
-        (None, _) if error.code == "needs_upgrade" => "cluster upgrade",
+        (None, _) if error.code == "membership" => "cluster members",
         (None, _) if error.code.contains("key") => "key list",
         (None, _) => "",
     };

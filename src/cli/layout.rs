@@ -31,6 +31,9 @@ fn grid_within(width: Option<usize>, heads: &[&str], mut rows: Vec<Vec<String>>,
     for cell in rows.iter_mut().flatten().filter(|cell| cell.parse::<Timestamp>().is_ok() && cell.ends_with('Z')) {
         *cell = cell.chars().take("2026-12-31T23:59".len()).chain(['Z']).collect();
     }
+    for list in rows.iter_mut().flatten().filter(|cell| !cell.contains(' ')) {
+        *list = list.replace(',', ", ");
+    }
     let widths = fit(heads, &rows, width);
     let (shown, hidden) = heads.split_at(widths.len());
     rows.iter_mut().for_each(|row| row.truncate(shown.len()));

@@ -6,7 +6,7 @@ use clap::{Subcommand, ValueEnum};
 use serde_json::{Value, json};
 
 use super::license_help::{ADD_EXAMPLES, REVOKE_EXAMPLES, SIGN_EXAMPLES};
-use super::license_summary::{say_other_terms, summary};
+use super::license_summary::{say_other_terms, summary, table};
 use super::print::{self, Field, Kind};
 use super::replay::Replay;
 use super::{Answer, Context, Exit, Failure, files, key, labels, now};
@@ -189,8 +189,13 @@ impl LicenseCommand {
                 context.out.one(&context.client.connect()?.send(request).await?.json()?, &FIELDS)
             }
             LicenseCommand::List => {
-                let reply = context.client.connect()?.send(Request::get(["licenses"]).query("all", true)).await?;
-                context.out.list(&reply.json()?, &COLUMNS)
+                let request = Request::get(["licenses"]).query("all", true);
+                let all = Answer::<types::Page<types::License>>::to(request, &context.client.connect()?).await?;
+                if context.out.is_table() {
+                    context.out.text(&table(all.items.iter()))
+                } else {
+                    context.out.list(&all.json, &COLUMNS)
+                }
             }
             LicenseCommand::Show { id } => {
                 let client = context.client.connect()?;
@@ -359,7 +364,10 @@ async fn add(context: &Context, files: Vec<PathBuf>) -> Result<(), Failure> {
         _ => json!({ "items": rows }),
     };
     if !added.is_empty() {
-        context.out.either(&output, || context.out.table(&rows, &COLUMNS))?;
+        let licenses = added.iter().map(|license| &**license);
+        context.out.either(&output, || {
+            if context.out.is_csv() { context.out.table(&rows, &COLUMNS) } else { table(licenses) }
+        })?;
     }
     for license in &added {
         let verb = if dry_run { "would add" } else { "added" };

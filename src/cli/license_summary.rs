@@ -1,17 +1,36 @@
 //! What a license grants, in a few words.
 
-use super::print::{Kind, plain, say, shown};
+use super::print::{Kind, grid, plain, say, shown};
 use crate::client::types::{License, LicenseState, Term};
-use crate::quantity::human;
+use crate::quantity::{counted, human};
 
 /// What a license grants, and from when if it is not valid yet.
 pub(super) fn summary(license: &License) -> String {
-    let mut parts: Vec<String> = license.terms.iter().filter_map(grant).collect();
-    if parts.is_empty() {
-        parts.push(format!("a license of format {}, type {}", license.format, license.kind));
-    }
+    let mut parts = grants(license);
     parts.extend((license.state == LicenseState::NotYetValid).then(|| format!("valid only from {}", license.starts)));
     plain(&parts.join(", "))
+}
+
+fn grants(license: &License) -> Vec<String> {
+    let parts: Vec<String> = license.terms.iter().filter_map(grant).collect();
+    if parts.is_empty() {
+        vec![format!("a license of format {}, type {}", license.format, license.kind)]
+    } else {
+        parts
+    }
+}
+
+/// Licenses for people.
+pub(super) fn table<'a>(licenses: impl Iterator<Item = &'a License>) -> String {
+    let row = |license: &License| {
+        let state = match license.state {
+            LicenseState::NotYetValid => format!("from {}", &license.starts.to_string()[.."2026-12-31".len()]),
+            _ => license.state.to_string(),
+        };
+        let (id, label) = (shown(&license.id, Kind::Short), shown(&license.label, Kind::Plain));
+        vec![id, label, state, shown(license.expires, Kind::Plain), plain(&grants(license).join(", "))]
+    };
+    grid(&["ID", "LABEL", "STATE", "EXPIRES", "GRANTS"], licenses.map(row).collect(), &[])
 }
 
 /// Says what terms grant, unless that is one volume, which the license's fields show.
@@ -25,7 +44,7 @@ pub(super) fn say_other_terms(terms: &[Term]) {
 fn grant(term: &Term) -> Option<String> {
     Some(match term {
         Term::Volume { quota_bytes, stack, .. } => format!("{} a day to stack {stack}", human(*quota_bytes)),
-        Term::Seats { count, seats, .. } => format!("{count} seat(s) of {seats}"),
+        Term::Seats { count, seats, .. } => format!("{} of {seats}", counted(*count, "seat")),
         Term::Accounts { accounts, .. } => format!("{accounts} accounts"),
         Term::Level { level, limit: Some(limit) } => format!("{limit} {level}"),
         Term::Features { features } if !features.is_empty() => format!("features {}", shown(features, Kind::Plain)),

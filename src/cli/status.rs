@@ -8,7 +8,7 @@ use super::cluster::time;
 use super::print::{ITEMS, plain};
 use super::{Answer, Context, Failure, layout};
 use crate::client::types::{
-    Attention, AttentionItem, Cluster, Forecast, Identity, Message, Page, Severity, Stack, Topic,
+    Attention, AttentionItem, Cluster, Forecast, ForecastItem, Identity, Message, Page, Severity, Stack, Topic,
 };
 use crate::client::{Client, ClientError, Request};
 use crate::fields::pointer;
@@ -122,8 +122,13 @@ impl Overview {
                 format!("{id}: {} of {} today ({percent} %)", human(*used_bytes), human(*quota_bytes)),
             ));
         }
-        let forecast = self.forecast.iter().flat_map(|forecast| &forecast.items).map(|item| item.text.clone());
-        let mut forecast = forecast.filter(|text| attention.iter().all(|item| !text.starts_with(&item.text)));
+        let is_listed = |ahead: &ForecastItem| {
+            attention
+                .iter()
+                .any(|item| ahead.text.starts_with(&item.text) || (item.name.is_some() && item.name == ahead.license))
+        };
+        let forecast = self.forecast.iter().flat_map(|forecast| &forecast.items);
+        let mut forecast = forecast.filter(|item| !is_listed(item)).map(|item| item.text.clone());
         lines.extend(forecast.by_ref().take(FORECASTS).map(|text| ("Forecast", text)));
         lines.extend(forecast.next().map(|_| ("Forecast", "-o json shows what runs out later".to_owned())));
         for item in attention {

@@ -50,12 +50,13 @@ pub(crate) fn quoted(name: &str) -> String {
     if is_plain { name.to_owned() } else { format!("'{}'", name.replace('\'', r"'\''")) }
 }
 
-/// Puts the worst first. Within a severity, the cluster's own items come first if they are errors, and else last.
+/// Puts the worst first. Of errors, the cluster's own come first; of warnings, those that count at midnight.
 pub(crate) fn sort(items: &mut [AttentionItem]) {
-    items.sort_by_key(|item| match (item.severity, item.topic == Topic::Cluster) {
-        (Severity::Error, is_cluster) => (0, !is_cluster),
-        (Severity::Warn, is_cluster) => (1, is_cluster),
-        (_, is_cluster) => (2, is_cluster),
+    let is_for_today = |item: &AttentionItem| item.kind.ends_with("_over_quota") || item.kind.ends_with("_runs_out");
+    items.sort_by_key(|item| match (item.severity == Severity::Error, item.topic == Topic::Cluster) {
+        (true, is_cluster) => (0, !is_cluster),
+        _ if is_for_today(item) => (1, false),
+        (false, is_cluster) => (2 + u8::from(item.severity != Severity::Warn), is_cluster),
     });
 }
 

@@ -14,7 +14,7 @@ from selenium.webdriver import ActionChains, Keys
 from console.browser import PHONE, WIDE, Browser, until
 from console.estate import GB, PASSWORD, Estate
 
-SCREENS = ["", "licenses", "pools", "usage", "seats", "journal", "cluster", "people"]
+SCREENS = ["", "licenses", "pools", "usage", "seats", "journal", "cluster", "people", "settings"]
 LOOKS = {"light": (WIDE, "light"), "dark": (WIDE, "dark"), "phone": (PHONE, "light")}
 ODD_NAMES = ["<script>alert(1)<", "\"'><img src=x onerror=alert(1)>", "=1+1", "\u202eשלום عالم", "W" * 100]
 
@@ -54,7 +54,7 @@ class Day:
         self.browser.sees("password is wrong")
         self.inspect("sign-in")
         self.sign_in()
-        self.browser.sees("First steps", "Takes writes")
+        self.browser.sees("First steps", "Takes writes", "No valid license", "No backup")
         self.inspect("new")
         (cookie,) = self.browser.driver.get_cookies()
         assert (cookie["name"], cookie["secure"], cookie["httpOnly"]) == ("__Host-qm", True, True), cookie
@@ -62,7 +62,7 @@ class Day:
         until("the page says that its session has ended", lambda: "Your session has ended" in self.browser.text())
         self.browser.press("Load it again")
         self.sign_in()
-        self.browser.sees("Needs attention", "Over quota", "1 in the queue", "Acme volume")
+        self.browser.sees("Needs attention", "over its quota", "1 waiting", "Acme volume")
 
     def look_around(self) -> None:
         """looks at every screen"""
@@ -75,7 +75,7 @@ class Day:
         file = self.estate.sign({"label": "Acme renewal", "quota": "300GB"})
         file.write_text(file.read_text(encoding="utf-8"), encoding="utf-16", newline="\r\n")
         self.open("licenses")
-        self.browser.press("Install or renew")
+        self.browser.press("Install")
         self.browser.fill({"License file": str(file)})
         self.browser.press("Preview")
         self.browser.sees("Acme renewal", "500 GB", "800 GB")
@@ -99,11 +99,81 @@ class Day:
         self.inspect("edit-pool")
         self.send({}, "Save")
         self.browser.sees("of 140 GB")
+        self.browser.find('//summary[contains(., "Look back")]').click()
         self.browser.fill({"As of": before.removesuffix("Z")})
         self.browser.press("Go")
         self.browser.press("Pools and slaves")
         self.browser.sees("This is the past", "of 200 GB")
         self.inspect("past")
+
+    def find_the_cause(self) -> None:
+        """finds out who ate the quota, and moves that slave"""
+        self.open("")
+        self.browser.press("batch")
+        self.browser.sees("Largest slaves", "Largest source types", "syslog")
+        largest = self.estate.api().get("usage/top?pool=batch")["rows"][0]["name"]
+        assert self.browser.find('//section[contains(., "Largest slaves")]//td').text == largest
+        self.browser.press("Move slaves")
+        self.browser.fill({largest: "", "To pool": "databases"})
+        self.inspect("move")
+        self.send({}, "Move slaves")
+        assert largest in self.estate.api().get("pools/databases")["slaves"]
+
+    def renew(self) -> None:
+        """renews a license from its page"""
+        old = self.estate.api().get("licenses?search=volume")["items"][0]
+        file = self.estate.sign({"id": old["issue"], "label": "Acme next year", "quota": "400GB", "starts": old["expires"]})
+        self.open("licenses")
+        self.browser.press("Acme volume")
+        self.browser.press("Renew")
+        self.browser.fill({"License file": str(file)})
+        self.browser.press("Preview")
+        self.browser.sees("800 GB", "700 GB")
+        self.inspect("renew")
+        self.send({}, "Renew license")
+
+    def edit_at_once(self) -> None:
+        """gives somebody access, and edits a pool at the same time as they do"""
+        self.open("people")
+        self.browser.press("New user")
+        self.browser.fill({"Name": "second", "admin": ""})
+        self.browser.press("Create user")
+        one_time = self.browser.find('//*[@class="secret"]').text
+        browser = Browser(self.estate.folder)
+        with browser.driver:
+            second = Day(self.estate, browser, None)
+            second.open("")
+            browser.fill({"User name": "second", "Password": one_time})
+            browser.press("Sign in")
+            browser.fill({"Password": one_time, "New password": PASSWORD, "The new password again": PASSWORD})
+            browser.press("Sign in")
+            for day, slave in ((self, "web-4"), (second, "web-5")):
+                day.open("do/edit-pool?name=web")
+                day.browser.field("Slaves").send_keys(f"\n{slave}")
+                day.browser.press("Preview")
+                day.browser.sees("added", slave)
+            second.send({}, "Save")
+        self.browser.press("Save")
+        self.browser.sees("second changed this meanwhile", "web-5")
+        self.inspect("meanwhile")
+        self.send({}, "Save")
+        assert self.estate.api().get("pools/web")["slaves"] == [f"web-{number}" for number in range(1, 6)]
+
+    def go_back(self) -> None:
+        """goes back from a preview, clicks twice on Delete, and saves a spreadsheet"""
+        self.estate.api().post("pools", {"name": "spare", "stack": "enterprise", "quota": 1})
+        self.open("do/edit-pool?name=spare")
+        self.browser.fill({"Description": "typed with care"})
+        self.browser.press("Preview")
+        self.browser.leave(self.browser.driver.back)
+        assert self.browser.field("Description").get_property("value") == "typed with care"
+        self.open("do/delete-pool?name=spare")
+        self.browser.fill({"Type": "spare"})
+        self.browser.leave(ActionChains(self.browser.driver).double_click(self.browser.find("//main//button")).perform)
+        self.browser.sees("Done: ")
+        self.open("usage?by=slave")
+        self.browser.find('//a[normalize-space()="CSV"]').click()
+        assert "web-1" in self.downloaded("csv").read_text(encoding="utf-8")
 
     def watch(self) -> None:
         """finds a pool by keyboard, and watches usage arrive"""
@@ -191,6 +261,8 @@ class Day:
         self.estate.kill(self.estate.nodes[1])
         self.send({}, "Create pool")
         assert len(self.estate.api().get("journal?object=failover")["records"]) == 1
+        self.open("")
+        until("the next step shows", lambda: "Start it, or repair its network" in self.browser.text())
 
     def lose_majority(self) -> None:
         """loses the majority, signs in all the same, and goes on when it is back"""
@@ -250,6 +322,7 @@ class Day:
 
 
 STEPS = [Day.begin, Day.look_around, Day.install, Day.edit_pool, Day.watch, Day.release, Day.unlock, Day.download]
+STEPS += [Day.find_the_cause, Day.renew, Day.edit_at_once, Day.go_back]
 STEPS += [Day.odd_names, Day.lose_leader, Day.lose_majority, Day.replace_node, Day.end]
 
 

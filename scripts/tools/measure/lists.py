@@ -31,12 +31,15 @@ PAGES = [
     *(f"messages?limit=50&{query}" for query in ("severity=WARN", "category=license_expired", "sort=severity")),
     *(f"usage/days?limit=10&from={BEGIN:%Y-%m-%d}&by={by}" for by in DIMENSIONS),
     *(f"usage/changes?by={by}" for by in DIMENSIONS),
-    *("usage/hours", "stacks", "pools/pool-1", "forecast"),
+    *(f"usage/top?by={by}" for by in DIMENSIONS),
+    *(f"usage/top?pool=pool-1&by={by}" for by in ("slave", "sourcetype")),
+    *(f"slaves?limit=50&sort={sort}" for sort in ("-used", "label", "-warnings")),
+    *("attention", "usage/hours", "stacks", "pools/pool-1", "forecast"),
     *(f"journal?limit=50&before={2**63}&audit=true&{query}" for query in (f"to={BEGIN:%Y-%m-%d}", "object=nothing")),
 ]
 SCREENS = f"""/ /messages /licenses /pools /pools?slaves.search=nobody&pools.search=nothing /pools?slaves.state=violating
 /pool?name={REST} /pool?name=pool-1 /usage /usage?by=slave /usage?by=host /seats /journal /journal?bulk=true
-/journal?journal.object=nothing /cluster /people /do/create-pool /do/delete-pool?name=pool-1""".split()
+/journal?journal.object=nothing /cluster /people /settings /do/create-pool /do/delete-pool?name=pool-1""".split()
 
 
 def begin(by: Author) -> None:

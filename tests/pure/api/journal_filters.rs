@@ -128,7 +128,10 @@ async fn a_brief_page_lacks_only_the_events_of_large_records() {
         let records = expected["records"].as_array_mut().expect("records").iter_mut();
         let events: Vec<Value> = records
             .filter(|record| matches!(record["command"].as_str(), Some("report_usage" | "close_day")))
-            .map(|record| std::mem::replace(&mut record["events"], json!([])))
+            .map(|record| {
+                record.as_object_mut().expect("a record").remove("about");
+                std::mem::replace(&mut record["events"], json!([]))
+            })
             .collect();
         assert!(events.len() == large && !events.contains(&json!([])), "{query}");
         assert_eq!(estate.get(&format!("journal?limit=0&{query}&brief=true")).await, expected, "{query}");

@@ -1,7 +1,9 @@
 //! Every API in one process: transcripts byte for byte, rights of every route, limits over a real socket, no secrets in
 //! answers.
 
+mod attention;
 mod changes;
+mod conditions;
 mod console;
 mod estate;
 pub(crate) mod fixture;
@@ -11,6 +13,7 @@ mod limits;
 mod lock_outs;
 mod logins;
 mod manual;
+mod moves;
 mod openapi;
 mod pages;
 mod past;
@@ -23,6 +26,7 @@ mod search;
 mod secrets;
 mod signed;
 mod splunk;
+mod top;
 mod transcripts;
 mod trends;
 mod types;

@@ -154,6 +154,7 @@ impl World {
         let more = [
             "usage/days?by=slave&",
             "usage/days?by=host&",
+            "usage/top?by=slave&",
             "slaves?all=true&",
             "journal?before=999&limit=3&",
             "journal/digest?seq=12&",
@@ -167,6 +168,9 @@ impl World {
 fn of_journal(question: &str, mut answer: Value) -> Value {
     if question == "cluster?" {
         ["leader", "term", "members", "clocks_ahead_ms"].iter().for_each(|live| answer[live] = Value::Null);
+    }
+    if question == "attention?" {
+        answer["items"].as_array_mut().expect("a list").retain(|item| item["topic"] != "cluster");
     }
     answer
 }

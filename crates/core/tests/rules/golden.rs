@@ -20,6 +20,7 @@ use quartermaster_core::domain::ledger::encode_batch;
 use quartermaster_core::domain::license::term::{IssueOrder, LevelLimit};
 use quartermaster_core::domain::license::{Format, License, Term};
 use quartermaster_core::domain::name::{Map, Name, Set, hex};
+use quartermaster_core::domain::pool::MoveSlaves;
 use quartermaster_core::domain::pool::{Members, Quota};
 use quartermaster_core::domain::record::{Outcome, RECORD_FORMAT, Record};
 use quartermaster_core::domain::refusal::Refusal;
@@ -30,6 +31,7 @@ use quartermaster_core::domain::slave::{Level, Range, ReportRefusal, ReportStatu
 use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use quartermaster_core::domain::time::{Day, Moment, WrongDays};
 use quartermaster_core::domain::usage::batch::{CountedBatch, ReportBatch};
+use quartermaster_core::domain::version::{Condition, Conditional};
 use quartermaster_testkit::world::{START, decode_batch, init, issuer, license, report, restore, stamp, system};
 use smallvec::smallvec;
 
@@ -346,6 +348,8 @@ fn records() -> Vec<(&'static str, Record)> {
         Refusal::NoSuchChoice { policy: Policy::SignedBasic, choice: Choice::Clamp },
         Refusal::AdminResetUsed,
         Refusal::SeatTokenOnly { id: 7 },
+        Refusal::ChangedMeanwhile { what: "pool".into(), name: "web".into() },
+        Refusal::NameTaken { what: "role".into(), name: "ops".into() },
     ];
     let counted =
         Outcome::Done(events().into_iter().filter(|event| matches!(event, Event::ReportCounted(_))).collect());
@@ -369,8 +373,19 @@ fn records() -> Vec<(&'static str, Record)> {
     outcomes.map(|outcome| ("Record", record(outcome))).collect()
 }
 
-fn batch() -> Bytes {
-    let commands = [init(), Command::ReportUsage { reports: [report("s1", 1, 5)].into() }, Command::Mark];
+fn batches() -> [(&'static str, Vec<u8>); 2] {
+    let first = [init(), Command::ReportUsage { reports: [report("s1", 1, 5)].into() }, Command::Mark];
+    let conditions = [Condition::OneOf(vec![[7; 8]]), Condition::Exists, Condition::Absent];
+    let conditional = conditions.map(|condition| conditional(condition, Command::DeletePool { pool: "web".into() }));
+    let moving = Command::MoveSlaves(MoveSlaves { pool: "web".into(), slaves: vec!["s1".into()] });
+    [batch(first.into()), batch([conditional.into(), vec![moving]].concat())].map(|bytes| ("Batch", bytes.to_vec()))
+}
+
+fn conditional(condition: Condition, command: Command) -> Command {
+    Command::Conditional(Box::new(Conditional { condition, command }))
+}
+
+fn batch(commands: Vec<Command>) -> Bytes {
     let intents = commands.into_iter().zip(0..).map(|(command, number)| {
         Intent { id: IntentId { node: 1, run: 2, number }, actor: system(), key: None, command, origin: None }
             .encode(NEWEST_RULES)
@@ -431,7 +446,7 @@ fn every_record_and_batch_that_was_ever_written_is_read_and_written_again_unchan
         let record = Record::decode(&bytes).unwrap_or_else(|error| panic!("{name}: {error}"));
         assert_eq!(record.encode(), bytes, "{name}");
     }
-    for (name, bytes) in golden_lines("batches", &[("Batch", batch().to_vec())]) {
+    for (name, bytes) in golden_lines("batches", &batches()) {
         let (stamp, intents) = decode_batch(&bytes).unwrap_or_else(|error| panic!("{name}: {error}"));
         let encode =
             |rules| encode_batch(&stamp, &intents.iter().map(|intent| intent.encode(rules)).collect::<Vec<_>>());
@@ -440,6 +455,14 @@ fn every_record_and_batch_that_was_ever_written_is_read_and_written_again_unchan
             "{name}: some rules write these bytes"
         );
     }
+}
+
+/// Damaged bytes could otherwise nest them until the stack overflows.
+#[test]
+fn a_condition_inside_a_condition_is_not_decoded() {
+    let inner = conditional(Condition::Exists, Command::Mark);
+    assert!(decode_batch(&batch(vec![inner.clone()])).is_ok());
+    assert!(decode_batch(&batch(vec![conditional(Condition::Exists, inner)])).is_err());
 }
 
 /// A decoder that believed the length would end the process.

@@ -15,7 +15,7 @@ use quartermaster_core::domain::license::in_force::{ReplaceLicense, StartGrant};
 use quartermaster_core::domain::license::term::IssueOrder;
 use quartermaster_core::domain::license::{BuiltinGrant, Format, License, Term};
 use quartermaster_core::domain::name::{Name, Set, sha256};
-use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, Quota};
+use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, MoveSlaves, Quota};
 use quartermaster_core::domain::slave::{EditSlave, Level, Report, Row};
 use quartermaster_core::domain::time::{Moment, NEVER};
 
@@ -195,6 +195,7 @@ fn command() -> impl Strategy<Value = Command> {
         3 => (pool(), stack, quota(), members()).prop_map(|(pool, stack, quota, members)| Command::CreatePool(CreatePool { pool, stack, quota, members, description: "".into() })),
         3 => (pool(), prop::option::of(quota()), prop::option::of(members()), any::<bool>()).prop_map(|(pool, quota, members, append)| Command::EditPool(EditPool { pool, quota, members, append, description: None })),
         2 => pool().prop_map(|pool| Command::DeletePool { pool }),
+        2 => (pool(), members()).prop_map(|(pool, members)| Command::MoveSlaves(MoveSlaves { pool, slaves: members.named.into_iter().collect() })),
         1 => name(&SLAVES).prop_map(|slave| Command::ForgetSlave { slave }),
         1 => name(&SLAVES).prop_map(|slave| Command::EditSlave(EditSlave { slave, label: Some("mine".into()) })),
         6 => account().prop_map(Command::User),

@@ -132,6 +132,9 @@ fn add_forecast(items: &mut Vec<AttentionItem>, forecast: Vec<Item<'_>>, state: 
                 (Severity::Warn, Topic::Pool, "pool_runs_out", "see who uses it, or raise its quota", &*who)
             }
             Basis::Warnings { .. } => {
+                // it says all that the pool's message says
+                let is_message = |item: &AttentionItem| item.kind == Category::PoolWarningCount.name();
+                items.retain(|item| !is_message(item) || item.name.as_deref() != Some(found.name));
                 (Severity::Warn, Topic::Pool, "violation_ahead", "see who uses it, or raise its quota", &*who)
             }
             Basis::NoSeats { waiting, .. } => {

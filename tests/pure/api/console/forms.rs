@@ -72,7 +72,7 @@ async fn a_token_is_shown_once_and_can_be_revoked() {
     let cookie = format!("__Host-qm={}", between(&made.text, "class=\"secret\">", "<").next().unwrap());
     let id = desk.read("tokens?search=job").await["items"][0]["id"].to_string();
     desk.cookie = cookie;
-    desk.send(&desk.get(&format!("/ui/do/revoke-token?name={id}")).await, &[("_confirmed", &id)]).await.is(303, "");
+    desk.send(&desk.get(&format!("/ui/do/revoke-token?name={id}")).await, &[("_confirmed", "job")]).await.is(303, "");
     desk.get("/ui/").await.is(401, "Sign in");
 }
 
@@ -84,7 +84,10 @@ async fn only_what_was_previewed_and_changed_is_saved() {
     second.is(200, "5 GB");
     let meanwhile = desk.api("PATCH", "pools/web", json!({"slaves": ["other"]})).await;
     assert_eq!(meanwhile["quota_bytes"], 1 << 30);
-    desk.send(&second, &[]).await.is(303, "");
+    let conflict = desk.send(&second, &[]).await;
+    conflict.is(412, "admin changed this meanwhile");
+    assert_eq!(desk.read("pools/web").await["quota_bytes"], 1 << 30);
+    desk.send(&conflict, &[]).await.is(303, "");
     let pool = desk.read("pools/web").await;
     assert_eq!((&pool["quota_bytes"], &pool["slaves"]), (&json!(5_u64 << 30), &json!(["other"])));
 }
@@ -93,7 +96,7 @@ async fn only_what_was_previewed_and_changed_is_saved() {
 async fn a_refused_form_keeps_its_text_and_one_sent_twice_is_done_once() {
     let desk = Desk::new().await;
     let refused = desk.send(&desk.get("/ui/do/create-pool").await, &[("name", "big"), ("quota", "1TB")]).await;
-    refused.is(409, "Free: 99 GB.");
+    refused.is(409, "99 GB");
     refused.is(409, "Why?");
     for _ in 0..2 {
         desk.send(&refused, &[("quota", "1GB")]).await.is(303, "");
@@ -128,12 +131,11 @@ async fn a_form_survives_its_session_without_its_password() {
 async fn a_form_from_another_site_is_refused() {
     let desk = Desk::new().await;
     let (host, target) = (("host", "qm.example"), "/ui/do/delete-pool?name=web");
-    let forged: [Pairs; 6] = [
+    let forged: [Pairs; 5] = [
         &[host],
         &[host, ("sec-fetch-site", "cross-site"), ("origin", "https://qm.example")],
         &[host, ("sec-fetch-site", "same-site")],
         &[host, ("origin", "null")],
-        &[host, ("origin", "http://qm.example")],
         &[host, ("origin", "https://qm.example.other.example")],
     ];
     for headers in forged {
@@ -141,8 +143,13 @@ async fn a_form_from_another_site_is_refused() {
             desk.ask("POST", target, headers, "_confirmed=web").await.is(403, "did not come from the console");
         }
     }
-    desk.get(&format!("{target}&_confirmed=web")).await.is(200, "cannot be undone");
-    desk.ask("POST", target, &[host, ("origin", "https://qm.example")], "_confirmed=web").await.is(303, "");
+    desk.ask("POST", target, &[host, ("origin", "http://qm.example")], "_confirmed=web")
+        .await
+        .is(403, "only over HTTPS");
+    let form = desk.get(&format!("{target}&_confirmed=web")).await;
+    form.is(200, "cannot be undone");
+    let body = format!("_confirmed=web&_etag={}", super::encode(&form.form()["_etag"]));
+    desk.ask("POST", target, &[host, ("origin", "https://qm.example")], &body).await.is(303, "");
     let cookie = super::head("GET", "/", &[("cookie", &desk.cookie)]).headers;
     assert_eq!(desk.cluster.ask("GET", "/api/v1/pools", cookie, "").await.0.status, 401, "the API takes no cookie");
 }
@@ -186,4 +193,63 @@ async fn one_s_own_password_is_set_only_with_the_old_one() {
     let page = desk.send(&form, &[&[("_old_password", PASSWORD)], NEW_PASSWORD].concat()).await;
     page.is(303, "");
     assert_eq!(desk.cluster.ask_as("admin", "GET", "/api/v1/whoami", "").await.0, 401);
+}
+
+#[tokio::test]
+async fn two_edits_of_one_list_are_both_kept() {
+    let desk = Desk::new().await;
+    for user in ["u", "v", "w"] {
+        desk.api("POST", "users", json!({"name": user, "password": PASSWORD})).await;
+    }
+    desk.api("PUT", "user-groups/g", json!({"members": ["u", "v"]})).await;
+    let form = desk.get("/ui/do/edit-user-group?name=g").await;
+    desk.api("PATCH", "user-groups/g", json!({"remove": ["v"]})).await;
+    let mut page = desk.send(&form, &[("members", "u\r\nv\r\nw"), ("roles", "operator")]).await;
+    let mut statuses = Vec::new();
+    while page.status != 303 && statuses.len() < 3 {
+        statuses.push(page.status);
+        page = desk.send(&page, &[]).await;
+    }
+    assert!(statuses.contains(&412), "{statuses:?}");
+    let group = desk.read("user-groups/g").await;
+    assert_eq!((&group["members"], &group["roles"]), (&json!(["u", "w"]), &json!(["operator"])));
+}
+
+#[tokio::test]
+async fn new_refuses_a_name_that_is_taken() {
+    let desk = Desk::new().await;
+    desk.api("PUT", "user-groups/g", json!({"members": ["admin"]})).await;
+    desk.api("PUT", "roles/r", json!({"rights": ["view"]})).await;
+    desk.send(&desk.get("/ui/do/create-user-group").await, &[("name", "g")]).await.is(412, "exists");
+    desk.send(&desk.get("/ui/do/create-role").await, &[("name", "r"), ("rights", "take_seats")])
+        .await
+        .is(412, "exists");
+    assert_eq!(desk.read("user-groups/g").await["members"], json!(["admin"]));
+    assert_eq!(desk.read("roles/r").await["rights"], json!(["view"]));
+}
+
+#[tokio::test]
+async fn a_second_click_on_delete_is_done_too_and_a_made_up_address_is_not() {
+    let desk = Desk::new().await;
+    let form = desk.get("/ui/do/delete-pool?name=web").await;
+    for _ in 0..2 {
+        desk.send(&form, &[("_confirmed", "web")]).await.is(303, "");
+    }
+    assert!(!desk.get("/ui/cluster?done=remove-node&record=99999").await.text.contains("Done: "));
+}
+
+#[tokio::test]
+async fn a_private_key_is_never_sent_back() {
+    let desk = Desk::new().await;
+    let private = include_str!("../transcripts/issuer.pem");
+    let page = desk.send(&desk.get("/ui/do/trust-key").await, &[("public_key", private), ("label", "x")]).await;
+    assert!(page.status == 400 && !page.text.contains(&private.lines().nth(1).unwrap()[..30]), "{}", page.text);
+}
+
+#[tokio::test]
+async fn fewer_days_of_records_are_previewed_before_they_are_saved() {
+    let desk = Desk::new().await;
+    let preview = desk.send(&desk.get("/ui/do/edit-settings").await, &[("retention_days", "4")]).await;
+    preview.is(200, "from 35 to 4");
+    assert_eq!(desk.read("settings").await["retention_days"], 35);
 }

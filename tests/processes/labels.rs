@@ -1,0 +1,40 @@
+//! Labels in the place of ids.
+
+use serde_json::{Value, json};
+
+use crate::harness::Cluster;
+
+const GUID: &str = "6A4D2A0C-1111-4222-8333-444455556666";
+
+fn json(cluster: &Cluster, arguments: &[&str]) -> Value {
+    let output = cluster.cli(&[arguments, &["-o", "json"]].concat());
+    assert!(output.status.success(), "{arguments:?}: {output:?}");
+    serde_json::from_slice(&output.stdout).unwrap_or_default()
+}
+
+#[test]
+fn commands_take_a_label_unless_it_is_ambiguous_or_another_s_id() {
+    let mut cluster = Cluster::licensed(1);
+    for (slave, label) in [(GUID, "web-1"), ("b", "twin"), ("c", "twin"), ("d", "b")] {
+        cluster.report(slave, 5 << 20);
+        json(&cluster, &["slave", "edit", slave, "--label", label]);
+    }
+    assert_eq!(json(&cluster, &["slave", "show", "web-1"])["slave"], GUID);
+    assert_eq!(json(&cluster, &["slave", "show", "b"])["slave"], "b");
+    assert_eq!(["twin", "nobody"].map(|name| cluster.cli(&["slave", "show", name]).status.code()), [Some(2), Some(7)]);
+    assert_eq!(
+        json(&cluster, &["pool", "create", "one", "--quota", "1GB", "--slave", "web-1,new"])["slaves"],
+        json!([GUID, "new"])
+    );
+    json(&cluster, &["pool", "create", "two", "--quota", "1GB"]);
+    assert_eq!(json(&cluster, &["slave", "move", "web-1", "d", "--to", "two"])["slaves"], json!([GUID, "d"]));
+    cluster.report(GUID, 3 << 20);
+    for line in [&["pool", "show", "two"][..], &["usage", "history", "--top", "--pool", "two"]] {
+        let text = String::from_utf8(cluster.cli(line).stdout).unwrap();
+        assert!(text.lines().any(|line| line.starts_with("web-1") && line.contains("3 MB")), "{text}");
+    }
+    assert_eq!(json(&cluster, &["license", "show", "10TB"])["label"], "10TB");
+    assert_eq!(json(&cluster, &["key", "show", "test issuer"])["label"], "test issuer");
+    json(&cluster, &["token", "create", "--label", "ci"]);
+    assert_eq!([(); 2].map(|()| cluster.cli(&["token", "revoke", "ci"]).status.code()), [Some(0), Some(7)]);
+}

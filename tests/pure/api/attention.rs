@@ -1,0 +1,48 @@
+//! The list of what needs attention.
+
+use quartermaster::domain::license::License;
+use quartermaster::domain::time::Moment;
+use quartermaster_testkit::world::license;
+use serde_json::Value;
+
+use super::estate::{DAY, Estate, HOUR, lines};
+use super::fixture::{BEGIN, Cluster};
+
+async fn listed(estate: &Estate) -> Vec<String> {
+    let items = estate.get("attention").await["items"].clone();
+    assert!(lines(&items, &["next_step"]).iter().all(|step| !step.is_empty()), "{items}");
+    lines(&items, &["kind", "name"])
+}
+
+#[tokio::test]
+async fn a_new_cluster_lacks_a_license_and_a_backup() {
+    let cluster = Cluster::new();
+    cluster.upgrade();
+    cluster.begin();
+    let list: Value = serde_json::from_str(&cluster.ask_as("admin", "GET", "/api/v1/attention", "").await.1).unwrap();
+    assert_eq!(lines(&list["items"], &["severity", "kind"]), ["WARN no_license", "WARN no_backup"]);
+}
+
+#[tokio::test]
+async fn a_pool_is_listed_before_it_is_full_and_before_what_can_wait() {
+    let estate = Estate::new();
+    estate.install(License { expires: Moment(BEGIN + 10 * DAY), ..license("short", 100_000) });
+    estate.pool("web", 100, "a").await;
+    estate.report("a", 50).await;
+    estate.at(HOUR);
+    estate.report("a", 48).await;
+    let list = listed(&estate).await;
+    assert!(list[0] == "pool_runs_out web" && list[1].starts_with("license_expiring"), "{list:?}");
+    estate.report("a", 10).await;
+    assert_eq!(listed(&estate).await[0], "pool_over_quota web");
+}
+
+#[tokio::test]
+async fn of_many_of_one_kind_three_are_named() {
+    let estate = Estate::new();
+    for name in ["a", "b", "c", "d", "e"] {
+        estate.pool(name, 1, name).await;
+        estate.report(name, 2).await;
+    }
+    assert_eq!(listed(&estate).await[..4], ["a", "b", "c", "null"].map(|name| format!("pool_over_quota {name}")));
+}
