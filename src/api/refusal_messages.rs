@@ -40,6 +40,21 @@ fn bad(message: String, numbers: Numbers, hint: &'static str) -> RefusalMessage 
     describe(StatusCode::BAD_REQUEST, message, numbers, hint)
 }
 
+/// An error's message for the console and the command line: volumes have units.
+#[must_use]
+pub fn for_people(refusal: Option<Numbers>, message: &str) -> String {
+    match refusal {
+        Some(Numbers::QuotaBeyondStack { asked_bytes, free_bytes }) => {
+            format!("{} is more than the stack has left: {}", volume(asked_bytes), volume(free_bytes))
+        }
+        Some(Numbers::AuditThreshold { r#type, read, asked, threshold }) => {
+            let [read, asked, threshold] = [read, asked, threshold].map(volume);
+            format!("audited work of {type} has read {read} today, and {asked} more would be beyond {threshold}")
+        }
+        _other => message.to_owned(),
+    }
+}
+
 /// Describes a refusal.
 #[expect(clippy::too_many_lines, reason = "one arm for each refusal, and no `_` arm")]
 #[must_use]
@@ -168,7 +183,7 @@ pub fn refusal(refusal: &Refusal) -> RefusalMessage {
             "give a number of bytes, or give the other pool one first",
         ),
         Refusal::QuotaBeyondStack { asked_bytes, free_bytes } => conflict(
-            format!("{} are more than the stack has left: {}", volume(*asked_bytes), volume(*free_bytes)),
+            format!("{asked_bytes} bytes are more than the stack has left: {free_bytes}"),
             Numbers::QuotaBeyondStack { asked_bytes: *asked_bytes, free_bytes: *free_bytes },
             "ask for less, or make another pool of the stack smaller first",
         ),
@@ -361,11 +376,9 @@ pub fn refusal(refusal: &Refusal) -> RefusalMessage {
         ),
         Refusal::AuditThreshold { product, read, asked, threshold } => conflict(
             format!(
-                "{} more than the {} that audited work of {} has read on this license day are beyond {}",
-                volume(*asked),
-                volume(*read),
-                shown(product),
-                volume(*threshold)
+                "{asked} bytes more than the {read} that audited work of {} has read on this \
+                 license day are beyond {threshold}",
+                shown(product)
             ),
             Numbers::AuditThreshold { r#type: shown(product), read: *read, asked: *asked, threshold: *threshold },
             "wait for the next license day, or install a license with a higher threshold",

@@ -4,6 +4,7 @@ use std::fmt;
 use std::process::ExitCode;
 
 use crate::agent::AgentError;
+use crate::api::refusal_messages::for_people;
 use crate::client::{Attempt, ClientError, host_of};
 use crate::config::ConfigError;
 use crate::identity::IdentityError;
@@ -163,7 +164,7 @@ impl fmt::Display for Failure {
 impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Failure {
         let tried = error.tried().to_vec();
-        let message = error.to_string();
+        let message = for_people(error.refusal(), &error.to_string());
         let (exit, hint) = match error {
             ClientError::Config(_) => (Exit::Usage, None),
             ClientError::NoNode { tried } => (Exit::NoNode, Some(unreachable_hint(&tried))),

@@ -4,9 +4,10 @@ use serde_json::Value;
 
 use super::print::{self, Field, Kind};
 use super::{Context, Failure};
+use crate::api::refusal_messages::for_people;
 use crate::client::types::{Explanation, JournalRecord};
 use crate::client::{Client, Request};
-use crate::fields::pointer;
+use crate::fields::{name, pointer};
 
 const RECORD: [Field; 10] = [
     ("Record", pointer!(JournalRecord.seq), Kind::Plain),
@@ -25,12 +26,18 @@ const NAMING: [&str; 10] = ["seat", "license", "slave", "pool", "stack", "user",
 
 pub(super) async fn run(context: &Context, client: &Client, seq: u64) -> Result<(), Failure> {
     let reply = client.send(Request::get(["journal".to_owned(), seq.to_string()]).query("explain", true)).await?;
-    let Some(explanation) = reply.read::<JournalRecord>()?.explanation else {
+    let JournalRecord { explanation, refusal, .. } = reply.read()?;
+    let Some(explanation) = explanation else {
         let failure = Failure::failed(format!("the version of {} cannot explain records", reply.node));
         return Err(failure.hint("upgrade it, or name another node in --addr"));
     };
     let record = reply.json()?;
-    context.out.either(&record, || print::lines(&record, &RECORD) + &text(&explanation))
+    let mut worded = record.clone();
+    if let Some(refusal) = refusal {
+        worded[name!(JournalRecord.refusal)][name!(RecordedRefusal.message)] =
+            for_people(refusal.refusal(), &refusal.message).into();
+    }
+    context.out.either(&record, || print::lines(&worded, &RECORD) + &text(&explanation))
 }
 
 fn text(explanation: &Explanation) -> String {

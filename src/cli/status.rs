@@ -104,7 +104,7 @@ impl Overview {
         }
         let mut items = health::attention(&self.cluster, |time| time.to_string());
         items.extend(self.messages.iter().flat_map(|messages| &messages.items).map(|message| {
-            let item = health::item(message.severity.clone(), Topic::License, &message.category, &message.text);
+            let item = health::item(message.severity, Topic::License, &message.category, &message.text);
             item.next("see all messages", "message list")
         }));
         let notices = self.identity.iter().flat_map(|identity| &identity.notices);

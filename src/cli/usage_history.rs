@@ -1,5 +1,6 @@
 //! `usage history` and `usage changes`: who used how much, and when.
 
+use clap::builder::ArgPredicate;
 use clap::{Args, ValueEnum};
 use serde_json::{Value, json};
 
@@ -39,10 +40,10 @@ pub(super) struct Changes {
 
 #[derive(Debug, Args)]
 struct Grouping {
-    /// What to group the usage by [default: pool; with --pool, slave]
-    #[arg(long)]
-    by: Option<Dimension>,
-    /// Only the usage of this pool, by slave or sourcetype
+    /// What to group the usage by
+    #[arg(long, default_value = "pool", default_value_if("pool", ArgPredicate::IsPresent, "slave"))]
+    by: Dimension,
+    /// Only the usage of this pool, by slave unless you say --by sourcetype
     #[arg(long)]
     pool: Option<String>,
 }
@@ -89,7 +90,7 @@ impl Grouping {
         if self.pool.is_some() && client.cluster().await?.rules < RULES_7 {
             return Err(Failure::refused("usage within a pool needs rules 7").hint("see quartermaster cluster upgrade"));
         }
-        let by = self.by.and_then(|by| by.to_possible_value());
+        let by = self.by.to_possible_value();
         Ok(Request::get(["usage", path]).maybe("by", by.as_ref().map(|by| by.get_name())).maybe("pool", self.pool))
     }
 }

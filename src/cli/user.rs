@@ -7,7 +7,7 @@ use clap::Subcommand;
 use serde_json::{Map, json};
 
 use super::list::{self, Names};
-use super::print::{Field, Kind, grid, lines, shown};
+use super::print::{Field, Kind, Output, grid, lines, shown};
 use super::search::Search;
 use super::{Answer, Context, Failure, ask, labels};
 use crate::client::types::{KnownRight, LockOut, Page, Rights, User};
@@ -133,15 +133,7 @@ impl UserCommand {
                     .await?,
                 &COLUMNS,
             ),
-            UserCommand::Show { name } => {
-                let user = Answer::<User>::to(Request::get(["users", &name]), &client).await?;
-                if out.is_csv() {
-                    return out.one(&user.json, &COLUMNS);
-                }
-                out.either(&user.json, || {
-                    lines(&user.json, &COLUMNS) + &user.lock_outs.iter().map(lock_out).collect::<String>()
-                })
-            }
+            UserCommand::Show { name } => show(out, &Answer::to(Request::get(["users", &name]), &client).await?),
             UserCommand::Create { name, roles, slave, new_password_file } => {
                 let slave = slave_id(&client, slave).await?;
                 let password = ask::new_secret(new_password_file.as_deref(), "password", "--new-password-file FILE")?;
@@ -194,6 +186,13 @@ impl UserCommand {
             UserCommand::Whoami => out.one(&client.send(Request::get(["whoami"])).await?.json()?, &WHOAMI),
         }
     }
+}
+
+fn show(out: Output, user: &Answer<User>) -> Result<(), Failure> {
+    if out.is_csv() {
+        return out.one(&user.json, &COLUMNS);
+    }
+    out.either(&user.json, || lines(&user.json, &COLUMNS) + &user.lock_outs.iter().map(lock_out).collect::<String>())
 }
 
 async fn slave_id(client: &Client, slave: Option<String>) -> Result<Option<String>, Failure> {

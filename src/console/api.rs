@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use super::url::Url;
 use crate::api::error::ApiError;
+use crate::api::refusal_messages::for_people;
 use crate::api::reply::{Content, Reply};
 use crate::api::request::{Head, Raw, Request};
 use crate::api::{Context, DialectId};
@@ -55,7 +56,8 @@ impl Problem {
     fn in_reply(reply: &Reply) -> Problem {
         let error = Box::new(body::<ErrorResponse>(reply).unwrap_or_default().error);
         let record = header(reply, "quartermaster-record").map(str::to_owned);
-        Problem { status: reply.status, message: error.message.clone(), error, record }
+        let message = for_people(Refusal::from_parts(&error.code, &error.numbers), &error.message);
+        Problem { status: reply.status, message, error, record }
     }
 
     /// The rule's refusal, if it was one.

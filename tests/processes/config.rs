@@ -80,16 +80,17 @@ fn apply_watched(cluster: &Cluster, before: impl FnMut(usize) -> bool + Send) ->
             if let Ok((client, _)) = listener.accept() {
                 let server = TcpStream::connect(node).expect("the node runs");
                 [&server, &client].iter().for_each(|stream| stream.set_nodelay(true).expect("a socket"));
-let [from, to] = [&server, &client].map(|stream| stream.try_clone().expect("a socket"));
+                let [from, to] = [&server, &client].map(|stream| stream.try_clone().expect("a socket"));
                 scope.spawn(move || forward(&client, &server));
                 scope.spawn(move || forward(&from, &to));
-            } else if let Some(status) = child.try_wait().expect("our child") {
-                return status.code();
+            } else if child.try_wait().expect("our child").is_some() {
+                break;
             } else {
                 thread::sleep(std::time::Duration::from_millis(2));
             }
         }
-    })
+    });
+    child.wait().expect("our child").code()
 }
 
 /// A whole configuration, as `export` writes it, from some dice. Pools fill their stack, and reservations their type.

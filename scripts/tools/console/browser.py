@@ -96,7 +96,8 @@ class Browser:
     def press(self, text: str, row: str = "") -> None:
         """Follows a link or presses a button, in the row with some text if one is given."""
         within = f'//tr[contains(., "{row}")]' if row else ""
-        self.leave(self.find(f'{within}//*[self::a or self::button][normalize-space()="{text}"]').click)
+        shown = "[not(ancestor::details[not(@open)])]"
+        self.leave(self.find(f'{within}//*[self::a or self::button][normalize-space()="{text}"]{shown}').click)
 
     def faults(self, axe: str) -> list[str]:
         """What axe finds on the page, whether it is wider than the window, and errors of script or security policy."""

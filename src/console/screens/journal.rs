@@ -3,6 +3,7 @@
 use quartermaster_types::api::{Event, Explanation, JournalPage, JournalRecord, Origin, TokenKind};
 use serde_json::{Value, json};
 
+use crate::api::refusal_messages::for_people;
 use crate::console::api::Problem;
 use crate::console::api::{Result, plain};
 use crate::console::list::{Filter, List, ROWS};
@@ -90,7 +91,7 @@ fn what(record: &JournalRecord) -> String {
 fn outcome(record: &JournalRecord) -> Cell {
     let badge = |tone| Cell::badge(tone, record.outcome.as_str());
     match (&record.refusal, record.repeats) {
-        (Some(refusal), _) => badge(Tone::Bad).note(sentence(&refusal.message)),
+        (Some(refusal), _) => badge(Tone::Bad).note(sentence(&for_people(refusal.refusal(), &refusal.message))),
         (None, Some(first)) => badge(Tone::Info).note(format!("Answered by record {first}")),
         (None, None) => badge(Tone::Good).note(origin(record).reason),
     }
