@@ -190,7 +190,7 @@ class Sample:
 
     def install_licenses(self) -> None:
         """One of each format. The largest expires soon, and its renewal lies ready."""
-        soon, later = (self.fleet.midnight(-days).date().isoformat() for days in (19, 384))
+        soon, then, later = (self.fleet.midnight(-days).date().isoformat() for days in (19, 20, 384))
         owner = "Sample Company"
         volume = {"id": str(uuid.uuid4()), "label": "Sample volume", "owner": owner, "quota": "1400GB", "expires": soon}
         seats = [{"type": SEAT_TYPE, "count": SEATS, "workers": 16, "description": "Sample solver"}]
@@ -207,7 +207,7 @@ class Sample:
         for form, claims in licenses:
             document = self.sign(form, claims, self.folder / "issuer" / "signed.license")
             self.api.post("licenses", document.read_bytes(), kind="text/plain")
-        renewal = {**volume, "label": "Sample renewal", "quota": "1800GB", "starts": soon, "expires": later}
+        renewal = {**volume, "label": "Sample renewal", "quota": "1800GB", "starts": then, "expires": later}
         self.sign("native", renewal, self.renewal)
 
     def create_pools_and_users(self) -> None:

@@ -9,7 +9,7 @@ const GAP: usize = 2;
 /// The longest word that is never broken: a GUID.
 const WORD: usize = 36;
 /// A column of sentences gets at least this width.
-const SENTENCE: usize = 24;
+const SENTENCE: usize = 16;
 
 /// The width of the terminal that standard output is.
 pub(super) fn terminal_width() -> Option<usize> {
@@ -41,7 +41,7 @@ fn grid_within(width: Option<usize>, heads: &[&str], mut rows: Vec<Vec<String>>,
     if hidden.is_empty() {
         return table;
     }
-    table + &wrap(&format!("(no room for {}; -o csv shows all)", hidden.join(", ")), width).join("\n") + "\n"
+    table + &wrap(&format!("(no room for {}; | less -S shows all)", hidden.join(", ")), width).join("\n") + "\n"
 }
 
 /// The widths of the first columns, as many as fit.
