@@ -1,13 +1,39 @@
-# Needs no registry and compiles nothing: `scripts/stack image` makes both archives from the package, and builds this.
+# `docker build .` compiles the program, which takes some 30 minutes on two cores. RocksDB and the dependencies have layers
+# of their own, so the next build compiles only Quartermaster.
+FROM rust:1.95-bookworm AS tools
+WORKDIR /source
+COPY scripts/setup scripts/
+RUN QM_NO_BUILD=1 bash -ec '. scripts/setup; need_build_tools; need python3=python3 strip=binutils'
+
+# What the next two layers are made from. They are built again only when this changes.
+FROM tools AS plan
+COPY . .
+RUN scripts/tool packages.skeleton /plan
+
+FROM tools AS build
+COPY --from=plan /plan/rocksdb /rocksdb
+RUN cd /rocksdb && cargo generate-lockfile && scripts/setup
+# `quick` builds sooner, and runs slower.
+ARG QM_PROFILE=optimized
+COPY --from=plan /plan/dependencies .
+RUN scripts/build
+COPY . .
+# cargo goes by times, and the skeleton's files may be the newer ones.
+RUN find build.rs src crates -type f -exec touch {} + && scripts/tool packages.image /image
+
+# The images. `scripts/stack` takes the rest of this file, and /image from the program that this machine has built.
 FROM scratch AS base
-# ADD keeps the owners. An empty volume takes over the owner of /data or /setup, so that the node can write to it.
-ADD target/image/node.tar /
+# An empty volume takes over the owner of /data or /setup, so that the node can write to it.
+COPY --from=build /image/node /
 USER 65532:65532
 VOLUME /data
+LABEL org.opencontainers.image.title="Quartermaster" \
+      org.opencontainers.image.description="A high-availability license master" \
+      org.opencontainers.image.licenses="Apache-2.0"
 
-# Sample data and load, for the profile `demo` of docker-compose.yml.
+# Sample data and load, for docker-compose.yml.
 FROM base AS demo
-ADD target/image/demo.tar /
+COPY --from=build /image/demo /
 ENTRYPOINT ["/usr/bin/bash", "/usr/bin/demo-load"]
 
 FROM base AS node

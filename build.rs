@@ -6,7 +6,7 @@
 use std::env;
 use std::ffi::OsStr;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 fn main() {
@@ -22,8 +22,22 @@ fn main() {
         let value = value.filter(|value| !value.is_empty()).unwrap_or_else(|| "unknown".to_owned());
         println!("cargo::rustc-env=QUARTERMASTER_{name}={value}");
     }
+    if let Some(object) = condition_variable() {
+        println!("cargo::rustc-link-arg-bins={}", object.display());
+    }
     println!("cargo::rerun-if-env-changed=QUARTERMASTER_REVISION");
     println!("cargo::rerun-if-changed=Cargo.lock");
+}
+
+/// The part of libstdc++ with `std::condition_variable::wait`, which alone would make the binary need `GLIBCXX_3.4.30`.
+/// RHEL 9 has 3.4.29. Linking all of libstdc++ statically would need glibc 2.36 instead, which it lacks, too.
+fn condition_variable() -> Option<PathBuf> {
+    let target = env::var("TARGET").ok().filter(|target| target.ends_with("-linux-gnu"))?;
+    env::var("HOST").ok().filter(|host| *host == target)?;
+    let archive = Command::new("c++").arg("-print-file-name=libstdc++.a").output().ok()?.stdout;
+    let (out, name) = (PathBuf::from(env::var_os("OUT_DIR")?), "condition_variable.o");
+    Command::new("ar").args(["x", String::from_utf8(archive).ok()?.trim(), name]).current_dir(&out).output().ok()?;
+    Some(out.join(name)).filter(|object| object.exists())
 }
 
 /// The commit of a checkout of cargo's own: `$CARGO_HOME/git/checkouts/NAME-HASH/COMMIT`.

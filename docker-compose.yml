@@ -1,6 +1,6 @@
 # For one machine, not for production: the volume `setup` gives every node the CA's key and the administrator's password.
 #
-# `scripts/stack up` builds the images and starts this; see docs/containers.md. Needs Compose 1.29 or newer.
+# `docker compose up` builds the images and starts this; see docs/containers.md. Needs Compose 1.29 or newer.
 
 x-service: &service
   restart: unless-stopped
@@ -27,6 +27,7 @@ x-node: &node
 services:
   n1:
     <<: *node
+    build: { context: ., target: node, args: &build { QM_PROFILE: "${QM_PROFILE:-optimized}" } }
     command: serve --form /setup --node-name n1 --expect n1,n2,n3 --zone ${QM_ZONE:-UTC}
     volumes: ["n1:/data", "setup:/setup"]
     ports: ["127.0.0.1:${QM_N1_PORT:-8089}:8089"]
@@ -43,20 +44,22 @@ services:
 
   prometheus:
     <<: *service
-    image: prom/prometheus:v3.5.0
+    image: quartermaster-prometheus:local
+    pull_policy: never
+    build: { context: ., dockerfile: packaging/prometheus.Dockerfile }
     read_only: true
     command:
       - --config.file=/etc/prometheus/prometheus.yml
       - --storage.tsdb.path=/prometheus
       - --storage.tsdb.retention.time=35d
-    volumes:
-      - ./prometheus:/etc/prometheus:ro,z
-      - prometheus:/prometheus
+    volumes: ["prometheus:/prometheus"]
     ports: ["127.0.0.1:${QM_PROMETHEUS_PORT:-9090}:9090"]
 
   grafana:
     <<: *service
-    image: grafana/grafana:11.6.1
+    image: quartermaster-grafana:local
+    pull_policy: never
+    build: { context: ., dockerfile: packaging/grafana.Dockerfile }
     environment:
       # Anybody on this machine may look. There is no account, and so no default password.
       GF_AUTH_ANONYMOUS_ENABLED: "true"
@@ -69,23 +72,20 @@ services:
       GF_ANALYTICS_CHECK_FOR_PLUGIN_UPDATES: "false"
       GF_NEWS_NEWS_FEED_ENABLED: "false"
       GF_PLUGINS_PREINSTALL_DISABLED: "true"
-    volumes:
-      - ./grafana/provisioning/datasources:/etc/grafana/provisioning/datasources:ro,z
-      - ./grafana/provisioning/dashboards:/etc/grafana/provisioning/dashboards:ro,z
-      - ./grafana/dashboards:/etc/grafana/dashboards:ro,z
-      # The panels link to the manual.
-      - ./docs:/usr/share/grafana/public/quartermaster:ro,z
-      - grafana:/var/lib/grafana
+    volumes: ["grafana:/var/lib/grafana"]
     ports: ["127.0.0.1:${QM_GRAFANA_PORT:-3000}:3000"]
 
+  # Sample data and load. Its log says how to sign in.
   demo:
     <<: *service
-    profiles: [demo]
+    build: { context: ., target: demo, args: *build }
     image: quartermaster-demo:local
     pull_policy: never
     read_only: true
     stop_grace_period: 2s
-    environment: *client
+    environment:
+      <<: *client
+      QM_CONSOLE: https://127.0.0.1:${QM_N1_PORT:-8089}/ui/
     volumes: ["demo:/data", "setup:/setup:ro"]
 
 volumes:

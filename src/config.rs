@@ -89,6 +89,10 @@ pub struct Settings {
     /// The private key of --tls-cert in PEM
     #[arg(long, env = "QUARTERMASTER_TLS_KEY", value_name = "FILE", requires = "tls_cert")]
     pub tls_key: Option<PathBuf>,
+    /// This node's file from `cluster prepare`, if it is there: an empty data directory becomes that node, and new
+    /// certificates in it are taken [default: none]
+    #[arg(long, env = "QUARTERMASTER_PREPARED", value_name = "FILE")]
+    pub prepared: Option<PathBuf>,
     /// The only directory from which license files can be installed by name [default: none]
     #[arg(long, env = "QUARTERMASTER_LICENSE_FOLDER", value_name = "DIR")]
     pub license_folder: Option<PathBuf>,
@@ -157,6 +161,8 @@ pub struct NodeConfig {
     pub plain_peers: bool,
     /// The API's certificate chain and key, instead of those in the data directory.
     pub tls: Option<(PathBuf, PathBuf)>,
+    /// This node's file from `cluster prepare`; it need not exist.
+    pub prepared: Option<PathBuf>,
     /// The only directory from which license files can be installed by name.
     pub license_folder: Option<PathBuf>,
     /// Directory for scheduled backups; `None` if this node makes none.
@@ -232,6 +238,7 @@ impl Settings {
             plain_peers: self.plain_peers.or(under.plain_peers),
             tls_cert: self.tls_cert.or(under.tls_cert),
             tls_key: self.tls_key.or(under.tls_key),
+            prepared: self.prepared.or(under.prepared),
             license_folder: self.license_folder.or(under.license_folder),
             backup_folder: self.backup_folder.or(under.backup_folder),
             connections: self.connections.or(under.connections),
@@ -269,6 +276,7 @@ impl Settings {
                 (None, None) => None,
                 _ => return Err(refused("tls_cert and tls_key must be set together")),
             },
+            prepared: self.prepared,
             license_folder: self.license_folder,
             backup_folder: self.backup_folder,
             connections: self.connections.unwrap_or(4_096),

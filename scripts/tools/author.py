@@ -2,11 +2,11 @@
 
 import json
 import time
-from datetime import datetime
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
 
+from compat import parse_time
 from nodes import Answer, Clock, Node, Problem, ask, basic, local, run
 
 PASSWORD = "correct horse 7 battery"
@@ -101,7 +101,7 @@ class Author:
         def follows() -> tuple[bool, str]:
             cluster = self.ask("GET", "/api/v1/cluster").json()
             told = cluster.get("time")
-            return bool(told) and (self.clock.now() - datetime.fromisoformat(told)).total_seconds() < 30, str(told)
+            return bool(told) and (self.clock.now() - parse_time(told)).total_seconds() < 30, str(told)
 
         local.wait_for("cluster time follows the clock", 60, follows)
 

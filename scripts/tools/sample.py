@@ -18,6 +18,7 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
+from compat import parse_time
 from nodes import Clock, local
 
 GB = 1 << 30
@@ -177,7 +178,7 @@ class Sample:
     def wait_for_time(self, moment: datetime) -> None:
         def is_there() -> tuple[bool, str]:
             now = self.api.get("cluster")["time"]
-            return datetime.fromisoformat(now.replace("Z", "+00:00")) > moment - timedelta(seconds=2), now
+            return parse_time(now) > moment - timedelta(seconds=2), now
 
         local.wait_for(f"it is {moment}", 60, is_there)
 

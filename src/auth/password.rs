@@ -97,7 +97,10 @@ impl Default for Hasher {
 
 /// Runs one job after the other until no sender is left.
 fn run_jobs(jobs: &Mutex<Receiver<Job>>) {
-    if let Err(error) = rustix::process::setpriority_process(None, NICE) {
+    // elsewhere it would hold for all threads
+    if cfg!(target_os = "linux")
+        && let Err(error) = rustix::process::setpriority_process(None, NICE)
+    {
         tracing::debug!(%error, "could not lower the priority of password hashing");
     }
     loop {

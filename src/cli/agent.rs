@@ -109,6 +109,7 @@ impl Run {
                     _ = interrupt.recv() => {}
                 }
             };
+            node::notify_ready();
             if self.once {
                 tokio::select! {
                     done = agent.once() => Ok(done?),

@@ -13,6 +13,7 @@ mod config;
 mod connect;
 mod contexts;
 mod csv;
+mod dev;
 mod download;
 mod exit;
 mod explain;
@@ -64,6 +65,7 @@ use print::{Format, Output};
 
 const EXAMPLES: &str = "\
 Examples:
+  quartermaster serve --dev
   quartermaster license keygen --out issuer.pem
   quartermaster license sign --key issuer.pem --claims claims.toml --out acme.lic
   quartermaster login --addr https://n1:8089 --ca ca.pem --user admin
@@ -193,6 +195,7 @@ impl Command {
                 | Command::Bench(_)
                 | Command::Cluster(
                     Cluster::Init(_)
+                        | Cluster::Prepare(_)
                         | Cluster::Ticket(_)
                         | Cluster::Join(_)
                         | Cluster::Cert(_)

@@ -4,13 +4,15 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::Failure;
+use super::cluster::bootstrap;
 use super::cluster::form::Form;
+use super::{Failure, dev};
 use crate::config::{NodeFile, Settings};
 use crate::node;
 
 const EXAMPLES: &str = "\
 Examples:
+  quartermaster serve --dev
   quartermaster serve --data-dir n1 --listen 127.0.0.1:8089 --plain-http
   quartermaster serve --data-dir /var/lib/quartermaster --config /etc/quartermaster/quartermaster.toml
   quartermaster serve --data-dir n1 --listen 0.0.0.0:8089 \\
@@ -24,9 +26,12 @@ SIGTERM and SIGINT stop the node cleanly.";
 #[derive(Debug, Args)]
 #[command(before_help = EXAMPLES)]
 pub(super) struct Serve {
-    /// The node's data directory, created by `cluster init`, `cluster join` or --form
-    #[arg(long, env = "QUARTERMASTER_DATA_DIR", value_name = "DIR")]
-    data_dir: PathBuf,
+    /// The node's data directory, created by `cluster init`, `cluster join`, --prepared or --form
+    #[arg(long, env = "QUARTERMASTER_DATA_DIR", value_name = "DIR", required_unless_present = "dev")]
+    data_dir: Option<PathBuf>,
+    /// Run one throw-away node with a sample license and a random password, in a temporary directory or one below --data-dir
+    #[arg(long, conflicts_with = "form")]
+    dev: bool,
     /// Settings in TOML, under the flags' names with _ for -
     #[arg(long, env = "QUARTERMASTER_CONFIG", value_name = "FILE")]
     config: Option<PathBuf>,
@@ -38,14 +43,27 @@ pub(super) struct Serve {
 
 impl Serve {
     pub(super) fn run(self) -> Result<(), Failure> {
-        if !self.form.is_wanted() {
-            NodeFile::read(&self.data_dir)?;
+        let file = self.config.as_deref().map(Settings::read).transpose();
+        let data_dir = match self.data_dir {
+            Some(data_dir) if !self.dev => data_dir,
+            within => return dev::serve(self.settings.over(file?.unwrap_or_default()), within),
+        };
+        let settings = self.settings.over(file?.unwrap_or_default());
+        // one that this user may not see is reported when it is read
+        let prepared = settings.prepared.clone().filter(|file| file.try_exists().unwrap_or(true));
+        if !self.form.is_wanted() && prepared.is_none() {
+            NodeFile::read(&data_dir).map_err(|error| match &settings.prepared {
+                Some(file) => {
+                    Failure::from(error).hint(format!("or put its file from `cluster prepare` at {}", file.display()))
+                }
+                None => error.into(),
+            })?;
         }
-        let file = self.config.as_deref().map(Settings::read).transpose()?.unwrap_or_default();
-        let config = self.settings.over(file).decide(self.data_dir)?;
-        match self.form.plan(&config)? {
-            Some(plan) => node::run_forming(&config, Some(plan.form())),
-            None => Ok(node::run(config)?),
+        let config = settings.decide(data_dir)?;
+        match (self.form.plan(&config)?, prepared) {
+            (Some(plan), _) => node::run_forming(&config, Some(plan.form())),
+            (None, Some(file)) => bootstrap::serve(&config, &file),
+            (None, None) => Ok(node::run(config)?),
         }
     }
 }

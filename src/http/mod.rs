@@ -13,6 +13,7 @@ pub mod metrics_endpoint;
 mod response_body;
 mod seat_releases;
 pub mod tls;
+pub mod waiting;
 mod write_batching;
 
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The node's certificates: SIGHUP takes new ones, and the log warns before they end.
+//! The node's certificates: new ones are taken when their files change or on SIGHUP, and the log warns before they end.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,9 +9,11 @@ use ::metrics::gauge;
 
 use super::NodeError;
 use crate::config::NodeConfig;
+use crate::domain::name::{Hash, hex, sha256};
+use crate::durable;
 use crate::http::tls::Tls;
 use crate::identity::{
-    CurrentSigner, NodeIdentity, Signer, days_left, expires, is_older_authority, peer_client, peer_server,
+    CurrentSigner, NodeIdentity, Prepared, Signer, days_left, expires, is_older_authority, peer_client, peer_server,
 };
 use crate::metrics;
 use crate::replica::peers::Security;
@@ -20,6 +22,10 @@ use crate::replica::peers::Security;
 const WARN_DAYS: i64 = 30;
 /// How often it does.
 const WARN_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
+/// How often the files are looked at.
+const WATCH_INTERVAL: Duration = Duration::from_secs(2);
+/// In the directory of the identity: the hash of the certificates that were last taken from the prepared file.
+const ADOPTED: &str = "prepared.sha256";
 /// How our own certificates are renewed.
 const RENEW: &str = "`quartermaster cluster cert`, see docs/operations.md#certificates";
 
@@ -30,6 +36,8 @@ pub(super) struct Certificates {
     dir: PathBuf,
     /// The API's certificate and key, if they are not those of the identity.
     own_api: Option<(PathBuf, PathBuf)>,
+    /// The file of `cluster prepare`.
+    prepared: Option<PathBuf>,
     /// For connections between nodes.
     pub(super) peers: Security,
     /// For clients; `None` without TLS.
@@ -45,6 +53,8 @@ impl Certificates {
     /// Loads the certificates of a node.
     pub(super) fn load(config: &NodeConfig, node: u64) -> Result<Certificates, NodeError> {
         let dir = config.data_dir.join("identity");
+        let prepared = config.prepared.clone();
+        adopt(prepared.as_deref(), &dir, node);
         let identity = NodeIdentity::load(&dir).map_err(NodeError::new)?;
         let peers = if config.plain_peers {
             Security::PlainLoopback
@@ -61,13 +71,15 @@ impl Certificates {
             if config.plain_http { None } else { Some(Tls::load(&certificate, &key).map_err(NodeError::new)?) };
         let signer = CurrentSigner::new(Arc::new(Signer::new(&identity).map_err(NodeError::new)?));
         let authority = Mutex::new(identity.ca.clone());
-        let certificates = Certificates { node, dir, own_api, peers, clients, signer, authority, end: Arc::default() };
+        let certificates =
+            Certificates { node, dir, own_api, prepared, peers, clients, signer, authority, end: Arc::default() };
         certificates.note_end(&identity)?;
         Ok(certificates)
     }
 
     /// Takes the certificates that are in the files now, for new connections. What is not usable changes nothing.
     pub(super) fn reload(&self) {
+        adopt(self.prepared.as_deref(), &self.dir, self.node);
         match self.reload_peers() {
             Ok(()) => tracing::info!("reloaded the certificate for other nodes"),
             Err(error) => {
@@ -122,6 +134,30 @@ impl Certificates {
         Ok(())
     }
 
+    /// Reloads when the files have changed, and then stayed the same: a key and its certificate come one after the other.
+    pub(super) async fn watch(self: Arc<Self>) {
+        let look = async || {
+            let own = Arc::clone(&self);
+            tokio::task::spawn_blocking(move || own.fingerprint()).await.unwrap_or_default()
+        };
+        let mut loaded = look().await;
+        let mut last = loaded;
+        loop {
+            tokio::time::sleep(WATCH_INTERVAL).await;
+            let now = look().await;
+            if std::mem::replace(&mut last, now) == now && std::mem::replace(&mut loaded, now) != now {
+                self.reload();
+            }
+        }
+    }
+
+    fn fingerprint(&self) -> Hash {
+        let own = ["ca.pem", "node.pem", "node-key.pem"].map(|name| self.dir.join(name));
+        let (certificate, key) = api_files(&self.dir, self.own_api.as_ref());
+        let files = own.into_iter().chain([certificate, key]).chain(self.prepared.clone());
+        sha256(&[&files.flat_map(|file| std::fs::read(file).unwrap_or_default()).collect::<Vec<u8>>()])
+    }
+
     /// Warns of certificates that end soon, at once and then every day.
     pub(super) async fn warn_daily(&self) {
         loop {
@@ -139,6 +175,33 @@ impl Certificates {
                 tracing::warn!(%file, days, node = self.node, "a certificate ends soon: renew it by {renew}");
             }
         }
+    }
+}
+
+/// Copies new certificates from the prepared file into the identity. Each is taken once, so that an old file does not undo
+/// a later `cluster cert`.
+fn adopt(prepared: Option<&Path>, dir: &Path, node: u64) {
+    let copy = |path| -> Result<(), NodeError> {
+        let new = Prepared::read(path).map_err(NodeError::new)?.ticket.identity;
+        let hash = hex(&sha256(&[new.ca.as_bytes(), new.node.certificate.as_bytes(), new.api.certificate.as_bytes()]));
+        if std::fs::read_to_string(dir.join(ADOPTED)).is_ok_and(|adopted| adopted == hash) {
+            return Ok(());
+        }
+        let (name, old) = (new.name().map_err(NodeError::new)?, NodeIdentity::load(dir).ok());
+        if name.node != node || old.as_ref().and_then(|old| old.name().ok()).is_some_and(|old| old != name) {
+            return Err(NodeError(format!(
+                "it is for node {} of cluster {}: that needs an empty disk",
+                name.node, name.cluster
+            )));
+        }
+        if old.is_some_and(|old| old.ca != new.ca && is_older_authority(&new.ca, &old.ca).unwrap_or(true)) {
+            return Err(NodeError("it has an older CA".to_owned()));
+        }
+        new.write(dir).map_err(NodeError::new)?;
+        durable::replace(&dir.join(ADOPTED), hash.as_bytes(), durable::PRIVATE).map_err(NodeError::new)
+    };
+    if let Some(Err(error)) = prepared.filter(|path| path.exists()).map(copy) {
+        tracing::warn!(%error, "the certificates of the prepared file are not used");
     }
 }
 

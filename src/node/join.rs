@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::NodeError;
 use crate::domain::cluster::node::NodeAddress;
 use crate::identity::{Ticket, peer_client, peer_server};
 use crate::replica::peers::messages::{PeerCall, PeerReply};
@@ -13,6 +12,15 @@ use crate::replica::types::Member;
 
 /// Timeout of one attempt to join: the member has to write an entry and change the membership.
 const JOIN_ATTEMPT: Duration = Duration::from_secs(10);
+
+/// Why a node has not joined.
+#[derive(Debug, thiserror::Error)]
+pub enum NotJoined {
+    #[error("the cluster refuses this node: {0}")]
+    Refused(String),
+    #[error("no member accepted this node: {0}")]
+    NoAnswer(String),
+}
 
 /// Adds the node of `ticket`, which peers reach at `address`, to the cluster. Tries the ticket's members in turn until
 /// it finds the leader. The node can use its ticket again, for example after an interrupted attempt.
@@ -24,11 +32,11 @@ pub async fn join(
     address: &NodeAddress,
     plain_peers: bool,
     deadline: Instant,
-) -> Result<(), NodeError> {
+) -> Result<(), NotJoined> {
     let security = if plain_peers {
         Security::PlainLoopback
     } else {
-        let bad = |error: crate::identity::IdentityError| NodeError(error.to_string());
+        let bad = |error: crate::identity::IdentityError| NotJoined::Refused(error.to_string());
         Security::Tls {
             server: peer_server(&ticket.identity).map_err(bad)?.into(),
             client: peer_client(&ticket.identity).map_err(bad)?.into(),
@@ -40,14 +48,14 @@ pub async fn join(
         Member { name: address.name.to_string(), peer: address.peer.to_string(), api: address.api.to_string() };
     let mut why = "the ticket names no member".to_owned();
     while Instant::now() < deadline {
-        for known in &ticket.members {
+        for known in ticket.members.iter().filter(|known| known.id != ticket.node) {
             let call =
                 PeerCall::Join { node: ticket.node, secret: ticket.secret.reveal().to_owned(), member: member.clone() };
             let attempt = deadline.min(Instant::now() + JOIN_ATTEMPT);
             why = match peers.join(known.id, &known.peer, call, attempt).await {
                 Ok(PeerReply::Joined { .. }) => return Ok(()),
                 Ok(PeerReply::Refused(why)) => {
-                    return Err(NodeError(format!("the cluster refuses this node: {why}")));
+                    return Err(NotJoined::Refused(why));
                 }
                 Ok(PeerReply::NotLeader { .. }) => format!("{} is not the leader", known.peer),
                 Ok(other) => format!("{} answered {other:?}", known.peer),
@@ -56,5 +64,5 @@ pub async fn join(
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    Err(NodeError(format!("no member accepted this node: {why}")))
+    Err(NotJoined::NoAnswer(why))
 }

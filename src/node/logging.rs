@@ -65,7 +65,8 @@ pub fn start(filter: &str, format: LogFormat) -> Result<(), NodeError> {
     let (directives, unknown) = directives(filter);
     let filter = EnvFilter::try_new(&directives)
         .map_err(|error| NodeError(format!("--log {filter}: {error}; use for example info")))?;
-    let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr);
+    let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(super::systemd::Stderr::new());
+    let lines = if io::stderr().is_terminal() { lines } else { lines.with_ansi(false) };
     let text = match format {
         LogFormat::Text => true,
         LogFormat::Json => false,

@@ -3,6 +3,7 @@
 mod admin_reset;
 mod backups;
 mod certificates;
+pub(crate) mod empty;
 mod gauges;
 mod join;
 mod logging;
@@ -10,6 +11,7 @@ mod open_files;
 mod peers_left;
 mod promotion;
 mod signals;
+mod systemd;
 
 use std::fs::{File, OpenOptions};
 use std::net::{SocketAddr, TcpListener};
@@ -19,11 +21,12 @@ use std::time::Duration;
 
 use ::metrics::histogram;
 use certificates::Certificates;
-pub use join::join;
+pub use join::{NotJoined, join};
 pub use logging::start as start_logging;
 pub use peers_left::answering;
 use rustix::fs::{FlockOperation, flock};
 use signals::Signal;
+pub use systemd::notify_ready;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
@@ -37,6 +40,7 @@ use crate::http::limits::Limits;
 use crate::http::listener::Listener;
 use crate::http::tls::Tls;
 use crate::http::{ServerState, Serves};
+use crate::identity::Prepared;
 use crate::metrics::{self, Recorder};
 use crate::replica::apply::verify::Verified;
 pub use crate::replica::is_zone;
@@ -110,7 +114,7 @@ pub(crate) fn run_forming<E: From<NodeError>>(
     let mut signals = runtime.block_on(async { signals::listen() }).map_err(NodeError::new)?;
     let promotes_itself = form.is_some();
     if let Some(form) = form {
-        let Some(formed) = runtime.block_on(signals.unless_stopped(form)) else {
+        let Some(formed) = runtime.block_on(signals.unless_stopped(answering_probes(config, form))) else {
             // does not wait for a name server
             runtime.shutdown_background();
             return Ok(());
@@ -121,6 +125,23 @@ pub(crate) fn run_forming<E: From<NodeError>>(
     let ran = runtime.block_on(serve(config, readers, signals, promotes_itself));
     runtime.shutdown_timeout(config.drain_timeout);
     Ok(ran?)
+}
+
+/// Waits for `form`, and tells probes meanwhile that the node is alive.
+async fn answering_probes<E: From<NodeError>>(
+    config: &NodeConfig,
+    form: impl Future<Output = Result<(), E>>,
+) -> Result<(), E> {
+    let probes = bind_async(config.metrics_listen)?;
+    tokio::select! {
+        formed = form => formed,
+        never = crate::http::waiting::serve(probes) => match never {},
+    }
+}
+
+pub(crate) fn bind_async(address: SocketAddr) -> Result<tokio::net::TcpListener, NodeError> {
+    let listener = bind(address)?;
+    listener.set_nonblocking(true).and_then(|()| tokio::net::TcpListener::from_std(listener)).map_err(NodeError::new)
 }
 
 /// Default number of threads that handle requests; 0 means the replica's own thread.
@@ -181,6 +202,7 @@ async fn serve(
         node = file.node, name = file.name, cluster = file.cluster, api = %config.listen, peers = %config.peer_listen,
         metrics = %config.metrics_listen, "the node is up"
     );
+    notify_ready();
     let upkeep = tokio::spawn(async move {
         loop {
             tokio::time::sleep(METRICS_UPKEEP).await;
@@ -194,9 +216,12 @@ async fn serve(
         let signer = certificates.signer.clone();
         tokio::spawn(backups::Backups { replica, node: file.node, folder, ca, signer }.run())
     });
-    let promotion = promotes_itself.then(|| tokio::spawn(promotion::run(replica.clone(), file.clone())));
+    let prepared = config.prepared.as_ref().and_then(|path| Prepared::read(path).ok());
+    let prepared =
+        prepared.filter(|prepared| (prepared.ticket.node, &prepared.ticket.cluster) == (file.node, &file.cluster));
+    let promotion = promotes_itself.then(|| tokio::spawn(promotion::run(replica.clone(), file.clone(), prepared)));
     let warned = Arc::clone(&certificates);
-    let warnings = tokio::spawn(async move { warned.warn_daily().await });
+    let warnings = tokio::spawn(async move { tokio::join!(Arc::clone(&warned).watch(), warned.warn_daily()) });
     let ended = run_until_stopped(&mut signals, phase, || certificates.reload()).await;
 
     state.begin_stop();
@@ -204,11 +229,8 @@ async fn serve(
         () = shut_down(config, listeners, &replica) => {}
         () = signals.wait_for_stop() => return Err(NodeError("a second signal ended the node at once".to_owned())),
     }
-    upkeep.abort();
     warnings.abort();
-    gauges.abort();
-    reset.abort();
-    for task in backups.into_iter().chain(promotion) {
+    for task in [upkeep, gauges, reset].into_iter().chain(backups).chain(promotion) {
         task.abort();
     }
     tracing::info!("the node has stopped");

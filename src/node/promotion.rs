@@ -1,4 +1,4 @@
-//! The last step of `serve --form`: a node that has caught up makes itself a voter.
+//! The last steps of forming a cluster: its founder lets the others in, and a node that has caught up makes itself a voter.
 
 use std::time::Duration;
 
@@ -6,6 +6,11 @@ use quartermaster_types::api::MemberRole;
 use tokio::time::{Instant, sleep};
 
 use crate::config::NodeFile;
+use crate::domain::account::user::{Actor, Credential};
+use crate::domain::cluster::node::{CreateTicket, TICKET_MS, TicketCommand};
+use crate::domain::command::Command;
+use crate::domain::name::sha256;
+use crate::identity::Prepared;
 use crate::replica::{Consistency, Phase, Replica, Unavailable};
 
 /// How long one attempt may take.
@@ -14,18 +19,21 @@ const ATTEMPT: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// Tries until this node is no learner.
-pub(super) async fn run(replica: Replica, file: NodeFile) {
+pub(super) async fn run(replica: Replica, file: NodeFile, prepared: Option<Prepared>) {
     if replica.phase().wait_for(Phase::serves).await.is_err() {
         return;
     }
-    while let Err(error) = promote(&replica, &file).await {
+    while let Err(error) = promote(&replica, &file, prepared.as_ref()).await {
         tracing::debug!(%error, "this node does not know yet that it votes");
         sleep(PAUSE).await;
     }
 }
 
-async fn promote(replica: &Replica, file: &NodeFile) -> Result<(), Unavailable> {
+async fn promote(replica: &Replica, file: &NodeFile, prepared: Option<&Prepared>) -> Result<(), Unavailable> {
     let deadline = Instant::now() + ATTEMPT;
+    if let Some(founder) = prepared.filter(|prepared| prepared.founding.is_some()) {
+        invite(replica, founder, deadline).await?;
+    }
     // After this, the list of members is up to date.
     replica.view(Consistency::Linearizable, deadline).await?;
     for member in replica.status().members {
@@ -36,5 +44,18 @@ async fn promote(replica: &Replica, file: &NodeFile) -> Result<(), Unavailable> 
     }
     replica.promote(file.node, deadline).await?;
     tracing::info!("this node votes");
+    Ok(())
+}
+
+/// Creates the tickets for the ids that were prepared. All have one secret, so one too many does no harm: a ticket admits
+/// only the node whose certificate has its id.
+async fn invite(replica: &Replica, founder: &Prepared, deadline: Instant) -> Result<(), Unavailable> {
+    let hash = sha256(&[founder.ticket.secret.reveal().as_bytes()]);
+    let command = Command::Ticket(TicketCommand::Create(CreateTicket { hash, ttl_ms: TICKET_MS }));
+    let system = Actor { user: "system".into(), credential: Credential::System };
+    let next = replica.view(Consistency::Linearizable, deadline).await?.state.nodes.next;
+    for _ in founder.others().filter(|other| other.id >= next) {
+        replica.submit_from(None, &system, None, &command, deadline).await?;
+    }
     Ok(())
 }

@@ -22,7 +22,10 @@ pub(crate) fn http_client(ca_pem: Option<&[u8]>, needs_tls: bool) -> Result<reqw
     };
     let built = match ca_pem {
         Some(pem) => builder().tls_backend_preconfigured(only_from(pem)?).build(),
-        None if needs_tls => builder().build(),
+        None if needs_tls => {
+            let why = "this machine has no CA certificates: name the cluster's ca.pem, as with --ca";
+            return builder().build().map_err(|error| ClientError::Config(format!("{why} ({error})")));
+        }
         // a machine without any CA certificates can still speak plain HTTP
         None => builder().build().or_else(|_no_certificates| builder().tls_certs_only([]).build()),
     };

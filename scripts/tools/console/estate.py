@@ -5,10 +5,11 @@ import json
 import random
 import signal
 from collections import Counter
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any
 
+from compat import UTC
 from nodes import Clock, local
 
 GB = 1 << 30

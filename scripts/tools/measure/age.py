@@ -12,10 +12,11 @@ import tarfile
 import tempfile
 import time
 from collections.abc import Callable, Sequence
-from datetime import UTC, datetime
+from datetime import datetime
 from pathlib import Path
 
 from author import PASSWORD, Author
+from compat import UTC
 from nodes import Clock, Node, Problem, ask, local, run, say
 
 from measure.lists import begin

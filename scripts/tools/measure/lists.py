@@ -13,10 +13,11 @@ import tempfile
 import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
 
 from author import PASSWORD, Author
+from compat import UTC
 from nodes import Clock, Node, Problem, say
 
 BEGIN = datetime(2026, 3, 1, 12, tzinfo=UTC)

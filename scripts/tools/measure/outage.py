@@ -4,10 +4,11 @@ import argparse
 import os
 import sys
 import tempfile
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
 
 from author import PASSWORD, Author
+from compat import UTC, parse_time
 from nodes import Clock, Node, Problem, local, say
 
 TIMERS = ["--heartbeat-ms", 150, "--election-min-ms", 1000, "--election-max-ms", 2000]
@@ -40,7 +41,7 @@ def outage(by: Author, leader: int, days: int) -> None:
         by.command(0, "cluster", "time", "--accept", "--yes")
     local.wait_for("a report counts", 30, lambda: (by.ask("POST", "/api/v1/usage", report).status == 200, "not yet"))
     by.do(401, "GET", "/api/v1/pools", who="expired")
-    counted = datetime.fromisoformat(by.do(200, "GET", f"/api/v1/slaves/{slave}")["first_report"])
+    counted = parse_time(by.do(200, "GET", f"/api/v1/slaves/{slave}")["first_report"])
     if by.clock.now() - counted > timedelta(hours=1):
         by.surprises.append(f"a report of {slave} counted at {counted}")
 

@@ -12,10 +12,11 @@ import statistics
 import sys
 import tempfile
 import time
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any
 
+from compat import UTC
 from nodes import Clock, Daemon, Problem, local, say
 
 QUESTIONS = ("licenses", "users", "seats", "sessions", "pools", "slaves", "usage/days")

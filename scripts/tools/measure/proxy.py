@@ -5,6 +5,7 @@ import contextlib
 import threading
 import time
 from collections import defaultdict
+from collections.abc import Coroutine
 from dataclasses import dataclass
 
 PACKET_BYTES = 16 << 10
@@ -16,6 +17,16 @@ POLL_SECONDS = 0.02
 def source_of(node: int) -> str:
     """The address that a node must connect from. Any other counts as node 0."""
     return f"127.0.1.{node}"
+
+
+async def together(*jobs: Coroutine[None, None, None]) -> None:
+    """Runs all to their end, or until one fails."""
+    tasks = [asyncio.create_task(job) for job in jobs]
+    try:
+        await asyncio.gather(*tasks)
+    finally:
+        for task in tasks:
+            task.cancel()
 
 
 @dataclass
@@ -80,16 +91,14 @@ class Proxy:
             host = to_caller.get_extra_info("peername")[0]
             caller = int(host.rpartition(".")[2]) if host.startswith("127.0.1.") else 0
             there, back = self.links[caller, node], self.links[node, caller]
-            with contextlib.closing(to_caller), contextlib.suppress(OSError, ExceptionGroup):
+            with contextlib.closing(to_caller), contextlib.suppress(OSError):
                 # TCP's handshake
                 for link in (there, back):
                     await link.wait_until_whole()
                     await asyncio.sleep(link.delay)
                 responses, to_callee = await asyncio.open_connection("127.0.0.1", port)
                 with contextlib.closing(to_callee):
-                    async with asyncio.TaskGroup() as both:
-                        both.create_task(there.carry(requests, to_callee))
-                        both.create_task(back.carry(responses, to_caller))
+                    await together(there.carry(requests, to_callee), back.carry(responses, to_caller))
 
         def accept(requests: asyncio.StreamReader, to_caller: asyncio.StreamWriter) -> None:
             connection = asyncio.create_task(serve(requests, to_caller))

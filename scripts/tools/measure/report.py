@@ -10,11 +10,12 @@ import sys
 import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
-from datetime import UTC, datetime
+from datetime import datetime
 from pathlib import Path
 from urllib.parse import urlsplit
 
 from author import Author
+from compat import UTC
 from nodes import Clock, Node, Problem, say
 
 from measure.lists import begin

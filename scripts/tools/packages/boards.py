@@ -9,12 +9,13 @@ import json
 import re
 import subprocess
 import tempfile
-import tomllib
 import urllib.parse
 import urllib.request
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
+
+from compat import parse_toml
 
 ROOT = Path(__file__).resolve().parents[3]
 FOLDER = ROOT / "grafana/dashboards"
@@ -64,7 +65,7 @@ class Panel:
 
 
 def boards() -> dict[str, Json]:
-    table = tomllib.loads((ROOT / "grafana/boards.toml").read_text(encoding="utf-8"))
+    table = parse_toml((ROOT / "grafana/boards.toml").read_text(encoding="utf-8"))
     first = table.pop("first")
     return {name: {**board, "panel": [Panel(**row) for row in [first, *board["panel"]]]} for name, board in table.items()}
 

@@ -6,16 +6,17 @@ import re
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from packages import image
+from packages.debian import bare_debian
 from packages.stack import ROOT, Problem, run, wait_for
 
 INSIDE = "QM_ENGINE_FOLDER"
 
 
-def isolate() -> Path:
+def isolate(fetch: Callable[[Path], None] = lambda folder: None) -> Path:
     """Runs this program again in namespaces of its own; all that it starts there ends with it. Returns a folder."""
     if INSIDE in os.environ:
         return Path(os.environ[INSIDE])
@@ -25,6 +26,7 @@ def isolate() -> Path:
         # What needs the network comes first.
         run("cargo", "fetch", "--locked")
         run("env", "-C", folder, "apt-get", "download", "prometheus")
+        fetch(Path(folder))
         unshare = ["unshare", "--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"]
         # The shell stays process 1, and reaps the engine's orphans.
         again = ["bash", "-c", '"$@"; exit', "bash", sys.executable, "-B", *sys.argv]
@@ -36,11 +38,27 @@ def stand_ins(folder: Path) -> None:
     """Debian's Prometheus under the name of the pinned image. Debian has no Grafana, so that is left out."""
     run("dpkg-deb", "--extract", next(folder.glob("prometheus_*.deb")), folder / "prometheus")
     image.write_archive(folder / "prometheus.tar", image.program(folder / "prometheus/usr/bin/prometheus"), ("prometheus",))
-    [name] = re.findall(r"prom/prometheus:\S+", (ROOT / "docker-compose.yml").read_text(encoding="utf-8"))
-    settings = ["--change", f"USER {image.USER}", "--change", 'ENTRYPOINT ["/usr/bin/prometheus"]']
+    [name] = re.findall(r"prom/prometheus:\S+", (ROOT / "packaging/prometheus.Dockerfile").read_text(encoding="utf-8"))
+    settings = ["--change", "USER 65534:0", "--change", 'ENTRYPOINT ["/usr/bin/prometheus"]']
     run("docker", "import", *settings, folder / "prometheus.tar", name)
     (folder / "override.yml").write_text("services: { grafana: { profiles: [left-out] } }\n", encoding="utf-8")
     os.environ["COMPOSE_FILE"] = f"{ROOT}/docker-compose.yml:{folder}/override.yml"
+
+
+def fetch_toolchain(folder: Path) -> None:
+    """A bare Debian with this machine's Rust and the crates that it has fetched."""
+    root, home = folder / "rust", Path(os.environ.get("CARGO_HOME") or Path.home() / ".cargo")
+    bare_debian(root, "g++", "make", "python3", "libclang-dev", "ca-certificates")
+    run("cp", "-a", f"{run('rustc', '--print', 'sysroot').decode().strip()}/.", root / "usr/local")
+    (root / "root/.cargo/registry").mkdir(parents=True)
+    run("cp", "-a", home / "registry/index", home / "registry/cache", root / "root/.cargo/registry")
+
+
+def toolchain_stand_in(folder: Path) -> None:
+    """That, under the name of the image that the Dockerfile begins with."""
+    [name] = re.findall(r"FROM (rust:\S+)", (ROOT / "Dockerfile").read_text(encoding="utf-8"))
+    run("tar", "-cf", folder / "rust.tar", "-C", folder / "rust", ".")
+    run("docker", "import", "--change", "ENV CARGO_NET_OFFLINE=true", folder / "rust.tar", name)
 
 
 @contextlib.contextmanager

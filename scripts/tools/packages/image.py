@@ -1,4 +1,4 @@
-"""The file systems that the Dockerfile adds: the package's binary, with the libraries of the machine that built it.
+"""image.py DIR: the images' file systems, with the package's binary and the libraries of the machine that built it.
 
 The same input gives the same bytes, so that a second build replaces no container.
 """
@@ -7,14 +7,15 @@ import io
 import re
 import shutil
 import subprocess
+import sys
 import tarfile
 import tempfile
 from pathlib import Path, PurePosixPath
 
 ROOT = Path(__file__).resolve().parents[3]
 USER = 65532
-PUBLIC_CAS = Path("/usr/share/ca-certificates/mozilla")
-"""Without the CAs that were added to this machine."""
+PUBLIC_CAS = ("usr/share/ca-certificates/mozilla/*.crt", "etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem")
+"""On Debian, without the CAs that were added to this machine; and on Fedora."""
 
 Files = dict[str, tuple[bytes, int]]
 """Content and mode by path."""
@@ -33,7 +34,7 @@ def notices(*packages: str) -> Files:
 
 
 def write_archive(path: Path, files: Files, writable: tuple[str, ...] = ()) -> None:
-    """All belongs to root, except the writable directories."""
+    """All belongs to root, except the writable directories. Their group is 0, which OpenShift gives to every user."""
     folders = {str(folder) for name in files for folder in PurePosixPath(name).parents} - {"."}
     with tarfile.open(path, "w") as archive:
         for name in sorted({*folders, *writable, *files}):
@@ -42,14 +43,14 @@ def write_archive(path: Path, files: Files, writable: tuple[str, ...] = ()) -> N
             entry.size = len(content)
             entry.type = tarfile.REGTYPE if name in files else tarfile.DIRTYPE
             if name in writable:
-                entry.uid, entry.gid, entry.mode = USER, USER, 0o700
+                entry.uid, entry.gid, entry.mode = USER, 0, 0o770
             archive.addfile(entry, io.BytesIO(content))
 
 
 def node_files(package: Path) -> Files:
-    authorities = b"".join(path.read_bytes() for path in sorted(PUBLIC_CAS.glob("*.crt")))
+    authorities = b"".join(path.read_bytes() for path in sorted(path for place in PUBLIC_CAS for path in Path("/").glob(place)))
     if not authorities:
-        raise SystemExit("error: the image needs Debian's package ca-certificates: install it and run this again")
+        raise SystemExit("error: the image needs the package ca-certificates: install it and run this again")
     doc = "share/doc/quartermaster"
     texts = {
         "etc/passwd": f"root:x:0:0::/:/sbin/nologin\nquartermaster:x:{USER}:{USER}::/data:/sbin/nologin\n".encode(),
@@ -78,3 +79,18 @@ def make(tarball: Path, out: Path) -> None:
     out.mkdir(parents=True, exist_ok=True)
     write_archive(out / "node.tar", node, writable=("data", "setup", "backups", "tmp"))
     write_archive(out / "demo.tar", {path: file for path, file in demo_files().items() if path not in node})
+
+
+def build(out: Path, *flags: str) -> None:
+    """Makes the package first."""
+    with tempfile.TemporaryDirectory() as folder:
+        if subprocess.run(["env", "QM_FORMATS=tarball", ROOT / "scripts/package", *flags, folder], check=False).returncode:
+            raise SystemExit("error: the package could not be made")
+        make(next(Path(folder).glob("*.tar.gz")), out)
+
+
+if __name__ == "__main__":
+    build(Path(sys.argv[1]))
+    for layer in (Path(sys.argv[1], name) for name in ("node", "demo")):
+        layer.mkdir()
+        subprocess.run(["tar", "--numeric-owner", "-xf", layer.with_suffix(".tar"), "-C", layer], check=True)

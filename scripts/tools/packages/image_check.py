@@ -26,8 +26,12 @@ def check_compose() -> None:
         expect(re.search(r":(local|v?\d+\.\d+\.\d+)$", name), f"{name} is not pinned")
     for ports in each(r"ports:(.*)"):
         expect(re.fullmatch(r' \["127\.0\.0\.1:[^"]*"\]', ports), f"{ports} is not one port on loopback")
-    for path in each(r"- \./([^:]*):"):
-        expect((image.ROOT / path).is_dir(), f"{path} is mounted, but missing")
+    for dockerfile in ["Dockerfile", *each(r"dockerfile: (\S+)")]:
+        steps = (image.ROOT / dockerfile).read_text(encoding="utf-8")
+        for name in re.findall(r"FROM (\S+[:/]\S+)", steps):
+            expect(re.search(r":v?\d+\.\d+", name), f"{name} is not pinned")
+        for path in re.findall(r"COPY --chown=\S+ (\S+)", steps):
+            expect((image.ROOT / path).is_dir(), f"{path} is copied, but missing")
     nodes = each(r"--node-name (\S+)")
     expect(set(each(r"--expect (\S+)")) == {",".join(nodes)}, "the nodes do not expect each other")
     scraped = re.findall(r'"(\w+):8091"', (image.ROOT / "prometheus/prometheus.yml").read_text(encoding="utf-8"))

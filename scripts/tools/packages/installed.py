@@ -1,272 +1,211 @@
-"""Installs the packages on a bare Debian and runs three nodes there, each on a machine of its own, as the service would.
+"""Does what docs/install.md says on four machines with real systemd: a new cluster, and one upgraded from 0.2.
 
-The machines are network namespaces over one file system that has nothing but Debian's base and what the package asks
-for. Needs root, and Debian's mirror.
+Each has nothing but Debian's base and what the package asks for. Needs root, and Debian's mirror.
 """
 
 import argparse
+import contextlib
 import filecmp
+import json
 import os
-import re
-import shlex
-import shutil
 import subprocess
 import sys
 import tempfile
-import time
-from collections.abc import Callable
+from collections.abc import Iterator
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[3]
+from packages.debian import bare_debian
+from packages.load import early_zone, expect
+from packages.machine import NAMES, Machine, connect
+from packages.stack import ROOT, Problem, run, say, wait_for
+
+RELEASE = "35f2d7e"
 DATA = "/var/lib/quartermaster"
 CONFIG = "/etc/quartermaster/quartermaster.toml"
-NETWORK = "10.0.0"
-UP_SECONDS = 60
-"""How long a node may take until it is ready."""
+EVERY = ",".join(f"https://{name}.example:8089" for name in NAMES[:3])
+LOGIN = f"quartermaster login --addr {EVERY} --ca operator/ca.pem --user admin --password-file operator/admin.password"
 
 
-class Problem(Exception):
-    """What went wrong, for the user."""
+@contextlib.contextmanager
+def machines(work: Path, job: str) -> Iterator[list[Machine]]:
+    booted: list[Machine] = []
+    try:
+        booted.extend(Machine(name, work / "bare", work / f"{job}-{name}") for name in NAMES)
+        yield booted
+    except Problem:
+        for machine in booted:
+            say(machine.types("journalctl --quiet --lines 8 --unit 'quartermaster*'"))
+        raise
+    finally:
+        for machine in booted:
+            machine.halt()
 
 
-def run(*command: object, cwd: Path | None = None) -> str:
-    """The output of a command that must succeed."""
-    words = [str(word) for word in command]
-    done = subprocess.run(words, cwd=cwd, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
-    if done.returncode != 0:
-        raise Problem(f"{shlex.join(words)} ended with {done.returncode}:\n{done.stdout}{done.stderr}")
-    return done.stdout + done.stderr
+def install(machine: Machine, package: Path) -> None:
+    name = machine.gets(package)
+    if package.suffix == ".deb":
+        machine.types(f"DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends ./{name}")
+    else:
+        machine.types(f"tar -xzf {name}", f"{name.removesuffix('.tar.gz')}/install")
 
 
-def expect(holds: bool, what: str) -> None:
-    if not holds:
-        raise Problem(f"not true: {what}")
+def until(machine: Machine, command: str) -> None:
+    wait_for(command, lambda: [] if "held" in (said := machine.types(f"{command} && echo held || true")) else [said])
 
 
-def say(text: str) -> None:
-    print(f"  {text}", flush=True)
-
-
-def bare_debian(folder: Path) -> None:
-    """Debian's base system, of the release and from the mirror that this machine uses."""
-    about = Path("/etc/os-release").read_text(encoding="utf-8")
-    release = re.search(r"^VERSION_CODENAME=(\w+)", about, re.MULTILINE)
-    mirror = run("apt-get", "indextargets", "--format", "$(REPO_URI)").splitlines()
-    expect(bool(release and mirror), "apt names a mirror, and /etc/os-release the release")
-    assert release
-    run("debootstrap", "--variant=minbase", release[1], folder, min(mirror, key=len))
-
-
-def install_deb(root: Path, package: Path) -> None:
-    shutil.copy(package, root / "tmp")
-    command = ["env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "install", "-y", "--no-install-recommends"]
-    run("chroot", root, *command, f"/tmp/{package.name}")
-    say(f"{package.name} is installed, with what it depends on")
-
-
-def install_tarball(root: Path, package: Path) -> None:
-    """As its README says."""
-    run("tar", "-xzf", package, "-C", root / "tmp")
-    folder = f"/tmp/{package.name.removesuffix('.tar.gz')}"
-    readme = (root / folder.removeprefix("/") / "README").read_text(encoding="utf-8")
-    commands = [line.strip() for line in readme.splitlines() if line.startswith("    ")]
-    expect(len(commands) > 2, "the README has commands")
-    for command in commands:
-        # Only a machine that runs systemd has its commands; this one gets the user that they would make.
-        if command == "systemd-sysusers":
-            command = f"adduser --system --group --quiet --home {DATA} --no-create-home quartermaster"
-        if not command.startswith("systemctl "):
-            run("chroot", root, "sh", "-c", f"cd {folder} && {command}")
-    say(f"{package.name} is unpacked and installed by its README")
-
-
-class Machines:
-    """Three machines with an address each, and the one that the cluster is administered from."""
-
-    def __init__(self, root: Path) -> None:
-        self.root = root
-        self.nodes: dict[int, subprocess.Popen[bytes]] = {}
-        run("mount", "-t", "tmpfs", "tmpfs", "/run")
-        run("ip", "link", "set", "lo", "up")
-        run("ip", "link", "add", "cluster", "type", "bridge")
-        run("ip", "address", "add", f"{NETWORK}.1/24", "dev", "cluster")
-        run("ip", "link", "set", "cluster", "up")
-        with (root / "etc/hosts").open("a", encoding="utf-8") as hosts:
-            for number in (1, 2, 3):
-                run("ip", "netns", "add", f"n{number}")
-                run("ip", "link", "add", f"to-n{number}", "type", "veth", "peer", "name", "eth0", "netns", f"n{number}")
-                run("ip", "link", "set", f"to-n{number}", "master", "cluster", "up")
-                for change in (("link", "set", "lo", "up"), ("link", "set", "eth0", "up")):
-                    run("ip", "-n", f"n{number}", *change)
-                run("ip", "-n", f"n{number}", "address", "add", f"{NETWORK}.{10 + number}/24", "dev", "eth0")
-                hosts.write(f"{NETWORK}.{10 + number} n{number}.example\n")
-                self.own_folder(f"srv/n{number}")
-        self.own_folder("srv/admin")
-        (root / DATA[1:]).mkdir(exist_ok=True)
-
-    def own_folder(self, path: str) -> None:
-        (self.root / path).mkdir()
-        run("chroot", self.root, "chown", "quartermaster:", f"/{path}")
-        (self.root / path).chmod(0o700)
-
-    def command(self, number: int | None, command: str) -> list[str]:
-        """Runs a shell's command as the service's user, on one of the nodes' machines or where one administers."""
-        home = f"cd /srv/admin; export QUARTERMASTER_CA=operator/ca.pem; {command}"
-        inside = ["chroot", "--userspec=quartermaster:quartermaster", str(self.root), "/bin/sh", "-c", home]
-        if number is None:
-            return inside
-        # Each machine has its own data directory at the usual place.
-        mount = f'mount --bind "$1/srv/n{number}" "$1{DATA}" && shift && exec "$@"'
-        return ["ip", "netns", "exec", f"n{number}", "sh", "-c", mount, "sh", str(self.root), *inside]
-
-    def run(self, number: int | None, command: str) -> str:
-        return run(*self.command(number, command))
-
-    def start(self, number: int) -> None:
-        """Starts a node by the command in the service's unit."""
-        units = [self.root / path / "systemd/system/quartermaster.service" for path in ("usr/lib", "usr/local/lib")]
-        unit = next(unit for unit in units if unit.exists()).read_text(encoding="utf-8")
-        start = re.search(r"^ExecStart=(.+)$", unit, re.MULTILINE)
-        expect(start is not None, "the unit has a command")
-        assert start
-        with (self.root / f"tmp/n{number}.log").open("wb") as log:
-            command = self.command(number, f"exec {start[1]}")
-            self.nodes[number] = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        last = ""
-        for _ in range(UP_SECONDS * 2):
-            try:
-                self.run(number, "quartermaster health readyz --addr http://127.0.0.1:8091")
-                return
-            except Problem as problem:
-                last = str(problem)
-            if self.nodes[number].poll() is not None:
-                break
-            time.sleep(0.5)
-        log_text = (self.root / f"tmp/n{number}.log").read_text(encoding="utf-8")
-        raise Problem(f"node {number} is not ready: {last}\n{log_text}")
-
-    def stop(self) -> None:
-        for node in self.nodes.values():
-            node.terminate()
-        codes = [node.wait(30) for node in self.nodes.values()]
-        expect(codes == [0, 0, 0], f"all nodes end cleanly: {codes}")
-
-
-def main_job(root: Path) -> None:
-    """What docs/install.md does: three nodes, a license and a report."""
-    machines = Machines(root)
-    machines.run(None, "head -c 24 /dev/urandom | base64 >admin.password")
-    addresses = "--peer n{0}.example:8090 --api https://n{0}.example:8089"
-    told = machines.run(
-        1,
-        f"quartermaster cluster init --data-dir {DATA} --operator-dir operator --name eu-1 --zone Europe/Berlin"
-        f" --node-name n1 {addresses.format(1)} --admin-password-file admin.password",
+def main_job(admin: Machine, client: str = "quartermaster") -> None:
+    admin.types(
+        "echo 'quota = \"100GB\"' >acme.toml",
+        "quartermaster license keygen --out issuer.pem",
+        "quartermaster license sign --key issuer.pem --claims acme.toml --out acme.lic",
+        f"{client} key trust issuer.pem.pub",
+        f"{client} license add acme.lic",
+        f"{client} usage report --slave web-1 --sequence 1 --bytes 120MB --sourcetype syslog",
     )
-    expect("now: systemctl enable --now quartermaster" in told, f"`cluster init` names the service: {told}")
-    machines.start(1)
-    client = "QUARTERMASTER_USER=admin QUARTERMASTER_PASSWORD_FILE=admin.password quartermaster"
-    first = f"QUARTERMASTER_ADDR=https://n1.example:8089 {client}"
-    for number in (2, 3):
-        ticket = f"n{number}.ticket"
-        machines.run(None, f"{first} cluster ticket --operator-dir operator --out {ticket} --host n{number}.example")
-        join = f"quartermaster cluster join --ticket {ticket} --data-dir {DATA} --node-name n{number}"
-        machines.run(number, f"{join} {addresses.format(number)}")
-        machines.start(number)
-        machines.run(None, f"{first} cluster promote {number}")
-    say("three nodes on three machines")
-    every = ",".join(f"https://n{number}.example:8089" for number in (3, 2, 1))
-    for command in (
-        "license keygen --out issuer.pem",
-        "license sign --key issuer.pem --claims acme.toml --out acme.lic",
-        "key trust issuer.pem.pub",
-        "license add acme.lic",
-        "usage report --slave web-1 --sequence 1 --bytes 120MB --sourcetype syslog",
-    ):
-        prepare = "echo 'quota = \"100GB\"' >acme.toml; " if "sign" in command else ""
-        machines.run(None, f"{prepare}QUARTERMASTER_ADDR={every} {client} {command}")
-    status = machines.run(None, f"QUARTERMASTER_ADDR={every} {client} status")
-    expect("120MB" in status.replace(" ", ""), f"the report counts:\n{status}")
-    for number in (1, 2, 3):
-        machines.run(number, f"{client} status --addr https://127.0.0.1:8089")
-    say("a license, a report, and healthy: also by each machine's loopback, with TLS")
-    machines.stop()
+    until(admin, f"{client} status >status && tr -d ' ' <status | grep 120MB")
 
 
-def outlives_the_package(root: Path, package: Path) -> None:
-    """An upgrade, a removal and a purge: who loses what."""
-    shutil.copytree(root / "srv/n1", root / DATA[1:], dirs_exist_ok=True)
-    node = root / DATA[1:] / "node.toml"
-    config = root / CONFIG[1:]
-    config.write_text('listen = "0.0.0.0:443"\n', encoding="utf-8")
-    run("chroot", root, "dpkg", "--install", f"/tmp/{package.name}")
-    expect("443" in config.read_text(encoding="utf-8") and node.exists(), "an upgrade keeps settings and data")
-    run("chroot", root, "dpkg", "--remove", "quartermaster")
-    expect(config.exists() and node.exists(), "a removal keeps settings and data")
-    expect(not (root / "usr/bin/quartermaster").exists(), "a removal takes the program")
-    told = run("chroot", root, "dpkg", "--purge", "quartermaster")
-    expect(not config.parent.exists() and node.exists(), "a purge takes the settings and keeps the data")
+def unit_behaves(node: Machine, admin: Machine) -> None:
+    node.types(f"cp {CONFIG} good.toml; echo 'lisen = 1' >>{CONFIG}", "if systemctl restart quartermaster; then false; fi")
+    until(node, "journalctl --priority warning --unit quartermaster | grep lisen")
+    admin.types("echo 'quota = \"5GB\"' | quartermaster license sign --key issuer.pem --claims - --out more.lic")
+    node.gets(admin.root / "root/more.lic")
+    node.types(
+        "install -D -m 644 more.lic /srv/licenses/more.lic",
+        f'printf \'listen = "0.0.0.0:443"\\nlicense_folder = "/srv/licenses"\\n\' >{CONFIG}',
+        "systemctl restart quartermaster",
+        "systemctl reload quartermaster",
+    )
+    curl = 'curl -sS --fail-with-body --cacert operator/ca.pem -u "admin:$(cat operator/admin.password)"'
+    until(admin, f"{curl} https://{node.name}.example/services/licenser/licenses -d name=more.lic")
+    node.types(f"cp good.toml {CONFIG}", "systemctl restart quartermaster")
+    say("a wrong setting fails `systemctl restart` and is in the journal; port 443, reload and license_folder work")
+
+
+def agent_reports(admin: Machine) -> None:
+    admin.types(
+        "install -m 644 operator/ca.pem /etc/quartermaster/ca.pem",
+        "quartermaster token create agent >agent.token 2>/dev/null",
+        "install -m 640 -g quartermaster-agent agent.token /etc/quartermaster/agent.token",
+        "cp /usr/share/doc/quartermaster/packaging/agent.toml /etc/quartermaster/",
+        "install -d -m 750 -g adm /var/log/nginx",
+        "systemctl enable --now quartermaster-agent",
+        "sleep 3; yes line | head -c 5242880 >/var/log/nginx/access.log; sleep 3",
+    )
+    until(admin, "quartermaster status | tr -d ' ' | grep 125MB")
+    say("the agent's service reports what a log has grown")
+
+
+def outlives_the_package(node: Machine) -> None:
+    node.types("dpkg --remove quartermaster", f"test -e {CONFIG} -a -e {DATA}/node.toml -a ! -e /usr/bin/quartermaster")
+    node.types("if systemctl is-active quartermaster; then false; fi")
+    told = node.types("dpkg --purge quartermaster", f"test ! -e /etc/quartermaster -a -e {DATA}/node.toml")
     expect(f"rm -r {DATA}" in told, f"a purge says how to destroy the data: {told}")
-    say("upgrade, removal and purge keep the data")
+    say("removal and purge keep the data")
 
 
-def within_own_network(work: Path, job: Callable[[Path], None]) -> None:
-    """Runs a job where this machine's network and processes are out of reach; all that it starts ends with it."""
-    namespaces = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
-    done = subprocess.run([*namespaces, sys.executable, "-B", __file__, f"--{job.__name__}", work], check=False)
-    if done.returncode != 0:
-        raise SystemExit(done.returncode)
+def new_cluster(work: Path, deb: Path, tarball: Path) -> None:
+    with machines(work, "new") as (*nodes, admin):
+        for machine, package in zip([*nodes, admin], (deb, deb, tarball, deb), strict=True):
+            install(machine, package)
+        admin.types(f"quartermaster cluster prepare --name eu-1 --zone {early_zone()} n1.example n2.example n3.example")
+        for node in nodes:
+            file = node.gets(admin.root / f"root/nodes/{node.name}.node")
+            node.types(f"install -m 640 -g quartermaster {file} /etc/quartermaster/prepared.node")
+            node.types("systemctl enable --now quartermaster")
+        admin.types(LOGIN)
+        main_job(admin)
+        say("three nodes from prepared files, one of them from the tarball; a license and a report")
+        unit_behaves(nodes[0], admin)
+        started = "systemctl show --property InvocationID quartermaster"
+        before = nodes[2].types(f"echo '# mine' >>{CONFIG}", started)
+        install(nodes[2], tarball)
+        expect(nodes[2].types(f"grep -q mine {CONFIG}", started) != before, "the tarball's installer restarts the node")
+        say("the tarball's installer can be repeated, and keeps the settings")
+        agent_reports(admin)
+        outlives_the_package(nodes[1])
 
 
-def arguments() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(
-        prog="scripts/campaign package", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
-    )
-    parser.add_argument("--packages", type=Path, metavar="DIR", help="packages that are there already")
-    parser.add_argument("--main_job", type=Path, help=argparse.SUPPRESS)
-    return parser.parse_args()
+def upgraded_cluster(work: Path, old: Path, deb: Path) -> None:
+    """It is installed as the manual of 0.2 says."""
+    client = f"QUARTERMASTER_ADDR={EVERY} QUARTERMASTER_CA=operator/ca.pem QUARTERMASTER_USER=admin"
+    client += " QUARTERMASTER_PASSWORD_FILE=operator/admin.password quartermaster"
+    with machines(work, "old") as (*nodes, admin):
+        install(admin, old)
+        for number, node in enumerate(nodes, 1):
+            install(node, old)
+            own = f"--data-dir {DATA} --node-name n{number} --peer n{number}.example:8090 --api https://n{number}.example:8089"
+            if number == 1:
+                first = f"--operator-dir operator --name eu-1 --zone {early_zone()} --admin-password-file password"
+                node.types("head -c 24 /dev/urandom | base64 >password", f"quartermaster cluster init {own} {first}")
+                node.types("mv password operator/admin.password")
+                run("mv", node.root / "root/operator", admin.root / "root")
+            else:
+                admin.types(f"{client} cluster ticket --operator-dir operator --out {number}.ticket --host n{number}.example")
+                node.types(f"quartermaster cluster join {own} --ticket {node.gets(admin.root / f'root/{number}.ticket')}")
+            node.types(f"chown -R quartermaster: {DATA}; echo '# mine' >>{CONFIG}", "systemctl enable --now quartermaster")
+            until(admin, f"{client} cluster " + ("status" if number == 1 else f"promote {number}"))
+        main_job(admin, client)
+        rules = json.loads(admin.types(f"{client} cluster status -o json"))["rules"]
+        for sequence, node in enumerate(nodes, 2):
+            install(node, deb)
+            node.types(f"grep mine {CONFIG}", "systemctl show --property Type quartermaster | grep notify")
+            until(node, "quartermaster health readyz --addr http://127.0.0.1:8091")
+            admin.types(f"{client} usage report --slave web-1 --sequence {sequence} --bytes 10MB")
+        install(admin, deb)
+        admin.types(LOGIN, "quartermaster journal verify")
+        until(admin, "quartermaster status >status && tr -d ' ' <status | grep 150MB")
+        say(f"0.2 with rules {rules} is upgraded machine by machine: settings and usage stay, and the journals agree")
 
 
-def make_packages(work: Path) -> Path:
+def make_packages(work: Path) -> None:
     """Makes them twice, and alike."""
-    first, second = work / "packages", work / "again"
-    for folder in (first, second):
-        if subprocess.run([ROOT / "scripts/package", folder], check=False).returncode != 0:
-            raise Problem("the packages could not be made")
-    names = sorted(path.name for path in first.iterdir())
-    same, *_ = filecmp.cmpfiles(first, second, names, shallow=False)
-    expect(len(names) == 2 and same == names, f"the same input gives the same bytes of {names}")
-    return first
+    for folder in ("packages", "again"):
+        run("scripts/package", work / folder, shown=True)
+    names = sorted(path.name for path in (work / "packages").iterdir())
+    same, *_ = filecmp.cmpfiles(work / "packages", work / "again", names, shallow=False)
+    expect(len(names) == 3 and same == names, f"the same input gives the same bytes of {names}")
 
 
-def campaign(packages: Path | None) -> None:
-    expect(os.geteuid() == 0, "this is root, who alone can install packages into a folder")
+def make_released(work: Path, binary: Path | None) -> None:
+    run("git", "clone", "--quiet", "--no-checkout", ROOT, work / "source")
+    run("git", "-C", work / "source", "checkout", "--quiet", RELEASE)
+    given = [f"QUARTERMASTER_BIN={binary.resolve()}"] if binary else []
+    run("env", "-u", "QUARTERMASTER_BIN", "-C", work / "source", *given, "scripts/package", work / "old", shown=True)
+
+
+def campaign(packages: Path | None, old: Path | None) -> int:
+    expect(os.geteuid() == 0, "this is root, who alone can boot a machine")
     with tempfile.TemporaryDirectory(prefix="quartermaster-package-") as folder:
         work = Path(folder)
-        if packages is None:
-            packages = make_packages(work)
-        [deb], [tarball] = packages.glob("*.deb"), packages.glob("*.tar.gz")
-        print("a bare Debian", flush=True)
-        bare_debian(work / "deb")
-        run("cp", "-a", work / "deb", work / "tarball")
-        install_deb(work / "deb", deb)
-        within_own_network(work / "deb", main_job)
-        outlives_the_package(work / "deb", deb)
-        install_tarball(work / "tarball", tarball)
-        within_own_network(work / "tarball", main_job)
-    print("both packages do all that docs/install.md says", flush=True)
+        if packages:
+            (work / "packages").symlink_to(packages.resolve())
+        else:
+            make_packages(work)
+        make_released(work, old)
+        bare_debian(work / "bare", "systemd", "systemd-sysv", "adduser", "curl")
+        # This machine's network and processes are out of reach there, and all that is started ends with it.
+        namespaces = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
+        return subprocess.run([*namespaces, sys.executable, "-B", __file__, "--inside", work], check=False).returncode
 
 
 def main() -> None:
-    options = arguments()
-    try:
-        if options.main_job:
-            main_job(options.main_job)
-        else:
-            campaign(options.packages)
-    except Problem as problem:
-        print(f"error: {problem}", file=sys.stderr)
-        raise SystemExit(1) from None
+    parser = argparse.ArgumentParser(prog="scripts/campaign package", description=__doc__)
+    parser.add_argument("--packages", type=Path, metavar="DIR", help="packages that are there already")
+    parser.add_argument("--old", type=Path, metavar="BINARY", help=f"a build of {RELEASE}; without it, one is made")
+    parser.add_argument("--inside", type=Path, help=argparse.SUPPRESS)
+    options = parser.parse_args()
+    if not (work := options.inside):
+        raise SystemExit(campaign(options.packages, options.old))
+    [deb], [tarball], [old] = (list(work.glob(files)) for files in ("packages/*.deb", "packages/*.tar.gz", "old/*.deb"))
+    connect()
+    new_cluster(work, deb, tarball)
+    upgraded_cluster(work, old, deb)
+    say("the packages do all that docs/install.md says")
 
 
 if __name__ == "__main__":
-    main()
+    try:
+        main()
+    except Problem as problem:
+        raise SystemExit(f"error: {problem}") from None

@@ -5,17 +5,21 @@ package_check.py --binary BINARY
 
 import argparse
 import os
+import platform
+import re
 import subprocess
-import tarfile
 import tempfile
 from pathlib import Path
 
 from packages import image_check
 
 ROOT = Path(__file__).resolve().parents[3]
-BOTH = [
+RHEL_9 = {"GLIBC": (2, 34), "GLIBCXX": (3, 4, 29), "CXXABI": (1, 3, 13)}
+ALL = [
     ("bin/quartermaster", 0o755),
     ("lib/systemd/system/quartermaster.service", 0o644),
+    ("lib/systemd/system/quartermaster-agent.service", 0o644),
+    ("share/doc/quartermaster/grafana/dashboards/licenses.json", 0o644),
     ("share/bash-completion/completions/quartermaster", 0o644),
     ("share/fish/vendor_completions.d/quartermaster.fish", 0o644),
     ("share/man/man1/quartermaster.1.gz", 0o644),
@@ -23,21 +27,22 @@ BOTH = [
     ("share/doc/quartermaster/docs/install.md", 0o644),
     ("share/doc/quartermaster/third-party-licenses.gz", 0o644),
 ]
-"""What both packages have, and its mode: below /usr, and in the tarball."""
+"""What all packages have, and its mode: below /usr, and in the tarball."""
 DEB = [
-    *((f"usr/{path}", mode) for path, mode in BOTH),
+    *((f"usr/{path}", mode) for path, mode in ALL),
     ("usr/share/zsh/vendor-completions/_quartermaster", 0o644),
     ("usr/share/doc/quartermaster/copyright", 0o644),
     ("usr/share/doc/quartermaster/changelog.gz", 0o644),
     ("etc/quartermaster/quartermaster.toml", 0o644),
 ]
 TARBALL = [
-    *BOTH,
+    *ALL,
     ("share/zsh/site-functions/_quartermaster", 0o644),
     ("lib/sysusers.d/quartermaster.conf", 0o644),
     ("etc/quartermaster/quartermaster.toml", 0o644),
     ("LICENSE", 0o644),
     ("README", 0o644),
+    ("install", 0o755),
 ]
 
 
@@ -80,10 +85,29 @@ def check_content(usr: Path, work: Path) -> None:
     output("bash", "-n", usr / "share/bash-completion/completions/quartermaster")
     pages = sorted((usr / "share/man/man1").iterdir())
     output("sh", "-c", 'zcat "$@" | groff -man -ww -z -Kutf8 -Tutf8', "sh", *pages)
-    unit = (usr / "lib/systemd/system/quartermaster.service").read_text(encoding="utf-8")
-    copy = work / "quartermaster.service"
-    copy.write_text(unit.replace("/usr/bin/quartermaster", str(usr / "bin/quartermaster")), encoding="utf-8")
-    output("systemd-analyze", "verify", "--man=no", copy)
+    for unit in (usr / "lib/systemd/system").iterdir():
+        text = unit.read_text(encoding="utf-8").replace("/usr/bin/quartermaster", str(usr / "bin/quartermaster"))
+        (work / unit.name).write_text(text, encoding="utf-8")
+        output("systemd-analyze", "verify", "--man=no", work / unit.name)
+    for page in (usr / "share/doc/quartermaster").rglob("*.md"):
+        for link in re.findall(r"\]\(([^)#:]+)[)#]", page.read_text(encoding="utf-8")):
+            expect((page.parent / link).exists(), f"{page.name} links to {link}, which is not installed")
+
+
+def check_rpm(package: Path, work: Path) -> None:
+    query = ["rpm", "--dbpath", work / "rpmdb", "--query", "--package", package]
+    files = output(*query, "--list").split()
+    expect(all(f"/usr/{path}" in files for path, _ in ALL), f"the rpm has only {files}")
+    expect(output(*query, "--configfiles") == "/etc/quartermaster/quartermaster.toml\n", "the rpm has no settings")
+    # A newer glibc than Debian 12's makes a binary that is for its own systems only.
+    if numbers(platform.libc_ver()[1]) <= (2, 36):
+        needed = re.findall(r"\((GLIBC|GLIBCXX|CXXABI)_([\d.]+)\)", output(*query, "--requires"))
+        too_new = [(name, version) for name, version in needed if numbers(version) > RHEL_9[name]]
+        expect(bool(needed) and not too_new, f"RHEL 9 lacks {too_new}")
+
+
+def numbers(version: str) -> tuple[int, ...]:
+    return tuple(int(number) for number in version.split("."))
 
 
 def main() -> None:
@@ -94,11 +118,12 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as folder:
         work = Path(folder)
         # quick rather than small
-        output(ROOT / "scripts/package", work, QUARTERMASTER_BIN=str(binary), DPKG_DEB_COMPRESSOR_TYPE="none")
+        output(ROOT / "scripts/package", work, QUARTERMASTER_BIN=str(binary), DPKG_DEB_COMPRESSOR_TYPE="none", QM_RPM_LEVEL="1")
         [deb], [tarball] = work.glob("quartermaster_*.deb"), work.glob("quartermaster-*.tar.gz")
         check_deb(deb, work / "deb", version)
-        with tarfile.open(tarball) as archive:
-            archive.extractall(work / "tarball", filter="tar")
+        check_rpm(next(work.glob("*.rpm")), work)
+        (work / "tarball").mkdir()
+        output("tar", "-xzpf", tarball, "-C", work / "tarball")
         [top] = (work / "tarball").iterdir()
         has_files(top, TARBALL)
         check_content(work / "deb/usr", work)

@@ -11,10 +11,8 @@ import shutil
 import subprocess
 import sys
 import tarfile
-import tempfile
 import time
 from collections.abc import Callable
-from pathlib import Path
 from typing import Any
 
 from packages import boards, image
@@ -50,11 +48,11 @@ def compose_command() -> list[str]:
     for words in [shlex.split(chosen)] if chosen else [["docker", "compose"], ["docker-compose"]]:
         if shutil.which(words[0]) and subprocess.run([*words, "version"], capture_output=True, check=False).returncode == 0:
             return words
-    raise Problem(f"{chosen or 'Compose'} is missing: install Compose 1.29 or newer, such as Debian's docker-compose")
+    raise Problem(f"{chosen or 'Compose'} is missing: install the package docker-compose-v2 (Ubuntu) or docker-compose")
 
 
-def compose(*words: str, demo: bool = True, shown: bool = False) -> bytes:
-    return run(*compose_command(), *(["--profile", "demo"] if demo else []), *words, shown=shown)
+def compose(*words: str, shown: bool = False) -> bytes:
+    return run(*compose_command(), *words, shown=shown)
 
 
 def containers() -> dict[str, Any]:
@@ -124,19 +122,19 @@ def wait_until_serving() -> dict[str, Any]:
 
 def build(release: bool) -> None:
     say("making the package")
-    with tempfile.TemporaryDirectory() as folder:
-        # Only the tarball is used.
-        run("env", "DPKG_DEB_COMPRESSOR_TYPE=none", "scripts/package", *(["--release"] if release else []), folder, shown=True)
-        image.make(next(Path(folder).glob("*.tar.gz")), ROOT / "target/image")
+    folder = ROOT / "target/image"
+    image.build(folder, *(["--release"] if release else []))
+    images = (ROOT / "Dockerfile").read_text(encoding="utf-8").partition("\n# The images.")[2].partition("\n")[2]
+    prebuilt = "FROM scratch AS build\nADD node.tar /image/node/\nADD demo.tar /image/demo/\n"
+    (folder / "Dockerfile").write_text(prebuilt + images, encoding="utf-8")
     for target, tag in (("node", "quartermaster:local"), ("demo", "quartermaster-demo:local")):
-        run("docker", "build", "--target", target, "--tag", tag, ".")
+        run("docker", "build", "--target", target, "--tag", tag, folder)
         say(f"image {tag}: {int(run('docker', 'image', 'inspect', '--format', '{{.Size}}', tag)) / 1e6:.0f} MB")
+    compose("build", *(name for name in ("prometheus", "grafana") if name in compose("config", "--services").decode().split()))
 
 
 def up(demo: bool) -> None:
-    if not demo:
-        compose("rm", "--stop", "--force", "demo")
-    compose("up", "--detach", demo=demo, shown=True)
+    compose("up", "--detach", *([] if demo else ["--scale", "demo=0"]), shown=True)
     say("waiting for the cluster")
     found = wait_until_serving()
     if demo and "prometheus" in found:
@@ -190,8 +188,13 @@ def main() -> None:
         os.environ["QUARTERMASTER_BIN"] = os.path.abspath(binary)
     # What is missing shows before a long build.
     if not shutil.which("docker"):
-        raise Problem("docker is missing: install it, such as Debian's docker.io and docker-compose")
-    run("docker", "version")
+        raise Problem("docker is missing: install it, such as the package docker.io")
+    try:
+        run("docker", "version")
+    except Problem as problem:
+        raise Problem(
+            f"{problem}\nhint: start the engine, and join the group docker; `sudo docker compose up` works, too"
+        ) from None
     if options.command == "image":
         build(options.release)
     elif options.command == "up":

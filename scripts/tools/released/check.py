@@ -2,14 +2,14 @@
 
 import json
 import time
-import tomllib
 from collections.abc import Iterable, Iterator
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from itertools import islice
 from pathlib import Path
 from typing import Any
 
 from author import Author
+from compat import UTC, parse_toml
 from nodes import Answer, Daemon, Problem, run
 
 from released import exits, questions, surface
@@ -135,7 +135,7 @@ def has_newest_rules(verdict: Verdict, when: str, by: Author) -> None:
     cluster = by.do(200, "GET", "/api/v1/cluster")
     newest = cluster["members"][0]["newest_rules"]
     verdict.expect(f"rules {when}", newest, cluster["rules"])
-    noted = tomllib.loads((by.node.data / "node.toml").read_text(encoding="utf-8"))
+    noted = parse_toml((by.node.data / "node.toml").read_text(encoding="utf-8"))
     verdict.expect(f"rules in node.toml {when}", newest, noted.get("needs_a_quartermaster_that_knows_rules"))
     by.do(200, "PATCH", "/api/v1/pools/web", {"description": when}, quartermaster_reason=when)
     records = by.do(200, "GET", f"/api/v1/journal?after={cluster['applied_seq']}&object=web")["records"]

@@ -6,9 +6,10 @@
 
 use std::fs::File;
 use std::io::Read as _;
+use std::os::fd::OwnedFd;
 use std::path::{Component, Path, PathBuf};
 
-use rustix::fs::{CWD, FileType, Mode, OFlags, ResolveFlags, fstat, openat, openat2};
+use rustix::fs::{CWD, FileType, Mode, OFlags, fstat, openat};
 
 use crate::text;
 
@@ -20,11 +21,10 @@ pub(super) struct NotThere;
 pub(super) fn read(folder: &Path, name: &str, most: usize) -> Result<String, NotThere> {
     let path = inside(folder, name).ok_or(NotThere)?;
     let open = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK | OFlags::NOCTTY;
-    let folder = openat(CWD, folder, open | OFlags::DIRECTORY, Mode::empty()).map_err(|_io| NotThere)?;
-    // the kernel itself keeps the path inside the folder: no link and no `..` leads out of it, even if files change
-    // meanwhile
-    let below = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS | ResolveFlags::NO_MAGICLINKS;
-    let file = openat2(&folder, &path, open, Mode::empty(), below).map_err(|_io| NotThere)?;
+    let file = open_below(folder, &path, open).map_err(|error| {
+        tracing::info!(%error, ?path, "a file of the license folder cannot be opened");
+        NotThere
+    })?;
     let about = fstat(&file).map_err(|_io| NotThere)?;
     let fits = usize::try_from(about.st_size).is_ok_and(|bytes| bytes <= most);
     if FileType::from_raw_mode(about.st_mode) != FileType::RegularFile || !fits {
@@ -36,6 +36,13 @@ pub(super) fn read(folder: &Path, name: &str, most: usize) -> Result<String, Not
     bounded.read_to_end(&mut bytes).map_err(|_io| NotThere)?;
     let text = text::decode(&bytes).map_err(|_not_text| NotThere)?;
     if bytes.len() > most { Err(NotThere) } else { Ok(text.into_owned()) }
+}
+
+/// Opens one part of the path after the other, and follows no link: so nothing leads out of the folder, even if files
+/// change meanwhile. `openat2` does this in one call, but only on Linux, and systemd's `RestrictSUIDSGID` forbids it.
+fn open_below(folder: &Path, path: &Path, flags: OFlags) -> rustix::io::Result<OwnedFd> {
+    let folder = openat(CWD, folder, flags | OFlags::DIRECTORY, Mode::empty())?;
+    path.iter().try_fold(folder, |above, name| openat(&above, name, flags | OFlags::NOFOLLOW, Mode::empty()))
 }
 
 /// The path relative to the folder, for a relative name or an absolute one inside the folder. Names with `..` have

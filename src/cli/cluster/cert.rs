@@ -77,7 +77,7 @@ impl Cert {
         const FIELDS: [Field; 3] =
             [("Node", "/node", Kind::Plain), ("Certificates", "/dir", Kind::Plain), ("Hosts", "/hosts", Kind::Plain)];
         context.out.one(&output, &FIELDS)?;
-        context.out.say("no restart is needed: send the node SIGHUP (systemctl reload quartermaster) once it has them");
+        context.out.say("no restart is needed: the node takes them within seconds once it has them");
         Ok(())
     }
 }

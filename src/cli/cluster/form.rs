@@ -5,7 +5,7 @@
 //! does the remaining steps.
 
 use std::fs::File;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use super::found::{Init, hash};
 use super::setup_dir::{SetupDir, entries, make_dir, mark, remove};
 use super::{hosts, is_authority_of, ticket};
-use crate::cli::{Exit, Failure, status};
+use crate::cli::{Exit, Failure, files, status};
 use crate::client::types::{Cluster, MemberRole};
 use crate::client::{Client, ClientConfig, Credential, host_of};
 use crate::config::{NodeConfig, NodeFile};
@@ -24,9 +24,9 @@ use crate::identity::ClusterCa;
 use crate::node::{self, Member};
 
 /// Marks a data directory that is being filled.
-const FORMING: &str = "forming";
+pub(super) const FORMING: &str = "forming";
 /// What a data directory may have and still be empty.
-const NO_DATA: [&str; 3] = [FORMING, node::LOCK_FILE, crate::cli::files::LOST_AND_FOUND];
+const NO_DATA: [&str; 3] = [FORMING, node::LOCK_FILE, files::LOST_AND_FOUND];
 /// The pause before the next attempt.
 const PAUSE: Duration = Duration::from_millis(250);
 /// How long a node tries to join with one ticket.
@@ -88,8 +88,8 @@ impl Form {
         if make_dir(&setup.0)?.starts_with(make_dir(&own.data_dir)?) {
             return Err(Failure::usage("--form names a directory that all nodes share, outside of --data-dir"));
         }
-        let has_foreign_certificate = config.tls.is_some();
-        Ok(Some(Plan { setup, own, others, place, plain_peers: config.plain_peers, has_foreign_certificate }))
+        let own_chain = config.tls.as_ref().map(|(chain, _)| files::read_text(chain, files::FILE_BYTES)).transpose()?;
+        Ok(Some(Plan { setup, own, others, place, plain_peers: config.plain_peers, own_chain }))
     }
 }
 
@@ -110,6 +110,16 @@ fn members(names: &[String], config: &NodeConfig) -> Result<Vec<Member>, Failure
         members.push(Member { name: name.to_owned(), peer: format!("{name}:{}", config.peer_listen.port()), api });
     }
     Ok(members)
+}
+
+/// What an interrupted attempt has left in a data directory without a node. Anything else in it is refused.
+pub(super) fn leftovers(data_dir: &Path) -> Result<Vec<PathBuf>, Failure> {
+    let mut left = entries(data_dir)?;
+    left.retain(|path| !NO_DATA.iter().any(|name| path.ends_with(name)));
+    if !left.is_empty() && !data_dir.join(FORMING).exists() {
+        return Err(Failure::usage(format!("{} is neither empty nor a node's data directory", data_dir.display())));
+    }
+    Ok(left)
 }
 
 /// Why an attempt has ended early.
@@ -135,7 +145,8 @@ pub(crate) struct Plan {
     /// How many of the others come before this node.
     place: usize,
     plain_peers: bool,
-    has_foreign_certificate: bool,
+    /// The content of `--tls-cert`.
+    own_chain: Option<String>,
 }
 
 impl Plan {
@@ -148,6 +159,7 @@ impl Plan {
                 Err(Halt::Fail(failure)) => return Err(failure),
                 Err(Halt::Wait(why)) if why != shown => {
                     tracing::info!(why, "this node waits to form the cluster");
+                    node::notify_ready();
                     shown = why;
                 }
                 Err(Halt::Wait(_same)) => {}
@@ -187,15 +199,7 @@ impl Plan {
     /// Removes what an interrupted attempt has left, and tells the others that this disk is empty.
     async fn begin(&self) -> Result<(), Failure> {
         let Init { data_dir, node_name: name, .. } = &self.own;
-        if self.has_foreign_certificate {
-            return Err(Failure::usage("nodes that form a cluster trust its own CA alone")
-                .hint("leave out --tls-cert until all have joined"));
-        }
-        let mut left = entries(data_dir)?;
-        left.retain(|path| !NO_DATA.iter().any(|name| path.ends_with(name)));
-        if !left.is_empty() && !data_dir.join(FORMING).exists() {
-            return Err(Failure::usage(format!("{} is neither empty nor a node's data directory", data_dir.display())));
-        }
+        let left = leftovers(data_dir)?;
         if self.setup.is_formed(name) {
             self.check_removed().await?;
             self.setup.forget(name)?;
@@ -210,7 +214,17 @@ impl Plan {
         match members.await {
             Ok(cluster) if self.own_roles(&cluster).next().is_none() => Ok(()),
             Err(failure) if failure.exit == Exit::NotAllowed => Err(self.wrong_password(failure)),
-            Ok(_) | Err(_) => Err(self.lost_disk()),
+            Ok(_) => Err(self.lost_disk()),
+            Err(failure) => {
+                let (lost, setup) = (self.lost_disk(), self.setup.0.display());
+                let hint = format!("mount its disk, or start the others; if all disks are gone, empty {setup}, too");
+                let hint = match self.own_chain {
+                    Some(_) => format!("{hint}. With --tls-cert, put its CA into {}", self.setup.api_ca().display()),
+                    None => hint,
+                };
+                let message = format!("{}, and the others cannot say whether it was removed", lost.message);
+                Err(Failure { message, tried: failure.tried, ..lost }.hint(hint))
+            }
         }
     }
 
@@ -280,9 +294,12 @@ impl Plan {
 
     /// The administrator's client for the other nodes.
     fn client(&self, authority: &ClusterCa) -> Result<Client, Failure> {
+        // With --tls-cert, the others are taken to have theirs from the same CA: one in its chain, or in the shared directory.
+        let shared = files::read_text(&self.setup.api_ca(), files::FILE_BYTES).unwrap_or_default();
+        let trusted = [authority.certificate(), self.own_chain.as_deref().unwrap_or_default(), &shared];
         Ok(Client::new(ClientConfig {
             nodes: self.others.iter().map(|other| other.api.clone()).collect(),
-            ca_pem: Some(authority.certificate().into()),
+            ca_pem: Some(trusted.join("\n").into()),
             credential: Credential::Basic { user: self.own.admin.clone(), password: self.setup.password()? },
             ..ClientConfig::default()
         })?)

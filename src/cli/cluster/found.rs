@@ -43,7 +43,7 @@ pub(crate) struct Init {
     pub(super) peer: String,
     /// The node's URL for clients
     #[arg(long, value_name = "URL", default_value = "https://127.0.0.1:8089")]
-    pub(super) api: String,
+    pub(crate) api: String,
     /// The first administrator's name
     #[arg(long, default_value = "admin")]
     pub(super) admin: String,
@@ -56,6 +56,29 @@ pub(crate) struct Init {
 }
 
 impl Init {
+    /// A cluster that will never have a second node.
+    pub(crate) fn alone(data_dir: &Path, operator_dir: &Path, api: String) -> Init {
+        let [name, zone, node_name, peer, admin] = ["dev", "UTC", "n1", "127.0.0.1:8090", "admin"].map(str::to_owned);
+        let (data_dir, operator_dir) = (data_dir.to_owned(), operator_dir.to_owned());
+        Init {
+            data_dir,
+            operator_dir,
+            name,
+            zone,
+            node_name,
+            peer,
+            api,
+            admin,
+            admin_password_file: None,
+            hosts: Vec::new(),
+        }
+    }
+
+    /// The names in the API's certificate.
+    pub(crate) fn certified_hosts(&self) -> Result<Vec<String>, Failure> {
+        hosts(self.hosts.clone(), &self.api)
+    }
+
     /// Checks the names, the zone and the peer address.
     pub(super) fn check(&self) -> Result<(), Failure> {
         check_admin(&self.admin)?;
@@ -75,7 +98,7 @@ impl Init {
     }
 
     /// Writes the operator's directory, then the node's.
-    pub(super) fn write(&self, hosts: &[String], password: Name) -> Result<NodeFile, Failure> {
+    pub(crate) fn write(&self, hosts: &[String], password: Name) -> Result<NodeFile, Failure> {
         let cluster = uuid::Uuid::new_v4().to_string();
         let authority = ClusterCa::create(&cluster)?;
         let identity = certify(&authority, FIRST, hosts)?;
@@ -109,7 +132,7 @@ impl Init {
     /// Creates the cluster, and says how to go on.
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         self.check()?;
-        let hosts = hosts(self.hosts.clone(), &self.api)?;
+        let hosts = self.certified_hosts()?;
         let password = ask::new_secret(self.admin_password_file.as_deref(), "password", "--admin-password-file FILE")?;
         let password = hash(password.expose())?;
         files::make_empty_dir(&self.data_dir)?;
@@ -157,7 +180,7 @@ pub(super) fn write_node(data_dir: &Path, identity: &NodeIdentity, file: &NodeFi
 }
 
 /// The only form in which a password is ever written.
-pub(super) fn hash(text: &str) -> Result<Name, Failure> {
+pub(crate) fn hash(text: &str) -> Result<Name, Failure> {
     password::check(text).map_err(|error| Failure::usage(error.to_string()))?;
     Ok(password::hash(text).map_err(|error| Failure::failed(error.to_string()))?.into())
 }

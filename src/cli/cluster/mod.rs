@@ -1,9 +1,11 @@
 //! `cluster`: creates a cluster, joins it and changes its members.
 
+pub(super) mod bootstrap;
 mod cert;
 pub(super) mod form;
-mod found;
+pub(super) mod found;
 mod next_step;
+mod prepare;
 mod rescue;
 mod reset_admin;
 mod restore;
@@ -33,6 +35,7 @@ use crate::identity::{ClusterCa, NodeIdentity};
 
 const EXAMPLES: &str = "\
 Examples:
+  quartermaster cluster prepare --name eu-1 --zone Europe/Berlin n1.example n2.example n3.example
   quartermaster cluster init --data-dir n1 --operator-dir operator --name eu-1 --zone Europe/Berlin --node-name n1 \\
       --peer 10.0.0.11:8090 --api https://10.0.0.11:8089 --admin admin --admin-password-file admin.password
   quartermaster serve --data-dir n1 --listen 10.0.0.11:8089 --peer-listen 10.0.0.11:8090
@@ -45,6 +48,8 @@ Examples:
 #[derive(Debug, Subcommand)]
 #[command(before_help = EXAMPLES)]
 pub(super) enum ClusterCommand {
+    /// Write a file for each node, from which nodes form a cluster; later: add nodes, replace one, renew certificates
+    Prepare(Box<prepare::Prepare>),
     /// Create a cluster: its certificate authority, first node and first administrator (offline)
     Init(Box<found::Init>),
     /// Create a one-time ticket that lets a new node join
@@ -125,6 +130,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 impl ClusterCommand {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         match self {
+            ClusterCommand::Prepare(prepare) => prepare.run(context).await,
             ClusterCommand::Init(init) => init.run(context),
             ClusterCommand::Cert(cert) => cert.run(context),
             ClusterCommand::ResetAdmin(reset) => reset.run(context),

@@ -6,6 +6,7 @@
 //! | `NAME.formed` | this node has a data directory, and may have acknowledged writes |
 //! | `admin.password` | the administrator's password |
 //! | `operator/` | the CA; `operator.new/` until the first node's data directory is whole |
+//! | `api-ca.pem` | optional: the CA of the nodes' `--tls-cert` |
 //! | `lock` | held while a node founds the cluster |
 
 use std::fs::{self, DirBuilder, File};
@@ -34,6 +35,10 @@ impl SetupDir {
 
     pub(super) fn password_file(&self) -> PathBuf {
         self.0.join("admin.password")
+    }
+
+    pub(super) fn api_ca(&self) -> PathBuf {
+        self.0.join("api-ca.pem")
     }
 
     fn waiting(&self, name: &str) -> PathBuf {

@@ -21,7 +21,7 @@ use crate::identity::{ClusterCa, Secret, Ticket, TicketMember};
 use crate::node;
 
 /// Random bytes of a ticket's secret.
-const SECRET_BYTES: usize = 32;
+pub(super) const SECRET_BYTES: usize = 32;
 
 /// Creates a ticket.
 #[derive(Debug, Args)]
@@ -103,7 +103,7 @@ impl Join {
         progress.finish_and_clear();
         joined.map_err(|error| {
             let hint = "is a member reachable from here, and is the ticket still valid? quartermaster cluster status";
-            Failure::from(error).hint(hint)
+            Failure::failed(error.to_string()).hint(hint)
         })?;
         let file = write_joined(&self.data_dir, &ticket, &address)?;
         let output = json!({ "node": file.node, "cluster_id": file.cluster, "data_dir": self.data_dir });

@@ -17,7 +17,7 @@ use super::signals::Signals;
 /// The signal that the supervisor gets when the wrapper dies.
 pub(super) const WRAPPER_DIED: i32 = SIGALRM;
 /// How often a job that is being stopped is looked at.
-const POLL_INTERVAL: Duration = Duration::from_millis(25);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 pub(super) struct Job {
     program: Pid,
@@ -31,7 +31,7 @@ impl Job {
     /// and Ctrl-Z. This process leaves that group: whoever kills the group must leave it to return the seat.
     pub(super) fn start(command: &mut Command) -> io::Result<Job> {
         let shared = File::open("/dev/tty").is_ok().then(process::getpgrp);
-        process::set_child_subreaper(Some(process::getpid()))?;
+        super::platform::adopt_orphans()?;
         process::setpgid(None, None)?;
         let program = Pid::from_child(&command.process_group(Pid::as_raw(shared)).spawn()?);
         Ok(Job { program, group: shared.unwrap_or(program), code: None })
@@ -55,14 +55,15 @@ impl Job {
                 let mut left = descendants(&BTreeMap::new());
                 left.extend(self.code.is_none().then(|| (self.program.as_raw_pid(), 0)));
                 if let Some(code) = self.code.filter(|_| left.is_empty()) {
+                    self.stop(&left, Signal::KILL);
                     return code;
                 }
                 let since = *stopped.get_or_insert_with(|| {
-                    send(left.keys(), Signal::TERM);
+                    self.stop(&left, Signal::TERM);
                     Instant::now()
                 });
                 if since.elapsed() >= notice || limit.is_some_and(|limit| Instant::now() + POLL_INTERVAL >= limit) {
-                    send(left.keys(), Signal::KILL);
+                    self.stop(&left, Signal::KILL);
                 }
             }
             tokio::select! {
@@ -74,6 +75,14 @@ impl Job {
                 Ok(()) = stop_by.changed() => {}
                 () = sleep(POLL_INTERVAL), if stopped.is_some() => {}
             }
+        }
+    }
+
+    /// Signals the processes that are left. Without `/proc`, only their group reaches them.
+    fn stop(&self, left: &BTreeMap<i32, i32>, signal: Signal) {
+        send(left.keys(), signal);
+        if cfg!(not(target_os = "linux")) && self.group == self.program {
+            ignore(process::kill_process_group(self.group, signal));
         }
     }
 

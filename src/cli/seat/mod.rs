@@ -2,6 +2,7 @@
 
 mod change;
 mod job;
+mod platform;
 mod proof;
 pub(super) mod run;
 mod signals;

@@ -19,6 +19,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::job::{self, Job, WRAPPER_DIED};
+use super::platform;
 use super::signals::{self, ENDING, PASSED_ON, Signals, cannot_receive};
 use super::take::{Wanted, failure};
 use crate::cli::{Context, Failure, print, runtime};
@@ -99,16 +100,16 @@ impl Run {
         let mut request = self.wanted.request();
         (request.grace, request.notice) = (self.grace.unwrap_or_default(), NOTICE);
         if request.client.is_empty() {
-            let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+            let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
             let job = JOB_IDS.iter().find_map(|name| std::env::var(name).ok()).map(|id| format!("job {id}"));
-            let name = format!("{} {}", host.trim(), job.unwrap_or_else(|| format!("pid {}", wrapper.as_raw_pid())));
+            let name = format!("{host} {}", job.unwrap_or_else(|| format!("pid {}", wrapper.as_raw_pid())));
             request.client = name.chars().filter(|letter| !letter.is_control()).take(NAME_CHARS).collect();
         }
         request
     }
 
     async fn supervise(&self, context: &Context, wrapper: Pid) -> Result<u8, Failure> {
-        process::set_parent_process_death_signal(Signal::from_named_raw(WRAPPER_DIED)).map_err(cannot_watch)?;
+        platform::signal_when_orphaned(wrapper, Signal::from_named_raw(WRAPPER_DIED)).map_err(cannot_watch)?;
         if process::getppid() != Some(wrapper) {
             return Err(Failure::interrupted());
         }
@@ -196,10 +197,10 @@ impl Run {
 fn wrap() -> Result<u8, Failure> {
     let wanted = signals::wanted(&[&PASSED_ON[..], &[SIGCHLD]].concat());
     let mut signals = SignalsInfo::<WithRawSiginfo>::new(wanted).map_err(cannot_receive)?;
-    process::set_child_subreaper(Some(process::getpid())).map_err(cannot_watch)?;
+    platform::adopt_orphans().map_err(cannot_watch)?;
     // After a shell's `exec`, its children are ours, such as the `tee` of a log.
     let inherited = job::descendants(&BTreeMap::new());
-    let mut command = Command::new("/proc/self/exe");
+    let mut command = Command::new(platform::own_program().map_err(cannot_watch)?);
     // With another name, it outlives `pkill -9 quartermaster`, and can stop the job.
     command.arg0("seat-supervisor").args(std::env::args_os().skip(1)).env(WRAPPER, std::process::id().to_string());
     let supervisor = Pid::from_child(&command.spawn().map_err(cannot_watch)?);

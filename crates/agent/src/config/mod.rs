@@ -345,7 +345,7 @@ fn is_name(name: &str) -> bool {
 
 /// This machine's host name; empty if it is unknown.
 fn hostname() -> String {
-    fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned()
+    rustix::system::uname().nodename().to_string_lossy().into_owned()
 }
 
 #[cfg(test)]

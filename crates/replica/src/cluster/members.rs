@@ -327,6 +327,10 @@ pub(crate) async fn join(shared: &Arc<Shared>, node: u64, secret: &str, member: 
     let Some(raft) = shared.raft().filter(|_| shared.leads()) else {
         return PeerReply::NotLeader { leader: shared.leadership.borrow().leader };
     };
+    // A node that repeats its call has never run. So a voter that calls has lost its disk, and with it its promises.
+    if member_roles(raft).voters.contains(&node) {
+        return PeerReply::Refused(format!("node {node} votes already, and an id is never used again"));
+    }
     let address = address_of(&member);
     let command = Command::Node(NodeCommand::Join(JoinNode { node, hash: sha256(&[secret.as_bytes()]), address }));
     let deadline = Instant::now() + CHANGE;
@@ -334,12 +338,14 @@ pub(crate) async fn join(shared: &Arc<Shared>, node: u64, secret: &str, member: 
     match answer.map(|answer| answer.outcome) {
         Ok(Outcome::Done(_) | Outcome::Counted(_) | Outcome::Repeated { .. }) => {}
         Ok(Outcome::Refused(refusal)) => return PeerReply::Refused(format!("the ticket is not valid: {refusal:?}")),
-        Err(Unavailable::NoLeader | Unavailable::Unknown) => {
-            return PeerReply::NotLeader { leader: shared.leadership.borrow().leader };
-        }
-        Err(other) => return PeerReply::Refused(other.to_string()),
+        Err(_not_now) => return PeerReply::NotLeader { leader: shared.leadership.borrow().leader },
     }
-    match add_or_update_learner(raft, node, member).await {
+    // Only one change of the members can be under way, and nodes that form a cluster come all at once.
+    let added = async {
+        settled(shared, raft).await?;
+        add_or_update_learner(raft, node, member).await
+    };
+    match timeout_at(deadline, added).await.unwrap_or(Err(Unavailable::Unknown)) {
         Ok(()) => {
             let metrics = raft.metrics();
             let metrics = metrics.borrow_watched();
@@ -349,7 +355,7 @@ pub(crate) async fn join(shared: &Arc<Shared>, node: u64, secret: &str, member: 
         Err(Unavailable::NoLeader | Unavailable::Unknown) => {
             PeerReply::NotLeader { leader: shared.leadership.borrow().leader }
         }
-        Err(other) => PeerReply::Refused(other.to_string()),
+        Err(_another_change_came_first) => PeerReply::Busy,
     }
 }
 

@@ -35,7 +35,7 @@ use std::path::{Path, PathBuf};
 
 use aws_lc_rs::rand;
 use crc32fast::hash as crc32;
-use rustix::fs::{Advice, SeekFrom, fadvise, seek};
+use rustix::fs::{SeekFrom, seek};
 use rustix::io::Errno;
 
 use super::error::StoreError;
@@ -358,8 +358,14 @@ fn folder(path: &Path) -> &Path {
 
 /// Drops the file from the page cache. The kernel caches what was read at once as one piece, and would search megabytes
 /// at each sync of a few pages. That took 10 of the 50 µs of a sync.
+#[cfg(target_os = "linux")]
 fn uncache(file: &File) -> io::Result<()> {
-    Ok(fadvise(file, 0, None, Advice::DontNeed)?)
+    Ok(rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed)?)
+}
+
+#[cfg(not(target_os = "linux"))]
+const fn uncache(_file: &File) -> io::Result<()> {
+    Ok(())
 }
 
 /// How many bytes a payload takes in the file.

@@ -110,7 +110,7 @@ pub struct JoinNode {
 /// Most tickets that are open at once.
 pub const TICKETS: usize = 100;
 /// Longest life of a ticket: a week.
-const TICKET_MS: u64 = 7 * 24 * 3_600_000;
+pub const TICKET_MS: u64 = 7 * 24 * 3_600_000;
 
 /// Creates a ticket for the next node id. The id is used up even if no node joins.
 pub(in crate::domain) fn create_ticket(state: &State, create: &CreateTicket) -> Result<Vec<Event>, Refusal> {

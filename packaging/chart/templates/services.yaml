@@ -1,0 +1,29 @@
+# For clients: the nodes that are ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{- include "quartermaster.labels" . | nindent 4 }}
+  annotations: {{- toYaml .Values.service.annotations | nindent 4 }}
+spec:
+  type: {{ .Values.service.type }}
+  selector: {{- include "quartermaster.selector" . | nindent 4 }}
+  ports:
+    - { name: api, port: {{ .Values.service.port }}, targetPort: api }
+---
+# A name for each pod. Nodes must find each other to become ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}-peers
+  labels:
+    {{- include "quartermaster.labels" . | nindent 4 }}
+    app.kubernetes.io/component: peers
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {{- include "quartermaster.selector" . | nindent 4 }}
+  ports:
+    - { name: api, port: 8089 }
+    - { name: peers, port: 8090 }
+    - { name: metrics, port: 8091 }

@@ -1,0 +1,74 @@
+"""`docker compose up` in a fresh clone, with Docker alone: the Dockerfile compiles the program.
+
+Needs root and Debian's mirror, but no image registry. QM_PROFILE=quick takes less time.
+"""
+
+import argparse
+import os
+import re
+import time
+from pathlib import Path
+
+from packages import engine, stack
+from packages.load import expect
+from packages.stack import ROOT, Problem, compose, run, say, wait_for
+from packages.stack_campaign import published
+
+
+def rebuild(clone: Path) -> None:
+    """After a change to the sources, the slow layers come from the cache."""
+    with (clone / "src/main.rs").open("a", encoding="utf-8") as source:
+        source.write("// changed\n")
+    began = time.monotonic()
+    told = run("sh", "-c", f"docker build --build-arg QM_PROFILE={os.environ.get('QM_PROFILE', 'optimized')} '{clone}' 2>&1")
+    expect(b"compiling RocksDB" not in told and b"Compiling tokio " not in told, "the second build uses the cache")
+    say(f"after a change, `docker build .` took {time.monotonic() - began:.0f} s")
+
+
+def wait_for_log(container: str, words: str) -> None:
+    def missing() -> list[str]:
+        log = run("sh", "-c", f"docker logs {container} 2>&1").decode()
+        return [] if words in log else [log]
+
+    wait_for(words, missing)
+
+
+def single_node() -> None:
+    """The manual's one line, also under a user that the image does not know."""
+    for user in ([], ["--user", "1000:0"]):
+        name = run(
+            "docker", "run", "--detach", *user, "--publish", "127.0.0.1:8089:8089", "quartermaster:local", "serve", "--dev"
+        )
+        wait_for_log(name.decode().strip(), "password")
+        run("docker", "rm", "--force", "--volumes", name.decode().strip())
+    say("`docker run … serve --dev` gives a single node")
+
+
+def campaign(folder: Path) -> None:
+    engine.toolchain_stand_in(folder)
+    clone = folder / "clone"
+    run("sh", "-c", 'umask 077; git clone --quiet "$0" "$1"', ROOT, clone)
+    os.environ["COMPOSE_FILE"] = f"{clone}/docker-compose.yml:{folder}/override.yml"
+    began = time.monotonic()
+    compose("up", "--detach", shown=True)
+    say(f"`docker compose up` took {time.monotonic() - began:.0f} s")
+    stack.wait_until_serving()
+    wait_for("the password", lambda: [] if b"sign in as" in compose("logs", "demo") else ["the log has none"])
+    [password] = re.findall(r"with the password (\w+)", compose("logs", "--no-color", "demo").decode())[:1]
+    expect(published().ask("login", {"username": "admin", "password": password})["token"], "the log's password signs in")
+    compose("down", "--volumes")
+    for kind in (["container", "ls", "--all"], ["volume", "ls"]):
+        expect(not run("docker", *kind, "--quiet"), f"`down -v` leaves no {kind[0]}")
+    say("the stack serves, its log says how to sign in, and `down -v` leaves nothing")
+    single_node()
+    rebuild(clone)
+
+
+if __name__ == "__main__":
+    argparse.ArgumentParser(prog="scripts/campaign clone", description=__doc__).parse_args()
+    try:
+        own_folder = engine.isolate(engine.fetch_toolchain)
+        with engine.running(own_folder):
+            campaign(own_folder)
+    except Problem as problem:
+        raise SystemExit(f"error: {problem}") from None
