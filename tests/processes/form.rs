@@ -1,78 +1,10 @@
 //! `serve --form`: nodes that start alike become one cluster, whatever is killed or lost on the way.
 
 use std::fs;
-use std::net::{IpAddr, TcpListener};
-use std::path::PathBuf;
-use std::process::Output;
+use std::net::TcpListener;
 
-use serde_json::Value;
-use tempfile::TempDir;
-
-use super::harness::offline;
 use super::node::{Node, tail, wait_for};
-
-const HOSTS: [&str; 3] = ["127.0.0.1", "127.0.0.2", "127.0.0.3"];
-
-/// Three nodes with the same ports and a shared directory.
-struct Trio {
-    nodes: [Node; 3],
-    folder: TempDir,
-}
-
-impl Trio {
-    fn new() -> Trio {
-        let folder = tempfile::tempdir().expect("a temporary directory");
-        let ports = Node::new(folder.path(), "ports");
-        let setup = folder.path().join("setup").display().to_string();
-        let nodes = HOSTS.map(|host| {
-            let (mut node, ip) = (Node::new(folder.path(), host), host.parse::<IpAddr>().expect("an address"));
-            (node.api, node.peer) = ((ip, ports.api.port()).into(), (ip, ports.peer.port()).into());
-            node.encrypted = true;
-            node.arguments =
-                ["--form", &setup, "--node-name", host, "--expect", &HOSTS.join(",")].map(str::to_owned).into();
-            node
-        });
-        Trio { nodes, folder }
-    }
-
-    fn setup(&self, name: &str) -> PathBuf {
-        self.folder.path().join("setup").join(name)
-    }
-
-    fn start(&mut self) {
-        self.nodes.iter_mut().filter(|node| !node.is_running()).for_each(Node::start);
-    }
-
-    fn kill(&mut self) {
-        self.nodes.iter_mut().for_each(Node::kill);
-    }
-
-    fn cli(&self, node: &Node, words: &[&str]) -> Output {
-        let [ca, password] = ["operator/ca.pem", "admin.password"].map(|name| self.setup(name).display().to_string());
-        offline(
-            &[words, &["--addr", &node.url(), "--ca", &ca, "--user", "admin", "--password-file", &password]].concat(),
-        )
-    }
-
-    /// Waits until every node knows three voters and nobody else. Returns the cluster's id and the nodes' ids.
-    fn formed(&self) -> (Value, [Value; 3]) {
-        let views = self.nodes.each_ref().map(|node| {
-            wait_for("three voters", || {
-                node.ready().map_err(|why| format!("{why}\n{}", tail(&node.log_text())))?;
-                let output = self.cli(node, &["cluster", "status", "-o", "json"]);
-                let view: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
-                let all_vote = |all: &Vec<Value>| all.len() == 3 && all.iter().all(|one| one["role"] != "learner");
-                if view["members"].as_array().is_some_and(all_vote) { Ok(view) } else { Err(format!("{output:?}")) }
-            })
-        });
-        assert!(views.iter().all(|view| view["cluster_id"] == views[0]["cluster_id"]), "{views:?}");
-        (views[0]["cluster_id"].clone(), views.map(|view| view["node"].clone()))
-    }
-}
-
-fn logs(node: &Node, words: &str) {
-    wait_for(words, || if node.log_text().contains(words) { Ok(()) } else { Err(tail(&node.log_text())) });
-}
+use super::trio::{HOSTS, Trio, logs};
 
 fn is_refused(node: &mut Node, words: &str) {
     let before = node.log_length();
@@ -108,7 +40,7 @@ fn a_cluster_forms_once_and_a_lost_disk_returns_only_after_its_removal() {
     // With nobody to ask, it is refused, too. Without the shared directory, it waits.
     trio.kill();
     fs::remove_dir_all(&trio.nodes[0].data).expect("removed");
-    is_refused(&mut trio.nodes[0], "was formed before");
+    is_refused(&mut trio.nodes[0], "if all disks are gone");
     fs::remove_dir_all(trio.setup("")).expect("removed");
     fs::remove_file(&trio.nodes[0].log).expect("removed");
     trio.nodes[0].start();
@@ -172,4 +104,32 @@ fn wrong_flags_and_foreign_files_are_refused() {
     fs::write(node.data.join("notes"), "mine").expect("written");
     is_refused(node, "neither empty nor");
     assert!(node.data.join("notes").exists());
+}
+
+#[test]
+fn a_lost_disk_returns_to_nodes_with_certificates_of_another_ca() {
+    let mut trio = Trio::new();
+    trio.start();
+    let (cluster, _) = trio.formed();
+    trio.kill();
+    let [certificate, key] = ["public.pem", "public-key.pem"].map(|name| trio.setup(name).display().to_string());
+    let made = std::process::Command::new("openssl")
+        .args("req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=public".split(' '))
+        .args(["-addext", "subjectAltName=IP:127.0.0.1,IP:127.0.0.2,IP:127.0.0.3"])
+        .args(["-addext", "basicConstraints=CA:FALSE", "-out", &certificate, "-keyout", &key])
+        .output()
+        .expect("openssl runs");
+    assert!(made.status.success(), "{made:?}");
+    for node in &mut trio.nodes {
+        node.arguments.extend(["--tls-cert", &certificate, "--tls-key", &key].map(str::to_owned));
+    }
+    trio.trusted = certificate.into();
+    fs::remove_dir_all(&trio.nodes[0].data).expect("removed");
+    trio.nodes[1..].iter_mut().for_each(Node::start);
+    wait_for("the removal", || {
+        let output = trio.cli(&trio.nodes[1], &["cluster", "remove", "1", "--yes"]);
+        if output.status.success() { Ok(()) } else { Err(format!("{output:?}")) }
+    });
+    trio.start();
+    assert_eq!(trio.formed().0, cluster);
 }
