@@ -129,7 +129,8 @@ impl Apply {
         first.extend(trusting);
         for new in inputs::licenses((&wanted, &found, dir), &keys, now)? {
             try_out(client, &found, &new).await?;
-            found.expect(&new.license, new.license.starts <= now);
+            // Cluster time is that of the last entry, so a license that was just signed may be ahead of it.
+            found.expect(&new.license, new.license.starts <= now.max(crate::cli::now()));
             first.push(new.step());
         }
         let passwords = inputs::passwords(&wanted, &found, dir)?;
