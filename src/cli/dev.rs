@@ -68,6 +68,8 @@ async fn install_sample(url: &str, password: &str, dir: &Path) -> Result<(), Fai
         unreachable_patience: Some(START),
         ..ClientConfig::new([url])
     })?;
+    // An earlier request would be an error in the log.
+    client.send(Request::root(["readyz"])).await?;
     let key = SigningKey::generate(Algorithm::Ed25519)?;
     files::write_new(&dir.join("issuer.pem"), key.to_pem()?.as_bytes(), true)?;
     client
