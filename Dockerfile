@@ -12,7 +12,7 @@ RUN scripts/tool packages.skeleton /plan
 
 FROM tools AS build
 COPY --from=plan /plan/rocksdb /rocksdb
-RUN cd /rocksdb && cargo generate-lockfile && scripts/setup
+RUN /rocksdb/scripts/setup
 # `quick` builds sooner, and runs slower.
 ARG QM_PROFILE=optimized
 COPY --from=plan /plan/dependencies .

@@ -10,6 +10,7 @@ use crate::domain::account::user::{Actor, Credential};
 use crate::domain::cluster::node::{CreateTicket, TICKET_MS, TicketCommand};
 use crate::domain::command::Command;
 use crate::domain::name::sha256;
+use crate::domain::record::Outcome;
 use crate::identity::Prepared;
 use crate::replica::{Consistency, Phase, Replica, Unavailable};
 
@@ -55,7 +56,10 @@ async fn invite(replica: &Replica, founder: &Prepared, deadline: Instant) -> Res
     let system = Actor { user: "system".into(), credential: Credential::System };
     let next = replica.view(Consistency::Linearizable, deadline).await?.state.nodes.next;
     for _ in founder.others().filter(|other| other.id >= next) {
-        replica.submit_from(None, &system, None, &command, deadline).await?;
+        if let Outcome::Refused(refusal) = replica.submit_from(None, &system, None, &command, deadline).await?.outcome {
+            // until the new cluster has adopted the newest rules
+            return Err(Unavailable::NotServing(format!("no ticket yet: {refusal:?}")));
+        }
     }
     Ok(())
 }

@@ -27,7 +27,10 @@ fn prepare(trio: &Trio, words: &[&str]) -> Output {
     let [api, peer] = [trio.nodes[0].api, trio.nodes[0].peer].map(|address| address.port().to_string());
     let flags = ["--operator-dir", &operator, "--out-dir", &out, "--api-port", &api, "--peer-port", &peer];
     let words = [&["cluster", "prepare"], &flags[..], words].concat();
-    trio.nodes.iter().rfind(|node| node.is_running() && node.ready().is_ok()).map_or_else(|| offline(&words), |node| trio.cli(node, &words))
+    trio.nodes
+        .iter()
+        .rfind(|node| node.is_running() && node.ready().is_ok())
+        .map_or_else(|| offline(&words), |node| trio.cli(node, &words))
 }
 
 fn lose_disk(node: &mut Node) {

@@ -74,4 +74,3 @@ impl Trio {
 pub(crate) fn logs(node: &Node, words: &str) {
     wait_for(words, || if node.log_text().contains(words) { Ok(()) } else { Err(tail(&node.log_text())) });
 }
-

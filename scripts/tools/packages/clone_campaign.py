@@ -49,6 +49,8 @@ def campaign(folder: Path) -> None:
     clone = folder / "clone"
     run("sh", "-c", 'umask 077; git clone --quiet "$0" "$1"', ROOT, clone)
     os.environ["COMPOSE_FILE"] = f"{clone}/docker-compose.yml:{folder}/override.yml"
+    # Without BuildKit, images that are built at the same time share no layer.
+    os.environ["COMPOSE_PARALLEL_LIMIT"] = "1"
     began = time.monotonic()
     compose("up", "--detach", shown=True)
     say(f"`docker compose up` took {time.monotonic() - began:.0f} s")

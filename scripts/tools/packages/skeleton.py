@@ -27,7 +27,9 @@ def rocksdb(to: Path) -> None:
     dependency = f'librocksdb-sys = {{ version = "={version}", default-features = false, features = ["lz4"] }}'
     write(to / "Cargo.toml", f'[package]\nname = "skeleton"\nedition = "2024"\n\n[dependencies]\n{dependency}\n')
     write(to / "src/lib.rs", "")
-    copy(to, "scripts/setup", "scripts/rocksdb.mk")
+    copy(to, "Cargo.lock", "scripts/setup", "scripts/rocksdb.mk")
+    # Only the versions that this crate needs stay in it.
+    subprocess.run(["cargo", "update", "--quiet", "--workspace"], cwd=to, check=True)
 
 
 def dependencies(to: Path) -> None:

@@ -8,7 +8,7 @@ use crate::domain::job::{self, JobCommand};
 use crate::domain::name::{Name, Set};
 use crate::domain::refusal::Refusal;
 use crate::domain::seat::SeatCommand;
-use crate::domain::state::State;
+use crate::domain::state::{RULES_7, State};
 
 /// What a command needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,6 +30,8 @@ fn needs(state: &State, command: &Command) -> Needs {
         | Command::Node(NodeCommand::Remove { .. } | NodeCommand::Update { .. })
         | Command::UpgradeRules { .. }
         | Command::Backup(_) => Needs::RightOrSystem(Right::ManageCluster),
+        // The founder of a prepared cluster lets the other nodes in.
+        Command::Ticket(_) if state.rules >= RULES_7 => Needs::RightOrSystem(Right::ManageCluster),
         Command::ChangeSettings(_)
         | Command::AdoptRules { .. }
         | Command::Ticket(_)
