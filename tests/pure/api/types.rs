@@ -26,9 +26,9 @@ fn round_trip(name: &str, is_page: bool, value: &Value) -> Option<Result<Value, 
             }
         };
     }
-    by_name!(BorrowAnswer Checksums Cluster Digest ErrorResponse Forecast Group Identity JournalChain JournalPage JournalRecord
+    by_name!(Attention BorrowAnswer Checksums Cluster Digest ErrorResponse Forecast Group Identity JournalChain JournalPage JournalRecord
         Key KnownRight License LoginAnswer Message Pool Rights Role Seat SeatAnswer SeatDay SeatType Settings SignedPosition
-        Slave Stack Ticket Token TokenAnswer UsageChanges UsageHistory UsageHours User UserGroup)
+        Slave Stack Ticket Token TokenAnswer UsageChanges UsageHistory UsageHours UsageTop User UserGroup)
 }
 
 /// Whether `again` has all that `original` has. It may have more: the fields that a release did not know.
