@@ -13,7 +13,8 @@ use super::ticket::{self, SECRET_BYTES, random_hex};
 use super::with_loopback;
 use crate::cli::print::{Field, Kind};
 use crate::cli::{Context, Failure, ask, files, status};
-use crate::client::{Request, host_of};
+use crate::client::types::Member;
+use crate::client::{Client, Request, host_of};
 use crate::domain::cluster::node::TICKET_MS;
 use crate::domain::name::is_name;
 use crate::identity::{ClusterCa, Founding, Prepared, Secret, Ticket, TicketMember, wall_clock};
@@ -30,6 +31,8 @@ with new certificates.";
 
 /// How long a new node's file can be used.
 const VALID: Duration = Duration::from_millis(TICKET_MS);
+/// For how many seconds a node that is to be replaced may still seem to be up.
+const NOTICE_SECONDS: u32 = 10;
 const ADMIN: &str = "admin";
 
 const COLUMNS: [Field; 4] = [
@@ -181,13 +184,9 @@ impl Prepare {
                         "renew its certificates",
                     )
                 }
-                Some(member) if crate::health::is_up(member) => {
-                    return Err(
-                        Failure::refused(format!("{} is up, so it has its disk", member.name)).hint("stop it first")
-                    );
-                }
                 lost => {
                     if let Some(lost) = lost {
+                        wait_until_down(&client, lost).await?;
                         client.send(Request::delete(["cluster", "members", &lost.id.to_string()])).await?;
                     }
                     (ticket::request(&client, &authority, VALID, &hosts).await?.0, "join")
@@ -213,4 +212,15 @@ impl Prepare {
         prepared.write(&file)?;
         Ok(json!({ "node": own.id, "name": own.name, "api": own.api, "file": file, "purpose": purpose }))
     }
+}
+
+/// The cluster takes some seconds to notice that a node is gone. One that it has not asked yet is not known to be.
+async fn wait_until_down(client: &Client, lost: &Member) -> Result<(), Failure> {
+    for _ in 0..NOTICE_SECONDS {
+        if status::cluster(client).await?.members.iter().all(|one| one.id != lost.id || one.down_since.is_some()) {
+            return Ok(());
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    Err(Failure::refused(format!("{} is up, so it has its disk", lost.name)).hint("stop it first"))
 }
