@@ -55,6 +55,20 @@ services:
     volumes: ["prometheus:/prometheus"]
     ports: ["127.0.0.1:${QM_PROMETHEUS_PORT:-9090}:9090"]
 
+  # QM_ALERTS names another file of prometheus/, which sends the alerts; see docs/monitoring.md.
+  alertmanager:
+    <<: *service
+    image: quartermaster-alertmanager:local
+    pull_policy: never
+    build: { context: ., dockerfile: packaging/alertmanager.Dockerfile }
+    read_only: true
+    command:
+      - --config.file=/etc/alertmanager/${QM_ALERTS:-alertmanager.yml}
+      - --storage.path=/alertmanager
+      - --cluster.listen-address=
+    volumes: ["alertmanager:/alertmanager"]
+    ports: ["127.0.0.1:${QM_ALERTMANAGER_PORT:-9093}:9093"]
+
   grafana:
     <<: *service
     image: quartermaster-grafana:local
@@ -94,5 +108,6 @@ volumes:
   n3:
   setup:
   prometheus:
+  alertmanager:
   grafana:
   demo:

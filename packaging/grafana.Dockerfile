@@ -1,7 +1,5 @@
 # The files are copied, not mounted: the server's user cannot read those of a clone that was made with umask 077.
-FROM grafana/grafana:11.6.1
+FROM grafana/grafana:13.1.2
 COPY --chown=472:0 grafana/provisioning/datasources /etc/grafana/provisioning/datasources
 COPY --chown=472:0 grafana/provisioning/dashboards /etc/grafana/provisioning/dashboards
 COPY --chown=472:0 grafana/dashboards /etc/grafana/dashboards
-# The panels link to the manual.
-COPY --chown=472:0 docs /usr/share/grafana/public/quartermaster

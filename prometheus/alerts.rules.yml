@@ -1,5 +1,6 @@
 # Alert rules for the license master, checked with promtool 2.42 (Debian 12).
 # `cluster` and `job` come from the scrape configuration, `instance` is one node.
+# The external label `manual` says where links lead, such as https://n1.example:8089/ui/manual.
 groups:
   - name: quartermaster.recording
     interval: 30s
@@ -19,6 +20,10 @@ groups:
       # Without licenses that a renewal covers.
       - record: quartermaster:license_time_left:seconds
         expr: min by (job, cluster, license, stack) (quartermaster_license_expiry_timestamp_seconds and on (job, cluster, instance) quartermaster:nodes:current) - time() unless on (job, cluster, license) (quartermaster_license_covered == 1 and on (job, cluster, instance) quartermaster:nodes:current)
+      - record: quartermaster:source_license_time_left:seconds
+        expr: min by (job, cluster, source, license, label) (quartermaster_source_license_expiry_timestamp_seconds and on (job, cluster, instance) quartermaster:nodes:current) - time()
+      - record: quartermaster:source_used:ratio
+        expr: max by (job, cluster, source, meter, unit) (quartermaster_source_used and on (job, cluster, instance) quartermaster:nodes:current) / clamp_min(max by (job, cluster, source, meter, unit) (quartermaster_source_limit and on (job, cluster, instance) quartermaster:nodes:current), 1)
       - record: quartermaster:http_errors:ratio5m
         expr: sum by (job, cluster, dialect) (rate(quartermaster_http_requests_total{code=~"5.."}[5m])) / (sum by (job, cluster, dialect) (rate(quartermaster_http_requests_total[5m])) > 0)
 
@@ -29,84 +34,88 @@ groups:
         for: 1h
         labels: { severity: warning }
         annotations:
-          summary: License {{ $labels.license }} ends in {{ $value | humanizeDuration }}
+          summary: &expires >-
+            License {{ with printf "quartermaster_license_info{cluster=%q,license=%q,label!=\"\"}" $labels.cluster $labels.license | query }}{{ first . | label "label" }}{{ else }}{{ $labels.license }}{{ end }}
+            expires in {{ if lt $value 172800.0 }}{{ $value | humanizeDuration }}{{ else }}{{ printf "round(vector(%f / 86400))" $value | query | first | value }} days{{ end }}
           description: &losses >-
             {{ range printf "max by (kind, name) (quartermaster_license_loss{cluster=%q,license=%q})" $labels.cluster $labels.license | query | sortByLabel "name" | sortByLabel "kind" -}}
             {{ .Labels.kind }} {{ .Labels.name }}: {{ if eq .Labels.kind "quota_bytes" }}{{ humanize1024 .Value }}B{{ else }}{{ .Value }}{{ end }} less.
             {{ end }}Install a renewal that covers it.
-          runbook_url: docs/monitoring.md#licenseexpiressoon
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#licenseexpiressoon'
       - alert: LicenseExpiresVerySoon
         expr: quartermaster:license_time_left:seconds < 7 * 86400 and quartermaster:license_time_left:seconds > 0
         for: 10m
         labels: { severity: critical }
         annotations:
-          summary: License {{ $labels.license }} ends in {{ $value | humanizeDuration }}
+          summary: *expires
           description: *losses
-          runbook_url: docs/monitoring.md#licenseexpiresverysoon
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#licenseexpiresverysoon'
       - alert: LicenseExpired
         expr: quartermaster:license_time_left:seconds <= 0
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: License {{ $labels.license }} has expired
+          summary: >-
+            License {{ with printf "quartermaster_license_info{cluster=%q,license=%q,label!=\"\"}" $labels.cluster $labels.license | query }}{{ first . | label "label" }}{{ else }}{{ $labels.license }}{{ end }}
+            has expired
           description: *losses
-          runbook_url: docs/monitoring.md#licenseexpired
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#licenseexpired'
       - alert: LimitExceeded
         expr: max by (job, cluster, kind, name) (quartermaster_limit_excess and on (job, cluster, instance) quartermaster:nodes:current) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.kind }} {{ $labels.name }}: {{ $value | humanize }} more in use than licenses allow"
-          runbook_url: docs/monitoring.md#limitexceeded
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#limitexceeded'
       - alert: StackNearQuota
         expr: quartermaster:stack_used:ratio > 0.9 and quartermaster:stack_used:ratio <= 1
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: Stack {{ $labels.stack }} has used {{ $value | humanizePercentage }} of today's volume
-          runbook_url: docs/monitoring.md#stacknearquota
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#stacknearquota'
       - alert: StackOverQuota
         expr: max by (job, cluster, stack) (quartermaster_stack_used_bytes and on (job, cluster, instance) quartermaster:nodes:current) - max by (job, cluster, stack) (quartermaster_stack_quota_bytes and on (job, cluster, instance) quartermaster:nodes:current) > 0
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: Stack {{ $labels.stack }} is {{ $value | humanize1024 }}B over today's volume
-          runbook_url: docs/monitoring.md#stackoverquota
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#stackoverquota'
       - alert: PoolOverQuota
         expr: max by (job, cluster, stack, pool) (quartermaster_pool_used_bytes and on (job, cluster, instance) quartermaster:nodes:current) - max by (job, cluster, stack, pool) (quartermaster_pool_quota_bytes and on (job, cluster, instance) quartermaster:nodes:current) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: Pool {{ $labels.pool }} is {{ $value | humanize1024 }}B over today's volume
-          runbook_url: docs/monitoring.md#pooloverquota
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#pooloverquota'
       - alert: PoolWarningsNearLimit
         expr: (max by (job, cluster, stack, pool) (quartermaster_pool_warnings and on (job, cluster, instance) quartermaster:nodes:current) > 0) == max by (job, cluster, stack, pool) (quartermaster_pool_warnings_limit and on (job, cluster, instance) quartermaster:nodes:current) - 1
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: Pool {{ $labels.pool }} has {{ $value }} warnings, one more is a violation
-          runbook_url: docs/monitoring.md#poolwarningsnearlimit
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#poolwarningsnearlimit'
       - alert: PoolInViolation
         expr: max by (job, cluster, stack, pool) (quartermaster_pool_violation and on (job, cluster, instance) quartermaster:nodes:current) == 1
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: Pool {{ $labels.pool }} is in violation
-          runbook_url: docs/monitoring.md#poolinviolation
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#poolinviolation'
       - alert: SeatsNearlyGone
         expr: quartermaster:seats_in_use:ratio >= 0.9
         for: 15m
         labels: { severity: warning }
         annotations:
           summary: "{{ $value | humanizePercentage }} of the seats of {{ $labels.product }} are in use"
-          runbook_url: docs/monitoring.md#seatsnearlygone
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#seatsnearlygone'
       - alert: SeatCheckoutsDenied
         expr: sum by (job, cluster, product, reason) (increase(quartermaster_seat_checkouts_total{result="denied",reason=~"no_seats|no_workers|expired"}[15m])) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $value | printf \"%.0f\" }} logins to {{ $labels.product }} were denied ({{ $labels.reason }}) in 15 minutes"
-          runbook_url: docs/monitoring.md#seatcheckoutsdenied
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#seatcheckoutsdenied'
       # Without a majority no slave can report, so all look silent there.
       - alert: SlavesSilent
         expr: max by (job, cluster) (quartermaster_slaves{state="silent"} and on (job, cluster, instance) quartermaster_raft_has_leader == 1) > 0
@@ -114,21 +123,67 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} slaves have stopped reporting"
-          runbook_url: docs/monitoring.md#slavessilent
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#slavessilent'
       - alert: SlavesOrphaned
         expr: max by (job, cluster) (quartermaster_slaves{state="orphan"} and on (job, cluster, instance) quartermaster:nodes:current) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} slaves belong to no pool"
-          runbook_url: docs/monitoring.md#slavesorphaned
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#slavesorphaned'
       - alert: DayRolloverMissed
         expr: time() - max by (job, cluster) (quartermaster_day_rollover_timestamp_seconds) > 25 * 3600
         for: 15m
         labels: { severity: critical }
         annotations:
           summary: No license-day rollover for {{ $value | humanizeDuration }}
-          runbook_url: docs/monitoring.md#dayrollovermissed
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#dayrollovermissed'
+      - alert: SourceLicenseExpiresSoon
+        expr: quartermaster:source_license_time_left:seconds < 30 * 86400 and quartermaster:source_license_time_left:seconds > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            License {{ $labels.label }} of {{ $labels.source }}
+            expires in {{ if lt $value 172800.0 }}{{ $value | humanizeDuration }}{{ else }}{{ printf "round(vector(%f / 86400))" $value | query | first | value }} days{{ end }}
+          description: Install a renewal on that server.
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#sourcelicenseexpiressoon'
+      - alert: SourceLicenseExpired
+        expr: quartermaster:source_license_time_left:seconds <= 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: >-
+            License {{ $labels.label }} of {{ $labels.source }} has expired
+          description: Install a renewal on that server.
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#sourcelicenseexpired'
+      - alert: SourceNearLimit
+        expr: quartermaster:source_used:ratio{unit="bytes"} > 0.9 and quartermaster:source_used:ratio <= 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            {{ $labels.source }}: {{ $labels.meter }} has used {{ $value | humanizePercentage }} of today's volume
+          description: Use less there, or raise the limit.
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#sourcenearlimit'
+      - alert: SourceOverLimit
+        expr: quartermaster:source_used:ratio > 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: >-
+            {{ $labels.source }}: {{ $labels.meter }} is at {{ $value | humanizePercentage }} of its limit
+          description: Use less there, or raise the limit.
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#sourceoverlimit'
+      - alert: SourceNotRead
+        expr: max by (job, cluster, source) (quartermaster_source_up and on (job, cluster, instance) quartermaster_raft_has_leader == 1) == 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            Source {{ $labels.source }} is not read
+          description: Run `quartermaster source check` on its agent's machine.
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#sourcenotread'
 
   - name: quartermaster.cluster
     rules:
@@ -138,14 +193,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} is down, or restarts again and again"
-          runbook_url: docs/monitoring.md#memberdown
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#memberdown'
       - alert: MemberNotReady
         expr: min by (job, cluster, instance) (quartermaster_healthcheck{type="readyz"}) == 0
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} runs, but is not ready"
-          runbook_url: docs/monitoring.md#membernotready
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#membernotready'
       # This depends on `up` alone: it also fires when no node is left, or when Prometheus has no node to scrape.
       - alert: InsufficientMembers
         expr: sum by (job, cluster) (up{job="quartermaster"}) <= count by (job, cluster) (up{job="quartermaster"}) / 2 or absent(up{job="quartermaster"}) * 0
@@ -153,91 +208,91 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Half of the members or more are down, {{ $value }} are up
-          runbook_url: docs/monitoring.md#insufficientmembers
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#insufficientmembers'
       - alert: NoFaultToleranceLeft
         expr: sum by (job, cluster) (quartermaster_raft_has_leader unless on (job, cluster, instance) quartermaster_raft_state{state="learner"} == 1) == floor((max by (job, cluster) (quartermaster_raft_voters and on (job, cluster, instance) quartermaster_raft_has_leader == 1) > 1) / 2) + 1
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: The next member that stops takes the cluster down
-          runbook_url: docs/monitoring.md#nofaulttoleranceleft
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#nofaulttoleranceleft'
       - alert: NoLeader
         expr: max by (job, cluster) (quartermaster_raft_has_leader) == 0
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: No majority confirms a leader, so nothing can be written
-          runbook_url: docs/monitoring.md#noleader
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#noleader'
       - alert: TwoLeaders
         expr: count by (job, cluster) (quartermaster_raft_is_leader == 1) > 1
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} nodes say that they lead"
-          runbook_url: docs/monitoring.md#twoleaders
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#twoleaders'
       - alert: LeaderChangesOften
         expr: max by (job, cluster) (increase(quartermaster_raft_leader_changes_total[15m])) >= 4
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: The leader changed {{ $value | printf "%.0f" }} times in 15 minutes
-          runbook_url: docs/monitoring.md#leaderchangesoften
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#leaderchangesoften'
       - alert: FollowerLagging
         expr: max by (job, cluster, peer) (quartermaster_raft_peer_lag_entries and on (job, cluster, instance) quartermaster_raft_is_leader == 1) > 10000
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: Peer {{ $labels.peer }} trails the leader by {{ $value }} entries
-          runbook_url: docs/monitoring.md#followerlagging
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#followerlagging'
       - alert: ApplyStuck
         expr: quartermaster_raft_committed_index - quartermaster_raft_applied_index > 0 and changes(quartermaster_raft_applied_index[5m]) == 0
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} does not apply committed events ({{ $value }} behind)"
-          runbook_url: docs/monitoring.md#applystuck
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#applystuck'
       - alert: ProposalsFailing
         expr: sum by (job, cluster, instance) (rate(quartermaster_raft_proposals_total{result="failed"}[5m])) > 0.1
         for: 15m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} fails {{ $value | humanize }} proposals a second"
-          runbook_url: docs/monitoring.md#proposalsfailing
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#proposalsfailing'
       - alert: StatesDiffer
         expr: max by (job, cluster) (quartermaster_state_differs) == 1
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: The nodes' states differ at the same record
-          runbook_url: docs/monitoring.md#statesdiffer
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#statesdiffer'
       - alert: ProjectionsDisagree
         expr: max by (job, cluster, stack) (quartermaster_stack_quota_bytes and on (job, cluster, instance) quartermaster_raft_has_leader == 1) != min by (job, cluster, stack) (quartermaster_stack_quota_bytes and on (job, cluster, instance) quartermaster_raft_has_leader == 1)
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: The nodes answer different quotas for stack {{ $labels.stack }}
-          runbook_url: docs/monitoring.md#projectionsdisagree
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#projectionsdisagree'
       - alert: ClockSkew
         expr: max by (job, cluster) (quartermaster_clock_skew_seconds) > 5
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: The clocks of the nodes differ by {{ $value | humanizeDuration }}
-          runbook_url: docs/monitoring.md#clockskew
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#clockskew'
       - alert: ClocksDisagree
         expr: max by (job, cluster) (quartermaster_clocks_agree and on (job, cluster, instance) quartermaster_raft_has_leader == 1) == 0
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: The clocks of no majority of nodes agree, so cluster time may be wrong
-          runbook_url: docs/monitoring.md#clocksdisagree
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#clocksdisagree'
       - alert: ClusterTimeWrong
         expr: quantile by (job, cluster) (0.5, abs(quartermaster_cluster_time_ahead_seconds)) > 3600
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: Cluster time differs from the nodes' clocks by {{ $value | humanizeDuration }}
-          runbook_url: docs/monitoring.md#clustertimewrong
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#clustertimewrong'
 
   - name: quartermaster.storage
     rules:
@@ -247,20 +302,20 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "99th percentile of log fsync on {{ $labels.instance }} is {{ $value | humanizeDuration }}"
-          runbook_url: docs/monitoring.md#fsyncslow
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#fsyncslow'
       - alert: DiskHangs
         expr: quartermaster_log_fsync_pending_seconds >= 2
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "A sync of the log on {{ $labels.instance }} has been waiting for {{ $value | humanizeDuration }}"
-          runbook_url: docs/monitoring.md#diskhangs
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#diskhangs'
       - alert: FilesDamaged
         expr: quartermaster_db_damaged_files > 0
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} has damaged files: {{ $value }}"
-          runbook_url: docs/monitoring.md#filesdamaged
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#filesdamaged'
       # The forecast needs an hour of data: a node writes much right after its start.
       - alert: DiskFillsUp
         expr: quartermaster_data_dir_free_bytes and (quartermaster_data_dir_free_bytes < 2^30 or quartermaster_data_dir_free_bytes / quartermaster_data_dir_total_bytes < 0.1 or quartermaster_data_dir_free_bytes / quartermaster_data_dir_total_bytes < 0.4 and predict_linear(quartermaster_data_dir_free_bytes[4h], 24 * 3600) < 0 and quartermaster_data_dir_free_bytes offset 1h)
@@ -268,21 +323,21 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: The disk of {{ $labels.instance }} fills up, {{ $value | humanize1024 }}B are free
-          runbook_url: docs/monitoring.md#diskfillsup
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#diskfillsup'
       - alert: BackupTooOld
         expr: time() - max by (job, cluster) (quartermaster_backup_last_success_timestamp_seconds and on (job, cluster, instance) quartermaster:nodes:current) > (max by (job, cluster) (quartermaster_backup_interval_seconds) * 2 > 0 or max by (job, cluster) (quartermaster_backup_interval_seconds) + 7 * 86400)
         for: 1h
         labels: { severity: warning }
         annotations:
           summary: "{{ if gt $value 1e9 }}There is no backup of {{ $labels.cluster }}{{ else }}The last good backup of {{ $labels.cluster }} is {{ $value | humanizeDuration }} old{{ end }}"
-          runbook_url: docs/monitoring.md#backuptooold
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#backuptooold'
       - alert: WritesStalled
         expr: quartermaster_db_write_stall == 1
         for: 2m
         labels: { severity: critical }
         annotations:
           summary: RocksDB on {{ $labels.instance }} holds back writes ({{ $labels.db }})
-          runbook_url: docs/monitoring.md#writesstalled
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#writesstalled'
 
   - name: quartermaster.api
     rules:
@@ -292,7 +347,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value | humanizePercentage }} of the {{ $labels.dialect }} answers are 5xx"
-          runbook_url: docs/monitoring.md#apierrors
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#apierrors'
       # Requests to these routes may wait on purpose: for the next record, or for a seat.
       - alert: ApiSlow
         expr: histogram_quantile(0.99, sum by (job, cluster, dialect, le) (rate(quartermaster_http_request_duration_seconds_bucket{route!~"/api/v1/journal|/api/v1/sessions(/[{]id[}]/beat)?"}[5m]))) > 1
@@ -300,18 +355,18 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "99th percentile of {{ $labels.dialect }} answers is {{ $value | humanizeDuration }}"
-          runbook_url: docs/monitoring.md#apislow
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#apislow'
       - alert: LoginGuessing
         expr: sum by (job, cluster, dialect) (rate(quartermaster_auth_failures_total{reason=~"bad_credentials|locked_out"}[5m])) > 1
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $value | humanize }} failed logins a second on {{ $labels.dialect }}"
-          runbook_url: docs/monitoring.md#loginguessing
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#loginguessing'
       - alert: CertificateExpiresSoon
         expr: quartermaster_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         for: 1h
         labels: { severity: warning }
         annotations:
           summary: The {{ $labels.use }} certificate of {{ $labels.instance }} {{ if gt $value 0.0 }}ends in {{ $value | humanizeDuration }}{{ else }}has ended{{ end }}
-          runbook_url: docs/monitoring.md#certificateexpiressoon
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#certificateexpiressoon'

@@ -20,6 +20,7 @@ tests:
       - { series: 'quartermaster_license_covered{job="quartermaster",cluster="c1",instance="n1",license="lic-a"}', values: '0x150' }
       - { series: 'quartermaster_license_loss{job="quartermaster",cluster="c1",instance="n1",license="lic-a",kind="quota_bytes",name="enterprise"}', values: '96636764160x150' }
       - { series: 'quartermaster_license_loss{job="quartermaster",cluster="c1",instance="n1",license="lic-a",kind="seats",name="review"}', values: '2x150' }
+      - { series: 'quartermaster_license_info{job="quartermaster",cluster="c1",instance="n1",license="lic-a",label="Main 2027"}', values: '1x150' }
     alert_rule_test:
       - { eval_time: 100m, alertname: LicenseExpiresSoon }
       - eval_time: 125m
@@ -27,7 +28,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, license: lic-a, stack: enterprise }
             exp_annotations:
-              summary: License lic-a ends in 29d 22h 55m 0s
+              summary: License Main 2027 expires in 30 days
               description: "quota_bytes enterprise: 90GiB less. seats review: 2 less. Install a renewal that covers it."
               runbook_url: docs/monitoring.md#licenseexpiressoon
       - { eval_time: 125m, alertname: LicenseExpiresVerySoon }
@@ -45,13 +46,57 @@ tests:
         alertname: LicenseExpiresVerySoon
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, license: lic-a, stack: enterprise }
-            exp_annotations: { summary: License lic-a ends in 30m 0s, description: Install a renewal that covers it., runbook_url: docs/monitoring.md#licenseexpiresverysoon }
+            exp_annotations: { summary: License lic-a expires in 30m 0s, description: Install a renewal that covers it., runbook_url: docs/monitoring.md#licenseexpiresverysoon }
       - { eval_time: 70m, alertname: LicenseExpiresVerySoon }
       - eval_time: 70m
         alertname: LicenseExpired
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, license: lic-a, stack: enterprise }
             exp_annotations: { summary: License lic-a has expired, description: Install a renewal that covers it., runbook_url: docs/monitoring.md#licenseexpired }
+  - name: sources
+    interval: 1m
+    external_labels: { manual: "https://n1/ui/manual" }
+    input_series:
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n1"}', values: '1x30' }
+      - { series: 'quartermaster_source_license_expiry_timestamp_seconds{job="quartermaster",cluster="c1",instance="n1",source="lm",license="a",label="Ten"}', values: '864000x30' }
+      - { series: 'quartermaster_source_license_expiry_timestamp_seconds{job="quartermaster",cluster="c1",instance="n1",source="lm",license="b",label="Gone"}', values: '60x30' }
+      - { series: 'quartermaster_source_license_expiry_timestamp_seconds{job="quartermaster",cluster="c1",instance="n1",source="lm",license="c",label="Far"}', values: '9000000x30' }
+      - { series: 'quartermaster_source_used{job="quartermaster",cluster="c1",instance="n1",source="lm",meter="pool a",unit="bytes"}', values: '95x30' }
+      - { series: 'quartermaster_source_limit{job="quartermaster",cluster="c1",instance="n1",source="lm",meter="pool a",unit="bytes"}', values: '100x30' }
+      - { series: 'quartermaster_source_used{job="quartermaster",cluster="c1",instance="n1",source="lm",meter="pool b",unit="bytes"}', values: '5x30' }
+      - { series: 'quartermaster_source_limit{job="quartermaster",cluster="c1",instance="n1",source="lm",meter="pool b",unit="bytes"}', values: '100x30' }
+      - { series: 'quartermaster_source_used{job="quartermaster",cluster="c1",instance="n1",source="lm",meter="nodes",unit="nodes"}', values: '3x30' }
+      - { series: 'quartermaster_source_limit{job="quartermaster",cluster="c1",instance="n1",source="lm",meter="nodes",unit="nodes"}', values: '3x30' }
+      - { series: 'quartermaster_source_used{job="quartermaster",cluster="c1",instance="n1",source="lm",meter="shards",unit="shards"}', values: '6x30' }
+      - { series: 'quartermaster_source_limit{job="quartermaster",cluster="c1",instance="n1",source="lm",meter="shards",unit="shards"}', values: '4x30' }
+      - { series: 'quartermaster_source_up{job="quartermaster",cluster="c1",instance="n1",source="lm",kind="splunk"}', values: '1x30' }
+      - { series: 'quartermaster_source_up{job="quartermaster",cluster="c1",instance="n1",source="es",kind="elastic"}', values: '0x30' }
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: SourceLicenseExpiresSoon
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, source: lm, license: a, label: Ten }
+            exp_annotations: { summary: "License Ten of lm expires in 10 days", description: "Install a renewal on that server.", runbook_url: "https://n1/ui/manual/monitoring.md#sourcelicenseexpiressoon" }
+      - eval_time: 20m
+        alertname: SourceLicenseExpired
+        exp_alerts:
+          - exp_labels: { severity: critical, job: quartermaster, cluster: c1, source: lm, license: b, label: Gone }
+            exp_annotations: { summary: "License Gone of lm has expired", description: "Install a renewal on that server.", runbook_url: "https://n1/ui/manual/monitoring.md#sourcelicenseexpired" }
+      - eval_time: 20m
+        alertname: SourceNearLimit
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, source: lm, meter: pool a, unit: bytes }
+            exp_annotations: { summary: "lm: pool a has used 95% of today's volume", description: "Use less there, or raise the limit.", runbook_url: "https://n1/ui/manual/monitoring.md#sourcenearlimit" }
+      - eval_time: 20m
+        alertname: SourceOverLimit
+        exp_alerts:
+          - exp_labels: { severity: critical, job: quartermaster, cluster: c1, source: lm, meter: shards, unit: shards }
+            exp_annotations: { summary: "lm: shards is at 150% of its limit", description: "Use less there, or raise the limit.", runbook_url: "https://n1/ui/manual/monitoring.md#sourceoverlimit" }
+      - eval_time: 20m
+        alertname: SourceNotRead
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, source: es }
+            exp_annotations: { summary: "Source es is not read", description: "Run `quartermaster source check` on its agent's machine.", runbook_url: "https://n1/ui/manual/monitoring.md#sourcenotread" }
   - name: more shards than licensed
     interval: 1m
     input_series:

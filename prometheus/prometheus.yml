@@ -2,6 +2,11 @@
 global:
   scrape_interval: 5s
   evaluation_interval: 15s
+  # Where the links in alerts lead.
+  external_labels: { manual: "https://127.0.0.1:8089/ui/manual" }
+alerting:
+  alertmanagers:
+    - static_configs: [{ targets: ["alertmanager:9093"] }]
 rule_files: [alerts.rules.yml]
 scrape_configs:
   - job_name: quartermaster

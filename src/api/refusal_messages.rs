@@ -200,6 +200,12 @@ pub fn refusal(refusal: &Refusal) -> RefusalMessage {
         Refusal::NoSuchSlave { slave } => {
             missing(|name| Numbers::NoSuchSlave { name }, "slave", slave, "a slave is known once it has reported")
         }
+        Refusal::NoSuchSource { source } => missing(
+            |name| Numbers::NoSuchSource { name },
+            "source",
+            source,
+            "a source is known once an agent has read it",
+        ),
         Refusal::SlaveReportedToday { slave } => conflict(
             format!("slave {} has used something on the open license day", shown(slave)),
             Numbers::SlaveReportedToday { slave: shown(slave) },

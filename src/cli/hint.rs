@@ -70,6 +70,7 @@ fn for_refusal(refusal: &Refusal) -> &'static str {
         R::PoolExists { .. } | R::MaxPoolExists { .. } => "pool edit NAME --quota SIZE",
         R::CatchAllExists { .. } => "pool edit NAME --no-slaves",
         R::SlaveInOtherPool { .. } => "slave move SLAVE --to POOL",
+        R::NoSuchSource { .. } => "source list",
         R::NoSuchSlave { .. } => "slave list --search PART",
         R::SlaveReportedToday { .. } => "slave forget --silent-for 2d",
         R::NoSuchUser { .. } | R::UserExists { .. } | R::RoleInUse { .. } | R::NoAccountSeat { .. } => "user list",

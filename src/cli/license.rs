@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::license_help::{ADD_EXAMPLES, REVOKE_EXAMPLES, SIGN_EXAMPLES};
 use super::license_summary::{say_other_terms, summary, table};
+use super::license_vendor;
 use super::print::{self, Field, Kind};
 use super::replay::Replay;
 use super::{Answer, Context, Exit, Failure, files, key, labels, now};
@@ -17,8 +18,8 @@ use crate::domain::license::{Format, License};
 use crate::domain::name::{Map, hex};
 use crate::domain::time::{Moment, NEVER};
 use crate::fields::pointer;
-use crate::signing::claims::ClaimsFile;
 use crate::signing::keys::{KEY_BYTES, SigningKey};
+use crate::signing::vendor::VendorLicense;
 use crate::signing::{self, DOCUMENT_BYTES, FORMATS, Signature, Verdict};
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -172,7 +173,7 @@ impl LicenseCommand {
             LicenseCommand::Sign { format, key, claims, out } => {
                 let key = SigningKey::from_pem(&files::read_text(&key, KEY_BYTES)?)?;
                 let claims = files::read_text(&claims, DOCUMENT_BYTES)?;
-                let claims = ClaimsFile::parse(&claims).map_err(|problem| Failure::usage(problem.to_string()))?;
+                let claims = license_vendor::claims(&claims, format)?;
                 let document = signing::sign(format, &key, claims, now())?;
                 match out {
                     Some(path) => files::write(&path, document.as_bytes()),
@@ -263,7 +264,15 @@ fn inspect(context: &Context, file: PathBuf, key_files: Vec<PathBuf>) -> Result<
     let text = files::read_text(&file, DOCUMENT_BYTES)?;
     let keys = key_files.iter().map(|path| key::read_public(path, None)).collect::<Result<Vec<_>, Failure>>()?;
     let keys: Map<_, _> = keys.into_iter().map(|key| (key.id.clone(), key)).collect();
-    let verdict = signing::inspect(&text, &keys)?;
+    let verdict = match (signing::inspect(&text, &keys), VendorLicense::recognize(&text)) {
+        (Err(_), Some(license)) => return license_vendor::inspect(context, &file.display().to_string(), &license),
+        (Ok(verdict), Some(license)) if !verdict.is_valid() => {
+            let note = signing::LicenseError::Vendor(license.format);
+            print::say(&format!("unverified: {note}\n  hint: {}", note.hint()));
+            verdict
+        }
+        (verdict, _) => verdict?,
+    };
     let mut output = verdict_json(&file.display().to_string(), &verdict, now());
     let is_foreign = verdict.signature == Signature::NotChecked && !keys.is_empty();
     if is_foreign {

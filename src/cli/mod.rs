@@ -28,6 +28,7 @@ mod layout;
 mod license;
 mod license_help;
 mod license_summary;
+mod license_vendor;
 mod list;
 mod login;
 mod man;
@@ -44,6 +45,7 @@ mod seat;
 mod serve;
 mod settings;
 mod slave;
+mod source;
 mod stack;
 mod status;
 mod token;
@@ -99,7 +101,7 @@ pub struct Cli {
 enum Command {
     /// Run a node
     Serve(Box<serve::Serve>),
-    /// Measure files and report what is appended to them
+    /// Measure what is appended to files, and watch other license servers
     Agent(Box<agent::AgentCommand>),
     /// Show what needs attention; exit code 0 if the cluster is healthy, 5 if not
     Status(status::Status),
@@ -127,6 +129,9 @@ enum Command {
     /// Slaves: the instances that report usage
     #[command(subcommand)]
     Slave(slave::SlaveCommand),
+    /// Sources: other license servers that an agent watches
+    #[command(subcommand)]
+    Source(source::SourceCommand),
     /// Floating seats: take, return, queue for, reserve and borrow them
     #[command(subcommand)]
     Seat(seat::SeatCommand),
@@ -222,6 +227,7 @@ impl Command {
                 | Command::Agent(_)
                 | Command::Bench(_)
                 | Command::Health(_)
+                | Command::Source(source::SourceCommand::Check { .. })
                 | Command::Context(_)
                 | Command::Completion { .. }
                 | Command::Man(_)
@@ -348,6 +354,7 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Stack(command) => command.run(context).await,
         Command::Pool(command) => command.run(context).await,
         Command::Slave(command) => command.run(context).await,
+        Command::Source(command) => command.run(context).await,
         Command::Seat(command) => command.run(context).await,
         Command::Usage(command) => command.run(context).await,
         Command::Message(command) => command.run(context).await,

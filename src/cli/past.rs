@@ -14,6 +14,7 @@ use super::role::RoleCommand as Role;
 use super::seat::SeatCommand as Seat;
 use super::settings::SettingsCommand as Settings;
 use super::slave::SlaveCommand as Slave;
+use super::source::SourceCommand as Source;
 use super::token::TokenCommand as Token;
 use super::usage::UsageCommand as Usage;
 use super::user::UserCommand as User;
@@ -55,6 +56,7 @@ pub(super) fn check(command: &Command) -> Result<(), Failure> {
         | Command::Group(Group::List)
         | Command::Pool(Pool::List { .. } | Pool::Show { .. })
         | Command::Slave(Slave::List { .. } | Slave::Show { .. })
+        | Command::Source(Source::List { .. } | Source::Licenses | Source::Show { .. } | Source::History { .. })
         | Command::Seat(
             Seat::List | Seat::Show { .. } | Seat::Sessions { .. } | Seat::Queue { .. } | Seat::History { .. },
         )

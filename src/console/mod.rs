@@ -9,6 +9,7 @@ mod assets;
 mod export;
 mod forms;
 mod list;
+mod manual;
 mod screens;
 mod session;
 mod url;
@@ -75,6 +76,7 @@ impl Console {
         let reply = match (request.head.method.as_str(), request.head.path.as_slice()) {
             (_, []) => Ok(Url::page("").redirect()),
             ("GET" | "HEAD", [_, folder, name]) if folder == "assets" => assets::serve(name),
+            ("GET" | "HEAD", [_, folder, page @ ..]) if folder == "manual" => manual::serve(&page.join("/")),
             ("GET" | "HEAD", _) => self.admit(&request.head, None).await,
             ("POST", _) => self.post(&mut request).await,
             _ => {

@@ -23,9 +23,11 @@ use crate::domain::time::NEVER;
 use crate::metrics::{self, Exposition, value};
 use crate::projection::excess::exceeded;
 use crate::projection::expiry::Coverage;
+use crate::projection::forecast::{Basis, Item, forecast};
 use crate::projection::messages::{self, Category};
 use crate::projection::pools::{self, PoolView};
 use crate::projection::seats::{self, TypeView};
+use crate::projection::sources::{current, expiries, is_silent};
 use crate::replica::{Consistency, Status, Unavailable};
 use crate::signing::format_name;
 
@@ -76,12 +78,20 @@ async fn render(state: &ServerState, head: &Head) -> Result<String, ApiError> {
     if let Ok(view) = &view {
         let releases = std::sync::Arc::clone(&state.seat_releases);
         let context = std::sync::Arc::clone(&state.context);
-        let state = std::sync::Arc::clone(&view.state);
+        let view = view.clone();
         let walked = tokio::task::spawn_blocking(move || {
+            let state = view.state;
             licenses(&mut text, &state);
+            sources(&mut text, &state);
+            runs_out(&mut text, &forecast(&state, &view.usage));
             shortfalls(&mut text, &state);
             volumes(&mut text, &state);
-            text.gauge(metrics::USAGE_BYTES, context.request_metrics.bytes_by_pool(&state.pools));
+            // A counter that is born with its first report would hide that report from `rate`.
+            let mut reported = context.request_metrics.bytes_by_pool(&state.pools);
+            for pool in state.pools.by_name.values().take(SERIES) {
+                reported.entry(vec![pool.stack.to_string(), pool.name.to_string()]).or_default();
+            }
+            text.gauge(metrics::USAGE_BYTES, reported);
             backups(&mut text, &state);
             crate::api::gauges(&mut text, &state);
             slaves(&mut text, &state);
@@ -160,7 +170,7 @@ fn licenses(text: &mut Exposition, state: &State) {
             Some(Term::Level(_) | Term::Features(_) | Term::Cluster(_) | Term::Issue(_)) | None => String::new(),
         };
         let (kind, owner) = (license.kind.to_string(), license.owner.to_string());
-        info.push((vec![id.clone(), dialect.to_owned(), stack.clone(), kind, owner], 1.0));
+        info.push((vec![id.clone(), dialect.to_owned(), stack.clone(), kind, owner, license.label.to_string()], 1.0));
         starts.push((vec![id.clone(), stack.clone()], value(license.starts.seconds())));
         if license.expires != NEVER {
             ends.push((vec![id, stack], value(license.expires.seconds())));
@@ -191,6 +201,41 @@ fn shortfalls(text: &mut Exposition, state: &State) {
     text.gauge(metrics::LICENSE_LOSS, lost);
     let over = exceeded(state).take(SERIES).map(|over| (over.of.labels().to_vec(), value(over.used - over.limit)));
     text.gauge(metrics::LIMIT_EXCESS, over);
+}
+
+fn runs_out(text: &mut Exposition, forecast: &[Item<'_>]) {
+    let series = forecast.iter().filter_map(|item| {
+        let kind = match item.basis {
+            Basis::Stack(_) => "stack",
+            Basis::Pool(_) => "pool",
+            Basis::Warnings { .. } => "warnings",
+            Basis::NoSeats { .. } | Basis::Seats { .. } => "seats",
+            Basis::License(_) => return None,
+        };
+        Some((vec![kind, item.name], value(item.at.seconds())))
+    });
+    text.gauge(metrics::RUNS_OUT, series.rev().collect::<BTreeMap<_, _>>());
+}
+
+fn sources(text: &mut Exposition, state: &State) {
+    let [mut up, mut read, mut used, mut limits, mut ends] = [(); 5].map(|()| Vec::new());
+    for (name, source) in &state.sources {
+        up.push((vec![name, &source.kind], yes(source.problem.is_empty() && !is_silent(source, state.now))));
+        read.extend(source.read.map(|at| (vec![name], value(at.seconds()))));
+        for meter in &source.description.meters {
+            let series = |number| (vec![name, &meter.name, &meter.unit], value(number));
+            used.extend(current(source, meter, state.now).map(series));
+            limits.extend(meter.limit.map(series));
+        }
+        ends.extend(
+            expiries(source, state.now).map(|one| (vec![name, &one.id, &one.label], value(one.expires.seconds()))),
+        );
+    }
+    text.gauge(metrics::SOURCE_UP, up);
+    text.gauge(metrics::SOURCE_READ, read);
+    text.gauge(metrics::SOURCE_USED, used);
+    text.gauge(metrics::SOURCE_LIMIT, limits);
+    text.gauge(metrics::SOURCE_EXPIRY, ends);
 }
 
 fn backups(text: &mut Exposition, state: &State) {

@@ -34,6 +34,8 @@ mod released;
 mod seat_run;
 mod seats;
 mod secrets;
+mod source_mocks;
+mod sources;
 mod splunk;
 mod trio;
 mod vendor;

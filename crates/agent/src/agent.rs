@@ -12,6 +12,7 @@ use crate::error::AgentError;
 use crate::meter::sending::{Batch, SettleResult, fresh_name};
 use crate::meter::{MeasureResult, Meter};
 use crate::send::{Connection, login};
+use crate::source::{Reader, watch};
 use crate::spool::Spool;
 use crate::spool::disk::Disk;
 
@@ -28,6 +29,10 @@ const ONCE_RETRIES: u32 = 2;
 pub struct Agent<C> {
     meter: Arc<Mutex<Meter>>,
     scan_interval: Duration,
+    /// Without watches the agent is no slave.
+    has_watches: bool,
+    sources: Vec<Reader>,
+    disk: Disk,
     connection: tokio::sync::Mutex<Connection<C>>,
 }
 
@@ -52,11 +57,15 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             "the agent has started"
         );
         let disk = spool.disk().clone();
+        let (has_watches, sources) = (!config.watches.is_empty(), Reader::all(config.sources)?);
         let meter = Meter::new(spool, config.watches, config.pool, config.spool_bytes);
         Ok(Agent {
             meter: Arc::new(Mutex::new(meter)),
             scan_interval: config.scan_interval,
-            connection: tokio::sync::Mutex::new(Connection::new(connect, disk, config.credential_files)),
+            has_watches,
+            sources,
+            connection: tokio::sync::Mutex::new(Connection::new(connect, disk.clone(), config.credential_files)),
+            disk,
         })
     }
 
@@ -73,10 +82,11 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             }
         };
         tokio::select! {
-            ended = work => return ended,
+            ended = work, if self.has_watches => return ended,
+            () = watch::run(&self.sources, &self.disk, &self.connection) => {}
             () = stop => {}
         }
-        match timeout(STOP_TIMEOUT, self.once()).await {
+        match timeout(STOP_TIMEOUT, self.count_all()).await {
             Ok(Ok(())) => tracing::info!("the agent has stopped; every report is counted"),
             Ok(Err(error)) => tracing::warn!(%error, "the agent has stopped; uncounted reports stay in the spool"),
             Err(_) => tracing::warn!("the agent has stopped; uncounted reports stay in the spool"),
@@ -84,11 +94,19 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         Ok(())
     }
 
-    /// Measures once, and returns when the cluster has counted everything.
+    /// Measures and reads the sources once, and returns when the cluster has everything.
     ///
     /// # Errors
-    /// If the cluster did not count every report, or the spool failed.
+    /// If the cluster did not count every report, a source was not read, or the spool failed.
     pub async fn once(&self) -> Result<(), AgentError> {
+        let counted = self.count_all().await;
+        counted.and(watch::once(&self.sources, &self.disk, &self.connection).await)
+    }
+
+    async fn count_all(&self) -> Result<(), AgentError> {
+        if !self.has_watches && self.with_meter(|meter| Ok(meter.state().pending_bytes() == 0)).await? {
+            return Ok(());
+        }
         // with a full spool there is more to measure when all of it is counted
         while self.measure().await? == MeasureResult::Full {
             self.send_all().await?;

@@ -6,7 +6,9 @@
 //! as it needs to recognize it and to find its holes, and never sends a file's content. Only license usage logs
 //! (`usage_log`) are read line by line.
 //!
-//! Each module imports only those before it: `files`, `spool`, `config`, `scan`, `meter`, `send`, `agent`.
+//! It also reads other license servers (`source`), and reports what they say.
+//!
+//! Each module imports only those before it: `files`, `spool`, `config`, `scan`, `meter`, `send`, `source`, `agent`.
 
 mod agent;
 mod clock;
@@ -16,12 +18,15 @@ mod files;
 mod meter;
 mod scan;
 mod send;
+mod source;
 mod spool;
 mod status;
 #[cfg(test)]
 mod tests;
 
 pub use agent::Agent;
+pub use config::source::{SourceConfig, SourceSettings};
 pub use config::{AgentConfig, AgentSettings, Existing, Watch, WatchFormat, WatchSettings};
 pub use error::AgentError;
+pub use source::{Checked, check_sources};
 pub use status::{AgentStatus, status};

@@ -3,9 +3,10 @@
 //! The metrics follow Prometheus' conventions: base units, `_total` for counters, and labels with a limited set of
 //! values (never text chosen by a user or slave). Known series exist from the start, with the value 0.
 
-use std::fmt::Write as _;
+mod exposition;
 
 use ::metrics::{Key, KeyName, Label, SharedString};
+pub use exposition::Exposition;
 use metrics_exporter_prometheus::BuildError;
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 
@@ -123,6 +124,12 @@ names! {
     LICENSE_LOSS = "quartermaster_license_loss";
     LIMIT_EXCESS = "quartermaster_limit_excess";
     LICENSES = "quartermaster_licenses";
+    RUNS_OUT = "quartermaster_runs_out_timestamp_seconds";
+    SOURCE_UP = "quartermaster_source_up";
+    SOURCE_READ = "quartermaster_source_last_read_timestamp_seconds";
+    SOURCE_USED = "quartermaster_source_used";
+    SOURCE_LIMIT = "quartermaster_source_limit";
+    SOURCE_EXPIRY = "quartermaster_source_license_expiry_timestamp_seconds";
     STACK_QUOTA = "quartermaster_stack_quota_bytes";
     STACK_USED = "quartermaster_stack_used_bytes";
     POOL_QUOTA = "quartermaster_pool_quota_bytes";
@@ -183,7 +190,11 @@ const SHARDS: [&str; 2] = ["cluster", "shard_type"];
 pub const ALL: &[Metric] = &[
     scraped(BUILD_INFO, "What runs; always 1.", &["version", "revision", "rustc", "openraft", "rocksdb"]),
     scraped(NODE_INFO, "Which node this is; always 1.", &["node", "name", "cluster_id"]),
-    scraped(LICENSE_INFO, "An installed license; always 1.", &["license", "dialect", "stack", "type", "owner"]),
+    scraped(
+        LICENSE_INFO,
+        "An installed license; always 1.",
+        &["license", "dialect", "stack", "type", "owner", "label"],
+    ),
     scraped(LICENSE_EXPIRY, "When a license ends; absent for perpetual ones.", &["license", "stack"]),
     scraped(LICENSE_START, "When a license begins to count.", &["license", "stack"]),
     scraped(LICENSE_COVERED, "Whether nothing drops when a license ends.", &["license"]),
@@ -208,6 +219,12 @@ pub const ALL: &[Metric] = &[
             &["redis", "refused"],
         ],
     ),
+    scraped(RUNS_OUT, "When a quota, seats or warnings run out, by the forecast.", &["kind", "name"]),
+    scraped(SOURCE_UP, "Whether the last attempt to read a source is recent and succeeded.", &["source", "kind"]),
+    scraped(SOURCE_READ, "When a source was last read whole; absent if never.", &["source"]),
+    scraped(SOURCE_USED, "The value of a source's meter; absent while it is not read.", &["source", "meter", "unit"]),
+    scraped(SOURCE_LIMIT, "The limit of a source's meter.", &["source", "meter", "unit"]),
+    scraped(SOURCE_EXPIRY, "When a source's license expires, if that lowers a limit.", &["source", "license", "label"]),
     scraped(STACK_QUOTA, "What the licenses of a stack add up to, a day.", &["stack"]),
     scraped(STACK_USED, "What was used of a stack on the open license day.", &["stack"]),
     scraped(POOL_QUOTA, "What a pool may use a day; for MAX, what the stack leaves.", &["stack", "pool"]),
@@ -359,7 +376,12 @@ impl Recorder {
     #[must_use]
     pub fn render(&self) -> String {
         self.process.collect();
-        self.handle.render()
+        // Only as a gauge has it fractions of a second.
+        self.handle.render().replacen(
+            "TYPE process_cpu_seconds_total gauge",
+            "TYPE process_cpu_seconds_total counter",
+            1,
+        )
     }
 }
 
@@ -410,59 +432,6 @@ fn first_series(metric: &Metric) -> Vec<Key> {
     metric.series.iter().map(|values| Key::from_parts(metric.name, labels(values))).collect()
 }
 
-/// Builds the text for metrics that are read at each scrape.
-#[derive(Default)]
-pub struct Exposition {
-    text: String,
-}
-
-impl Exposition {
-    /// Adds a gauge or counter with all its series. Label values are in the table's order.
-    ///
-    /// # Panics
-    /// If the table has no scraped metric of this name.
-    pub fn gauge<L: AsRef<str>>(&mut self, name: &str, series: impl IntoIterator<Item = (Vec<L>, f64)>) {
-        let metric = ALL
-            .iter()
-            .find(|metric| metric.name == name && metric.source == Source::Scraped)
-            .expect("the table has every metric");
-        let kind = if metric.kind == Kind::Counter { "counter" } else { "gauge" };
-        self.line(format_args!("# HELP {name} {}\n# TYPE {name} {kind}\n", metric.help));
-        for (values, value) in series {
-            let labels: Vec<String> = metric
-                .labels
-                .iter()
-                .zip(&values)
-                .map(|(label, value)| format!("{label}=\"{}\"", escaped(value.as_ref())))
-                .collect();
-            if labels.is_empty() {
-                self.line(format_args!("{name} {value}\n"));
-            } else {
-                self.line(format_args!("{name}{{{}}} {value}\n", labels.join(",")));
-            }
-        }
-    }
-
-    /// Adds a metric without labels.
-    pub fn one(&mut self, name: &str, value: f64) {
-        self.gauge(name, [(Vec::<String>::new(), value)]);
-    }
-
-    fn line(&mut self, text: std::fmt::Arguments<'_>) {
-        self.text.write_fmt(text).expect("writing to a string cannot fail");
-    }
-
-    /// The text.
-    #[must_use]
-    pub fn text(self) -> String {
-        self.text
-    }
-}
-
-fn escaped(value: &str) -> String {
-    value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -477,13 +446,6 @@ mod tests {
             assert!(ALL[..at].iter().all(|other| other.name != metric.name), "{} stands twice", metric.name);
             assert!(metric.series.iter().all(|values| values.len() == metric.labels.len()), "{}", metric.name);
         }
-    }
-
-    #[test]
-    fn a_label_cannot_break_out_of_its_quotes() {
-        let mut text = Exposition::default();
-        text.gauge(STACK_USED, [(vec!["a\"} 1\nb\\"], 7.0)]);
-        assert!(text.text().ends_with("quartermaster_stack_used_bytes{stack=\"a\\\"} 1\\nb\\\\\"} 7\n"));
     }
 
     #[test]

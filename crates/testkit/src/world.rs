@@ -14,8 +14,10 @@ use quartermaster_core::domain::license::{Format, License, Meter, SeatGrant, Ter
 use quartermaster_core::domain::name::{Name, Set, sha256};
 use quartermaster_core::domain::record::{Outcome, Stored};
 use quartermaster_core::domain::slave::{Report, Row};
+use quartermaster_core::domain::source::{self, Description, Reading, SourceLicense};
 use quartermaster_core::domain::time::{Calendar, Day, LATE_DAYS, Moment, NEVER, Stamp};
 use smallvec::smallvec;
+use std::sync::Arc;
 
 pub const DAY_MS: u64 = 24 * 3_600_000;
 /// Noon of some day.
@@ -240,4 +242,29 @@ pub fn restore() -> RestoreCluster {
         end_tokens: true,
         now: Moment(START),
     }
+}
+
+/// A source with one license for so many nodes.
+pub fn source_description(nodes: u64) -> Arc<Description> {
+    let (unit, limit) = (Name::from("nodes"), Some(nodes));
+    let (id, label, kind, meter) = ("id".into(), "Search".into(), "gold".into(), unit.clone());
+    let license = SourceLicense {
+        id,
+        label,
+        kind,
+        starts: Moment(1),
+        expires: Moment(9),
+        meter,
+        amount: limit,
+        unit: unit.clone(),
+    };
+    Arc::new(Description {
+        licenses: vec![license],
+        meters: vec![source::Meter { name: unit.clone(), unit, daily: false, limit }],
+    })
+}
+
+/// So many of them are in use.
+pub fn source_reading(nodes: u64) -> Reading {
+    Reading { kind: "elastic".into(), day: None, values: vec![("nodes".into(), nodes)], problem: Name::default() }
 }

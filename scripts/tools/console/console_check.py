@@ -14,7 +14,7 @@ from selenium.webdriver import ActionChains, Keys
 from console.browser import PHONE, WIDE, Browser, until
 from console.estate import GB, PASSWORD, Estate
 
-SCREENS = ["", "licenses", "pools", "usage", "seats", "journal", "cluster", "people", "settings"]
+SCREENS = ["", "licenses", "pools", "usage", "seats", "sources", "journal", "cluster", "people", "settings"]
 LOOKS = {"light": (WIDE, "light"), "dark": (WIDE, "dark"), "phone": (PHONE, "light")}
 ODD_NAMES = ["<script>alert(1)<", "\"'><img src=x onerror=alert(1)>", "=1+1", "\u202eשלום عالم", "W" * 100]
 

@@ -20,11 +20,12 @@ from compat import parse_toml
 ROOT = Path(__file__).resolve().parents[3]
 FOLDER = ROOT / "grafana/dashboards"
 SOURCE = {"type": "prometheus", "uid": "${datasource}"}
-CLUSTER = 'job="quartermaster",cluster="$cluster"'
+CLUSTER = 'job="$job",cluster="$cluster"'
 LEADER = "(qm_raft_is_leader{S} == 1 and qm_raft_has_leader{S} == 1)"
 """A leader that was cut off still says that it leads."""
+CONSOLE = {"type": "link", "title": "Console", "url": "${console:raw}/", "targetBlank": True}
 COLUMNS, HEIGHT = 24, 7
-SAMPLES = {"$cluster": "demo", "$instance": ".+", "$__rate_interval": "20s", "$__range": "1h"}
+SAMPLES = {"$job": "quartermaster", "$cluster": "demo", "$instance": ".+", "$__rate_interval": "20s", "$__range": "1h"}
 """What Grafana would put into the queries."""
 
 Json = dict[str, Any]
@@ -62,6 +63,9 @@ class Panel:
     interval: str = ""
     empty: str = ""
     history: int = 0
+    span: str = ""
+    whole: bool = False
+    optional: bool = False
 
 
 def boards() -> dict[str, Json]:
@@ -85,7 +89,7 @@ def filled(query: str) -> str:
 
 
 def link(page: str) -> Json:
-    return {"title": "Manual", "url": "${manual:raw}/" + page, "targetBlank": True}
+    return {"title": "Manual", "url": "${console:raw}/manual/" + page, "targetBlank": True}
 
 
 def field_config(panel: Panel) -> Json:
@@ -95,6 +99,8 @@ def field_config(panel: Panel) -> Json:
     overrides = []
     if panel.empty:
         defaults["noValue"] = panel.empty
+    if panel.whole:
+        defaults["decimals"] = 0
     if panel.words:
         words = {str(value): {"text": word, "color": colors[value]["color"]} for value, word in enumerate(panel.words)}
         defaults["mappings"] = [{"type": "value", "options": words}]
@@ -106,7 +112,14 @@ def field_config(panel: Panel) -> Json:
         defaults["color"] = {"mode": "palette-classic"}
     elif panel.kind == "timeseries":
         custom = {**STYLES[panel.style], "axisSoftMin": 0, "thresholdsStyle": {"mode": "dashed" if panel.steps else "off"}}
+        if panel.unit == "percentunit":
+            # Values that are all 0 would get an axis to 100, which is 10000 %.
+            custom["axisSoftMax"] = 0.05
         defaults |= {"color": {"mode": "palette-classic"}, "custom": custom}
+        limit = {"color": {"mode": "fixed", "fixedColor": "text"}, "custom.lineStyle": {"fill": "dash", "dash": [10, 10]}}
+        if any(legend.endswith((" limit", " quota")) for legend in panel.query):
+            properties = [{"id": name, "value": setting} for name, setting in limit.items()]
+            overrides.append({"matcher": {"id": "byRegexp", "options": ".* (limit|quota)"}, "properties": properties})
     elif panel.kind == "table":
         # Labels stay text, also those that look like numbers.
         defaults["unit"] = "string"
@@ -137,6 +150,10 @@ def panel_json(panel: Panel) -> Json:
         made["options"]["textMode"] = "value_and_name" if "{{" in "".join(panel.query) else "value"
     if panel.kind == "table":
         made["transformations"] = [{"id": "organize", "options": {"excludeByName": {"Time": True}}}]
+    if panel.span:
+        made["timeFrom"] = panel.span
+    if panel.words and panel.kind == "stat":
+        made["options"]["text"] = {"valueSize": 24}
     if panel.interval:
         made["interval"] = panel.interval
     return made
@@ -150,9 +167,10 @@ def variables(by_node: bool) -> list[Json]:
     every = {"multi": True, "includeAll": True, "allValue": ".+", "current": {"text": "All", "value": "$__all"}}
     return [
         {"type": "datasource", "name": "datasource", "label": "Data source", "query": "prometheus", "refresh": 1},
-        label("cluster", "Cluster", 'job="quartermaster"'),
+        label("job", "Job", "") | {"query": "label_values(quartermaster_build_info, job)"},
+        label("cluster", "Cluster", 'job="$job"'),
         *([label("instance", "Node", CLUSTER) | every] if by_node else []),
-        {"type": "constant", "name": "manual", "query": "/public/quartermaster", "hide": 2},
+        {"type": "textbox", "name": "console", "label": "Console", "query": "https://127.0.0.1:8089/ui"},
     ]
 
 
@@ -174,7 +192,7 @@ def board_text(name: str, board: Json) -> str:
         "graphTooltip": 1,
         "refresh": "30s",
         "time": {"from": f"now-{board['range']}", "to": "now"},
-        "links": [{"type": "dashboards", "title": "Quartermaster", "tags": ["quartermaster"], "includeVars": True}],
+        "links": [{"type": "dashboards", "title": "Quartermaster", "tags": ["quartermaster"], "includeVars": True}, CONSOLE],
         "templating": {"list": variables("$instance" in json.dumps(placed))},
         "panels": placed,
     }
@@ -195,7 +213,7 @@ def ask(prometheus: str, query: str) -> list[float]:
 def empty_panels(prometheus: str, minutes: int = 0) -> list[str]:
     """Asks every query. Returns the panels without data, of those that should have some after so many minutes."""
     empty = [panel for panel in panels() for query in panel.query.values() if not ask(prometheus, query)]
-    return sorted({panel.title for panel in empty if panel.history <= minutes})
+    return sorted({panel.title for panel in empty if panel.history <= minutes and not panel.optional})
 
 
 def mistakes(panel: Panel, metrics: str) -> list[str]:

@@ -25,7 +25,7 @@ def isolate(fetch: Callable[[Path], None] = lambda folder: None) -> Path:
     with tempfile.TemporaryDirectory(prefix="qm-engine-") as folder:
         # What needs the network comes first.
         run("cargo", "fetch", "--locked")
-        run("env", "-C", folder, "apt-get", "download", "prometheus")
+        run("env", "-C", folder, "apt-get", "download", "prometheus", "prometheus-alertmanager")
         fetch(Path(folder))
         unshare = ["unshare", "--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"]
         # The shell stays process 1, and reaps the engine's orphans.
@@ -35,12 +35,15 @@ def isolate(fetch: Callable[[Path], None] = lambda folder: None) -> Path:
 
 
 def stand_ins(folder: Path) -> None:
-    """Debian's Prometheus under the name of the pinned image. Debian has no Grafana, so that is left out."""
-    run("dpkg-deb", "--extract", next(folder.glob("prometheus_*.deb")), folder / "prometheus")
-    image.write_archive(folder / "prometheus.tar", image.program(folder / "prometheus/usr/bin/prometheus"), ("prometheus",))
-    [name] = re.findall(r"prom/prometheus:\S+", (ROOT / "packaging/prometheus.Dockerfile").read_text(encoding="utf-8"))
-    settings = ["--change", "USER 65534:0", "--change", 'ENTRYPOINT ["/usr/bin/prometheus"]']
-    run("docker", "import", *settings, folder / "prometheus.tar", name)
+    """Debian's Prometheus and Alertmanager under the names of the pinned images. Debian has no Grafana, so that is left out."""
+    for server, package in (("prometheus", "prometheus"), ("alertmanager", "prometheus-alertmanager")):
+        root = folder / server
+        run("dpkg-deb", "--extract", next(folder.glob(f"{package}_*.deb")), root)
+        templates = {str(path.relative_to(root)): (path.read_bytes(), 0o644) for path in root.rglob("*.tmpl")}
+        image.write_archive(folder / f"{server}.tar", image.program(root / "usr/bin" / package) | templates, (server,))
+        [name] = re.findall(r"prom/\S+", (ROOT / f"packaging/{server}.Dockerfile").read_text(encoding="utf-8"))
+        settings = ["--change", "USER 65534:0", "--change", f'ENTRYPOINT ["/usr/bin/{package}"]']
+        run("docker", "import", *settings, folder / f"{server}.tar", name)
     (folder / "override.yml").write_text("services: { grafana: { profiles: [left-out] } }\n", encoding="utf-8")
     os.environ["COMPOSE_FILE"] = f"{ROOT}/docker-compose.yml:{folder}/override.yml"
 

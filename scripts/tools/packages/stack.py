@@ -130,7 +130,10 @@ def build(release: bool) -> None:
     for target, tag in (("node", "quartermaster:local"), ("demo", "quartermaster-demo:local")):
         run("docker", "build", "--target", target, "--tag", tag, folder)
         say(f"image {tag}: {int(run('docker', 'image', 'inspect', '--format', '{{.Size}}', tag)) / 1e6:.0f} MB")
-    compose("build", *(name for name in ("prometheus", "grafana") if name in compose("config", "--services").decode().split()))
+    compose(
+        "build",
+        *(name for name in ("prometheus", "alertmanager", "grafana") if name in compose("config", "--services").decode().split()),
+    )
 
 
 def up(demo: bool) -> None:

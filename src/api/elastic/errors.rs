@@ -267,9 +267,10 @@ fn license(problem: &LicenseError) -> ErrorReply {
             };
             error(bad, kind, why.clone())
         }
-        LicenseError::UnknownKey { .. } | LicenseError::DistrustedKey { .. } | LicenseError::BadSignature { .. } => {
-            error(bad, PARSE, format!("{problem}; {}", problem.hint()))
-        }
+        LicenseError::UnknownKey { .. }
+        | LicenseError::DistrustedKey { .. }
+        | LicenseError::BadSignature { .. }
+        | LicenseError::Vendor(_) => error(bad, PARSE, format!("{problem}; {}", problem.hint())),
     }
 }
 

@@ -6,7 +6,7 @@ use hyper::StatusCode;
 
 use super::handlers::{
     account, attention, audit, backup, cluster, forecast, history, journal, license, openapi, pool, seat, session,
-    settings, slave, usage, user_group,
+    settings, slave, source, usage, user_group,
 };
 use super::schema;
 use crate::api::Needs;
@@ -232,6 +232,26 @@ pub static ROUTES: &[Route] = &[
     later("DELETE", "/api/v1/slaves/{guid}", EDIT_POOLS, |call| Box::pin(slave::forget(call)))
         .operation("forgetSlave", "Forget a slave that will not come back")
         .versioned(),
+    now("GET", "/api/v1/sources", VIEW, source::list)
+        .operation("listSources", "List the other license servers that agents watch")
+        .response(page::<schema::Source>())
+        .query(&["limit", "after", "all", "search"]),
+    now("GET", "/api/v1/sources/{name}", VIEW, source::get)
+        .operation("getSource", "Show a source with its licenses and meters")
+        .response(one::<schema::Source>()),
+    later("DELETE", "/api/v1/sources/{name}", EDIT_POOLS, |call| Box::pin(source::forget(call)))
+        .operation("forgetSource", "Forget a source and its history"),
+    later("POST", "/api/v1/sources/{name}/readings", REPORT_USAGE, |call| Box::pin(source::report(call)))
+        .operation("reportSource", "Report what was read of a source")
+        .request(one::<schema::SourceReport>()),
+    now("GET", "/api/v1/sources/{name}/days", VIEW, source::days)
+        .operation("sourceDays", "The values of a source's meters by day")
+        .response(page::<schema::SourceDay>())
+        .query(&["from", "to", "meter"]),
+    now("GET", "/api/v1/source-licenses", VIEW, source::licenses)
+        .operation("listSourceLicenses", "List the licenses of all sources, each once, with their use")
+        .response(page::<schema::WatchedLicense>())
+        .query(&["limit", "after", "all"]),
     now("GET", "/api/v1/messages", VIEW, slave::list_messages)
         .operation("listMessages", "List messages that stand now")
         .response(page::<schema::Message>())

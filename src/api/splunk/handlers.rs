@@ -28,9 +28,6 @@ const ENCODED_BYTES: usize = 3;
 pub(super) async fn handle(call: &mut Call) -> Result {
     let action = endpoint(call.route).action;
     let writes = call.head.method == Method::POST || call.head.method == Method::DELETE;
-    if !writes {
-        return read(call).await;
-    }
     let limit = match action {
         Action::Login => call.cx.limits.login_bytes,
         Action::AddLicense => call.cx.limits.license_bytes * ENCODED_BYTES,
@@ -38,8 +35,10 @@ pub(super) async fn handle(call: &mut Call) -> Result {
     };
     let args = Args::read(call, limit).await?;
     let mode = args.mode()?;
-    match Box::pin(write(call, &args, mode)).await {
+    let done = if writes { Box::pin(write(call, &args, mode)).await } else { read(call, &args, mode).await };
+    match done {
         Ok(reply) => Ok(reply),
+        Err(error) if !writes && mode == Mode::of(&call.head) => Err(error),
         Err(error) => {
             count_error("splunk", &error);
             Ok(errors::reply(&call.head, mode, &error))
@@ -55,11 +54,9 @@ fn missing(name: &str) -> ApiError {
     ApiError::NotFound { what: "object", name: name.to_owned() }
 }
 
-async fn read(call: &Call) -> Result {
-    let args = Args::from_query(&call.head);
-    let mode = args.mode()?;
+async fn read(call: &Call, args: &Args, mode: Mode) -> Result {
     let collection = collection(call)?;
-    let query = ListQuery::from_args(&args)?;
+    let query = ListQuery::from_args(args)?;
     if endpoint(call.route).action == Action::List {
         let (view, caller) = (call.view().clone(), call.caller().clone());
         let request = list::ListRequest { view, collection, caller, query, base: call.cx.own_url(), mode };
@@ -142,7 +139,7 @@ async fn write(call: &mut Call, args: &Args, mode: Mode) -> Result {
             respond(call, call.view(), mode, ResponseEntry::Changed("license")).await
         }
         Action::Login => session::login(call, args, mode).await,
-        Action::List | Action::Show | Action::New | Action::Acl => read(call).await,
+        Action::List | Action::Show | Action::New | Action::Acl => read(call, args, mode).await,
         Action::Reload => respond(call, call.view(), mode, ResponseEntry::Nothing).await,
         Action::ReloadOne => {
             RenderContext::new(&call.view().state, collection(call)?, call.caller())

@@ -70,16 +70,24 @@ impl Args {
         Args { pairs: head.query.clone(), form: Bytes::new() }
     }
 
-    /// The arguments of the query and, for a POST, of the form, which may have `limit` bytes.
+    /// The arguments of the query and of the form, which may have `limit` bytes. Some clients send one with a GET.
     pub(super) async fn read(call: &mut Call, limit: usize) -> Result<Args, ApiError> {
         let mut args = Args::from_query(&call.head);
-        if call.head.method == Method::POST {
+        if call.head.method == Method::POST || call.head.method == Method::GET {
             let kind = call.head.header(CONTENT_TYPE).unwrap_or_default().to_ascii_lowercase();
-            if kind.starts_with("multipart/") {
+            if kind.starts_with("multipart/") && call.head.method == Method::POST {
                 return Err(BadRequest::WrongType { wants: "application/x-www-form-urlencoded" }.into());
             }
             let body = call.body.read(&call.head, limit).await?;
-            args.pairs.extend(pairs(&body)?);
+            if call.head.method == Method::POST {
+                args.pairs.extend(pairs(&body)?);
+            } else {
+                // The query wins, and a body that is no form is ignored.
+                let mut form = pairs(&body).unwrap_or_default();
+                form.retain(|(name, _)| LIST_ARGS.contains(&name.as_str()) || COMMON_ARGS.contains(&name.as_str()));
+                form.retain(|(name, _)| call.head.param(name).is_none());
+                args.pairs.extend(form);
+            }
             args.form = body;
         }
         Ok(args)

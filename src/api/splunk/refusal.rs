@@ -28,6 +28,7 @@ pub(super) fn describe(refusal: &Refusal) -> ErrorReply {
         | Refusal::NoSuchGroup { group: name }
         | Refusal::NoSuchPool { pool: name }
         | Refusal::NoSuchSlave { slave: name }
+        | Refusal::NoSuchSource { source: name }
         | Refusal::NoSuchUser { user: name } => missing(name),
         Refusal::LicenseExists { license } => conflict(format!(
             "failed to add because: stack already has this license, cannot add again: {}",

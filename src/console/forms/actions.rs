@@ -15,6 +15,7 @@ pub(super) fn find(id: &str) -> Option<(&'static str, &'static Action)> {
         ("pools", POOLS),
         ("usage", USAGE),
         ("seats", SEATS),
+        ("sources", SOURCES),
         ("journal", JOURNAL),
         ("cluster", CLUSTER),
         ("people", PEOPLE),
@@ -199,6 +200,13 @@ const POOLS: &[Action] = &[
         ..action("forget-slave", "Forget slave", "Forget", "forgetSlave")
     },
 ];
+
+const SOURCES: &[Action] = &[Action {
+    subject: Subject::Item("sources", name!(Source.name)),
+    effect: "The cluster forgets it and its history. Take it out of its agent's settings first, or it comes back.",
+    confirm: Confirm::Name,
+    ..action("forget-source", "Forget source", "Forget", "forgetSource")
+}];
 
 const USAGE: &[Action] = &[Action {
     subject: Subject::Year,

@@ -50,6 +50,8 @@ fn place(visit: &Visit, item: &AttentionItem) -> Cell {
         (Topic::Pool, Some(name)) => visit.named("pool", name),
         (Topic::Slave, Some(id)) => visit.slave(id, Some("Slave")),
         (Topic::Seats, Some(name)) => visit.named("seat-type", name),
+        (Topic::Source, Some(name)) => visit.named("source", name),
+        (Topic::Source, None) => screen("Sources", "sources"),
         (Topic::License, None) => screen("Licenses", "licenses"),
         (Topic::Stack, _) => screen("Usage", "usage"),
         (Topic::Pool, None) => Cell::text("Pools").link(visit.page("pools").with("sort", "pools.-Used today")),

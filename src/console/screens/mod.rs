@@ -8,6 +8,7 @@ mod people;
 mod pools;
 mod seats;
 mod settings;
+mod sources;
 mod today;
 mod top;
 mod usage;
@@ -20,12 +21,13 @@ use super::visit::Visit;
 use crate::domain::account::user::Right;
 
 /// Their paths below `/ui/`, and their titles.
-const SCREENS: [(&str, &str); 9] = [
+const SCREENS: [(&str, &str); 10] = [
     ("", "Today"),
     ("licenses", "Licenses"),
     ("pools", "Pools and slaves"),
     ("usage", "Usage"),
     ("seats", "Seats"),
+    ("sources", "Sources"),
     ("journal", "Journal"),
     ("cluster", "Cluster"),
     ("people", "People"),
@@ -55,6 +57,8 @@ pub(super) async fn show(visit: &Visit, name: &str) -> Result<Page> {
         "usage" => usage::screen(visit).boxed(),
         "seats" => seats::screen(visit).boxed(),
         "seat-type" => seats::seat_type(visit).boxed(),
+        "sources" => sources::screen(visit).boxed(),
+        "source" => sources::source(visit).boxed(),
         "journal" => journal::screen(visit).boxed(),
         "record" => journal::record(visit).boxed(),
         "cluster" => cluster::screen(visit).boxed(),

@@ -92,9 +92,10 @@ fn every_alert_has_a_runbook_and_every_runbook_an_alert() {
     let after = |text: &str, begin: &str| -> Vec<String> {
         text.lines().filter_map(|line| line.trim_start().strip_prefix(begin)).map(str::to_owned).collect()
     };
+    let base = r#"{{ or $externalLabels.manual "docs" }}"#;
     let mut alerts = after(&rules, "- alert: ");
     let anchors: Vec<String> =
-        alerts.iter().map(|alert| format!("docs/monitoring.md#{}", alert.to_lowercase())).collect();
+        alerts.iter().map(|alert| format!("'{base}/monitoring.md#{}'", alert.to_lowercase())).collect();
     assert_eq!(after(&rules, "runbook_url: "), anchors);
     let mut headings = after(&page, "### ");
     alerts.sort();

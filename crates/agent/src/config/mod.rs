@@ -2,6 +2,7 @@
 
 pub(crate) mod glob;
 pub(crate) mod pattern;
+pub(crate) mod source;
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -15,6 +16,7 @@ use serde::Deserialize;
 
 use crate::config::glob::Glob;
 use crate::config::pattern::Pattern;
+use crate::config::source::{SourceConfig, SourceSettings};
 use crate::error::AgentError;
 use crate::spool::state::Label;
 
@@ -79,7 +81,7 @@ pub struct AgentSettings {
     #[arg(long, value_name = "BYTES")]
     pub spool_bytes: Option<u64>,
     /// Whether content counts that files have when their watch begins [default: count]
-    #[arg(long, value_name = "COUNT|SKIP", value_enum, hide_possible_values = true)]
+    #[arg(long, value_name = "COUNT|SKIP|RECENT", value_enum, hide_possible_values = true)]
     pub existing: Option<Existing>,
     /// Log filter, such as info or quartermaster=debug [default: info]
     #[arg(long, env = "QUARTERMASTER_LOG", value_name = "FILTER")]
@@ -105,6 +107,9 @@ pub struct AgentSettings {
     /// What is measured.
     #[arg(skip)]
     pub watch: Vec<WatchSettings>,
+    /// Which license servers are read.
+    #[arg(skip)]
+    pub source: Vec<SourceSettings>,
 }
 
 /// One `[[watch]]` table of the file.
@@ -146,6 +151,8 @@ pub enum Existing {
     Count,
     /// They do not.
     Skip,
+    /// Of a license usage log, the lines count that still reach their own day.
+    Recent,
 }
 
 /// A validated watch.
@@ -154,6 +161,8 @@ pub struct Watch {
     /// The configured path, which identifies the watch in the agent's state.
     pub(crate) name: String,
     pub(crate) pattern: Pattern,
+    /// The same without the names that a license usage log gets when it is rotated or copied.
+    pub(crate) unrotated: Pattern,
     label: Label,
     /// Sourcetypes by name; the first pattern that matches counts.
     sourcetypes: Vec<(Glob, String)>,
@@ -178,6 +187,8 @@ pub struct AgentConfig {
     pub spool_bytes: u64,
     /// What is measured.
     pub watches: Vec<Watch>,
+    /// Which license servers are read.
+    pub sources: Vec<SourceConfig>,
     /// Log filter.
     pub log: String,
     /// Format of log lines.
@@ -221,6 +232,7 @@ impl AgentSettings {
             password_file: self.password_file.or(under.password_file),
             token_file: self.token_file.or(under.token_file),
             watch: self.watch.into_iter().chain(under.watch).collect(),
+            source: self.source.into_iter().chain(under.source).collect(),
         }
     }
 
@@ -244,9 +256,9 @@ impl AgentSettings {
             let (least, most) = SPOOL_RANGE.into_inner();
             return refused(format!("spool_bytes must be {least} to {most}, scan_interval_ms at least 1"));
         }
-        if !(1..=WATCHES).contains(&self.watch.len()) {
+        if self.watch.len() > WATCHES || (self.watch.is_empty() && self.source.is_empty()) {
             return refused(format!(
-                "{} watches; give 1 to {WATCHES}, as [[watch]] in the file or as --watch PATH",
+                "{} watches; give 1 to {WATCHES}, as [[watch]] in the file or as --watch PATH; or give a [[source]]",
                 self.watch.len()
             ));
         }
@@ -262,6 +274,7 @@ impl AgentSettings {
             scan_interval: Duration::from_millis(scan_interval_ms),
             spool_bytes,
             watches,
+            sources: source::decide(self.source)?,
             log: self.log.unwrap_or_else(|| LOG.to_owned()),
             log_format: self.log_format.unwrap_or_default(),
             credential_files: Vec::new(),
@@ -277,6 +290,11 @@ impl Watch {
         let labelled = watch.sourcetype.is_some() || watch.host.is_some() || watch.index.is_some();
         if watch.format.is_some() && (labelled || !watch.sourcetypes.is_empty()) {
             return Err(refused("its lines name sourcetype, host and index; leave these settings out".to_owned()));
+        }
+        if watch.format.is_none() && watch.existing.unwrap_or(existing) == Existing::Recent {
+            return Err(refused(
+                "existing = \"recent\" needs the dates of a license usage log: use count or skip".to_owned(),
+            ));
         }
         let pattern = Pattern::parse(&path).map_err(|error| refused(error.to_string()))?;
         let label = Label {
@@ -298,6 +316,7 @@ impl Watch {
         let exclude = exclude.iter().map(|pattern| Ok((parse(pattern)?, pattern.contains('/'))));
         Ok(Watch {
             pattern,
+            unrotated: Pattern::parse(&watch.path).map_err(|error| refused(error.to_string()))?,
             label,
             sourcetypes: sourcetypes.collect::<Result<_, AgentError>>()?,
             exclude: exclude.collect::<Result<_, AgentError>>()?,

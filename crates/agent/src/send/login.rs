@@ -1,4 +1,4 @@
-//! Remembers a login that the cluster refused. A few wrong passwords lock out the user and this machine's address, so
+//! Remembers a login that the cluster or a source refused. A few wrong passwords lock out the user and this machine's address, so
 //! the agent asks again only after the lock-out time, or when the file with its credential has changed. It remembers
 //! that on disk, because a timer or a service manager may start it every few seconds.
 
@@ -37,6 +37,10 @@ struct RefusedLogin {
 #[derive(Debug)]
 pub(crate) struct Login {
     disk: Disk,
+    /// The file in the state directory.
+    record: String,
+    /// Who may refuse it, for the log.
+    server: String,
     /// The files with the credential; none if it was typed.
     files: Vec<PathBuf>,
     /// The files as they were when the credential was read.
@@ -46,12 +50,21 @@ pub(crate) struct Login {
 
 impl Login {
     pub(crate) fn open(disk: Disk, files: Vec<PathBuf>) -> Login {
+        Login::named(disk, files, NAME.to_owned(), "the cluster".to_owned())
+    }
+
+    /// The login at a source. `key` tells its record from the others.
+    pub(crate) fn of_source(disk: Disk, files: Vec<PathBuf>, name: &str, key: &str) -> Login {
+        Login::named(disk, files, format!("{NAME}-{key}"), format!("source {name}"))
+    }
+
+    fn named(disk: Disk, files: Vec<PathBuf>, record: String, server: String) -> Login {
         // if the record cannot be read, the worst case is one more attempt
-        let bytes = disk.read(NAME).ok().flatten().unwrap_or_default();
+        let bytes = disk.read(&record).ok().flatten().unwrap_or_default();
         // a credential that is typed may be another one now
         let typed = files.is_empty() && std::io::stdin().is_terminal();
         let refused = if typed { None } else { serde_json::from_slice(&bytes).ok() };
-        Login { disk, files, read: Vec::new(), refused }
+        Login { disk, record, server, files, read: Vec::new(), refused }
     }
 
     /// Whether the credential is in files, and can be read again.
@@ -99,8 +112,9 @@ impl Login {
         tracing::error!(
             files = ?self.files,
             seconds = wait_ms / 1_000,
-            "the cluster refuses this login: the agent asks again after this time, or at once when the file with the \
-             credential is written or touched"
+            "{} refuses this login: the agent asks again after this time, or at once when the file with the \
+             credential is written or touched",
+            self.server
         );
         let refused = RefusedLogin { at_ms: now_ms, wait_ms, lock_out_ms, files: self.read.clone() };
         self.write(&serde_json::to_vec(&refused).unwrap_or_default());
@@ -115,8 +129,8 @@ impl Login {
     }
 
     fn write(&self, record: &[u8]) {
-        if let Err(error) = self.disk.replace(NAME, record) {
-            tracing::warn!(%error, "cannot write {NAME}: after a restart the agent may ask the cluster too early");
+        if let Err(error) = self.disk.replace(&self.record, record) {
+            tracing::warn!(%error, "cannot write {}: after a restart the agent may ask too early", self.record);
         }
     }
 }

@@ -9,7 +9,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quartermaster_client::{ApiError, Client, ClientError, Delivery, LeftClusters, Report};
+use quartermaster_client::{ApiError, Client, ClientError, Delivery, LeftClusters, Report, Request};
+use tokio::sync::Mutex;
 
 use crate::clock::now_ms;
 use crate::send::login::{Login, is_refused};
@@ -26,6 +27,30 @@ pub(crate) struct Connection<C> {
     client: Option<Client>,
     /// The members' URLs, as the cluster named them.
     members: Vec<String>,
+    /// Whether the cluster is known to take the credential.
+    is_accepted: bool,
+}
+
+/// Sends one request. Many go at once, but only with a credential that is known to be good: a wrong one would be locked
+/// out at once.
+pub(crate) async fn send<C: Fn() -> Result<Client, ClientError>>(
+    shared: &Mutex<Connection<C>>,
+    request: Request,
+) -> Result<(), ClientError> {
+    let mut connection = shared.lock().await;
+    connection.check_login()?;
+    if connection.login.has_changed() {
+        connection.client = None;
+    }
+    let client = connection.client()?;
+    let (sent, mut connection) = if connection.is_accepted {
+        drop(connection);
+        (client.send(request).await, shared.lock().await)
+    } else {
+        (client.send(request).await, connection)
+    };
+    connection.note(sent.as_ref().err());
+    sent.map(drop)
 }
 
 impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
@@ -33,7 +58,14 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
     pub(crate) fn new(connect: C, disk: Disk, credential_files: Vec<PathBuf>) -> Connection<C> {
         let nodes = disk.read(NODES).ok().flatten().unwrap_or_default();
         let members = String::from_utf8_lossy(&nodes).lines().map(str::to_owned).collect();
-        Connection { connect, login: Login::open(disk.clone(), credential_files), disk, client: None, members }
+        Connection {
+            connect,
+            login: Login::open(disk.clone(), credential_files),
+            disk,
+            client: None,
+            members,
+            is_accepted: false,
+        }
     }
 
     /// How long the agent must not ask the cluster, because it refused the login.
@@ -77,12 +109,19 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
             self.client = None;
             result = self.try_nodes(reports, left).await;
         }
-        match &result {
-            Ok(delivery) => {
-                self.login.accept();
-                self.learn(&delivery.nodes);
-            }
-            Err(error) if is_refused(error) => {
+        if let Ok(delivery) = &result {
+            self.learn(&delivery.nodes);
+        }
+        self.note(result.as_ref().err());
+        result
+    }
+
+    /// Takes note of how a request has ended.
+    fn note(&mut self, error: Option<&ClientError>) {
+        self.is_accepted = error.is_none_or(|error| self.is_accepted && !is_refused(error));
+        match error {
+            None => self.login.accept(),
+            Some(error) if is_refused(error) => {
                 self.login.refuse(error.retry_after(), now_ms());
                 // a typed password is not asked for again
                 if self.login.has_files() {
@@ -90,14 +129,13 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
                 }
             }
             // the CA may have changed
-            Err(ClientError::NoNode { .. }) if self.login.has_files() => {
+            Some(ClientError::NoNode { .. }) if self.login.has_files() => {
                 if let Ok(fresh) = (self.connect)() {
                     self.client = Some(fresh.begin_anywhere());
                 }
             }
-            Err(_) => {}
+            Some(_) => {}
         }
-        result
     }
 
     async fn try_nodes(&mut self, reports: &[Report], left: &Arc<LeftClusters>) -> Result<Delivery, ClientError> {

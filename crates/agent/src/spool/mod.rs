@@ -8,6 +8,7 @@ pub(crate) mod disk;
 pub(crate) mod frames;
 pub(crate) mod kept;
 pub(crate) mod known_cluster;
+pub(crate) mod seen;
 pub(crate) mod state;
 
 use std::collections::BTreeMap;
@@ -35,6 +36,8 @@ const FORMAT: u8 = 1;
 /// The format number of a frame with steps that version 0.1 does not know: that version then refuses the spool, instead
 /// of taking it for damaged.
 const NEWER_FORMAT: u8 = 2;
+/// The same for steps that version 0.2 does not know.
+const NEWEST_FORMAT: u8 = 3;
 /// The file is compacted when it is larger than twice the state plus this many bytes.
 const GROWTH: u64 = 1 << 20;
 /// It is not compacted while more than this waits for the cluster: that would be one frame, too large to be read.
@@ -233,11 +236,18 @@ fn encode_state(state: &AgentState) -> Vec<u8> {
         let logs = state.logs.iter().map(|(log, position)| Step::Read(*log, *position));
         bytes.extend_from_slice(&frame(&Frame::Steps(logs.collect())));
     }
+    let seen = state.seen.iter().map(|(log, seen)| Step::Seen(*log, seen.clone()));
+    for step in seen.chain(state.cutoffs.iter().map(|(watch, at_ms)| Step::Cutoff(watch.clone(), *at_ms))) {
+        bytes.extend_from_slice(&frame(&Frame::Steps(vec![step])));
+    }
     bytes
 }
 
 fn frame(frame: &Frame) -> Vec<u8> {
     let format = match frame {
+        Frame::Steps(steps) if steps.iter().any(|step| matches!(step, Step::Seen(..) | Step::Cutoff(..))) => {
+            NEWEST_FORMAT
+        }
         Frame::Steps(steps) if !steps.iter().all(Step::is_released) => NEWER_FORMAT,
         Frame::Whole(_) | Frame::Steps(_) => FORMAT,
     };
@@ -249,8 +259,8 @@ fn read(bytes: &[u8]) -> Result<Read, AgentError> {
     let mut at = 0;
     let mut good: Option<(Box<AgentState>, u64)> = None;
     while let Some(body) = frames::body(bytes, at) {
-        // both formats are read; with any other number the decoder says that another version wrote it
-        let format = body.first().map_or(FORMAT, |format| (*format).clamp(FORMAT, NEWER_FORMAT));
+        // all formats are read; with any other number the decoder says that another version wrote it
+        let format = body.first().map_or(FORMAT, |format| (*format).clamp(FORMAT, NEWEST_FORMAT));
         let frame = match codec::decode(format, body) {
             Ok(frame) => frame,
             Err(error @ codec::Malformed::Format { .. }) => {

@@ -10,6 +10,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use crate::files::file::{FileId, Mark};
+use crate::spool::seen::Seen;
 
 /// The fields that distinguish the rows of a report; an empty one is left out of the report.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -131,6 +132,12 @@ pub(crate) struct AgentState {
     pub(crate) others: BTreeMap<String, AgentState>,
     #[serde(skip)]
     pub(crate) logs: BTreeMap<LogId, LogPosition>,
+    /// The lines of those logs. Version 0.2 did not keep them.
+    #[serde(skip)]
+    pub(crate) seen: BTreeMap<LogId, Seen>,
+    /// For watches with `existing = "recent"`: the time before which lines do not count.
+    #[serde(skip)]
+    pub(crate) cutoffs: BTreeMap<String, u64>,
 }
 
 /// The beginning of a hash of a log's first line.
@@ -193,6 +200,10 @@ pub(crate) enum Step {
     Read(LogId, LogPosition),
     /// A license usage log is no longer there.
     ForgottenLog(LogId),
+    /// Which lines a license usage log has had.
+    Seen(LogId, Seen),
+    /// A watch leaves out lines before this time.
+    Cutoff(String, u64),
 }
 
 impl Step {
@@ -211,6 +222,8 @@ impl Step {
             | Step::For { .. }
             | Step::Other(_)
             | Step::Read(..)
+            | Step::Seen(..)
+            | Step::Cutoff(..)
             | Step::ForgottenLog(_) => false,
         }
     }
@@ -240,6 +253,8 @@ impl AgentState {
             sent: Some(0),
             others: BTreeMap::new(),
             logs: BTreeMap::new(),
+            seen: BTreeMap::new(),
+            cutoffs: BTreeMap::new(),
         }
     }
 
@@ -304,7 +319,9 @@ impl AgentState {
             }
             Step::Other(state) => drop(self.others.insert(state.slave.clone(), *state)),
             Step::Read(log, position) => drop(self.logs.insert(log, position)),
-            Step::ForgottenLog(log) => drop(self.logs.remove(&log)),
+            Step::ForgottenLog(log) => drop((self.logs.remove(&log), self.seen.remove(&log))),
+            Step::Seen(log, seen) => drop(self.seen.insert(log, seen)),
+            Step::Cutoff(watch, at_ms) => drop(self.cutoffs.insert(watch, at_ms)),
         }
     }
 

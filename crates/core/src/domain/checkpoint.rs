@@ -33,6 +33,7 @@ use super::seat::types::SeatType;
 use super::seat::{QueueEntry, Session};
 use super::slave::Slave;
 use super::slave::table::Slaves;
+use super::source::Source;
 use super::state::RULES_6;
 use super::state::State;
 use super::time::{Day, Moment};
@@ -103,6 +104,8 @@ enum Chunk {
     Outage(Outage),
     /// Whose leases an outage has extended.
     Silent(Vec<u64>),
+    /// One source, with its history.
+    Source(Name, Arc<Source>),
 }
 
 /// Seat data without the large collections.
@@ -185,7 +188,8 @@ pub fn encode_chunks(state: &State) -> impl Iterator<Item = Vec<u8>> + '_ {
     let chunks = chunks.chain(seats).chain(groups).chain(members).chain(accounts).chain(job_state).chain(jobs);
     let chunks = chunks.chain(policies).chain(revoked).chain(series).chain(issues).chain(locks).chain(unlocked);
     let chunks = chunks.chain(resets).chain(times_set).chain(backups).chain(ancestors).chain(day_chunks(state));
-    let chunks = chunks.chain(lease_chunks(&state.seats)).chain(end);
+    let sources = state.sources.iter().map(|(name, source)| Chunk::Source(name.clone(), Arc::clone(source)));
+    let chunks = chunks.chain(lease_chunks(&state.seats)).chain(sources).chain(end);
     let format = if state.rules >= RULES_6 { UPGRADED_FORMAT } else { CHUNK_FORMAT };
     chunks.map(move |chunk| codec::encode(format, &chunk))
 }
@@ -331,6 +335,7 @@ fn load(state: &mut State, chunk: Chunk) {
         Chunk::Proofs(proofs) => Arc::make_mut(&mut state.seats).proofs.extend(proofs),
         Chunk::Outage(outage) => Arc::make_mut(&mut state.seats).outages.last = Some(outage),
         Chunk::Silent(ids) => Arc::make_mut(&mut state.seats).outages.silent.extend(ids),
+        Chunk::Source(name, source) => drop(state.sources.insert(name, source)),
         Chunk::Revoked(revoked) => state.licensing.revoked.extend(revoked),
         Chunk::RevokedSeries(series) => state.licensing.revoked_series.extend(series),
         Chunk::Issues(issues) => {
@@ -412,6 +417,7 @@ fn load_seats(seats: &mut Seats, chunk: Chunk) {
         | Chunk::DeletedPools(_)
         | Chunk::Proofs(_)
         | Chunk::Outage(_)
+        | Chunk::Source(..)
         | Chunk::Silent(_) => {}
     }
 }

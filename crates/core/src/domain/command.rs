@@ -19,6 +19,7 @@ use super::origin::Origin;
 use super::pool::{CreatePool, EditPool, MoveSlaves};
 use super::seat::SeatCommand;
 use super::slave::EditSlave;
+use super::source::SourceCommand;
 use super::usage::batch::ReportBatch;
 use super::version::Conditional;
 
@@ -176,6 +177,8 @@ pub enum Command {
     Conditional(Box<Conditional>),
     /// Moves slaves into a pool, out of those that name them.
     MoveSlaves(MoveSlaves),
+    /// Sources: what agents read of other license servers.
+    Source(SourceCommand),
 }
 
 impl Command {
@@ -218,6 +221,7 @@ impl Command {
             Command::RestoreCluster(_) => CommandKind::RestoreCluster,
             Command::Conditional(conditional) => conditional.command.kind(),
             Command::MoveSlaves(_) => CommandKind::MoveSlaves,
+            Command::Source(command) => command.kind(),
         }
     }
 }

@@ -138,6 +138,12 @@ pub enum CommandKind {
     ExtendSeats,
     /// [`Command::MoveSlaves`]
     MoveSlaves,
+    /// A source was read, and has other licenses or limits.
+    DescribeSource,
+    /// A source was read, or could not be.
+    ReadSource,
+    /// A source was forgotten.
+    ForgetSource,
 }
 
 /// Which of the two chains a record belongs to.
@@ -151,73 +157,19 @@ pub enum Class {
 
 impl CommandKind {
     /// The kinds whose records are [`Class::Bulk`].
-    pub const BULK: [CommandKind; 4] =
-        [CommandKind::PassTime, CommandKind::ReportUsage, CommandKind::Mark, CommandKind::KeepSeat];
+    pub const BULK: [CommandKind; 5] = [
+        CommandKind::PassTime,
+        CommandKind::ReportUsage,
+        CommandKind::Mark,
+        CommandKind::KeepSeat,
+        CommandKind::ReadSource,
+    ];
 
     /// The chain of every record of this kind. [`CommandKind::BULK`] lists those of [`Class::Bulk`].
     #[must_use]
     pub const fn class(self) -> Class {
-        match self {
-            CommandKind::PassTime | CommandKind::ReportUsage | CommandKind::Mark | CommandKind::KeepSeat => Class::Bulk,
-            CommandKind::CloseDay
-            | CommandKind::StartLicense
-            | CommandKind::ExpireLicense
-            | CommandKind::InitCluster
-            | CommandKind::ChangeSettings
-            | CommandKind::AdoptRules
-            | CommandKind::TrustKey
-            | CommandKind::DistrustKey
-            | CommandKind::InstallLicense
-            | CommandKind::RemoveLicense
-            | CommandKind::GrantBuiltin
-            | CommandKind::ActivateGroup
-            | CommandKind::CreatePool
-            | CommandKind::EditPool
-            | CommandKind::DeletePool
-            | CommandKind::MoveSlaves
-            | CommandKind::EditSlave
-            | CommandKind::ForgetSlave
-            | CommandKind::CreateUser
-            | CommandKind::EditUser
-            | CommandKind::ChangePassword
-            | CommandKind::DeleteUser
-            | CommandKind::PutRole
-            | CommandKind::DeleteRole
-            | CommandKind::CreateToken
-            | CommandKind::RevokeToken
-            | CommandKind::LockOut
-            | CommandKind::CreateTicket
-            | CommandKind::RevokeTicket
-            | CommandKind::JoinNode
-            | CommandKind::RemoveNode
-            | CommandKind::UpdateNode
-            | CommandKind::TakeSeat
-            | CommandKind::ClaimSeat
-            | CommandKind::ReturnSeat
-            | CommandKind::ReleaseSeat
-            | CommandKind::BorrowSeat
-            | CommandKind::ReserveSeats
-            | CommandKind::SetSeatRules
-            | CommandKind::GrantSeats
-            | CommandKind::ExtendSeats
-            | CommandKind::ExpireSeats
-            | CommandKind::PutUserGroup
-            | CommandKind::EditUserGroup
-            | CommandKind::DeleteUserGroup
-            | CommandKind::SubmitJob
-            | CommandKind::CancelJob
-            | CommandKind::CloseSession
-            | CommandKind::EndJob
-            | CommandKind::SetPolicy
-            | CommandKind::ReplaceLicense
-            | CommandKind::StartGrant
-            | CommandKind::RevokeLicense
-            | CommandKind::UnlockUser
-            | CommandKind::ResetAdmin
-            | CommandKind::SetTime
-            | CommandKind::Backup
-            | CommandKind::RestoreCluster => Class::Audit,
-        }
+        use CommandKind::{KeepSeat, Mark, PassTime, ReadSource, ReportUsage};
+        if matches!(self, PassTime | ReportUsage | Mark | KeepSeat | ReadSource) { Class::Bulk } else { Class::Audit }
     }
 
     /// The kind's name as the journal, the CLI and the metrics write it.
@@ -239,6 +191,9 @@ impl CommandKind {
             CommandKind::EditPool => "edit_pool",
             CommandKind::DeletePool => "delete_pool",
             CommandKind::MoveSlaves => "move_slaves",
+            CommandKind::DescribeSource => "describe_source",
+            CommandKind::ReadSource => "read_source",
+            CommandKind::ForgetSource => "forget_source",
             CommandKind::ReportUsage => "report_usage",
             CommandKind::EditSlave => "edit_slave",
             CommandKind::ForgetSlave => "forget_slave",

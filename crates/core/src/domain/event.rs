@@ -16,6 +16,7 @@ use super::name::{Hash, Map, Name, Set, SlaveId};
 use super::pool::{Members, PoolUid, Quota};
 use super::seat::event::SeatEvent;
 use super::slave::{Level, Range, ReportStatus, Rows};
+use super::source::SourceEvent;
 use super::time::{Calendar, Day, Moment, WrongDays};
 
 /// One event. New variants go at the end: each has golden bytes in `tests/golden`.
@@ -254,6 +255,8 @@ pub enum Event {
         /// Its totals, late reports included.
         totals: Box<DayTotals>,
     },
+    /// An event about a source.
+    Source(SourceEvent),
 }
 
 /// A usage report and its result.

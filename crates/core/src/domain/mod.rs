@@ -29,6 +29,7 @@ pub mod record;
 pub mod refusal;
 pub mod seat;
 pub mod slave;
+pub mod source;
 pub mod state;
 pub mod time;
 pub mod usage;
@@ -100,6 +101,7 @@ fn decide_command<'a>(
         Command::ChangeSchedule { settings, schedule } => cluster::backup::change(state, settings, *schedule),
         Command::Backup(command) => cluster::backup::decide(state, command),
         Command::RestoreCluster(restore) => cluster::restore::restore(state, restore),
+        Command::Source(command) => source::decide(state, actor, command),
         Command::Conditional(inner) => return inner.check(state, decide_command(state, stamp, intent, &inner.command)),
     };
     events.map(Decided::from)
@@ -142,9 +144,7 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::UserPut { name, user } => account::user_put(state, name, user),
         Event::UserDeleted { name } => account::user_deleted(state, name),
         Event::RolePut { name, rights, builtin } => account::role_put(state, name, rights, *builtin),
-        Event::RoleDeleted { name } => {
-            state.accounts.roles.remove(name);
-        }
+        Event::RoleDeleted { name } => drop(state.accounts.roles.remove(name)),
         Event::TokenPut { token } => account::token_put(state, token.clone()),
         Event::TokensEnded { ids } => {
             account::tokens_ended(state, ids);
@@ -165,6 +165,7 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::UserGroupPut { name, roles } => account::user_group::put_roles(state, name, roles),
         Event::UserGroupMembers { name, joined, left } => account::user_group::members_moved(state, name, joined, left),
         Event::UserGroupDeleted { name } => account::user_group::deleted(state, name),
+        Event::Source(event) => source::evolve(state, event),
         Event::Job(event) => job::evolve(state, event),
         Event::LicenseRevoked { license, series } => license::revocation::revoked(state, license, series.as_ref()),
         Event::PolicySet { policy, choice } => {

@@ -435,4 +435,6 @@ pub enum Refusal {
         what: Name,
         name: Name,
     },
+    /// No source of that name.
+    NoSuchSource { source: Name },
 }

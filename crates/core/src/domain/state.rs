@@ -17,6 +17,7 @@ use super::name::{Hash, Map, Name};
 use super::pool::Pools;
 use super::seat::state::Seats;
 use super::slave::table::Slaves;
+use super::source::Source;
 use super::time::{Calendar, Moment};
 use super::usage::day::Usage;
 use super::usage::placement::Placements;
@@ -102,6 +103,9 @@ pub struct State {
     /// The clusters that this one was restored from, the newest first.
     #[serde(skip)]
     pub ancestors: Arc<Vec<Ancestor>>,
+    /// What other license servers said, by their names.
+    #[serde(skip)]
+    pub sources: Map<Name, Arc<Source>>,
 }
 
 impl State {

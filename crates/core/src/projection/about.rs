@@ -51,6 +51,7 @@ fn of_event(event: &Event, state: &State) -> Option<String> {
         | Event::UserGroupDeleted { name }
         | Event::SlaveEdited { label: name, .. }
         | Event::Seat(SeatEvent::Reserved { product: name, .. } | SeatEvent::RulesSet { product: name, .. }) => name,
+        Event::Source(event) => event.source(),
         Event::KeyTrusted { key } => &key.label,
         Event::LicenseInstalled { license } => &license.label,
         Event::TokenPut { token } => &token.user,

@@ -19,10 +19,12 @@ mod pem;
 mod redis;
 mod splunk;
 mod unwrap;
+pub mod vendor;
 
 use claims::ClaimsFile;
 pub use document::{Document, Signer};
 use keys::{KeyError, SigningKey};
+use vendor::VendorLicense;
 
 use crate::domain::license::issuer_key::TrustedKey;
 use crate::domain::license::{Format, License};
@@ -66,6 +68,9 @@ pub enum LicenseError {
         /// What is wrong with it.
         why: String,
     },
+    /// A vendor has signed it itself.
+    #[error("this is a vendor's own license for {}, and only that product can verify it", vendor::product(*.0))]
+    Vendor(Format),
 }
 
 impl LicenseError {
@@ -78,6 +83,7 @@ impl LicenseError {
             LicenseError::DistrustedKey { .. } => "license_key_distrusted",
             LicenseError::BadSignature { .. } => "license_signature_bad",
             LicenseError::BadClaims { .. } => "license_claims_bad",
+            LicenseError::Vendor(_) => "license_of_vendor",
         }
     }
 
@@ -90,6 +96,14 @@ impl LicenseError {
             LicenseError::DistrustedKey { .. } => "have the license signed again with a key that is trusted",
             LicenseError::BadSignature { .. } => "ask its issuer for the file again, and copy it unchanged",
             LicenseError::BadClaims { .. } => "ask its issuer to correct the claim and to sign again",
+            LicenseError::Vendor(Format::Redis) => {
+                "leave it on its server, and watch that as a source (docs/sources.md); or state its terms in a license \
+                 of your own: quartermaster license sign --format redis"
+            }
+            LicenseError::Vendor(_) => {
+                "leave it on its server, and watch that as a source (docs/sources.md); or sign its terms with a key of \
+                 your own: quartermaster license sign --format splunk|elastic --key KEY --claims FILE"
+            }
         }
     }
 }
@@ -150,7 +164,7 @@ pub fn read_license(text: &str, trusted: &Map<Name, TrustedKey>) -> Result<Licen
     let read = |text: &str| Document::parse(text)?.read(trusted);
     let mut problem = match read(text) {
         Err(problem @ (LicenseError::Unreadable(_) | LicenseError::BadSignature { .. })) => problem,
-        other => return other,
+        other => return other.map_err(|problem| named(problem, text)),
     };
     for proposal in unwrap::proposals(text) {
         match read(&proposal) {
@@ -162,10 +176,12 @@ pub fn read_license(text: &str, trusted: &Map<Name, TrustedKey>) -> Result<Licen
     Err(named(problem, text))
 }
 
-/// The problem of a text that no format can read, with what the text is instead.
+/// The problem of a text that no format can read, or no trusted key has signed, with what the text is instead.
 fn named(problem: LicenseError, text: &str) -> LicenseError {
+    let of_vendor = || VendorLicense::recognize(text).map(|license| LicenseError::Vendor(license.format));
     match problem {
-        LicenseError::Unreadable(_) => unwrap::mistake(text).unwrap_or(problem),
+        LicenseError::Unreadable(_) => unwrap::mistake(text).or_else(of_vendor).unwrap_or(problem),
+        LicenseError::UnknownKey { .. } => of_vendor().unwrap_or(problem),
         other => other,
     }
 }
@@ -243,7 +259,7 @@ pub fn inspect(text: &str, keys: &Map<Name, TrustedKey>) -> Result<Verdict, Lice
             (key, if wrong { Signature::Invalid } else { Signature::NotChecked })
         }
         Err(LicenseError::DistrustedKey { key } | LicenseError::BadSignature { key }) => (key, Signature::Invalid),
-        Err(LicenseError::Unreadable(_) | LicenseError::BadClaims { .. }) => {
+        Err(LicenseError::Unreadable(_) | LicenseError::BadClaims { .. } | LicenseError::Vendor(_)) => {
             (document.signer().id(), Signature::Invalid)
         }
     };

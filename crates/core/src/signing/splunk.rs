@@ -35,11 +35,11 @@ use crate::domain::name::{NAME_CHARS, Name, Set, hex, sha256};
 use crate::domain::time::{Moment, NEVER};
 
 /// Most nodes that a document may have: a thousand features and as many sourcetypes, and white space between them.
-const MAX_NODES: u32 = 10_000;
+pub(super) const MAX_NODES: u32 = 10_000;
 /// Most quotation marks that a document may have. A license has one attribute and its declaration two. The parser
 /// compares each attribute of an element with every other one, and copies each namespace to every element below, so
 /// that 256 KiB of them would keep it busy for hours.
-const MAX_QUOTES: usize = 200;
+pub(super) const MAX_QUOTES: usize = 200;
 /// Length of an Ed25519 signature, in bytes.
 const SIGNATURE_BYTES: usize = 64;
 /// "Never", in seconds since 1970.
@@ -49,7 +49,7 @@ const FIXED_SOURCETYPE: &str = "fixed-sourcetype";
 /// Elements of the payload that hold a number.
 const NUMBERS: [&str; 5] = ["quota", "max_violations", "window_period", "creation_time", "expiration_time"];
 /// Elements of the payload that hold a list, and what its items are called.
-const LISTS: [(&str, &str); 2] = [("features", "feature"), ("sourcetypes", "sourcetype")];
+pub(super) const LISTS: [(&str, &str); 2] = [("features", "feature"), ("sourcetypes", "sourcetype")];
 
 /// A parsed document whose signature is not verified yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -341,7 +341,7 @@ fn items(list: Node<'_, '_>, item: &str) -> Result<Vec<Value>, LicenseError> {
 }
 
 /// A number if the element is for numbers and holds one, else a string. Reading that string as a number fails later.
-fn text_value(name: &str, text: &str) -> Value {
+pub(super) fn text_value(name: &str, text: &str) -> Value {
     let digits = NUMBERS.contains(&name) && text.bytes().all(|byte| byte.is_ascii_digit());
     match text.parse::<u64>() {
         Ok(number) if digits => Value::from(number),

@@ -28,11 +28,13 @@ use quartermaster_core::domain::seat::event::{EndCause, SeatEvent};
 use quartermaster_core::domain::seat::rules::{Principal, SeatRules};
 use quartermaster_core::domain::seat::{Need, QueueEntry, Session};
 use quartermaster_core::domain::slave::{Level, Range, ReportRefusal, ReportStatus, Row};
+use quartermaster_core::domain::source::{Reading, SourceCommand, SourceEvent};
 use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use quartermaster_core::domain::time::{Day, Moment, WrongDays};
 use quartermaster_core::domain::usage::batch::{CountedBatch, ReportBatch};
 use quartermaster_core::domain::version::{Condition, Conditional};
 use quartermaster_testkit::world::{START, decode_batch, init, issuer, license, report, restore, stamp, system};
+use quartermaster_testkit::world::{source_description, source_reading};
 use smallvec::smallvec;
 
 /// Every event, once. [`named`] has no `_` arm: a new event stops the build until it is here.
@@ -161,7 +163,17 @@ fn events() -> Vec<Event> {
     .into_iter()
     .chain(seat_events())
     .chain(crate::script::jobs::events())
+    .chain(source_events().map(Event::Source))
     .collect()
+}
+
+fn source_events() -> [SourceEvent; 3] {
+    let (description, reading) = (source_description(2), source_reading(7));
+    [
+        SourceEvent::Described { source: "lm".into(), description },
+        SourceEvent::Read { source: "lm".into(), reading: Reading { day: Some(Day(3)), ..reading } },
+        SourceEvent::Forgotten { source: "lm".into() },
+    ]
 }
 
 /// Every event about seats, and a license that grants some.
@@ -329,6 +341,9 @@ fn variant_name(event: &Event) -> &'static str {
         Event::Backup(BackupEvent::Ended(_)) => "BackupEnded",
         Event::ClusterRestored(_) => "ClusterRestored",
         Event::DaySettled { .. } => "DaySettled",
+        Event::Source(SourceEvent::Described { .. }) => "SourceDescribed",
+        Event::Source(SourceEvent::Read { .. }) => "SourceRead",
+        Event::Source(SourceEvent::Forgotten { .. }) => "SourceForgotten",
     }
 }
 
@@ -350,6 +365,7 @@ fn records() -> Vec<(&'static str, Record)> {
         Refusal::SeatTokenOnly { id: 7 },
         Refusal::ChangedMeanwhile { what: "pool".into(), name: "web".into() },
         Refusal::NameTaken { what: "role".into(), name: "ops".into() },
+        Refusal::NoSuchSource { source: "lm".into() },
     ];
     let counted =
         Outcome::Done(events().into_iter().filter(|event| matches!(event, Event::ReportCounted(_))).collect());
@@ -373,12 +389,19 @@ fn records() -> Vec<(&'static str, Record)> {
     outcomes.map(|outcome| ("Record", record(outcome))).collect()
 }
 
-fn batches() -> [(&'static str, Vec<u8>); 2] {
+fn batches() -> [(&'static str, Vec<u8>); 3] {
     let first = [init(), Command::ReportUsage { reports: [report("s1", 1, 5)].into() }, Command::Mark];
     let conditions = [Condition::OneOf(vec![[7; 8]]), Condition::Exists, Condition::Absent];
     let conditional = conditions.map(|condition| conditional(condition, Command::DeletePool { pool: "web".into() }));
     let moving = Command::MoveSlaves(MoveSlaves { pool: "web".into(), slaves: vec!["s1".into()] });
-    [batch(first.into()), batch([conditional.into(), vec![moving]].concat())].map(|bytes| ("Batch", bytes.to_vec()))
+    let read = SourceCommand::Report {
+        source: "lm".into(),
+        description: Some(source_description(2)),
+        reading: source_reading(7),
+    };
+    let sources = [read, SourceCommand::Forget { source: "lm".into() }].map(Command::Source);
+    [batch(first.into()), batch([conditional.into(), vec![moving]].concat()), batch(sources.into())]
+        .map(|bytes| ("Batch", bytes.to_vec()))
 }
 
 fn conditional(condition: Condition, command: Command) -> Command {

@@ -63,6 +63,7 @@ fn counts_on_a_day(intent: &Intent, command: &Command) -> bool {
         | Command::CreatePool(_)
         | Command::EditPool(_)
         | Command::MoveSlaves(_)
+        | Command::Source(_)
         | Command::DeletePool { .. } => true,
         // A new cluster grants its built-in licenses before it serves.
         Command::GrantBuiltin { .. } => intent.actor != system(),

@@ -17,10 +17,12 @@ use quartermaster_core::domain::license::{BuiltinGrant, Format, License, Term};
 use quartermaster_core::domain::name::{Name, Set, sha256};
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, MoveSlaves, Quota};
 use quartermaster_core::domain::slave::{EditSlave, Level, Report, Row};
+use quartermaster_core::domain::source::SourceCommand;
 use quartermaster_core::domain::time::{Moment, NEVER};
 
 use crate::invariants;
 use crate::world::{DAY_MS, World, init, issuer, license, system};
+use crate::world::{source_description, source_reading};
 
 /// One step of a history.
 #[derive(Debug, Clone)]
@@ -196,6 +198,10 @@ fn command() -> impl Strategy<Value = Command> {
         3 => (pool(), prop::option::of(quota()), prop::option::of(members()), any::<bool>()).prop_map(|(pool, quota, members, append)| Command::EditPool(EditPool { pool, quota, members, append, description: None })),
         2 => pool().prop_map(|pool| Command::DeletePool { pool }),
         2 => (pool(), members()).prop_map(|(pool, members)| Command::MoveSlaves(MoveSlaves { pool, slaves: members.named.into_iter().collect() })),
+        1 => (pool(), prop::option::of(1_u64..3), 0_u64..4).prop_map(|(source, limit, used)| Command::Source(match used {
+            0 => SourceCommand::Forget { source },
+            _ => SourceCommand::Report { source, description: limit.map(source_description), reading: source_reading(used) },
+        })),
         1 => name(&SLAVES).prop_map(|slave| Command::ForgetSlave { slave }),
         1 => name(&SLAVES).prop_map(|slave| Command::EditSlave(EditSlave { slave, label: Some("mine".into()) })),
         6 => account().prop_map(Command::User),

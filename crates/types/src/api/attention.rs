@@ -30,7 +30,7 @@ pub struct AttentionItem {
     pub command: Option<String>,
     /// What kind of thing it is about.
     pub topic: Topic,
-    /// The name of the pool, stack or seat type, a license's id or a slave's GUID; null if it is about no single one.
+    /// The name of the pool, stack, seat type or source, a license's id or a slave's GUID; null if it is about no single one.
     pub name: Option<String>,
 }
 
@@ -49,5 +49,7 @@ string_enum! {
         Slave = "slave",
         /// Seat types.
         Seats = "seats",
+        /// Sources.
+        Source = "source",
     }
 }

@@ -6,7 +6,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Backup, Date, KeyAlgorithm, SeatRules, Settings, Timestamp, TokenKind};
+use super::{
+    Backup, Date, KeyAlgorithm, SeatRules, Settings, SourceLicense, SourceMeter, SourceProblem, Timestamp, TokenKind,
+};
 
 macro_rules! events {
     ($($(#[$doc:meta])* $name:ident { $($field:ident: $type:ty),* $(,)? })*) => {
@@ -105,6 +107,12 @@ events! {
     SlaveEdited { slave: String, label: String }
     /// A slave was forgotten.
     SlaveForgotten { slave: String }
+    /// A source has other licenses or limits.
+    SourceDescribed { source: String, licenses: Vec<SourceLicense>, meters: Vec<SourceMeter> }
+    /// A source was read, or could not be.
+    SourceRead { source: String, day: Option<Date>, values: BTreeMap<String, u64>, problem: Option<SourceProblem> }
+    /// A source was forgotten.
+    SourceForgotten { source: String }
 
     /// A user was created or changed.
     UserPut { user: String, account: EventAccount }

@@ -19,6 +19,7 @@ mod pool;
 mod refusal;
 mod seat;
 mod settings;
+mod source;
 mod time;
 mod usage;
 
@@ -36,6 +37,7 @@ pub use refusal::*;
 pub use seat::*;
 use serde::{Deserialize, Deserializer, Serialize};
 pub use settings::*;
+pub use source::*;
 pub use time::*;
 pub use usage::*;
 

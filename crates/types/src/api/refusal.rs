@@ -60,6 +60,7 @@ refusals! {
     QuotaBeyondStack = "quota_beyond_stack" { asked_bytes: u64, free_bytes: u64 }
     CatchAllExists = "catch_all_exists" { pool: String }
     SlaveInOtherPool = "slave_in_other_pool" { slave: String, pool: String }
+    NoSuchSource = "no_such_source" { name: String }
     NoSuchSlave = "no_such_slave" { name: String }
     SlaveReportedToday = "slave_reported_today" { slave: String }
     NoSuchUser = "no_such_user" { name: String }

@@ -302,6 +302,7 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             ],
             [Seats(product.clone(), Whose::All)],
         ),
+        Refusal::NoSuchSource { source } => missing("source", source, []),
         Refusal::NoSuchSeat { id } => missing("seat", id, []),
         Refusal::SeatEnded { id } => because(
             "A seat ends when it is returned or released, or its lease runs out.",

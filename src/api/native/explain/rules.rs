@@ -26,6 +26,8 @@ pub(super) const fn of_command(kind: Kind) -> &'static str {
         Kind::DeletePool => "A deleted pool's quota goes back to its stack; what it used stays counted.",
         Kind::ReportUsage => "Each report counts once, on its own day and in its slave's pool, even beyond the quota.",
         Kind::MoveSlaves => "Slaves that move leave all pools that name them in the same step.",
+        Kind::DescribeSource | Kind::ReadSource => "A source is what another license server said. It grants nothing.",
+        Kind::ForgetSource => "Whoever edits pools may forget a source.",
         Kind::EditSlave => "Whoever edits pools may label a slave.",
         Kind::ForgetSlave => "A slave that has used nothing on the open day can be forgotten.",
         Kind::CreateUser | Kind::EditUser => "Whoever manages users may give them rights, but only their own.",

@@ -1,6 +1,6 @@
 //! What needs attention: the cluster's health, messages and the forecast in one list, each with its next step.
 
-use super::{Call, Result, cluster, forecast};
+use super::{Call, Result, cluster, forecast, source_attention};
 use crate::api::native::as_of;
 use crate::api::native::schema::{Attention, AttentionItem, Severity, Topic};
 use crate::api::reply::Reply;
@@ -41,6 +41,7 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
         add_forecast(&mut items, forecast(state, usage), state);
         items.extend(silent_slaves(state));
     }
+    items.extend(source_attention::items(state, has_leader, PER_KIND));
     items.extend(notices(state).iter().take(PER_KIND).map(|notice| {
         item(Severity::Info, Topic::License, "license_notice", notice.as_str()).next("ask the license's issuer", "")
     }));
@@ -54,7 +55,8 @@ fn no_license(state: &State) -> Option<AttentionItem> {
     let is_chosen = |group: &str| group == &*state.licensing.active_group && !group.is_empty();
     let has_license =
         valid.any(|one| one.format != Format::Builtin || one.meters().any(|meter| is_chosen(&meter.group)));
-    (!has_license).then(|| {
+    // whoever only watches other servers needs none
+    (!has_license && state.sources.is_empty()).then(|| {
         item(Severity::Warn, Topic::License, "no_license", "no valid license is installed")
             .next("trust the issuer's key, and install a license", "license add FILE")
     })

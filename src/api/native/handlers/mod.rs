@@ -18,6 +18,8 @@ pub(super) mod seat;
 pub(super) mod session;
 pub(super) mod settings;
 pub(super) mod slave;
+pub(super) mod source;
+mod source_attention;
 pub(super) mod usage;
 mod usage_stream;
 pub(super) mod user_group;

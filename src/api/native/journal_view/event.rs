@@ -4,6 +4,7 @@
 
 use super::{algorithm, backup, job, members, name_list, pool_name, report_status, seat, token_kind};
 use crate::api::native::handlers::settings::settings;
+use crate::api::native::handlers::source;
 use crate::api::native::schema::{self, Event as Shown, EventTerm};
 use crate::domain::account::user::{Token, User};
 use crate::domain::cluster::backup::BackupEvent;
@@ -67,6 +68,7 @@ pub(super) fn event(event: Event, state: &State) -> Shown {
         Event::DaySettled { day, totals: all } => Shown::DaySettled { day: day.into(), totals: totals(&all, state) },
         Event::SlaveEdited { slave, label } => Shown::SlaveEdited { slave: slave.into(), label: label.into() },
         Event::SlaveForgotten { slave } => Shown::SlaveForgotten { slave: slave.into() },
+        Event::Source(event) => source::event(event),
         Event::UserPut { name, user } => Shown::UserPut { user: name.into(), account: account(user) },
         Event::UserDeleted { name } => Shown::UserDeleted { user: name.into() },
         Event::RolePut { name, rights, builtin } => Shown::RolePut {

@@ -14,6 +14,7 @@ use crate::domain::license::stack::Stack;
 use crate::domain::name::{Map, Name};
 use crate::domain::pool::{self, Pool};
 use crate::domain::slave::Slave;
+use crate::domain::slave::spelling::{canonical, known_as};
 use crate::domain::state::State;
 use crate::projection::groups::{self, GroupView};
 use crate::projection::messages::{self, MessageView};
@@ -164,9 +165,9 @@ impl<'a> RenderContext<'a> {
                 found.map(|message| Row::Message(Box::new(message)))
             }
             Kind::Pools => state.pools.by_name.get(name).map(Row::Pool),
-            Kind::Slaves => match state.slaves.get(name) {
+            Kind::Slaves => match state.slaves.get(&known_as(state, name)) {
                 Some(slave) => Some(Row::Slave(Some(slave))),
-                None => self.master.eq_ignore_ascii_case(name).then_some(Row::Slave(None)),
+                None => (canonical(&self.master) == canonical(name)).then_some(Row::Slave(None)),
             },
             Kind::Stacks => state.licensing.stacks.get(name.to_ascii_lowercase().as_str()).map(Row::Stack),
             Kind::Usage => (name == "license_usage").then_some(Row::Usage),

@@ -13,8 +13,9 @@ use memchr::memmem;
 use crate::config::LABEL_BYTES;
 use crate::spool::state::Label;
 
-/// What precedes the fields of a line that counts.
-const USAGE: &[u8] = b" LicenseUsage - type=Usage ";
+/// What precedes the fields of a line that counts. Before it stands the component, and perhaps a thread's name.
+const USAGE: &[u8] = b" - type=Usage ";
+const COMPONENT: &[u8] = b" LicenseUsage";
 
 /// A line of the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,6 +37,9 @@ pub(crate) enum Line<'a> {
 impl Line<'_> {
     pub(crate) fn parse(line: &[u8]) -> Line<'_> {
         let Some(begin) = memmem::find(line, USAGE) else { return Line::Other };
+        if memmem::find(&line[..begin], COMPONENT).is_none() {
+            return Line::Malformed;
+        }
         let fields = &line[begin + USAGE.len()..];
         // the numbers come last, so that no text in quotes can be taken for them
         let Some(end) = memmem::rfind(fields, b" b=") else { return Line::Malformed };
@@ -122,6 +126,7 @@ mod tests {
     fn a_line_says_which_indexer_used_how_much() {
         let labels = ["/var/log/a", "syslog", "web-1", "main"].map(str::to_owned);
         assert_eq!(read(LINE), (Some(1_600_419_731_793), "18F9C3EA".to_owned(), labels, 2_034_451));
+        assert_eq!(read(&LINE.replace("LicenseUsage -", "LicenseUsage [4711 LMStackMgr] -")), read(LINE));
         let west = LINE.replace("+0100", "-0230");
         assert_eq!(read(&west).0, Some(1_600_419_731_793 + 210 * 60_000));
     }

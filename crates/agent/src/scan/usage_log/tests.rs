@@ -171,6 +171,79 @@ fn existing_lines_can_be_skipped_and_old_ones_count_on_the_open_day() {
     assert!(fixture.cluster.accepted.iter().all(|report| report.time.is_none() || report.rows.is_empty()));
 }
 
+#[test]
+fn no_edit_of_the_file_counts_a_line_again_or_hides_a_later_one() {
+    type Edit = fn(&[&str]) -> String;
+    let edits: [(&str, Edit); 10] = [
+        ("first line deleted", |lines| lines[1..].concat()),
+        ("first half deleted", |lines| lines[lines.len() / 2..].concat()),
+        ("middle deleted", |lines| [&lines[..3], &lines[20..]].concat().concat()),
+        ("older state", |lines| lines[..10].concat()),
+        ("emptied", |_| String::new()),
+        ("one indexer", |lines| lines.iter().filter(|line| line.contains("000000000001")).copied().collect()),
+        ("saved on Windows", |lines| format!("\u{feff}{}", lines.concat().replace('\n', "\r\n"))),
+        ("doubled", |lines| lines.concat().repeat(2)),
+        ("last minutes again", |lines| lines.concat() + &lines[lines.len() - 20..].concat()),
+        ("header added", |lines| format!("# exported\n{}", lines.concat())),
+    ];
+    for (what, edit) in edits {
+        for (target, keeps_a_copy) in [(LOG, false), (LOG, true), ("license_usage.log.tail", false)] {
+            let mut fixture = fixture(Existing::Count);
+            let mut master = Master::new(2, 3, fixture.now_ms - 100 * MINUTE);
+            let mut lines = master.minutes(10);
+            fixture.append(LOG, lines.as_bytes());
+            fixture.finish();
+            if keeps_a_copy {
+                let unread = master.minutes(1);
+                lines += &unread;
+                fs::write(fixture.log("license_usage.log.bak"), &lines).expect("written");
+            }
+            fs::write(fixture.log(target), edit(&lines.split_inclusive('\n').collect::<Vec<_>>())).expect("written");
+            for _ in 0..2 {
+                fixture.finish();
+                fixture.restart();
+                fixture.append(LOG, master.minutes(2).as_bytes());
+            }
+            fixture.finish();
+            assert_eq!(counted(&fixture), master.sums, "{what}, as {target}, copy: {keeps_a_copy}");
+        }
+    }
+}
+
+#[test]
+fn lines_count_after_the_masters_clock_was_set_back_and_of_another_master() {
+    let mut fixture = fixture(Existing::Count);
+    let mut master = Master::new(2, 2, fixture.now_ms - 200 * MINUTE);
+    for (round, back) in [0, 0, 45, 0].into_iter().enumerate() {
+        master.now_ms -= back * MINUTE;
+        fixture.append(LOG, master.minutes(if round < 2 { 30 } else { 5 }).as_bytes());
+        fixture.finish();
+        if round % 2 == 0 {
+            fixture.rename(LOG, &format!("{LOG}.{round}"));
+        }
+    }
+    assert_eq!(counted(&fixture), master.sums);
+    let mut other = Master::new(1, 1, fixture.now_ms - 195 * MINUTE);
+    fixture.append("license_usage.log.other", other.minutes(9).replace("6A4D2A0C", "11111111").as_bytes());
+    assert_eq!(fixture.finish(), master.total() + other.total());
+}
+
+#[test]
+fn recent_leaves_out_what_is_too_old_at_first_but_no_later_backlog() {
+    const DAY: u64 = 24 * 60 * MINUTE;
+    let mut fixture = fixture(Existing::Recent);
+    let mut master = Master::new(2, 1, fixture.now_ms - 3 * DAY - 30 * MINUTE - 1);
+    fixture.append(LOG, master.minutes(30).as_bytes());
+    master.sums.clear();
+    fixture.append(LOG, master.minutes(30).as_bytes());
+    fixture.finish();
+    assert_eq!(counted(&fixture), master.sums);
+    fixture.append(LOG, master.minutes(30).as_bytes());
+    fixture.now_ms += 30 * DAY;
+    fixture.restart();
+    assert_eq!(fixture.finish(), master.total());
+}
+
 /// `QM_USAGE_DAYS=30` measures how long a month takes.
 #[test]
 fn a_log_of_fifty_indexers_equals_its_sums() {

@@ -8,6 +8,7 @@ use crate::domain::job::{self, JobCommand};
 use crate::domain::name::{Name, Set};
 use crate::domain::refusal::Refusal;
 use crate::domain::seat::SeatCommand;
+use crate::domain::source::SourceCommand;
 use crate::domain::state::{RULES_7, State};
 
 /// What a command needs.
@@ -51,8 +52,9 @@ fn needs(state: &State, command: &Command) -> Needs {
         | Command::DeletePool { .. }
         | Command::MoveSlaves(_)
         | Command::EditSlave(_)
-        | Command::ForgetSlave { .. } => Needs::Right(Right::EditPools),
-        Command::ReportUsage { .. } => Needs::Right(Right::ReportUsage),
+        | Command::ForgetSlave { .. }
+        | Command::Source(SourceCommand::Forget { .. }) => Needs::Right(Right::EditPools),
+        Command::ReportUsage { .. } | Command::Source(SourceCommand::Report { .. }) => Needs::Right(Right::ReportUsage),
         Command::Conditional(conditional) => needs(state, &conditional.command),
         Command::User(command) => needs_of_user(state, command),
         Command::Seat(command) => needs_of_seat(state, command),

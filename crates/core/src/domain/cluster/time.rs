@@ -17,6 +17,7 @@ use crate::domain::name::{Map, check_range};
 use crate::domain::refusal::Refusal;
 use crate::domain::seat::{QueueEntry, Session, history, outage};
 use crate::domain::slave::REPORT_ID_MEMORY_MS;
+use crate::domain::source;
 use crate::domain::state::{RULES_7, State};
 use crate::domain::time::{Calendar, LATE_DAYS, Moment, NEVER, WrongDays};
 use crate::domain::usage::day;
@@ -80,6 +81,7 @@ pub(in crate::domain) fn was_set(state: &mut State, to: Moment, calendar: &Calen
         Arc::make_mut(&mut state.backups).redate(|at| back.moment(at));
     }
     seats_back(state, back);
+    source::time_back(state, |at| back.moment(at));
     job::time_back(state, |at| back.moment(at), |since, ends| back.end(since, ends));
     state.answered.redate(to, |at| back.moment(at));
     // An id is kept under a moment that is an hour ahead.

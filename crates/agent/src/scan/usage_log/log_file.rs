@@ -1,0 +1,75 @@
+//! An open license usage log.
+
+use std::io;
+use std::path::Path;
+
+use memchr::{memchr, memmem};
+use quartermaster_core::codec::sha256::sha256;
+
+use crate::files::watched::{self, File};
+use crate::spool::seen::hash;
+use crate::spool::state::LogId;
+
+/// How much is read at once, in bytes; no line is longer.
+pub(super) const CHUNK_BYTES: usize = 4 << 20;
+/// How much before the position shows that a file is still the one that was read: several lines.
+const TAIL_BYTES: u64 = 1_024;
+/// How far back a line is searched for: Splunk rotates its log at 25 MB.
+const SEARCH_BYTES: u64 = 32 << 20;
+
+pub(super) struct LogFile {
+    file: File,
+    /// The hash of its first line.
+    pub(super) id: LogId,
+    pub(super) length: u64,
+}
+
+pub(super) fn id_of(first_line: &[u8]) -> LogId {
+    sha256(&[first_line]).first_chunk().copied().unwrap_or_default()
+}
+
+fn read_id(file: &File) -> io::Result<Option<LogId>> {
+    let mut buffer = vec![0; 64 << 10];
+    let length = file.fill(&mut buffer, 0)?;
+    Ok(memchr(b'\n', &buffer[..length]).map(|end| id_of(&buffer[..end])))
+}
+
+impl LogFile {
+    /// `None` while it is empty.
+    pub(super) fn open(path: &Path) -> io::Result<Option<LogFile>> {
+        let file = watched::open(path)?;
+        let (length, id) = (file.metadata()?.len(), read_id(&file)?);
+        match id {
+            Some(id) => Ok(Some(LogFile { file, id, length })),
+            None if length == 0 => Ok(None),
+            None => Err(io::Error::other("it has no whole line")),
+        }
+    }
+
+    /// The bytes from an offset on; `None` if the file was truncated meanwhile, so that they may be the next log's.
+    pub(super) fn read(&self, offset: u64, most: u64) -> io::Result<Option<Vec<u8>>> {
+        let mut buffer = vec![0; usize::try_from(most).unwrap_or(CHUNK_BYTES).min(CHUNK_BYTES)];
+        let length = self.file.fill(&mut buffer, offset)?;
+        buffer.truncate(length);
+        Ok((read_id(&self.file)? == Some(self.id)).then_some(buffer))
+    }
+
+    /// What the file has right before an offset.
+    pub(super) fn before(&self, offset: u64) -> io::Result<Option<Vec<u8>>> {
+        self.read(offset.saturating_sub(TAIL_BYTES), offset.min(TAIL_BYTES))
+    }
+
+    /// Whether the file has this line before an offset.
+    pub(super) fn has_before(&self, line: &[u8], offset: u64) -> bool {
+        let starts = (offset.saturating_sub(SEARCH_BYTES)..offset).step_by(CHUNK_BYTES / 2);
+        starts
+            .filter_map(|start| self.read(start, offset - start).ok().flatten())
+            .any(|part| memmem::find(&part, line).is_some())
+    }
+}
+
+/// Keeps only the end of what was read, and returns its hash.
+pub(super) fn tail(read: &mut Vec<u8>) -> u64 {
+    read.drain(..read.len().saturating_sub(usize::try_from(TAIL_BYTES).unwrap_or_default()));
+    hash(read)
+}

@@ -1,0 +1,85 @@
+//! Adds up lines by indexer, label and quarter of an hour, and makes reports of them.
+
+use std::collections::{BTreeMap, HashMap};
+
+use super::line;
+use crate::scan::result::weight;
+use crate::scan::{REPORT_BYTES, REPORT_ROWS, SLOT_MS};
+use crate::spool::seen::hash;
+use crate::spool::state::{Label, Step};
+
+/// The latest time of a report's lines, and their bytes by label.
+type Report<'a> = (u64, BTreeMap<&'a Label, u64>);
+
+/// What was read since the last write to the spool.
+#[derive(Default)]
+pub(super) struct Sums {
+    /// The number of each series and the hash of its indexer, by its text.
+    numbers: HashMap<Vec<u8>, Option<(usize, u64)>>,
+    /// The indexer and label of each series.
+    series: Vec<(String, Label)>,
+    /// Bytes and latest time by series and quarter of an hour; 0 for old lines.
+    sums: HashMap<(usize, u64), (u64, u64)>,
+    /// Upper limit for the size of the rows in requests, in bytes.
+    pub(super) weight: u64,
+}
+
+impl Sums {
+    /// The number of a series, and the hash of its indexer; `None` if it names none.
+    pub(super) fn series(&mut self, text: &[u8]) -> Option<(usize, u64)> {
+        if let Some(known) = self.numbers.get(text) {
+            return *known;
+        }
+        let new = line::series(text).map(|(indexer, label)| {
+            let found = (self.series.len(), hash(indexer.as_bytes()));
+            self.series.push((indexer, label));
+            found
+        });
+        self.numbers.insert(text.to_vec(), new);
+        new
+    }
+
+    /// Counts bytes at a time, or on the current day.
+    pub(super) fn add(&mut self, number: usize, at_ms: Option<u64>, bytes: u64) {
+        let at_ms = at_ms.unwrap_or(0);
+        let (sum, latest_ms) = self.sums.entry((number, at_ms / SLOT_MS)).or_insert_with(|| {
+            self.weight += weight(&self.series[number].1, u64::MAX);
+            (0, 0)
+        });
+        *sum = sum.saturating_add(bytes);
+        *latest_ms = at_ms.max(*latest_ms);
+    }
+
+    /// The steps that report what was read: a report for each indexer and quarter of an hour, or several if it would be
+    /// too large.
+    pub(super) fn steps(self) -> Vec<Step> {
+        let mut reports: BTreeMap<(&String, u64), Report<'_>> = BTreeMap::new();
+        for ((number, slot), (bytes, latest_ms)) in &self.sums {
+            let (indexer, label) = &self.series[*number];
+            let (at_ms, rows) = reports.entry((indexer, *slot)).or_default();
+            *at_ms = if *slot == 0 { 0 } else { (*latest_ms).max(*at_ms) };
+            let sum = rows.entry(label).or_default();
+            *sum = sum.saturating_add(*bytes);
+        }
+        let mut steps = Vec::new();
+        for ((indexer, _), (at_ms, rows)) in reports {
+            let mut report = |rows: &mut Vec<(Label, u64)>, weight| {
+                for step in [Step::Measured { at_ms, rows: std::mem::take(rows), weight }, Step::Sealed { at_ms }] {
+                    steps.push(Step::For { slave: indexer.clone(), step: Box::new(step) });
+                }
+            };
+            let (mut piece, mut size) = (Vec::new(), 0);
+            for (label, bytes) in rows {
+                let weight = weight(label, u64::MAX);
+                if size + weight > REPORT_BYTES || piece.len() == REPORT_ROWS {
+                    report(&mut piece, size);
+                    size = 0;
+                }
+                piece.push((label.clone(), bytes));
+                size += weight;
+            }
+            report(&mut piece, size);
+        }
+        steps
+    }
+}

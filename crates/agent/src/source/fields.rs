@@ -1,0 +1,37 @@
+//! Fields as servers of many versions write them.
+
+use quartermaster_types::api::SourceMeter;
+use serde_json::Value;
+
+/// Longest text that a cluster takes, in characters.
+const TEXT_CHARS: usize = 200;
+
+/// A whole number, also as a float or in quotes. `None` for a negative one, which means unlimited or unknown.
+#[expect(
+    clippy::cast_sign_loss,
+    clippy::cast_possible_truncation,
+    reason = "it is not negative, and the cast saturates"
+)]
+pub(super) fn number(value: &Value) -> Option<u64> {
+    let float = || value.as_f64().filter(|float| *float >= 0.0).map(|float| float as u64);
+    value.as_u64().or_else(float).or_else(|| value.as_str()?.trim().parse().ok())
+}
+
+pub(super) fn is_true(value: &Value) -> bool {
+    *value == true || *value == "true" || number(value) == Some(1)
+}
+
+/// A text that a cluster takes.
+pub(super) fn tidy(text: &str) -> String {
+    text.trim().chars().map(|letter| if letter.is_control() { ' ' } else { letter }).take(TEXT_CHARS).collect()
+}
+
+/// The same of a field; `None` if it is absent or empty.
+pub(super) fn text(value: &Value) -> Option<String> {
+    value.as_str().map(tidy).filter(|text| !text.is_empty())
+}
+
+/// Volumes are counted by day; all else is a gauge.
+pub(super) fn meter(name: &str, unit: &str, limit: Option<u64>, used: Option<u64>) -> SourceMeter {
+    SourceMeter { name: tidy(name), unit: unit.to_owned(), daily: unit == "bytes", limit, used, read_at: None }
+}

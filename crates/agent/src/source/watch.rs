@@ -1,0 +1,111 @@
+//! Reads each source every minute, and tells the cluster. Readings are absolute, so none is kept or sent again.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use futures_util::{StreamExt as _, stream};
+use quartermaster_client::{Client, ClientError, Request};
+use quartermaster_types::api::SourceProblem;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
+
+use super::tls::hash;
+use super::{AT_ONCE, Checked, Failed, Reader};
+use crate::clock::now_ms;
+use crate::error::AgentError;
+use crate::send::login::Login;
+use crate::send::{Connection, send};
+use crate::spool::disk::Disk;
+
+const INTERVAL: Duration = Duration::from_secs(60);
+/// The time between the reads of two sources, so that all that a cluster takes fit into the interval.
+const SPACING: Duration = Duration::from_millis(25);
+/// How long a reading waits for the cluster. After that, the next one is better.
+const PATIENCE: Duration = Duration::from_secs(25);
+
+/// Runs for ever. Each source has its own pace, so that a slow one delays no other.
+pub(crate) async fn run<C: Fn() -> Result<Client, ClientError>>(
+    readers: &[Reader],
+    disk: &Disk,
+    cluster: &Mutex<Connection<C>>,
+) {
+    let watch = async |(reader, place): (&Reader, u32)| {
+        let (mut login, mut shown) = (reader.login(disk), String::new());
+        let mut rounds = interval_at(Instant::now() + SPACING * place, INTERVAL);
+        rounds.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        loop {
+            rounds.tick().await;
+            let why = round(reader, &mut login, cluster).await.map_or_else(|error| error.to_string(), |read| read.why);
+            match why.as_str() {
+                same if same == shown => {}
+                "" => tracing::info!(source = reader.config.name, "the source is read and reported again"),
+                why => {
+                    tracing::warn!(source = reader.config.name, why, "the source is not read whole, or not reported")
+                }
+            }
+            shown = why;
+        }
+    };
+    join_all(readers.iter().zip(0..).map(watch)).await;
+    std::future::pending().await
+}
+
+/// Reads and reports each source once.
+pub(crate) async fn once<C: Fn() -> Result<Client, ClientError>>(
+    readers: &[Reader],
+    disk: &Disk,
+    cluster: &Mutex<Connection<C>>,
+) -> Result<(), AgentError> {
+    let rounds = stream::iter(readers).map(async |reader| round(reader, &mut reader.login(disk), cluster).await);
+    let mut failed = 0;
+    for read in rounds.buffer_unordered(AT_ONCE).collect::<Vec<_>>().await {
+        let read = read?;
+        if read.report.problem.is_some() {
+            tracing::warn!(source = read.name, why = read.why, "the source is not read whole");
+            failed += 1;
+        }
+    }
+    if failed == 0 {
+        Ok(())
+    } else {
+        Err(AgentError::new(format!("{failed} of {} sources were not read whole", readers.len())))
+    }
+}
+
+async fn round<C: Fn() -> Result<Client, ClientError>>(
+    reader: &Reader,
+    login: &mut Login,
+    cluster: &Mutex<Connection<C>>,
+) -> Result<Checked, AgentError> {
+    let read = reader.read_unless_refused(login).await;
+    let request = Request::post(["sources", &read.name, "readings"]).json(&read.report);
+    let sent = timeout(PATIENCE, send(cluster, request))
+        .await
+        .map_err(|_cause| AgentError::new("the cluster does not respond"))?;
+    sent.map(|()| read).map_err(AgentError::Client)
+}
+
+impl Reader {
+    fn login(&self, disk: &Disk) -> Login {
+        // Other settings deserve a new attempt.
+        let settings = format!("{} {} {:?}", self.config.name, self.config.url, self.config.credential);
+        let files = self.config.credential.iter().map(|(_, file)| file.clone()).collect();
+        Login::of_source(disk.clone(), files, &self.config.name, &hash(settings.as_bytes())[..16])
+    }
+
+    /// A wrong password each minute would lock the account.
+    async fn read_unless_refused(&self, login: &mut Login) -> Checked {
+        if login.wait(now_ms()).is_some() {
+            let why = "it has refused this login; write or touch the credential's file to try again at once";
+            return self.failed(Failed::new(SourceProblem::Unauthorized, why));
+        }
+        login.will_read();
+        let read = self.read().await;
+        match read.report.problem {
+            Some(SourceProblem::Unauthorized) if login.has_files() => login.refuse(None, now_ms()),
+            None => login.accept(),
+            Some(_) => {}
+        }
+        read
+    }
+}

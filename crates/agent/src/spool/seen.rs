@@ -1,0 +1,93 @@
+//! Which lines a license usage log had, so that they are known again in a copy, an excerpt or an edited file.
+//!
+//! A license master writes its lines in the order of time. So the indexers and the span of time are enough, and the
+//! hashes of the lines in its first and last millisecond.
+
+use std::collections::BTreeSet;
+
+use quartermaster_core::codec::sha256::sha256;
+use serde::{Deserialize, Serialize};
+
+/// Most lines of one millisecond that are told apart.
+const EDGE_LINES: usize = 10_000;
+
+/// The lines that were read of one log.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Seen {
+    /// The hash of the last bytes that were read.
+    pub(crate) tail: u64,
+    /// The hashes of the indexers' GUIDs; empty if it had no line about usage.
+    indexers: BTreeSet<u64>,
+    first: Edge,
+    last: Edge,
+}
+
+/// The lines of one millisecond.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Edge {
+    at_ms: u64,
+    lines: BTreeSet<u64>,
+}
+
+/// A line about usage.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Stamped<'a> {
+    pub(crate) at_ms: u64,
+    /// The hash of the indexer's GUID.
+    pub(crate) indexer: u64,
+    pub(crate) text: &'a [u8],
+}
+
+pub(crate) fn hash(bytes: &[u8]) -> u64 {
+    sha256(&[bytes]).first_chunk().copied().map_or(0, u64::from_le_bytes)
+}
+
+impl Edge {
+    fn add(&mut self, at_ms: u64, line: u64) {
+        if self.at_ms != at_ms {
+            *self = Edge { at_ms, lines: BTreeSet::new() };
+        }
+        if self.lines.len() < EDGE_LINES {
+            self.lines.insert(line);
+        }
+    }
+
+    fn has(&self, line: Stamped<'_>) -> bool {
+        self.at_ms == line.at_ms && self.lines.contains(&hash(line.text))
+    }
+}
+
+impl Seen {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.indexers.is_empty()
+    }
+
+    /// The time of the latest line.
+    pub(crate) const fn last_ms(&self) -> u64 {
+        self.last.at_ms
+    }
+
+    pub(crate) fn has(&self, line: Stamped<'_>) -> bool {
+        let is_within = self.first.at_ms < line.at_ms && line.at_ms < self.last.at_ms;
+        (is_within || self.first.has(line) || self.last.has(line)) && self.indexers.contains(&line.indexer)
+    }
+
+    pub(crate) fn add(&mut self, line: Stamped<'_>) {
+        if self.is_empty() || line.at_ms <= self.first.at_ms {
+            self.first.add(line.at_ms, hash(line.text));
+        }
+        if line.at_ms >= self.last.at_ms {
+            self.last.add(line.at_ms, hash(line.text));
+        }
+        self.indexers.insert(line.indexer);
+    }
+
+    /// The clock of this line's master was set back, so the times from here on will come again. Whether that matters.
+    pub(crate) fn turn_back(&mut self, line: Stamped<'_>) -> bool {
+        let matters = self.last.at_ms >= line.at_ms && self.indexers.contains(&line.indexer);
+        if matters {
+            self.last = Edge { at_ms: line.at_ms, lines: BTreeSet::new() };
+        }
+        matters
+    }
+}

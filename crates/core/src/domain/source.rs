@@ -1,0 +1,287 @@
+//! Sources: license servers of other products that an agent reads. A source is what such a server said, and when. It
+//! grants nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::account::user::{Actor, Right};
+use super::command::CommandKind;
+use super::event::Event;
+use super::name::{NAME_CHARS, Name, check_name, check_new_name, check_range, check_text, shortened};
+use super::refusal::Refusal;
+use super::state::State;
+use super::time::{Day, Moment};
+
+/// Most sources.
+pub const SOURCES: usize = 2_000;
+/// Most meters of one source, and most licenses.
+pub const PER_SOURCE: usize = 1_000;
+/// Most meters and licenses of all sources together.
+pub const IN_ALL: usize = 20_000;
+/// For how many days a meter's values are kept.
+pub const DAYS: u32 = 400;
+/// Longest name of a meter, and longest text of a license, in characters.
+pub const TEXT_CHARS: usize = 2 * NAME_CHARS;
+/// How many days a source's date can be from the cluster's: time zones span 26 hours.
+const ZONE_DAYS: u32 = 2;
+/// How many meters that a source no longer has keep their history.
+const FORMER_METERS: usize = 20;
+
+/// What can be done with a source. Only under rules 7 or newer.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SourceCommand {
+    /// An agent has read it, or tried to.
+    Report {
+        /// Its name.
+        source: Name,
+        /// Only if that has changed.
+        description: Option<Arc<Description>>,
+        /// The result.
+        reading: Reading,
+    },
+    /// Forgets it, with its history.
+    Forget {
+        /// Its name.
+        source: Name,
+    },
+}
+
+/// What happened to a source.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SourceEvent {
+    /// It has other licenses or limits from now on.
+    Described { source: Name, description: Arc<Description> },
+    /// It was read, or could not be.
+    Read { source: Name, reading: Reading },
+    /// It was forgotten.
+    Forgotten { source: Name },
+}
+
+/// What seldom changes.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Description {
+    pub licenses: Vec<SourceLicense>,
+    pub meters: Vec<Meter>,
+}
+
+/// A license that a source has.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SourceLicense {
+    /// The same on all sources that have it.
+    pub id: Name,
+    pub label: Name,
+    /// Its type, in the vendor's words.
+    pub kind: Name,
+    pub starts: Moment,
+    pub expires: Moment,
+    /// The meter whose limit it gives. If the source has no such meter, the license is not in use there.
+    pub meter: Name,
+    /// How much it gives, in this unit; `None` if that is unlimited or unknown.
+    pub amount: Option<u64>,
+    pub unit: Name,
+}
+
+/// Something that a source counts.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Meter {
+    pub name: Name,
+    pub unit: Name,
+    /// Whether it begins at 0 each day. Otherwise it is a gauge.
+    pub daily: bool,
+    pub limit: Option<u64>,
+}
+
+/// The result of one attempt to read a source.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reading {
+    /// The product.
+    pub kind: Name,
+    /// The source's license day; `None` for the cluster's.
+    pub day: Option<Day>,
+    /// The meters that were read, and their values.
+    pub values: Vec<(Name, u64)>,
+    /// What went wrong, as a word; empty if nothing did.
+    pub problem: Name,
+}
+
+/// A source.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Source {
+    /// The product.
+    pub kind: Name,
+    pub description: Arc<Description>,
+    /// When an agent last reported on it.
+    pub tried: Moment,
+    /// What went wrong then; empty if nothing did.
+    pub problem: Name,
+    /// When it was last read without a problem.
+    pub read: Option<Moment>,
+    /// The values of its meters.
+    pub series: BTreeMap<Name, Series>,
+}
+
+/// The values of a meter.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Series {
+    /// The last value, and when it came.
+    pub latest: u64,
+    pub at: Moment,
+    /// The days with a value, in order.
+    pub days: Arc<Vec<MeterDay>>,
+}
+
+/// A daily meter's last value of a day, or a gauge's highest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MeterDay {
+    pub day: Day,
+    pub used: u64,
+    pub limit: Option<u64>,
+}
+
+impl SourceCommand {
+    /// Readings are bulk records; what changes a source's licenses or limits is kept for ever.
+    #[must_use]
+    pub const fn kind(&self) -> CommandKind {
+        match self {
+            SourceCommand::Report { description: Some(_), .. } => CommandKind::DescribeSource,
+            SourceCommand::Report { description: None, .. } => CommandKind::ReadSource,
+            SourceCommand::Forget { .. } => CommandKind::ForgetSource,
+        }
+    }
+
+    /// The source's name.
+    #[must_use]
+    pub const fn source(&self) -> &Name {
+        let (SourceCommand::Report { source, .. } | SourceCommand::Forget { source }) = self;
+        source
+    }
+}
+
+impl SourceEvent {
+    /// The source's name.
+    #[must_use]
+    pub const fn source(&self) -> &Name {
+        let (SourceEvent::Described { source, .. }
+        | SourceEvent::Read { source, .. }
+        | SourceEvent::Forgotten { source }) = self;
+        source
+    }
+}
+
+pub(super) fn decide(state: &State, actor: &Actor, command: &SourceCommand) -> Result<Vec<Event>, Refusal> {
+    let (source, exists) = (command.source().clone(), state.sources.contains_key(command.source()));
+    let SourceCommand::Report { description, reading, .. } = command else {
+        if !exists {
+            return Err(Refusal::NoSuchSource { source: shortened(&source) });
+        }
+        return Ok(vec![Event::Source(SourceEvent::Forgotten { source })]);
+    };
+    if state.accounts.users.get(&actor.user).and_then(|user| user.slave.as_ref()).is_some_and(|own| *own != source) {
+        return Err(Refusal::NotAllowed { needs: Right::ReportUsage });
+    }
+    check_new_name(state.rules, "source", &source)?;
+    if !exists {
+        check_count("sources", state.sources.len() + 1, SOURCES)?;
+    }
+    check_reading(state, reading)?;
+    let mut events = Vec::new();
+    if let Some(description) = description.clone() {
+        check_description(state, &source, &description)?;
+        events.push(Event::Source(SourceEvent::Described { source: source.clone(), description }));
+    }
+    events.push(Event::Source(SourceEvent::Read { source, reading: reading.clone() }));
+    Ok(events)
+}
+
+fn check_count(what: &str, count: usize, limit: usize) -> Result<(), Refusal> {
+    if count <= limit { Ok(()) } else { Err(Refusal::TooMany { what: what.into(), limit: limit as u64 }) }
+}
+
+fn check_reading(state: &State, reading: &Reading) -> Result<(), Refusal> {
+    check_name("kind", &reading.kind)?;
+    check_text("problem", &reading.problem, NAME_CHARS)?;
+    check_count("meters", reading.values.len(), PER_SOURCE)?;
+    reading.values.iter().try_for_each(|(meter, _)| check_text("meter", meter, TEXT_CHARS))?;
+    let away = reading.day.map_or(0, |day| day.0.abs_diff(state.calendar.today.0));
+    check_range("days between the source's date and the cluster's", away.into(), 0, ZONE_DAYS.into())
+}
+
+fn check_description(state: &State, name: &Name, description: &Description) -> Result<(), Refusal> {
+    let Description { licenses, meters } = description;
+    check_count("meters", meters.len(), PER_SOURCE)?;
+    check_count("licenses", licenses.len(), PER_SOURCE)?;
+    let others = state.sources.iter().filter(|(other, _)| *other != name).map(|(_, other)| &*other.description);
+    let all = others.chain([description]).map(|one| one.licenses.len() + one.meters.len()).sum();
+    check_count("meters and licenses of sources", all, IN_ALL)?;
+    let mut seen = BTreeSet::new();
+    let names = meters.iter().map(|one| ("meter", &one.name)).chain(licenses.iter().map(|one| ("license", &one.id)));
+    for (what, name) in names {
+        if name.is_empty() || !seen.insert((what, name)) {
+            return Err(Refusal::BadName { what: what.into(), name: shortened(name) });
+        }
+    }
+    let texts = licenses.iter().flat_map(|one| [&one.id, &one.label, &one.kind, &one.meter, &one.unit]);
+    let mut texts = texts.chain(meters.iter().flat_map(|one| [&one.name, &one.unit]));
+    texts.try_for_each(|text| check_text("text of a source", text, TEXT_CHARS))
+}
+
+pub(super) fn evolve(state: &mut State, event: &SourceEvent) {
+    let (now, today) = (state.now, state.calendar.today);
+    let source = Arc::make_mut(state.sources.entry(event.source().clone()).or_default());
+    match event {
+        SourceEvent::Described { description, .. } => source.described(description),
+        SourceEvent::Read { reading, .. } => source.was_read(reading, now, today),
+        SourceEvent::Forgotten { source } => drop(state.sources.remove(source)),
+    }
+}
+
+impl Source {
+    fn described(&mut self, description: &Arc<Description>) {
+        self.description = Arc::clone(description);
+        let present: BTreeSet<&Name> = description.meters.iter().map(|meter| &meter.name).collect();
+        let former = self.series.iter().filter(|(name, _)| !present.contains(name));
+        let former: BTreeSet<(Moment, Name)> = former.map(|(name, series)| (series.at, name.clone())).collect();
+        for (_, name) in former.iter().rev().skip(FORMER_METERS) {
+            self.series.remove(name);
+        }
+    }
+
+    /// What was not read stays as it was: a gap is never zero.
+    fn was_read(&mut self, reading: &Reading, now: Moment, today: Day) {
+        (self.kind, self.problem, self.tried) = (reading.kind.clone(), reading.problem.clone(), now);
+        if reading.problem.is_empty() {
+            self.read = Some(now);
+        }
+        let day = reading.day.unwrap_or(today);
+        let values: BTreeMap<&Name, u64> = reading.values.iter().map(|(name, value)| (name, *value)).collect();
+        for meter in &self.description.meters {
+            let Some(&used) = values.get(&meter.name) else { continue };
+            let series = self.series.entry(meter.name.clone()).or_default();
+            (series.latest, series.at) = (used, now);
+            let days = Arc::make_mut(&mut series.days);
+            let new = MeterDay { day, used, limit: meter.limit };
+            match days.binary_search_by_key(&day, |one| one.day) {
+                Ok(at) if meter.daily => days[at] = new,
+                Ok(at) => days[at] = MeterDay { used: used.max(days[at].used), ..new },
+                Err(at) => days.insert(at, new),
+            }
+            days.drain(..days.partition_point(|one| one.day <= today.back(DAYS)));
+        }
+    }
+}
+
+/// After cluster time was set back: moments get their right dates, and values of days that have not come yet go.
+pub(super) fn time_back(state: &mut State, right: impl Fn(Moment) -> Moment) {
+    let last = Day(state.calendar.today.0 + ZONE_DAYS);
+    for (name, mut shared) in state.sources.clone() {
+        let source = Arc::make_mut(&mut shared);
+        (source.tried, source.read) = (right(source.tried), source.read.map(&right));
+        for series in source.series.values_mut() {
+            series.at = right(series.at);
+            Arc::make_mut(&mut series.days).retain(|one| one.day <= last);
+        }
+        state.sources.insert(name, shared);
+    }
+}

@@ -1,0 +1,71 @@
+//! Prometheus' text format.
+
+use std::fmt::Write as _;
+
+use super::{ALL, Kind, Source};
+
+/// Builds the text for metrics that are read at each scrape.
+#[derive(Default)]
+pub struct Exposition {
+    text: String,
+}
+
+impl Exposition {
+    /// Adds a gauge or counter with all its series. Label values are in the table's order.
+    ///
+    /// # Panics
+    /// If the table has no scraped metric of this name.
+    pub fn gauge<L: AsRef<str>>(&mut self, name: &str, series: impl IntoIterator<Item = (Vec<L>, f64)>) {
+        let metric = ALL
+            .iter()
+            .find(|metric| metric.name == name && metric.source == Source::Scraped)
+            .expect("the table has every metric");
+        let kind = if metric.kind == Kind::Counter { "counter" } else { "gauge" };
+        self.line(format_args!("# HELP {name} {}\n# TYPE {name} {kind}\n", metric.help));
+        for (values, value) in series {
+            let labels: Vec<String> = metric
+                .labels
+                .iter()
+                .zip(&values)
+                .map(|(label, value)| format!("{label}=\"{}\"", escaped(value.as_ref())))
+                .collect();
+            if labels.is_empty() {
+                self.line(format_args!("{name} {value}\n"));
+            } else {
+                self.line(format_args!("{name}{{{}}} {value}\n", labels.join(",")));
+            }
+        }
+    }
+
+    /// Adds a metric without labels.
+    pub fn one(&mut self, name: &str, value: f64) {
+        self.gauge(name, [(Vec::<String>::new(), value)]);
+    }
+
+    fn line(&mut self, text: std::fmt::Arguments<'_>) {
+        self.text.write_fmt(text).expect("writing to a string cannot fail");
+    }
+
+    /// The text.
+    #[must_use]
+    pub fn text(self) -> String {
+        self.text
+    }
+}
+
+fn escaped(value: &str) -> String {
+    value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metrics::STACK_USED;
+
+    #[test]
+    fn a_label_cannot_break_out_of_its_quotes() {
+        let mut text = Exposition::default();
+        text.gauge(STACK_USED, [(vec!["a\"} 1\nb\\"], 7.0)]);
+        assert!(text.text().ends_with("quartermaster_stack_used_bytes{stack=\"a\\\"} 1\\nb\\\\\"} 7\n"));
+    }
+}

@@ -1,0 +1,123 @@
+//! License servers as their vendors' documentation describes them, and broken ones. The first segment of a path says which.
+
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::{SocketAddr, TcpListener};
+use std::sync::{Arc, Mutex};
+
+use serde_json::{Value, json};
+
+/// In responses and credentials; it must show nowhere else.
+pub(crate) const SECRET: &str = "s3cr3t";
+/// 2033-05-18, and 2020-09-13.
+const LATER: u64 = 2_000_000_000;
+const EARLIER: u64 = 1_600_000_000;
+
+pub(crate) struct Mocks {
+    pub(crate) address: SocketAddr,
+    /// The heads of all requests.
+    pub(crate) requests: Arc<Mutex<Vec<String>>>,
+}
+
+impl Mocks {
+    pub(crate) fn start() -> Mocks {
+        let (listener, requests) =
+            (TcpListener::bind("127.0.0.1:0").expect("a port"), Arc::<Mutex<Vec<String>>>::default());
+        let (address, log) = (listener.local_addr().expect("an address"), Arc::clone(&requests));
+        std::thread::spawn(move || {
+            for mut stream in listener.incoming().flatten() {
+                let lines = BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty());
+                let head = lines.collect::<Vec<_>>().join("\n");
+                let response = response(head.split(' ').nth(1).unwrap_or("/"));
+                log.lock().expect("no panic").push(head);
+                drop(stream.write_all(response.as_bytes()));
+            }
+        });
+        Mocks { address, requests }
+    }
+}
+
+fn response(target: &str) -> String {
+    let http = |status: u16, body: &str| {
+        format!("HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len())
+    };
+    let (server, path) = target[1..].split_once('/').unwrap_or_default();
+    let (status, body) = match server {
+        "splunk-6" | "splunk-9" => (200, splunk(server == "splunk-9", path)),
+        "elastic-6" | "elastic-8" | "elastic-expired" => elastic(server, path),
+        "redis-5" | "redis-7" => (200, redis(server == "redis-7")),
+        "denied" => (401, json!(SECRET)),
+        "other" => (200, json!({ "entry": SECRET, "expired": SECRET })),
+        "empty" => return http(200, ""),
+        "cut" => return http(200, &format!("{{\"key\": \"{SECRET}\"}}")).replace("\"}", ""),
+        "huge" => return http(200, &" ".repeat(17 << 20)),
+        _ => return "HTTP/1.1 302 X\r\nlocation: /redis-7/v1/license\r\ncontent-length: 0\r\n\r\n".to_owned(),
+    };
+    http(status, &body.to_string())
+}
+
+/// Two entries a page, whatever `count` says.
+fn splunk(is_9: bool, path: &str) -> Value {
+    let (collection, query) = path.trim_start_matches("services/licenser/").split_once('?').unwrap_or_default();
+    let license = |stack: &str, quota: u64, expires: u64| {
+        json!({"label": format!("{stack} {quota}"), "type": stack, "stack_id": stack, "quota": quota,
+            "creation_time": 1_500_000_000, "expiration_time": expires, "max_stack_quota": 1.844_674_407_370_955_2e19})
+    };
+    let pool = |quota: Value, effective: u64, used: u64| match is_9 {
+        true => {
+            json!({"stack_id": "enterprise", "quota": quota, "effective_quota": effective, "slaves_usage_bytes": null,
+            "peers_usage_bytes": {"A": used - 1, "B": 1}})
+        }
+        false => json!({"stack_id": "Enterprise", "quota": quota, "used_bytes": used.to_string()}),
+    };
+    let entries = match collection {
+        "groups" => vec![
+            ("Free", json!({"is_active": false, "stack_ids": ["free"]})),
+            ("Enterprise", json!({"is_active": true, "stack_ids": ["enterprise"]})),
+        ],
+        "stacks" => vec![("free", json!({"quota": 5})), ("enterprise", json!({"quota": 1_000}))],
+        "licenses" => vec![
+            ("F", license("free", 5, 2_147_483_647)),
+            ("OLD", license("enterprise", 7, EARLIER)),
+            ("NEW", license("enterprise", 1_000, LATER)),
+        ],
+        _ => vec![
+            ("a", pool(json!(100), 100, 10)),
+            ("b", pool(json!("200"), 200, 20)),
+            ("rest", pool(json!("MAX"), 700, 30)),
+        ],
+    };
+    let offset = query.split("offset=").nth(1).and_then(|digits| digits.parse().ok()).unwrap_or(0);
+    let page: Vec<_> =
+        entries.iter().skip(offset).take(2).map(|(name, content)| json!({"name": name, "content": content})).collect();
+    json!({"entry": page, "paging": {"total": entries.len(), "perPage": 2, "offset": offset}})
+}
+
+fn elastic(server: &str, path: &str) -> (u16, Value) {
+    let license = match (server, path) {
+        ("elastic-expired", "_nodes/_all/http") => return (403, json!({})),
+        (_, "_nodes/_all/http") => return (200, json!({"_nodes": {"total": 3}, "nodes": {"a": {}, "b": {}}})),
+        ("elastic-6", "_license") => {
+            json!({"uid": "6", "type": "basic", "max_nodes": 1_000, "start_date_in_millis": -1})
+        }
+        ("elastic-6", _) => return (400, json!({})),
+        ("elastic-8", _) => {
+            json!({"uid": "8", "type": "enterprise", "max_nodes": null, "max_resource_units": 4, "expiry_date_in_millis": LATER * 1_000})
+        }
+        _ => {
+            json!({"uid": "x", "type": "gold", "status": "expired", "max_nodes": 2, "expiry_date_in_millis": EARLIER * 1_000})
+        }
+    };
+    (200, json!({ "license": license }))
+}
+
+fn redis(is_7: bool) -> Value {
+    match is_7 {
+        true => {
+            json!({"license": SECRET, "key": SECRET, "cluster_name": "r7", "expired": false, "expiration_date": "2033-05-18T03:33:20Z",
+            "shards_limit": 64, "ram_shards_limit": 48, "ram_shards_in_use": 9, "flash_shards_limit": 16, "flash_shards_in_use": 2})
+        }
+        false => {
+            json!({"license": SECRET, "expired": true, "expiration_date": "2020-09-13T12:26:40Z", "shards_limit": 4, "features": ["trial"]})
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! A real agent reads mocks and other clusters.
+
+use std::fmt::Write as _;
+use std::fs;
+use std::process::Output;
+
+use serde_json::{Value, json};
+
+use super::harness::{Cluster, PASSWORD, offline};
+use super::source_mocks::{Mocks, SECRET};
+
+fn source(name: &str, kind: &str, url: &str, more: &str) -> String {
+    format!("[[source]]\nname = '{name}'\nkind = '{kind}'\nurl = '{url}'\nzone = '{}'\n{more}\n", midday_zone())
+}
+
+/// Far from its midnight, when counters are not read.
+fn midday_zone() -> String {
+    let seconds = std::time::UNIX_EPOCH.elapsed().expect("after 1970").as_secs().cast_signed();
+    format!("Etc/GMT{:+}", seconds / 3_600 % 24 - 12)
+}
+
+fn run_agent(cluster: &Cluster, sources: &str) -> Output {
+    let [state, token, config] = ["agent", "token", "agent.toml"].map(|name| cluster.path(name).display().to_string());
+    fs::write(&token, &cluster.token).expect("written");
+    let head = format!("state_dir = '{state}'\naddr = ['{}']\ntoken_file = '{token}'", cluster.nodes[0].url());
+    fs::write(&config, format!("\u{feff}{head}\n{sources}").replace('\n', "\r\n")).expect("written");
+    offline(&["agent", "--config", &config, "--once"])
+}
+
+/// Each source in a line: its problem, its next expiry, and its meters.
+fn summary(cluster: &Cluster) -> Vec<String> {
+    let word = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let line = |source: &Value| {
+        let expiry: String = word(&source["next_expiry"]).chars().take(10).collect();
+        let mut line = format!("{} {} {expiry}", word(&source["name"]), word(&source["problem"]));
+        for meter in source["meters"].as_array().into_iter().flatten() {
+            write!(line, ", {} {}/{}", word(&meter["name"]), meter["used"], meter["limit"]).expect("written");
+        }
+        line
+    };
+    cluster.get(0, "/api/v1/sources")["items"].as_array().expect("a list").iter().map(line).collect()
+}
+
+#[test]
+fn servers_of_many_versions_are_read_by_get_alone_and_broken_ones_are_named() {
+    let (cluster, mocks) = (Cluster::start(1), Mocks::start());
+    let expected = [
+        "cut unreadable null",
+        "denied unauthorized null",
+        "elastic-6 null null, nodes 3/1000",
+        "elastic-8 null 2033-05-18, nodes 3/null, resource units null/4",
+        "elastic-expired forbidden 2020-09-13, nodes null/2",
+        "empty unreadable null",
+        "huge too_large null",
+        "moved error null",
+        "other unreadable null",
+        "redis-5 null 2020-09-13, shards null/4",
+        "redis-7 null 2033-05-18, flash shards 2/16, ram shards 9/48, shards 11/64",
+        "splunk-6 null 2033-05-18, pool a 10/100, pool b 20/200, pool rest 30/null, stack enterprise 60/1000",
+        "splunk-9 null 2033-05-18, pool a 10/100, pool b 20/200, pool rest 30/700, stack enterprise 60/1000",
+    ];
+    let token = cluster.path("source.token");
+    fs::write(&token, format!("{SECRET}\r\n")).unwrap();
+    let names = expected.map(|line| line.split(' ').next().unwrap());
+    let sources = names.map(|name| {
+        let kind = name.split_once('-').map_or("redis", |(kind, _)| kind);
+        source(name, kind, &format!("http://{}/{name}/", mocks.address), &format!("token_file = {token:?}"))
+    });
+    let attempts = || mocks.requests.lock().unwrap().iter().filter(|head| head.contains("/denied/")).count();
+    let mut said = String::new();
+    for _ in 0..2 {
+        let output = run_agent(&cluster, &sources.concat());
+        said += &String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success() && said.contains("7 of 13 sources"), "{said}");
+        assert_eq!((summary(&cluster), attempts()), (expected.map(str::to_owned).to_vec(), 1));
+    }
+    fs::write(&token, SECRET).unwrap();
+    run_agent(&cluster, &sources.concat());
+    assert_eq!(attempts(), 2, "a new credential is tried at once");
+    assert!(
+        mocks.requests.lock().unwrap().iter().all(|head| head.starts_with("GET ") && head.contains("Bearer s3cr3t"))
+    );
+    assert_eq!(cluster.get(0, "/api/v1/slaves")["total"], 0, "an agent without watches is no slave");
+
+    let checked = offline(&["source", "check", "--config", &cluster.path("agent.toml").display().to_string()]);
+    assert_eq!(checked.status.code(), Some(5));
+    let commands: [&[&str]; 4] = [&["list"], &["licenses"], &["show", "splunk-9"], &["history", "redis-7"]];
+    for (output, words) in
+        commands.map(|words| cluster.cli(&[&["source"], words].concat())).iter().chain([&checked]).zip([
+            "failing",
+            "11 shards of 64 shards",
+            "30 B of 700 B",
+            "9 shards of 48 shards",
+            "denied (redis): unauthorized: GET /v1/license: 401",
+        ])
+    {
+        assert!(String::from_utf8_lossy(&output.stdout).contains(words), "{words}: {output:?}");
+        said += &format!("{output:?}");
+    }
+    said += &cluster.get(0, "/api/v1/journal?limit=0").to_string();
+    assert!(
+        !said.contains(SECRET)
+            && !cluster.get(0, "/api/v1/journal?limit=0").to_string().contains(&mocks.address.to_string())
+    );
+}
+
+#[test]
+fn two_other_clusters_are_read_in_three_dialects_and_only_with_a_trusted_certificate() {
+    let (cluster, mut plain, encrypted) = (Cluster::start(1), Cluster::licensed(1), Cluster::encrypted());
+    plain.report("a", 1_234);
+    let [key, claims, license, password] =
+        ["own.pem", "claims", "own.lic", "source.password"].map(|name| cluster.path(name).display().to_string());
+    fs::write(&password, PASSWORD).unwrap();
+    fs::write(&claims, json!({"shards_limit": 8, "expiration_date": "2099-01-01"}).to_string()).unwrap();
+    offline(&["license", "keygen", "--out", &key]);
+    let signed =
+        offline(&["license", "sign", "--format", "redis", "--key", &key, "--claims", &claims, "--out", &license]);
+    for other in [&plain, &encrypted] {
+        other.cli(&["key", "trust", &format!("{key}.pub")]);
+        let added = other.cli(&["license", "add", &license]);
+        assert!(added.status.success(), "{signed:?} {added:?}");
+    }
+    let identity = encrypted.nodes[0].data.join("identity");
+    let mut openssl = std::process::Command::new("openssl");
+    let printed = openssl
+        .args(["x509", "-noout", "-fingerprint", "-sha256", "-in"])
+        .arg(identity.join("api.pem"))
+        .output()
+        .unwrap();
+    let hash = String::from_utf8_lossy(&printed.stdout).split_once('=').unwrap().1.trim().to_owned();
+    let mut sources = String::new();
+    for (name, kinds, other, trust) in [
+        ("plain", &["splunk", "elastic", "redis"][..], &plain, String::new()),
+        ("ca", &["splunk", "elastic"], &encrypted, format!("ca = {:?}", identity.join("ca.pem"))),
+        ("pinned", &["redis"], &encrypted, format!("certificate_sha256 = '{hash}'")),
+        ("wrong-pin", &["redis"], &encrypted, format!("certificate_sha256 = '{}'", "0".repeat(64))),
+        ("wrong-ca", &["redis"], &encrypted, format!("ca = {:?}", plain.nodes[0].data.join("identity/ca.pem"))),
+    ] {
+        let more = format!("user = 'admin'\npassword_file = '{password}'\n{trust}");
+        sources.extend(kinds.iter().map(|kind| source(&format!("{name}-{kind}"), kind, &other.nodes[0].url(), &more)));
+    }
+    let (output, found) = (run_agent(&cluster, &sources), summary(&cluster));
+    let begins = [
+        "ca-elastic null",
+        "ca-splunk null",
+        "pinned-redis null 2099",
+        "plain-elastic null",
+        "plain-redis null 2099",
+        "plain-splunk null",
+        "wrong-ca-redis unreachable",
+        "wrong-pin-redis unreachable",
+    ];
+    assert!(
+        found.len() == begins.len() && found.iter().zip(begins).all(|(line, begin)| line.starts_with(begin)),
+        "{found:?} {output:?}"
+    );
+    assert!(
+        found[5].ends_with(&format!("stack enterprise 1234/{}", 10_u64 << 40)) && found[3].contains("nodes 1/"),
+        "{found:?}"
+    );
+    for wrong in [
+        source("a", "redis", "http://lm.example", ""),
+        source("a", "redis", "https://u:p@lm.example", ""),
+        source("a", "flexnet", "https://a", ""),
+    ] {
+        assert_eq!(run_agent(&cluster, &wrong).status.code(), Some(2), "{wrong}");
+    }
+}
