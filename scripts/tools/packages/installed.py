@@ -72,7 +72,7 @@ def unit_behaves(node: Machine, admin: Machine) -> None:
     node.gets(admin.root / "root/more.lic")
     node.types(
         "install -D -m 644 more.lic /srv/licenses/more.lic",
-        f'printf \'listen = "0.0.0.0:443"\\nlicense_folder = "/srv/licenses"\\n\' >{CONFIG}',
+        f"sed s/0:8089/0:443/ good.toml >{CONFIG}; echo 'license_folder = \"/srv/licenses\"' >>{CONFIG}",
         "systemctl restart quartermaster",
         "systemctl reload quartermaster",
     )
