@@ -116,8 +116,9 @@ fn two_other_clusters_are_read_in_three_dialects_and_only_with_a_trusted_certifi
     let signed =
         offline(&["license", "sign", "--format", "redis", "--key", &key, "--claims", &claims, "--out", &license]);
     for other in [&plain, &encrypted] {
-        other.cli(&["key", "trust", &format!("{key}.pub")]);
-        let added = other.cli(&["license", "add", &license]);
+        let ca = other.nodes[0].data.join("identity/ca.pem").display().to_string();
+        other.cli(&["key", "trust", &format!("{key}.pub"), "--ca", &ca]);
+        let added = other.cli(&["license", "add", &license, "--ca", &ca]);
         assert!(added.status.success(), "{signed:?} {added:?}");
     }
     let identity = encrypted.nodes[0].data.join("identity");

@@ -14,7 +14,7 @@ use quartermaster_core::domain::license::{Format, License, Meter, SeatGrant, Ter
 use quartermaster_core::domain::name::{Name, Set, sha256};
 use quartermaster_core::domain::record::{Outcome, Stored};
 use quartermaster_core::domain::slave::{Report, Row};
-use quartermaster_core::domain::source::{self, Description, Reading, SourceLicense};
+use quartermaster_core::domain::source::{self, Description, Reading, SourceEvent, SourceLicense};
 use quartermaster_core::domain::time::{Calendar, Day, LATE_DAYS, Moment, NEVER, Stamp};
 use smallvec::smallvec;
 use std::sync::Arc;
@@ -267,4 +267,14 @@ pub fn source_description(nodes: u64) -> Arc<Description> {
 /// So many of them are in use.
 pub fn source_reading(nodes: u64) -> Reading {
     Reading { kind: "elastic".into(), day: None, values: vec![("nodes".into(), nodes)], problem: Name::default() }
+}
+
+/// One of each event about sources.
+pub fn source_events() -> [SourceEvent; 3] {
+    let (description, reading) = (source_description(2), source_reading(7));
+    [
+        SourceEvent::Described { source: "lm".into(), description },
+        SourceEvent::Read { source: "lm".into(), reading: Reading { day: Some(Day(3)), ..reading } },
+        SourceEvent::Forgotten { source: "lm".into() },
+    ]
 }

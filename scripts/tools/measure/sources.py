@@ -113,9 +113,7 @@ def check_pace(began: float, api: str, login: dict[str, str]) -> None:
     first, longest = max(times[0] for times in reads.values()) - began, max(times[1] - times[0] for times in reads.values())
     sources = ask(f"http://{api}", "GET", "/api/v1/sources?all=true", headers=login).json()["items"]
     expect(sorted(one["problem"] or "" for one in sources) == [""] * healthy + ["timeout"] * HANGING, "only those that hang fail")
-    say(
-        f"{SOURCES} sources, {HANGING} of them hanging: the others were read after {first:.1f} s, and again in {longest:.1f} s"
-    )
+    say(f"{SOURCES} sources, {HANGING} of them hanging: the others were read after {first:.1f} s, and again in {longest:.1f} s")
 
 
 def check_messages(work: Path, api: str) -> None:

@@ -136,7 +136,9 @@ def campaign(operator: Operator) -> None:
     holds("three again")
     load.ended.set()
     load.join()
-    operator.types("quartermaster journal verify")
+    seq = cluster.ask("cluster")["applied_seq"]
+    digests = {cluster.ask(f"journal/digest?seq={seq}", node=name)["digest"] for name in cluster.urls}
+    expect(len(digests) == 1, f"the journals have one digest: {digests}")
     say("the journals agree")
 
 

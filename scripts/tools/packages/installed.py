@@ -85,7 +85,7 @@ def unit_behaves(node: Machine, admin: Machine) -> None:
 def agent_reports(admin: Machine) -> None:
     admin.types(
         "install -m 644 operator/ca.pem /etc/quartermaster/ca.pem",
-        "quartermaster token create agent >agent.token 2>/dev/null",
+        "quartermaster token create --ttl 1d --out agent.token",
         "install -m 640 -g quartermaster-agent agent.token /etc/quartermaster/agent.token",
         "cp /usr/share/doc/quartermaster/packaging/agent.toml /etc/quartermaster/",
         "install -d -m 750 -g adm /var/log/nginx",
@@ -99,7 +99,7 @@ def agent_reports(admin: Machine) -> None:
 def outlives_the_package(node: Machine) -> None:
     node.types("dpkg --remove quartermaster", f"test -e {CONFIG} -a -e {DATA}/node.toml -a ! -e /usr/bin/quartermaster")
     node.types("if systemctl is-active quartermaster; then false; fi")
-    told = node.types("dpkg --purge quartermaster", f"test ! -e /etc/quartermaster -a -e {DATA}/node.toml")
+    told = node.types("dpkg --purge quartermaster", f"test ! -e {CONFIG} -a -e {DATA}/node.toml")
     expect(f"rm -r {DATA}" in told, f"a purge says how to destroy the data: {told}")
     say("removal and purge keep the data")
 

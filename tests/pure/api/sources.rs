@@ -37,7 +37,7 @@ async fn a_day_keeps_a_gauges_peak_and_a_counters_last_value_and_a_gap_is_no_zer
     };
     assert_eq!(days("gauge").await, ["2026-11-22 9", "2026-11-24 5"]);
     assert_eq!(days("counter").await, ["2026-11-22 4", "2026-11-24 5"]);
-    let audited = estate.get("journal?command=describe_source").await;
+    let audited = estate.get("journal?kind=describe_source").await;
     assert_eq!(
         lines(&audited["records"], &["about"]),
         ["gauge", "counter"],
@@ -117,20 +117,5 @@ async fn wrong_reports_are_refused() {
     for (source, status) in [("a", 403), ("b", 204)] {
         let path = format!("/api/v1/sources/{source}/readings");
         assert_eq!(estate.cluster.ask_as("own", "POST", &path, &failed.to_string()).await.0, status);
-    }
-}
-
-#[tokio::test]
-async fn every_page_of_the_manual_is_served_without_a_login() {
-    let (estate, docs) = (Estate::new(), std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("docs"));
-    let files = ["", "dialects/"].into_iter().flat_map(|folder| {
-        std::fs::read_dir(docs.join(folder))
-            .unwrap()
-            .map(move |file| format!("{folder}{}", file.unwrap().file_name().display()))
-    });
-    for page in files.filter(|file| file.contains(".md")) {
-        let (reply, html) = estate.cluster.ask("GET", &format!("/ui/manual/{page}"), hyper::HeaderMap::new(), "").await;
-        assert_eq!(reply.status, 200, "{page}");
-        assert!(page != "monitoring.md" || html.contains(r#"<h2 id="alerts-licenses-and-usage">"#));
     }
 }

@@ -50,8 +50,12 @@ const VENDOR_NEUTRAL: [&str; 10] =
     ["codec", "domain", "projection", "store", "identity", "replica", "auth", "http", "client", "agent"];
 
 /// Files of these modules that name a vendor all the same: a built-in grant is made by an event, so its kind must have
-/// a name in the log, and so must the groups that come with it. A setting names the foreign log that the agent reads.
-const VENDOR_EXCEPTIONS: [&str; 7] = [
+/// a name in the log, and so must the groups that come with it. A setting names the foreign log that the agent reads,
+/// and the agent has a reader for each product that can be a source.
+const VENDOR_EXCEPTIONS: [&str; 10] = [
+    "crates/agent/src/config/source.rs",
+    "crates/agent/src/source/mod.rs",
+    "crates/agent/src/source/redis.rs",
     "crates/agent/src/config/mod.rs",
     "crates/agent/src/scan/usage_log/mod.rs",
     "crates/core/src/domain/cluster/mod.rs",

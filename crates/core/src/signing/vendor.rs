@@ -101,6 +101,10 @@ fn is_redis(text: &str) -> bool {
     let inner = inner.map(|rest| rest.replace("\\n", "").replace("\\r", ""));
     inner.is_some_and(|rest| match rest.trim_start().as_bytes() {
         [b'A', b'Q'..=b'Z' | b'a'..=b'f', ..] => false,
-        other => other.first().is_some_and(|first| first.is_ascii_alphanumeric() || b"+/".contains(first)),
+        other => {
+            let first_line = other.split(u8::is_ascii_whitespace).next().unwrap_or_default();
+            !first_line.is_empty()
+                && first_line.iter().all(|byte| byte.is_ascii_alphanumeric() || b"+/=".contains(byte))
+        }
     })
 }

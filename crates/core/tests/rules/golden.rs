@@ -28,13 +28,13 @@ use quartermaster_core::domain::seat::event::{EndCause, SeatEvent};
 use quartermaster_core::domain::seat::rules::{Principal, SeatRules};
 use quartermaster_core::domain::seat::{Need, QueueEntry, Session};
 use quartermaster_core::domain::slave::{Level, Range, ReportRefusal, ReportStatus, Row};
-use quartermaster_core::domain::source::{Reading, SourceCommand, SourceEvent};
+use quartermaster_core::domain::source::{SourceCommand, SourceEvent};
 use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use quartermaster_core::domain::time::{Day, Moment, WrongDays};
 use quartermaster_core::domain::usage::batch::{CountedBatch, ReportBatch};
 use quartermaster_core::domain::version::{Condition, Conditional};
 use quartermaster_testkit::world::{START, decode_batch, init, issuer, license, report, restore, stamp, system};
-use quartermaster_testkit::world::{source_description, source_reading};
+use quartermaster_testkit::world::{source_description, source_events, source_reading};
 use smallvec::smallvec;
 
 /// Every event, once. [`named`] has no `_` arm: a new event stops the build until it is here.
@@ -167,15 +167,6 @@ fn events() -> Vec<Event> {
     .collect()
 }
 
-fn source_events() -> [SourceEvent; 3] {
-    let (description, reading) = (source_description(2), source_reading(7));
-    [
-        SourceEvent::Described { source: "lm".into(), description },
-        SourceEvent::Read { source: "lm".into(), reading: Reading { day: Some(Day(3)), ..reading } },
-        SourceEvent::Forgotten { source: "lm".into() },
-    ]
-}
-
 /// Every event about seats, and a license that grants some.
 fn seat_events() -> Vec<Event> {
     let (product, until) = (Name::from("review"), Moment(9));
@@ -275,7 +266,7 @@ pub(crate) fn backup() -> Backup {
 }
 
 /// How many variants [`named`] names.
-const EVENTS: usize = 62;
+const EVENTS: usize = 65;
 
 fn variant_name(event: &Event) -> &'static str {
     match event {

@@ -6,9 +6,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{
-    Backup, Date, KeyAlgorithm, SeatRules, Settings, SourceLicense, SourceMeter, SourceProblem, Timestamp, TokenKind,
-};
+use super::{Backup, Date, KeyAlgorithm, SeatRules, Settings, SourceLicense, SourceMeter, Timestamp, TokenKind};
 
 macro_rules! events {
     ($($(#[$doc:meta])* $name:ident { $($field:ident: $type:ty),* $(,)? })*) => {
@@ -110,7 +108,7 @@ events! {
     /// A source has other licenses or limits.
     SourceDescribed { source: String, licenses: Vec<SourceLicense>, meters: Vec<SourceMeter> }
     /// A source was read, or could not be.
-    SourceRead { source: String, day: Option<Date>, values: BTreeMap<String, u64>, problem: Option<SourceProblem> }
+    SourceRead { source: String, day: Option<Date>, values: BTreeMap<String, u64>, problem: Option<String> }
     /// A source was forgotten.
     SourceForgotten { source: String }
 

@@ -62,6 +62,7 @@ pub struct SourceReport {
     /// All its meters.
     pub meters: Option<Vec<SourceMeter>>,
     /// Why it was not read, or only in part.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<SourceProblem>,
 }
 
@@ -116,7 +117,8 @@ pub struct Source {
     pub kind: SourceKind,
     /// Whether it is read.
     pub state: SourceState,
-    /// Why the last attempt failed; null if it did not.
+    /// Why the last attempt failed; absent if it did not.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<SourceProblem>,
     /// When an agent last reported on it.
     pub tried_at: Timestamp,

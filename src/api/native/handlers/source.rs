@@ -203,7 +203,7 @@ pub(in crate::api::native) fn event(event: SourceEvent) -> schema::Event {
         SourceEvent::Read { reading, .. } => schema::Event::SourceRead {
             source,
             day: reading.day.map(Into::into),
-            problem: problem(&reading.problem),
+            problem: (!reading.problem.is_empty()).then(|| reading.problem.to_string()),
             values: reading.values.into_iter().map(|(meter, value)| (meter.into(), value)).collect(),
         },
         SourceEvent::Forgotten { .. } => schema::Event::SourceForgotten { source },

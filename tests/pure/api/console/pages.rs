@@ -146,3 +146,31 @@ async fn an_export_has_all_rows_and_all_columns() {
         }
     }
 }
+
+#[tokio::test]
+async fn every_page_of_the_manual_is_served_without_a_login() {
+    let (mut desk, docs) = (Desk::new().await, std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("docs"));
+    desk.cookie.clear();
+    for folder in ["", "dialects/"] {
+        let files = std::fs::read_dir(docs.join(folder)).unwrap().map(|file| file.unwrap().file_name());
+        for page in files.map(|file| format!("{folder}{}", file.display())).filter(|file| file.contains(".md")) {
+            let html = desk.get(&format!("/ui/manual/{page}")).await.text;
+            assert!(html.contains("<h1 id="), "{page}");
+            assert!(page != "monitoring.md" || html.contains(r#"<h2 id="alerts-licenses-and-usage">"#));
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_source_shows_with_its_license_its_use_and_its_days() {
+    let desk = Desk::new().await;
+    desk.cluster.upgrade();
+    let license = r#"{"id": "a", "label": "<i>Logs", "kind": "gold", "meter": "nodes", "amount": 5, "unit": "nodes"}"#;
+    let meter = r#"{"name": "nodes", "unit": "nodes", "daily": false, "limit": 5, "used": 4}"#;
+    let report = format!(r#"{{"kind": "elastic", "licenses": [{license}], "meters": [{meter}]}}"#);
+    assert_eq!(desk.cluster.ask_as("admin", "POST", "/api/v1/sources/es/readings", &report).await.0, 204);
+    for (page, words) in [("sources", "4 of 5"), ("source?name=es", "Highest of each day")] {
+        let html = desk.get(&format!("/ui/{page}")).await.text;
+        assert!(html.contains(words) && html.contains("Logs") && !html.contains("<i>"), "{html}");
+    }
+}

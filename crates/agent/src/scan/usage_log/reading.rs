@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use memchr::{memchr_iter, memrchr};
+use quartermaster_core::codec;
 
 use super::line::Line;
 use super::log_file::{CHUNK_BYTES, LogFile, id_of, tail};
@@ -98,8 +99,7 @@ impl<'a> Reading<'a> {
 
     /// Keeps what a log has had under another id, because it begins anew.
     fn retire(&mut self, log: LogId, seen: Seen) {
-        let name = [&log[..], &seen.tail.to_le_bytes(), &seen.last_ms().to_le_bytes()].concat();
-        self.changed.insert(id_of(&name), (0, seen));
+        self.changed.insert(id_of(&codec::encode(0, &(log, &seen))), (0, seen));
     }
 
     /// Reads what is new in a file. Returns what people should know about it.
