@@ -43,7 +43,7 @@ enum AgentSubcommand {
 
 #[derive(Debug, Args)]
 struct Run {
-    /// Settings in TOML, under the flags' names with _ for -, and [[watch]] and [[source]] tables
+    /// Settings in TOML, under the flags' names with _ for -, and `[[watch]]` and `[[source]]` tables
     #[arg(long, env = "QUARTERMASTER_AGENT_CONFIG", value_name = "FILE")]
     config: Option<PathBuf>,
     /// A file, a directory, or a pattern in quotes to measure; may be given several times
