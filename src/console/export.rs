@@ -41,8 +41,21 @@ const LICENSE_COLUMNS: &[&str] = &[
     "seats",
 ];
 
+const WATCHED_COLUMNS: &[&str] = &[
+    name!(SourceLicense.id),
+    name!(SourceLicense.label),
+    name!(SourceLicense.kind),
+    name!(WatchedLicense.sources),
+    name!(SourceLicense.starts),
+    name!(SourceLicense.expires),
+    name!(SourceLicense.amount),
+    name!(SourceLicense.unit),
+    name!(WatchedLicense.used),
+    name!(WatchedLicense.limit),
+];
+
 /// The lists by their path in the API, and their columns.
-const LISTS: [(&str, &[&str]); 13] = [
+const LISTS: [(&str, &[&str]); 15] = [
     ("licenses", LICENSE_COLUMNS),
     ("keys", names!(Key: id label algorithm trusted_since distrusted_since public_key)),
     (
@@ -59,6 +72,8 @@ const LISTS: [(&str, &[&str]); 13] = [
             in_violation silent first_report last_report features levels
         ),
     ),
+    ("sources", names!(Source: name kind state problem tried_at read_at next_expiry)),
+    ("source-licenses", WATCHED_COLUMNS),
     ("messages", names!(Message: id severity category created text stack pool slave license)),
     (
         "seats",
