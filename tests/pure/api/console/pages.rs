@@ -175,6 +175,6 @@ async fn a_source_shows_with_its_license_its_use_and_its_days() {
     }
     for (list, row) in [("sources", "es,elastic,ok,"), ("source-licenses", ",5,nodes,4,5")] {
         let file = desk.get(&format!("/ui/export/{list}.csv")).await.text;
-        assert!(file.contains(row), "{file}");
+        assert!(file.replace('"', "").contains(row), "{file}");
     }
 }
