@@ -73,7 +73,8 @@ impl Seen {
     }
 
     pub(crate) fn add(&mut self, line: Stamped<'_>) {
-        if self.is_empty() || line.at_ms <= self.first.at_ms {
+        // 0: no line has had a readable time yet
+        if self.first.at_ms == 0 || line.at_ms <= self.first.at_ms {
             self.first.add(line.at_ms, hash(line.text));
         }
         if line.at_ms >= self.last.at_ms {

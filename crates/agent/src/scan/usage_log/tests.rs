@@ -229,6 +229,15 @@ fn lines_count_after_the_masters_clock_was_set_back_and_of_another_master() {
 }
 
 #[test]
+fn a_first_line_without_a_time_hides_no_older_log() {
+    let mut fixture = fixture(Existing::Count);
+    let mut master = Master::new(1, 1, fixture.now_ms - 100 * MINUTE);
+    fixture.append("license_usage.log.1", master.minutes(5).as_bytes());
+    fixture.append(LOG, format!("?{}", master.minutes(5)).as_bytes());
+    assert_eq!(fixture.finish(), master.total());
+}
+
+#[test]
 fn recent_leaves_out_what_is_too_old_at_first_but_no_later_backlog() {
     const DAY: u64 = 24 * 60 * MINUTE;
     let mut fixture = fixture(Existing::Recent);
