@@ -4,11 +4,13 @@ use ::metrics::counter;
 
 use super::Call;
 use super::error::ApiError;
+use super::submit::needs_upgrade;
 use crate::domain::command::Command;
 use crate::domain::license::issuer_key::TrustedKey;
 use crate::domain::license::{License, LicenseId};
-use crate::domain::name::{Map, Name};
+use crate::domain::name::{Map, Name, hex};
 use crate::domain::refusal::Refusal;
+use crate::domain::state::RULES_7;
 use crate::metrics;
 use crate::replica::{Answer, Consistency};
 use crate::signing::{LicenseError, read_license};
@@ -18,16 +20,26 @@ impl Call {
     /// checks again with the newest state, because another node may have added the key a moment ago.
     ///
     /// # Errors
-    /// When it is not a valid license, or this node cannot get the newest state.
+    /// When it is not a valid license for this site, or this node cannot get the newest state.
     pub async fn read_license(&self, text: &str) -> Result<License, ApiError> {
         let read = |keys: &Map<Name, TrustedKey>| read_license(text, keys);
-        match read(&self.view().state.licensing.keys) {
+        let license = match read(&self.view().state.licensing.keys) {
             Err(LicenseError::UnknownKey { .. }) => {
                 let view = self.cx.replica.view(Consistency::Linearizable, self.head.deadline).await?;
-                Ok(read(&view.state.licensing.keys)?)
+                read(&view.state.licensing.keys)?
             }
-            other => Ok(other?),
+            other => other?,
+        };
+        if license.needs_rules_7() && self.view().state.rules < RULES_7 {
+            return Err(needs_upgrade("a license with `sites`, `issue` or more than 15 seat types").into());
         }
+        if let Some(terms) = license.program() {
+            let site = self.cx.site();
+            if !site.is_some_and(|site| terms.sites.contains(&site)) {
+                return Err(LicenseError::OtherSite { site: site.map_or("none".to_owned(), |site| hex(&site)) }.into());
+            }
+        }
+        Ok(license)
     }
 
     /// Installs a document. The caller's idempotency key is bound to `body`; `dialect` is the label in metrics.
@@ -51,6 +63,7 @@ impl Call {
             Ok(_) => "installed",
             Err(ApiError::Refused(Refusal::LicenseExists { .. })) => "duplicate",
             Err(ApiError::License(LicenseError::BadSignature { .. })) => "bad_signature",
+            Err(ApiError::License(LicenseError::OtherSite { .. })) => "refused",
             Err(ApiError::License(_)) => "malformed",
             Err(_) => "refused",
         };

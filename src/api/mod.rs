@@ -121,6 +121,12 @@ impl Context {
         Context { license_folder, ..self }
     }
 
+    /// The site that vendors bind licenses to; `None` when this node has no certificate of a cluster.
+    #[must_use]
+    pub fn site(&self) -> Option<[u8; 32]> {
+        self.signer.as_ref()?.site()
+    }
+
     /// This node's own URL, as its cluster knows it. It is not taken from a request: some clients leave the port out of
     /// `Host`, and HTTP/2 has no such header.
     #[must_use]

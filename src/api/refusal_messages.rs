@@ -10,6 +10,7 @@ use quartermaster_types::api::Refusal as Numbers;
 use super::shown;
 use crate::domain::name::hex;
 use crate::domain::refusal::Refusal;
+use crate::duration;
 use crate::quantity::volume;
 
 /// A refusal as text.
@@ -340,6 +341,14 @@ pub fn refusal(refusal: &Refusal) -> RefusalMessage {
             format!("{borrowed} seats of {} are borrowed, and at most {limit} may be", shown(product)),
             Numbers::BorrowBeyondLimit { r#type: shown(product), borrowed: *borrowed, limit: *limit },
             "have one returned, or ask who manages seats to raise borrow_seats",
+        ),
+        Refusal::BorrowBeyondLicense { product, longest_ms } => conflict(
+            match longest_ms {
+                0 => format!("the license of {} allows no borrowing", shown(product)),
+                ms => format!("the license of {} allows a borrow of {} at most", shown(product), duration::format(*ms)),
+            },
+            Numbers::BorrowBeyondLicense { r#type: shown(product), longest_ms: *longest_ms },
+            "stay within that, or ask its issuer for a longer borrow_for",
         ),
         Refusal::ReservedBeyondCount { product, asked, free, count } => conflict(
             format!("{asked} seats cannot be kept: of {count} of {}, other reservations leave {free}", shown(product)),

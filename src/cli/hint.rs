@@ -62,6 +62,7 @@ fn for_refusal(refusal: &Refusal) -> &'static str {
         | R::LicenseRemovedForGood { .. }
         | R::LicenseNotYetValid { .. }
         | R::OtherCluster { .. }
+        | R::BorrowBeyondLicense { .. }
         | R::BadStack { .. } => "license inspect FILE",
         R::TrialUsed { .. } | R::GroupUnavailable { .. } | R::SeatTypeExpired { .. } => "license add FILE",
         R::NoSuchGroup { .. } | R::LastLicenseOfActiveGroup { .. } => "group list",

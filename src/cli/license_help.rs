@@ -18,6 +18,11 @@ Claims of the native format, in TOML or JSON:
   sourcetypes     a list; absent or empty: all
   [[seats]]       floating seats, a table for each type: type and count; workers (0 when absent), description,
                   can_choose_workers (true), audited (false), audit_threshold (bytes)
+  issue           a number that counts up, with the same id; a higher one replaces the lower ones
+  sites           a list of what `cluster site` prints: only these may install it. For your own program, with:
+  releases_until  a date; it covers the versions released until then. All when absent
+  grace           how long the program runs on without the cluster, such as \"4h\"; 0 when absent
+  borrow_for      the longest borrow, such as \"7d\"; absent: seats cannot be borrowed
 
 Claims of the immuta format:
   seats           required; softSeats (0), features, handlers, uuid (random), createdAt (now), expires (never),

@@ -2,6 +2,7 @@
 
 use super::print::{Kind, grid, plain, say, shown};
 use crate::client::types::{License, LicenseState, Term};
+use crate::duration;
 use crate::quantity::{counted, human};
 
 /// What a license grants, and from when if it is not valid yet.
@@ -48,6 +49,15 @@ fn grant(term: &Term) -> Option<String> {
         Term::Accounts { accounts, .. } => format!("{accounts} accounts"),
         Term::Level { level, limit: Some(limit) } => format!("{limit} {level}"),
         Term::Features { features } if !features.is_empty() => format!("features {}", shown(features, Kind::Plain)),
+        Term::Issue { number, .. } => format!("issue {number}"),
+        Term::Program { sites, releases_until, grace_ms, borrow_ms } => {
+            let sites: Vec<String> = sites.iter().map(|site| shown(site, Kind::Short)).collect();
+            let mut parts = vec![format!("at site {}", sites.join(" or "))];
+            parts.extend(releases_until.map(|until| format!("releases until {}", until.0.date_naive())));
+            parts.extend((*grace_ms > 0).then(|| format!("grace {}", duration::format(*grace_ms))));
+            parts.extend((*borrow_ms > 0).then(|| format!("borrows of {}", duration::format(*borrow_ms))));
+            parts.join(", ")
+        }
         _ => return None,
     })
 }

@@ -18,7 +18,7 @@ const PAGES: &[(&str, &str)] = pages!(
     "forecast.md" "formats.md" "guarantees.md" "install.md" "journal.md"
     "kubernetes.md" "licensing.md" "monitoring.md" "operations.md" "performance.md"
     "reporting.md" "seats.md" "security.md" "sizing.md" "sources.md"
-    "upgrading.md" "what-if.md"
+    "upgrading.md" "vendors.md" "what-if.md"
 );
 
 pub(super) fn serve(name: &str) -> Result<Reply> {

@@ -167,7 +167,9 @@ fn licenses(text: &mut Exposition, state: &State) {
             Some(Term::Seats(grant)) => grant.product.to_string(),
             Some(Term::SeatLimits(limits)) => limits.product.to_string(),
             Some(Term::Accounts(_)) => license.kind.to_string(),
-            Some(Term::Level(_) | Term::Features(_) | Term::Cluster(_) | Term::Issue(_)) | None => String::new(),
+            Some(Term::Level(_) | Term::Features(_) | Term::Cluster(_) | Term::Issue(_) | Term::Program(_)) | None => {
+                String::new()
+            }
         };
         let (kind, owner) = (license.kind.to_string(), license.owner.to_string());
         info.push((vec![id.clone(), dialect.to_owned(), stack.clone(), kind, owner, license.label.to_string()], 1.0));

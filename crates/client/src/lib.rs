@@ -57,7 +57,8 @@
 //! # Ok(()) }
 //! ```
 //!
-//! `quartermaster agent` runs this loop with reports that it keeps on disk. [`Client::take_seat`] holds a floating seat.
+//! `quartermaster agent` runs this loop with reports that it keeps on disk. [`Client::take_seat`] holds a floating seat;
+//! with [`SeatRequest::licensed`], it also verifies that your own licenses grant it.
 
 #![warn(missing_docs)]
 
@@ -67,6 +68,7 @@ mod error;
 mod journal;
 mod pace;
 mod past;
+mod proof;
 mod reads;
 mod request;
 mod seat;
@@ -89,6 +91,7 @@ pub use error::{ApiError, Attempt, ClientError};
 pub use journal::{Journal, Newest};
 pub use pace::Pace;
 pub use past::AsOf;
+pub use proof::{Expected, PROOF_BYTES, Program, ProofError, Verified};
 pub use quartermaster_types::api as types;
 pub use request::{Reply, Request};
 use reqwest::Url;

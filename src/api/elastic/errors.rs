@@ -270,6 +270,7 @@ fn license(problem: &LicenseError) -> ErrorReply {
         LicenseError::UnknownKey { .. }
         | LicenseError::DistrustedKey { .. }
         | LicenseError::BadSignature { .. }
+        | LicenseError::OtherSite { .. }
         | LicenseError::Vendor(_) => error(bad, PARSE, format!("{problem}; {}", problem.hint())),
     }
 }

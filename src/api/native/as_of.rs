@@ -41,7 +41,8 @@ pub(super) fn is_asked(head: &Head) -> bool {
 
 /// Whether a route takes `at`. Backups and checksums are of today's files, and a signature is never dated back.
 pub(super) fn has_past(route: &Route) -> bool {
-    route.method == "GET" && !matches!(route.docs.id, "getBackup" | "verifyChecksums" | "signPosition" | "trueUpReport")
+    route.method == "GET"
+        && !matches!(route.docs.id, "getBackup" | "verifyChecksums" | "signPosition" | "trueUpReport" | "proveSession")
 }
 
 /// Answers from the state of then. An error of the handler names its moment, too: a pool may be missing only then.

@@ -187,6 +187,7 @@ fn describe(name: &str) -> &'static str {
         "consistency" => "linearizable (default), or stale: what this node has, with its age in Quartermaster-Age-Ms",
         "slaves_after" => "begin slaves_used_bytes after this GUID: the last answer's `slaves_next`",
         "search" => "only those that have this in their name or label, in any case",
+        "nonce" => "hex digits that the proof repeats: random ones show that it is new",
         "before" => "only records before this one",
         "wait_ms" => "wait so long for the next record, at most 30000",
         "from" => "the first license day, as 2026-11-22",

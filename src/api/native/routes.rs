@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 use hyper::StatusCode;
 
 use super::handlers::{
-    account, attention, audit, backup, cluster, forecast, history, journal, license, openapi, pool, seat, session,
-    settings, slave, source, usage, user_group,
+    account, attention, audit, backup, cluster, forecast, history, journal, license, openapi, pool, seat, seat_proof,
+    session, settings, slave, source, usage, user_group,
 };
 use super::schema;
 use crate::api::Needs;
@@ -349,6 +349,10 @@ pub static ROUTES: &[Route] = &[
         )
         .request(one::<schema::BorrowRequest>())
         .response(one::<schema::BorrowAnswer>()),
+    now("GET", "/api/v1/sessions/{id}/proof", TAKE_SEATS, seat_proof::get)
+        .operation("proveSession", "Prove to a vendor's program that one's own seat is held under its licenses")
+        .response(one::<schema::SeatProof>())
+        .query(&["nonce"]),
     later("POST", "/api/v1/sessions/{id}/release", MANAGE_SEATS, |call| Box::pin(session::release(call)))
         .operation("releaseSession", "Take somebody's seat or place away")
         .request(one::<schema::ReleaseRequest>()),

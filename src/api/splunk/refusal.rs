@@ -136,6 +136,7 @@ pub(super) fn describe(refusal: &Refusal) -> ErrorReply {
         | Refusal::SeatNotGranted { .. }
         | Refusal::SeatIsBorrowed { .. }
         | Refusal::BorrowBeyondLimit { .. }
+        | Refusal::BorrowBeyondLicense { .. }
         | Refusal::ReservedBeyondCount { .. }
         | Refusal::NoSuchUserGroup { .. }
         | Refusal::RoleInGroup { .. }

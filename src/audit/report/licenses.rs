@@ -135,7 +135,7 @@ fn grants(term: &Term) -> Vec<[String; 3]> {
             vec![(&limits.product, limits.users, "users at once"), (&limits.product, limits.holds, "legal holds")]
         }
         Term::Level(level) => vec![(&level.level, level.limit, "at most")],
-        Term::Features(_) | Term::Cluster(_) | Term::Issue(_) => Vec::new(),
+        Term::Features(_) | Term::Cluster(_) | Term::Issue(_) | Term::Program(_) => Vec::new(),
     };
     amounts.into_iter().filter_map(|(of, amount, unit)| Some([of.into(), amount?.to_string(), unit.into()])).collect()
 }

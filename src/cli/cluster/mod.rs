@@ -14,7 +14,7 @@ mod ticket;
 pub(super) mod time;
 pub(super) mod upgrade;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Subcommand;
@@ -22,16 +22,16 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::print::{self, Field, Kind};
-use super::{Answer, Context, Failure, status};
+use super::{Answer, Context, Failure, files, status};
 use crate::client::types::{Cluster, MemberRole};
 use crate::client::{Client, ClientError, Request, host_of};
 use crate::config::NodeFile;
-use crate::domain::name::check_new_name;
+use crate::domain::name::{check_new_name, hex};
 use crate::domain::state::NEWEST_RULES;
 use crate::duration;
 use crate::fields::pointer;
 use crate::health;
-use crate::identity::{ClusterCa, NodeIdentity};
+use crate::identity::{self, ClusterCa, NodeIdentity};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -66,6 +66,11 @@ pub(super) enum ClusterCommand {
     Rescue(rescue::Rescue),
     /// Show the cluster and its members; exit code 5 when it is not healthy
     Status,
+    /// Print the site that vendors bind licenses to: a hash of the key of the cluster's CA
+    Site {
+        /// A CA's certificate, such as operator/ca.pem, to read instead of asking the cluster
+        file: Option<PathBuf>,
+    },
     /// List the members
     #[command(visible_alias = "ls", aliases = ["list"])]
     Members,
@@ -139,6 +144,7 @@ impl ClusterCommand {
             ClusterCommand::Ticket(ticket) => ticket.run(context).await,
             ClusterCommand::Join(join) => join.run(context).await,
             ClusterCommand::Status => show(context).await,
+            ClusterCommand::Site { file } => site(context, file.as_deref()).await,
             ClusterCommand::Members => {
                 let cluster = status::cluster(&context.client.connect()?).await?;
                 list_members(context, &cluster)
@@ -176,6 +182,19 @@ impl ClusterCommand {
 
 fn list_members(context: &Context, cluster: &Answer<Cluster>) -> Result<(), Failure> {
     context.out.list(&json!({ "items": cluster.part(pointer!(Cluster.members)) }), &MEMBERS)
+}
+
+async fn site(context: &Context, file: Option<&Path>) -> Result<(), Failure> {
+    /// Largest file of certificates that is read, in bytes.
+    const PEM_BYTES: usize = 1 << 20;
+    let site = match file {
+        Some(file) => hex(&identity::site(&files::read_text(file, PEM_BYTES)?)?),
+        None => {
+            let too_old = || Failure::failed("this node names no site").hint("upgrade it, or give operator/ca.pem");
+            status::cluster(&context.client.connect()?).await?.site.clone().ok_or_else(too_old)?
+        }
+    };
+    context.out.either(&json!({ "site": site }), || format!("{}\n", print::plain(&site)))
 }
 
 async fn show(context: &Context) -> Result<(), Failure> {

@@ -7,6 +7,7 @@ mod proof;
 pub(super) mod run;
 mod signals;
 mod take;
+mod vendor;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use clap::Subcommand;
 use serde_json::{Value, json};
 
 use super::print::{Field, Kind};
-use super::{Answer, Context, Failure, labels, print};
+use super::{Answer, Context, Failure, files, labels, print};
 use crate::client::{Client, ClientError, Reply, Request};
 use crate::duration::{self, millis};
 use crate::fields::pointer;
@@ -32,6 +33,8 @@ Examples:
   quartermaster seat rules review --per-user 2 --lease 5m --borrow-seats 10
   quartermaster seat borrow 17 --for 48h --out laptop.proof
   quartermaster seat verify laptop.proof --ca ca.pem
+  quartermaster seat proof 17 --out laptop.proof
+  quartermaster seat verify laptop.proof --issuer vendor.pem.pub --released 2027-03-01 --type solver --client laptop
   quartermaster seat history review -o json";
 
 #[derive(Debug, Subcommand)]
@@ -107,7 +110,18 @@ pub(super) enum SeatCommand {
         #[arg(long, value_name = "FILE")]
         out: Option<PathBuf>,
     },
-    /// Check the proof of a borrowed seat, without the cluster
+    /// Get the proof that your seat is held under a vendor's licenses
+    Proof {
+        /// The session's id, or its user or client
+        id: String,
+        /// Random hex digits, which the proof repeats; leave them out for a borrowed seat
+        #[arg(long, value_name = "HEX")]
+        nonce: Option<String>,
+        /// File for the proof; absent: standard output
+        #[arg(long, value_name = "FILE")]
+        out: Option<PathBuf>,
+    },
+    /// Check the proof of a seat, without the cluster
     Verify(proof::Verify),
     /// Show use, peaks and denials of a type by day
     History {
@@ -253,6 +267,12 @@ impl SeatCommand {
                 let (client, id) = session(context, id).await?;
                 let request = Request::post(["sessions", &id, "borrow"]).json(&json!({ "for_ms": millis(span) }));
                 proof::save(context, Answer::to(request, &client).await?, file.as_deref())
+            }
+            SeatCommand::Proof { id, nonce, out: file } => {
+                let (client, id) = session(context, id).await?;
+                let request = Request::get(["sessions", &id, "proof"]).maybe("nonce", nonce);
+                let proof = as_holder(context, &client, request).await?.text() + "\n";
+                file.map_or_else(|| out.text(&proof), |file| files::write(&file, proof.as_bytes()))
             }
             SeatCommand::History { name, from, to } => {
                 let request = Request::get(["seats", &name, "history"]).maybe("from", from).maybe("to", to);

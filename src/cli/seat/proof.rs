@@ -1,4 +1,4 @@
-//! Proofs of borrowed seats: saved to a file, and verified without the cluster.
+//! Proofs of seats: saved to a file, and verified without the cluster.
 
 use std::path::{Path, PathBuf};
 
@@ -8,10 +8,12 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::SESSION;
+use super::vendor::{self, Vendor};
 use crate::api::borrow_proof::{Borrowed, FORMAT};
 use crate::cli::print::{Field, Kind};
 use crate::cli::{Answer, Context, Failure, files, print};
 use crate::client::types::{BorrowAnswer, BorrowProof};
+use crate::client::{self, Expected, Program};
 use crate::domain::time::Moment;
 use crate::fields::{name, pointer};
 use crate::identity;
@@ -21,8 +23,22 @@ const PROOF_BYTES: usize = 64 << 10;
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Verify {
-    /// The proof; --ca names the cluster's CA certificate
+    /// The proof: from `seat borrow`, with --ca; or from `seat proof`, with --issuer
     file: PathBuf,
+    #[command(flatten)]
+    vendor: Vendor,
+    /// With --issuer: the seat's type
+    #[arg(long = "type", value_name = "TYPE", requires = "issuer")]
+    product: Option<String>,
+    /// With --issuer: the seat's client, as it was given to `seat take`
+    #[arg(long, requires = "issuer")]
+    client: Option<String>,
+    /// With --issuer: the nonce that was given to `seat proof`; absent: the seat has to be borrowed
+    #[arg(long, value_name = "HEX", requires = "issuer")]
+    nonce: Option<String>,
+    /// An earlier proof of this seat was good: it stays so if licenses shrink below what is held
+    #[arg(long, requires = "nonce")]
+    renewal: bool,
 }
 
 const FIELDS: [Field; 9] = [
@@ -39,10 +55,23 @@ const FIELDS: [Field; 9] = [
 
 impl Verify {
     pub(super) fn run(self, context: &Context) -> Result<(), Failure> {
+        if let Some(program) = self.vendor.program()? {
+            return self.run_for(&program, context);
+        }
         let authority = context.client.authority()?;
         let text = files::read_text(&self.file, PROOF_BYTES)?;
         let output = verdict(&authority, &text, crate::cli::now())?;
         context.out.one(&output, &FIELDS)
+    }
+
+    fn run_for(self, program: &Program, context: &Context) -> Result<(), Failure> {
+        let (Some(product), Some(client)) = (self.product, self.client) else {
+            return Err(Failure::usage("--issuer needs --type and --client"));
+        };
+        let mut expected = Expected::borrowed(product, client);
+        (expected.nonce, expected.is_renewal) = (self.nonce, self.renewal);
+        let verified = program.verify(&files::read(&self.file, client::PROOF_BYTES)?, &expected);
+        vendor::show(context, verified)
     }
 }
 

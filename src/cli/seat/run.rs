@@ -22,6 +22,7 @@ use super::job::{self, Job, WRAPPER_DIED};
 use super::platform;
 use super::signals::{self, ENDING, PASSED_ON, Signals, cannot_receive};
 use super::take::{Wanted, failure};
+use super::vendor::Vendor;
 use crate::cli::{Context, Failure, print, runtime};
 use crate::client::{Client, Seat, SeatRequest};
 use crate::domain::name::NAME_CHARS;
@@ -31,6 +32,7 @@ const EXAMPLES: &str = "\
 Examples:
   quartermaster seat run sim --wait 2h -- ./solve input
   quartermaster seat run sim --wait 2h --workers 4 --grace 1h -- make test
+  quartermaster seat run sim --issuer vendor.pem.pub --released 2027-03-01 -- ./solve input
 
 Exit codes: that of the program, or 128 and the signal that ended it. Otherwise:
    75  no seat in time, or the seat was lost
@@ -70,11 +72,13 @@ pub(in crate::cli) struct Run {
     #[command(flatten)]
     wanted: Wanted,
     /// How long to go on after a lease that no node renewed; a job that is cut off may then overlap another
-    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
+    #[arg(long, value_name = "TIME", value_parser = duration::parse, conflicts_with = "issuer")]
     grace: Option<Duration>,
     /// What to do when the seat is lost
-    #[arg(long, value_enum, default_value = "stop")]
+    #[arg(long, value_enum, default_value = "stop", conflicts_with = "issuer")]
     on_loss: OnLoss,
+    #[command(flatten)]
+    vendor: Vendor,
     /// The program and its arguments; no shell reads them
     #[arg(last = true, required = true, value_name = "PROGRAM")]
     program: Vec<OsString>,
@@ -96,8 +100,9 @@ impl Run {
         ExitCode::from(ended.unwrap_or_else(|failure| fail(FAILED, &failure)))
     }
 
-    fn request(&self, wrapper: Pid) -> SeatRequest {
+    fn request(&self, wrapper: Pid) -> Result<SeatRequest, Failure> {
         let mut request = self.wanted.request();
+        request.program = self.vendor.program()?;
         (request.grace, request.notice) = (self.grace.unwrap_or_default(), NOTICE);
         if request.client.is_empty() {
             let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
@@ -105,7 +110,7 @@ impl Run {
             let name = format!("{host} {}", job.unwrap_or_else(|| format!("pid {}", wrapper.as_raw_pid())));
             request.client = name.chars().filter(|letter| !letter.is_control()).take(NAME_CHARS).collect();
         }
-        request
+        Ok(request)
     }
 
     async fn supervise(&self, context: &Context, wrapper: Pid) -> Result<u8, Failure> {
@@ -113,7 +118,7 @@ impl Run {
         if process::getppid() != Some(wrapper) {
             return Err(Failure::interrupted());
         }
-        let (client, request) = (context.client.connect()?, self.request(wrapper));
+        let (client, request) = (context.client.connect()?, self.request(wrapper)?);
         let (mut signals, mut ending) = (Signals::new(&[&PASSED_ON[..], &[SIGCHLD, WRAPPER_DIED]].concat())?, None);
         let cancel = async {
             while ending.is_none() {
@@ -132,6 +137,9 @@ impl Run {
         let mut command = Command::new(&self.program[0]);
         command.args(&self.program[1..]).env("QUARTERMASTER_SEAT", details.seat.to_string());
         HIDDEN.iter().fold(command.env("QUARTERMASTER_WORKERS", details.workers.to_string()), Command::env_remove);
+        if let Some(verified) = seat.verified() {
+            command.env("QUARTERMASTER_FEATURES", Vec::from_iter(verified.features).join("\n"));
+        }
         let job = match Job::start(&mut command) {
             Ok(job) => job,
             Err(error) => {

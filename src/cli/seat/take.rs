@@ -93,8 +93,10 @@ fn ended_by(signal: i32) -> Failure {
 
 /// The API's hints name fields of the request. Here they are flags.
 pub(super) fn failure(error: SeatError) -> Failure {
-    let SeatError::Client(error) = error else {
-        return Failure::refused(error.to_string()).hint("wait longer, with --wait");
+    let error = match error {
+        SeatError::Client(error) => error,
+        SeatError::Unlicensed(error) => return Failure::refused(error.to_string()),
+        other => return Failure::refused(other.to_string()).hint("wait longer, with --wait"),
     };
     let hint = match error.refusal() {
         Some(Refusal::NoSeatLeft { .. }) => "wait in the queue with --wait 10m, or have a seat returned or released",

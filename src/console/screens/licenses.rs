@@ -123,6 +123,7 @@ fn gives(license: &License) -> Cell {
         Term::Accounts { accounts, .. } => Some(format!("{} accounts", grouped(*accounts))),
         Term::Level { level, limit } => Some(format!("{} {level}", limit.map_or("unlimited".to_owned(), grouped))),
         Term::Features { features } if !features.is_empty() => Some(joined(features)),
+        Term::Program { releases_until: Some(until), .. } => Some(format!("releases until {}", until.0.date_naive())),
         _ => None,
     };
     Cell::text(license.terms.iter().filter_map(gift).collect::<Vec<_>>().join("; "))

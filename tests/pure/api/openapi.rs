@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 /// The first six need several nodes; they answer like `GET /cluster`, or without a body. The next two need newer rules than
 /// the transcripts begin with: `unlockUser` answers like `getUser`, `savedBackup` without a body. A backup needs files, a
 /// signature a key. The last is the document itself.
-const UNSEEN: [&str; 12] = [
+const UNSEEN: [&str; 13] = [
     "promote",
     "removeMember",
     "transferLeader",
@@ -22,6 +22,7 @@ const UNSEEN: [&str; 12] = [
     "savedBackup",
     "getBackup",
     "signPosition",
+    "proveSession",
     "trueUpReport",
     "openapi",
 ];

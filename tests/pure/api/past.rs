@@ -15,7 +15,8 @@ use super::fixture::{BEGIN, Cluster, HASH, PASSWORD, basic, stamp};
 use super::transcripts::{license, public_key};
 
 /// The reads that refuse `at`.
-const TODAY_ONLY: [&str; 4] = ["backup", "journal/checkpoint", "journal/checksums", "reports/true-up"];
+const TODAY_ONLY: [&str; 5] =
+    ["sessions/{id}/proof", "backup", "journal/checkpoint", "journal/checksums", "reports/true-up"];
 const MINUTE: u64 = 60_000;
 const DAY: u64 = 24 * 60 * MINUTE;
 const POOL: &str = "auto_generated_pool_enterprise";

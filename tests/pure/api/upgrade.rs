@@ -2,9 +2,14 @@
 
 use hyper::HeaderMap;
 use hyper::header::USER_AGENT;
+use quartermaster::domain::license::Format;
+use quartermaster::domain::time::Moment;
+use quartermaster::signing::claims::ClaimsFile;
+use quartermaster::signing::keys::SigningKey;
+use quartermaster::signing::sign;
 use serde_json::{Value, json};
 
-use super::fixture::{Cluster, PASSWORD, basic};
+use super::fixture::{BEGIN, Cluster, PASSWORD, basic};
 use super::transcripts::{license, public_key};
 
 fn headers(reason: &'static str) -> HeaderMap {
@@ -53,6 +58,35 @@ async fn a_response_names_its_record_and_the_record_holds_the_origin() {
     }
     let (reply, _) = cluster.ask("GET", "/api/v1/settings", headers("order 4711"), "").await;
     assert!(reply.headers.iter().all(|(name, _)| *name != "quartermaster-record"), "a read has no record");
+}
+
+#[tokio::test]
+async fn the_claims_for_programs_are_refused_until_every_node_can_read_them() {
+    let key = SigningKey::from_pem(include_str!("transcripts/issuer.pem")).expect("a key");
+    let (id, site) = ("5f0c2f3e-8d0e-4a55-9d70-0d8b3c1f6a01", "ab".repeat(32));
+    let types: Vec<Value> = (0..17).map(|number| json!({"type": format!("t{number}"), "count": 1})).collect();
+    // This node has no certificate, so it is at no site.
+    for (claims, afterwards) in [
+        (json!({"quota": 1, "id": id, "issue": 1}), 201),
+        (json!({"seats": types}), 201),
+        (json!({"quota": 1, "sites": [site]}), 400),
+    ] {
+        let claims = ClaimsFile::parse(&claims.to_string()).expect("claims");
+        let document = sign(Format::Native, &key, claims, Moment(BEGIN)).expect("signed");
+        for (cluster, status) in [(Cluster::new(), 409), (upgraded(), afterwards)] {
+            cluster
+                .ask(
+                    "POST",
+                    "/api/v1/keys",
+                    headers(""),
+                    &json!({"public_key": public_key(), "label": "k"}).to_string(),
+                )
+                .await;
+            let (reply, text) = cluster.ask("POST", "/api/v1/licenses", headers(""), &document).await;
+            assert_eq!(reply.status, status, "{text}");
+            assert_eq!(text.contains("needs every node upgraded"), status == 409, "{text}");
+        }
+    }
 }
 
 #[tokio::test]

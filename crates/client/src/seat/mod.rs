@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
-use super::{Client, ClientError, types};
+use super::{Client, ClientError, Program, ProofError, Verified, types};
 use lease::Lease;
 
 /// Which seat is wanted, and for how long to wait for it.
@@ -27,17 +27,39 @@ pub struct SeatRequest {
     /// A name for this client, such as a host or a job.
     pub client: String,
     /// How long to go on after the end of a lease that could not be renewed. If only this client is cut off, somebody
-    /// else may have the seat meanwhile.
+    /// else may have the seat meanwhile. With a `program`, its licenses say that instead.
     pub grace: Duration,
     /// How long before [`Loss::stop_by`] the loss of a seat that cannot be renewed is reported; at most a tenth of the
     /// lease.
     pub notice: Duration,
+    /// The program whose vendor's licenses have to grant the seat. A proof of that is verified at each renewal, and
+    /// `client` gets a random id appended.
+    pub program: Option<Program>,
 }
 
 impl SeatRequest {
     /// A seat of this type, if one is free.
     pub fn new(product: impl Into<String>) -> SeatRequest {
         SeatRequest { product: Some(product.into()), ..SeatRequest::default() }
+    }
+
+    /// A seat of this type that the licenses of this program's vendor grant.
+    ///
+    /// ```no_run
+    /// # use quartermaster_client::{Client, Program, SeatRequest};
+    /// # async fn solve(_with_gpu: bool) {}
+    /// # async fn example(client: Client, issuer_key: &str) -> Result<(), Box<dyn std::error::Error>> {
+    /// let program = Program::new(issuer_key, "2027-03-01")?;
+    /// let mut seat = client.take_seat(SeatRequest::licensed("solver", program)).await?;
+    /// tokio::select! {
+    ///     () = solve(seat.has_feature("gpu")) => {}
+    ///     loss = seat.lost() => eprintln!("{loss}"),
+    /// }
+    /// seat.give_back().await?;
+    /// # Ok(()) }
+    /// ```
+    pub fn licensed(product: impl Into<String>, program: Program) -> SeatRequest {
+        SeatRequest { program: Some(program), ..SeatRequest::new(product) }
     }
 }
 
@@ -54,6 +76,8 @@ pub enum SeatError {
     Cancelled,
     /// The request was refused, or no node served it.
     Client(ClientError),
+    /// There was a seat, but not under the licenses of the program's vendor.
+    Unlicensed(ProofError),
 }
 
 impl SeatError {
@@ -61,7 +85,9 @@ impl SeatError {
     #[must_use]
     pub fn is_temporary(&self) -> bool {
         use types::Refusal::{NoSeatLeft, NoWorkersLeft};
-        let SeatError::Client(error) = self else { return *self != SeatError::Cancelled };
+        let SeatError::Client(error) = self else {
+            return matches!(self, SeatError::TimedOut { .. } | SeatError::Unlicensed(ProofError::Overused { .. }));
+        };
         let is_full = matches!(error.refusal(), Some(NoSeatLeft { .. } | NoWorkersLeft { .. }));
         is_full || checkout::is_limit(error) || is_unserved(error)
     }
@@ -79,6 +105,7 @@ impl fmt::Display for SeatError {
             SeatError::TimedOut { ahead } => write!(f, "no seat became free in time: {ahead} were still ahead"),
             SeatError::Cancelled => f.write_str("cancelled"),
             SeatError::Client(error) => error.fmt(f),
+            SeatError::Unlicensed(error) => error.fmt(f),
         }
     }
 }
@@ -86,7 +113,7 @@ impl fmt::Display for SeatError {
 impl std::error::Error for SeatError {}
 
 /// Why a seat was lost.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LossReason {
     /// No node renewed it in time.
@@ -95,10 +122,12 @@ pub enum LossReason {
     Released,
     /// Its lease ended, and no other seat was free.
     Expired,
+    /// The last good proof ran out, and this is why there is no newer one.
+    Unlicensed(ProofError),
 }
 
 /// A seat is lost: the work has to stop.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Loss {
     /// Why.
@@ -109,10 +138,11 @@ pub struct Loss {
 
 impl fmt::Display for Loss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self.reason {
+        f.write_str(match &self.reason {
             LossReason::NotRenewed => "the seat is lost: no node renewed it in time",
             LossReason::Released => "the seat is lost: it was released, or its user may no longer have it",
             LossReason::Expired => "the seat is lost: its lease ended, and no other seat is free",
+            LossReason::Unlicensed(error) => return write!(f, "the seat is lost: {error}"),
         })
     }
 }
@@ -123,9 +153,16 @@ impl std::error::Error for Loss {}
 /// [`Seat::give_back`] before the program ends, to wait for that.
 #[derive(Debug)]
 pub struct Seat {
-    status: watch::Receiver<(types::Seat, Option<Loss>)>,
+    status: watch::Receiver<Status>,
     stop: oneshot::Sender<()>,
     task: JoinHandle<Result<(), ClientError>>,
+}
+
+#[derive(Debug, Clone)]
+struct Status {
+    details: types::Seat,
+    verified: Option<Verified>,
+    loss: Option<Loss>,
 }
 
 impl Seat {
@@ -133,7 +170,19 @@ impl Seat {
     /// with another id takes its place.
     #[must_use]
     pub fn details(&self) -> types::Seat {
-        self.status.borrow().0.clone()
+        self.status.borrow().details.clone()
+    }
+
+    /// What its last good proof has shown; `None` if it was not taken with [`SeatRequest::licensed`].
+    #[must_use]
+    pub fn verified(&self) -> Option<Verified> {
+        self.status.borrow().verified.clone()
+    }
+
+    /// Whether all its licenses have this feature, by its last good proof.
+    #[must_use]
+    pub fn has_feature(&self, feature: &str) -> bool {
+        self.status.borrow().verified.as_ref().is_some_and(|verified| verified.features.contains(feature))
     }
 
     /// Waits for the next renewal.
@@ -141,11 +190,11 @@ impl Seat {
     /// # Errors
     /// When the seat is lost.
     pub async fn renewed(&mut self) -> Result<types::Seat, Loss> {
-        let is_lost = self.status.borrow().1.is_some();
+        let is_lost = self.status.borrow().loss.is_some();
         if !is_lost && self.status.changed().await.is_err() {
             return Err(Loss { reason: LossReason::NotRenewed, stop_by: Instant::now() });
         }
-        let (details, loss) = self.status.borrow().clone();
+        let Status { details, loss, .. } = self.status.borrow().clone();
         loss.map_or(Ok(details), Err)
     }
 
@@ -208,13 +257,13 @@ impl Client {
         cancel: impl Future<Output = ()>,
         progress: impl Fn(&str),
     ) -> Result<Seat, SeatError> {
-        let granted = checkout::run(self, &request, true, cancel, progress).await?;
-        let mut lease = Lease::new(self.clone(), request, granted);
-        let ((sender, status), (stop, stopped)) = (watch::channel((lease.seat.clone(), None)), oneshot::channel());
+        let mut lease = Lease::take(self, with_random_id(request)?, cancel, progress).await?;
+        let of = |lease: &Lease| Status { details: lease.seat.clone(), verified: lease.verified.clone(), loss: None };
+        let ((sender, status), (stop, stopped)) = (watch::channel(of(&lease)), oneshot::channel());
         let task = tokio::spawn(async move {
             let keep = async {
-                let loss = lease.keep(|seat| drop(sender.send((seat.clone(), None)))).await;
-                sender.send_modify(|status| status.1 = Some(loss));
+                let loss = lease.keep(|lease| drop(sender.send(of(lease)))).await;
+                sender.send_modify(|status| status.loss = Some(loss));
                 // Its work may go on for a moment, so a seat that is still held is not returned yet.
                 std::future::pending::<()>().await;
             };
@@ -227,7 +276,8 @@ impl Client {
         Ok(Seat { status, stop, task })
     }
 
-    /// Like [`Client::take_seat_until`], for a caller that renews the seat by itself. The seat has a whole lease.
+    /// Like [`Client::take_seat_until`], for a caller that renews the seat, and verifies its proofs, by itself. The seat
+    /// has a whole lease.
     ///
     /// # Errors
     /// See [`SeatError`].
@@ -240,6 +290,18 @@ impl Client {
     ) -> Result<types::SeatAnswer, SeatError> {
         Ok(checkout::run(self, request, with_token, cancel, progress).await?.response)
     }
+}
+
+/// Makes the client of a licensed seat unique, so that no other process can be shown the same seat.
+fn with_random_id(mut request: SeatRequest) -> Result<SeatRequest, ClientError> {
+    /// What leaves room for the id in a client's 100 characters.
+    const NAME_CHARS: usize = 67;
+    if request.program.is_some() {
+        request.product.as_ref().ok_or_else(|| ClientError::Config("a licensed seat needs a type".to_owned()))?;
+        let name: String = request.client.chars().take(NAME_CHARS).collect();
+        request.client = format!("{name} {}", uuid::Uuid::new_v4().simple()).trim_start().to_owned();
+    }
+    Ok(request)
 }
 
 /// Whether the cluster did not serve a request, and may do so later.

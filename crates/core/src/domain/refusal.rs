@@ -437,4 +437,6 @@ pub enum Refusal {
     },
     /// No source of that name.
     NoSuchSource { source: Name },
+    /// The vendor's license allows no borrow of this length.
+    BorrowBeyondLicense { product: Name, longest_ms: u64 },
 }

@@ -130,7 +130,7 @@ fn granted<'a>(state: &State, license: &'a License) -> BTreeMap<Allowance<'a>, u
             }
             Term::Level(level) => add(Allowance::Level(&level.level), level.limit.unwrap_or(u64::MAX)),
             Term::Features(features) => features.iter().for_each(|name| add(Allowance::Feature(name), 1)),
-            Term::Meter(_) | Term::SeatLimits(_) | Term::Cluster(_) | Term::Issue(_) => {}
+            Term::Meter(_) | Term::SeatLimits(_) | Term::Cluster(_) | Term::Issue(_) | Term::Program(_) => {}
         }
     }
     all

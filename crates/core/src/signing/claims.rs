@@ -120,7 +120,7 @@ impl Fields {
         Fields { map, known: Vec::new() }
     }
 
-    fn take(&mut self, field: &'static str) -> Option<Value> {
+    pub(super) fn take(&mut self, field: &'static str) -> Option<Value> {
         self.known.push(field);
         self.map.remove(field)
     }

@@ -16,6 +16,7 @@ pub mod keys;
 pub mod native;
 mod nuix;
 mod pem;
+mod program;
 mod redis;
 mod splunk;
 mod unwrap;
@@ -71,6 +72,12 @@ pub enum LicenseError {
     /// A vendor has signed it itself.
     #[error("this is a vendor's own license for {}, and only that product can verify it", vendor::product(*.0))]
     Vendor(Format),
+    /// It is bound to other sites.
+    #[error("the license is for another site; this one is {site}")]
+    OtherSite {
+        /// The site of the node that was asked.
+        site: String,
+    },
 }
 
 impl LicenseError {
@@ -84,6 +91,7 @@ impl LicenseError {
             LicenseError::BadSignature { .. } => "license_signature_bad",
             LicenseError::BadClaims { .. } => "license_claims_bad",
             LicenseError::Vendor(_) => "license_of_vendor",
+            LicenseError::OtherSite { .. } => "license_of_other_site",
         }
     }
 
@@ -96,6 +104,7 @@ impl LicenseError {
             LicenseError::DistrustedKey { .. } => "have the license signed again with a key that is trusted",
             LicenseError::BadSignature { .. } => "ask its issuer for the file again, and copy it unchanged",
             LicenseError::BadClaims { .. } => "ask its issuer to correct the claim and to sign again",
+            LicenseError::OtherSite { .. } => "send its issuer what `quartermaster cluster site` prints",
             LicenseError::Vendor(Format::Redis) => {
                 "leave it on its server, and watch that as a source (docs/sources.md); or state its terms in a license \
                  of your own: quartermaster license sign --format redis"
@@ -259,9 +268,7 @@ pub fn inspect(text: &str, keys: &Map<Name, TrustedKey>) -> Result<Verdict, Lice
             (key, if wrong { Signature::Invalid } else { Signature::NotChecked })
         }
         Err(LicenseError::DistrustedKey { key } | LicenseError::BadSignature { key }) => (key, Signature::Invalid),
-        Err(LicenseError::Unreadable(_) | LicenseError::BadClaims { .. } | LicenseError::Vendor(_)) => {
-            (document.signer().id(), Signature::Invalid)
-        }
+        Err(_) => (document.signer().id(), Signature::Invalid),
     };
     let license = document.license(&key);
     Ok(Verdict { format: document.format(), key, signature, license })

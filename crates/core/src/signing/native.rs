@@ -18,12 +18,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value, json};
 
-use super::claims::{Bound, ClaimsFile, Fields, bad, missing};
+use super::claims::{Bound, ClaimsFile, Fields, bad, missing, this_minute};
 use super::keys::{PublicKey, SigningKey};
 use super::pem::{self, LINE_CHARS};
-use super::{LicenseError, SignError, json as strict, unwrap};
+use super::{LicenseError, SignError, json as strict, program, unwrap};
 use crate::domain::license::issuer_key::Algorithm;
+use crate::domain::license::program::ProgramTerms;
 use crate::domain::license::stack::GROUPS;
+use crate::domain::license::term::IssueOrder;
 use crate::domain::license::{Format, License, Meter, SeatGrant, Term};
 use crate::domain::name::{NAME_CHARS, Name, Set, sha256};
 use crate::domain::time::{Moment, NEVER};
@@ -44,8 +46,8 @@ pub(super) const MAX_VIOLATIONS: u32 = 1_000;
 /// Largest `window_period`, in days: the journal's day totals are kept this long.
 const MAX_WINDOW_DAYS: u32 = 366;
 
-/// Most seat types in one license. With its volume or its features they are all terms of a license.
-const MAX_SEAT_TYPES: usize = 15;
+/// Most seat types in one license. Each is a term, and a license has at most 64.
+const MAX_SEAT_TYPES: usize = 60;
 /// Most seats, and most workers, of one type in one license.
 const MAX_SEATS: u32 = 1_000_000_000;
 
@@ -121,6 +123,12 @@ impl Envelope {
         }
     }
 
+    /// The signed claims and their signature.
+    #[must_use]
+    pub fn signed(&self) -> (&[u8], &[u8]) {
+        (&self.payload, &self.signature)
+    }
+
     /// The license that the signed claims describe. Its text is the document as received.
     ///
     /// # Errors
@@ -143,7 +151,7 @@ impl Envelope {
                 sourcetypes: claims.sourcetypes,
             })
         });
-        Ok(License {
+        let mut license = License {
             id: sha256(&[&self.payload]),
             format: Format::Native,
             key: Some(key.clone()),
@@ -158,7 +166,10 @@ impl Envelope {
             terms: meter.into_iter().chain(claims.seats.into_iter().map(Term::Seats)).chain(features).collect(),
             installed: Moment(0),
             expired: false,
-        })
+        };
+        let issue = license.series().zip(claims.issue).map(|(series, number)| IssueOrder { series, number });
+        license.terms.extend(issue.map(Term::Issue).into_iter().chain(claims.program.map(Term::Program)));
+        Ok(license)
     }
 }
 
@@ -183,6 +194,15 @@ pub(super) fn sign(key: &SigningKey, file: ClaimsFile, now: Moment) -> Result<St
         return Err(SignError::WrongKey { format: "native", expected: "Ed25519", given: "RSA" });
     }
     let ClaimsFile(mut map) = file;
+    if map.contains_key("issue") {
+        if !map.contains_key("id") {
+            return Err(bad("id", "missing: all issues of a license have the same one, a UUID").into());
+        }
+        // It cannot be installed before its start.
+        if !map.contains_key("issued") {
+            map.entry("starts").or_insert_with(|| Value::String(rfc3339(this_minute(now))));
+        }
+    }
     map.entry("id").or_insert_with(|| Value::String(uuid::Uuid::new_v4().to_string()));
     map.entry("issued").or_insert_with(|| Value::String(rfc3339(now)));
     let unused = VOLUME_CLAIMS.into_iter().find(|claim| map.contains_key(*claim) && !map.contains_key("quota"));
@@ -214,6 +234,8 @@ struct Claims {
     features: Set<Name>,
     sourcetypes: Set<Name>,
     seats: Vec<SeatGrant>,
+    issue: Option<u64>,
+    program: Option<ProgramTerms>,
 }
 
 impl Claims {
@@ -242,6 +264,8 @@ impl Claims {
         let sourcetypes = fields.names("sourcetypes")?.unwrap_or_default();
         let seats =
             fields.tables("seats", MAX_SEAT_TYPES)?.into_iter().map(seat_grant).collect::<Result<Vec<_>, _>>()?;
+        let issue = fields.number("issue", u32::MAX)?.map(u64::from);
+        let program = program::parse(&mut fields)?;
         fields.finish()?;
 
         if quota_bytes.is_none() && seats.is_empty() {
@@ -271,6 +295,8 @@ impl Claims {
                 .unwrap_or_default(),
             sourcetypes,
             seats,
+            issue,
+            program,
             id,
         })
     }
@@ -304,6 +330,12 @@ impl Claims {
         }
         if !self.seats.is_empty() {
             payload["seats"] = self.seats.iter().map(seat_claims).collect();
+        }
+        if let Some(issue) = self.issue {
+            payload["issue"] = Value::from(issue);
+        }
+        if let Some(terms) = &self.program {
+            program::write(terms, &mut payload);
         }
         if !self.owner.is_empty() {
             payload["owner"] = Value::from(self.owner.as_str());

@@ -17,6 +17,7 @@ use quartermaster_core::domain::command::{Command, CommandKind, IdempotencyKey, 
 use quartermaster_core::domain::event::{DayClosed, DayTotals, DayUse, Event, ReportCounted};
 use quartermaster_core::domain::job::JobEvent;
 use quartermaster_core::domain::ledger::encode_batch;
+use quartermaster_core::domain::license::program::ProgramTerms;
 use quartermaster_core::domain::license::term::{IssueOrder, LevelLimit};
 use quartermaster_core::domain::license::{Format, License, Term};
 use quartermaster_core::domain::name::{Map, Name, Set, hex};
@@ -151,6 +152,7 @@ fn events() -> Vec<Event> {
         Event::LicenseRevoked { license: id, series: None },
         Event::LicenseRevoked { license: id, series: Some((Format::Nuix, "i".into())) },
         Event::LicenseInstalled { license: Box::new(of_every_term()) },
+        Event::LicenseInstalled { license: Box::new(of_a_program()) },
         Event::UserUnlocked { name: "ann".into() },
         Event::AdminReset { request: [7; 32] },
         Event::TimeSet { to: Moment(START), calendar, wrong: Some(WrongDays { from: calendar.today, by: 3 }) },
@@ -250,6 +252,12 @@ fn of_every_term() -> License {
     license.terms.push(Term::Cluster("test".into()));
     license.terms.push(Term::Issue(IssueOrder { series: "s".into(), number: 3 }));
     license
+}
+
+/// A license that is bound to a site.
+fn of_a_program() -> License {
+    let terms = ProgramTerms { sites: vec![[7; 32]], releases_until: Moment(5), grace_ms: 6, borrow_ms: 7 };
+    License { terms: vec![Term::Program(terms)], ..license("program", 100) }
 }
 
 /// A backup that failed.
@@ -357,6 +365,7 @@ fn records() -> Vec<(&'static str, Record)> {
         Refusal::ChangedMeanwhile { what: "pool".into(), name: "web".into() },
         Refusal::NameTaken { what: "role".into(), name: "ops".into() },
         Refusal::NoSuchSource { source: "lm".into() },
+        Refusal::BorrowBeyondLicense { product: "sim".into(), longest_ms: 60_000 },
     ];
     let counted =
         Outcome::Done(events().into_iter().filter(|event| matches!(event, Event::ReportCounted(_))).collect());

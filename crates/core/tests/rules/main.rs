@@ -6,6 +6,7 @@ mod batches;
 mod bounds;
 mod checkpoints;
 mod golden;
+mod issues;
 mod projection_properties;
 mod properties;
 mod restored;

@@ -2,6 +2,8 @@
 
 use std::net::IpAddr;
 
+use aws_lc_rs::digest::{SHA256, digest};
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use x509_parser::extensions::GeneralName;
@@ -69,6 +71,33 @@ pub fn peer_name(der: &[u8]) -> Result<PeerName, IdentityError> {
 /// The public key of a certificate (DER): for ECDSA an uncompressed point.
 pub(super) fn public_key(der: &[u8]) -> Result<Vec<u8>, IdentityError> {
     Ok(parse(der)?.public_key().subject_public_key.data.to_vec())
+}
+
+/// The site of the first CA certificate in `pem`: SHA-256 of its public key, as DER (`SubjectPublicKeyInfo`).
+///
+/// # Errors
+/// When there is none, or it is not that of a CA.
+pub fn site(pem: &str) -> Result<[u8; 32], IdentityError> {
+    let der = first_certificate(pem)?;
+    let certificate = parse(&der)?;
+    if !certificate.is_ca() {
+        return Err(IdentityError::unusable("certificate", "it is not that of a CA"));
+    }
+    let hash = digest(&SHA256, certificate.public_key().raw);
+    Ok(std::array::from_fn(|at| hash.as_ref()[at]))
+}
+
+/// The one of the `authorities` that issued a certificate; all as PEM. Their names are the same, so the signature decides.
+pub(super) fn issuer(certificate: &str, authorities: &str) -> Option<String> {
+    let der = first_certificate(certificate).ok()?;
+    let issued = parse(&der).ok()?;
+    let has_signed = |pem: &&str| {
+        first_certificate(pem).and_then(|der| public_key(&der)).is_ok_and(|key| {
+            let key = UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, key);
+            key.verify(issued.tbs_certificate.as_ref(), &issued.signature_value.data).is_ok()
+        })
+    };
+    authorities.split_inclusive("-----END CERTIFICATE-----").find(has_signed).map(|pem| format!("{}\n", pem.trim()))
 }
 
 /// The host names and addresses of the first certificate in `pem`.

@@ -18,7 +18,7 @@ use std::path::PathBuf;
 
 pub use admin_reset::AdminReset;
 pub use authority::{CertifiedKey, ClusterCa};
-pub use certificate::{PeerName, check_dates, days_left, expires, hosts, is_older_authority, peer_name};
+pub use certificate::{PeerName, check_dates, days_left, expires, hosts, is_older_authority, peer_name, site};
 pub use files::NodeIdentity;
 pub use prepared::{Founding, Prepared};
 use serde::{Deserialize, Serialize};

@@ -12,7 +12,7 @@ use rustls::crypto::aws_lc_rs as provider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{PrivateKeyDer, ServerName, UnixTime};
 
-use super::certificate::{PeerName, check_dates, first_certificate, peer_name, public_key};
+use super::certificate::{PeerName, check_dates, first_certificate, issuer, peer_name, public_key, site};
 use super::tls::roots;
 use super::{IdentityError, NodeIdentity};
 
@@ -20,6 +20,7 @@ use super::{IdentityError, NodeIdentity};
 pub struct Signer {
     key: EcdsaKeyPair,
     certificate: String,
+    authority: Option<String>,
 }
 
 impl std::fmt::Debug for Signer {
@@ -37,7 +38,8 @@ impl Signer {
         let unusable = |error: &dyn std::fmt::Display| IdentityError::unusable("node's key", error);
         let key = PrivateKeyDer::from_pem_slice(identity.node.key.reveal().as_bytes()).map_err(|e| unusable(&e))?;
         let key = EcdsaKeyPair::from_private_key_der(&ECDSA_P256_SHA256_ASN1_SIGNING, key.secret_der());
-        Ok(Signer { key: key.map_err(|e| unusable(&e))?, certificate: identity.node.certificate.clone() })
+        let certificate = identity.node.certificate.clone();
+        Ok(Signer { key: key.map_err(|e| unusable(&e))?, authority: issuer(&certificate, &identity.ca), certificate })
     }
 
     /// Signs these bytes.
@@ -53,6 +55,12 @@ impl Signer {
     #[must_use]
     pub fn certificate(&self) -> &str {
         &self.certificate
+    }
+
+    /// The certificate of the CA that issued its own, as PEM. The node may trust other CAs, too, whoever made them.
+    #[must_use]
+    pub fn authority(&self) -> Option<&str> {
+        self.authority.as_deref()
     }
 }
 
@@ -70,6 +78,12 @@ impl CurrentSigner {
     /// Uses this signer from now on.
     pub fn replace(&self, signer: Signer) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(signer);
+    }
+
+    /// The site that vendors bind licenses to.
+    #[must_use]
+    pub fn site(&self) -> Option<[u8; 32]> {
+        site(self.0.lock().unwrap_or_else(PoisonError::into_inner).authority()?).ok()
     }
 
     /// The signer for statements of a time, in seconds since 1970.
@@ -149,6 +163,16 @@ mod tests {
         assert!(check(ca.certificate(), b"seat 7 until noon", &signature, 0).is_err(), "not good in 1970");
         let other = ClusterCa::create("c-1").expect("another authority of the same name");
         assert!(check(other.certificate(), b"seat 7 until noon", &signature, now).is_err());
+    }
+
+    #[test]
+    fn the_site_is_that_of_the_node_s_own_issuer_whatever_else_it_trusts() {
+        let (own, foreign) = (ClusterCa::create("c-1").expect("a CA"), ClusterCa::create("c-1").expect("a CA"));
+        let identity = NodeIdentity { ca: [foreign.certificate(), own.certificate()].concat(), ..node(&own) };
+        let signer = CurrentSigner::new(Arc::new(Signer::new(&identity).expect("a signer")));
+        assert_eq!(signer.site(), Some(site(own.certificate()).expect("a site")));
+        assert_ne!(signer.site(), site(foreign.certificate()).ok());
+        assert!(site(&identity.node.certificate).is_err());
     }
 
     #[test]

@@ -13,6 +13,9 @@ pub struct Cluster {
     pub cluster_id: String,
     /// What people call it.
     pub name: String,
+    /// The site that vendors bind licenses to: a hash of the key of the CA that issued the answering node's certificate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site: Option<String>,
     /// The answering node.
     pub node: u64,
     /// The leader; null when none is known.

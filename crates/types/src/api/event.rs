@@ -222,6 +222,7 @@ pub enum EventTerm {
     Features { features: Vec<String> },
     Cluster { cluster: String },
     Issue { series: String, number: u64 },
+    Program { sites: Vec<String> },
     Other(BTreeMap<String, serde_json::Value>),
 }
 

@@ -147,6 +147,17 @@ pub enum Term {
         /// A higher one supersedes those below it.
         number: u64,
     },
+    /// Where and how its vendor's program may run.
+    Program {
+        /// The sites that may install it.
+        sites: Vec<String>,
+        /// It covers versions that were released until then; null: all.
+        releases_until: Option<Timestamp>,
+        /// How long the program may run after a lease that was not renewed.
+        grace_ms: u64,
+        /// The longest borrow; 0: seats cannot be borrowed.
+        borrow_ms: u64,
+    },
     /// A term that this version does not know.
     Other(BTreeMap<String, Value>),
 }

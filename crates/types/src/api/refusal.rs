@@ -89,6 +89,7 @@ refusals! {
     SeatNotGranted = "seat_not_granted" { seat: u64 }
     SeatIsBorrowed = "seat_is_borrowed" { seat: u64, user: String, until: Timestamp }
     BorrowBeyondLimit = "borrow_beyond_limit" { r#type: String, borrowed: u64, limit: u64 }
+    BorrowBeyondLicense = "borrow_beyond_license" { r#type: String, longest_ms: u64 }
     ReservedBeyondCount = "reserved_beyond_count" { r#type: String, asked: u64, free: u64, count: u64 }
     NoSuchUserGroup = "no_such_user_group" { name: String }
     RoleInGroup = "role_in_group" { role: String, group: String }

@@ -333,6 +333,11 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [format!("{user} had not borrowed it until {}.", time(*until))],
             [Seat(*id)],
         ),
+        Refusal::BorrowBeyondLicense { product, .. } => because(
+            "A seat is borrowed for no longer than its licenses allow.",
+            [format!("Each license of {} had allowed a borrow of this length.", shown(product))],
+            [],
+        ),
         Refusal::BorrowBeyondLimit { product, borrowed, .. } => because(
             "A seat type limits how many seats are borrowed at once.",
             [format!("The limit borrow_seats of {product} had been {} or more.", borrowed + 1)],

@@ -3,6 +3,7 @@
 use hyper::StatusCode;
 
 use super::list::{self, Rows};
+use super::usage::with_cluster;
 use super::{Call, Result, bad_body, done, missing};
 use crate::api::condition::etag;
 use crate::api::login::{self, TokenRequest};
@@ -118,7 +119,7 @@ pub(in crate::api::native) fn who_am_i(call: &Call) -> Result {
     let (credential, token_id) = credential(&caller.actor.credential);
     let roles =
         call.view().state.accounts.users.get(&caller.actor.user).map(|user| name_list(&user.roles)).unwrap_or_default();
-    Ok(Reply::ok(&schema::Identity {
+    let reply = Reply::ok(&schema::Identity {
         username: caller.actor.user.to_string(),
         credential,
         token_id,
@@ -127,7 +128,8 @@ pub(in crate::api::native) fn who_am_i(call: &Call) -> Result {
         rights: caller.rights.iter().map(|right| right.name().into()).collect(),
         slave: caller.slave.as_ref().map(ToString::to_string),
         notices: login_notices(&call.view().state),
-    }))
+    });
+    Ok(with_cluster(reply, &call.head, &call.view().state))
 }
 
 pub(in crate::api::native) fn user(state: &State, name: &str, user: &User) -> schema::User {

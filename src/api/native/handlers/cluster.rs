@@ -168,6 +168,7 @@ pub(super) fn cluster(call: &Call, state: &State) -> schema::Cluster {
     schema::Cluster {
         cluster_id: state.cluster_id.to_string(),
         name: state.cluster_name.to_string(),
+        site: call.cx.site().map(|site| hex(&site)),
         node: status.node,
         leader: status.leader,
         quorum_lost_ms: status.quorum_lost.map(|lost| u64::try_from(lost.as_millis()).unwrap_or(u64::MAX)),

@@ -181,6 +181,12 @@ pub(crate) fn term(term: &Term) -> schema::Term {
         Term::Features(features) => schema::Term::Features { features: name_list(features) },
         Term::Cluster(cluster) => schema::Term::Cluster { cluster: cluster.to_string() },
         Term::Issue(issue) => schema::Term::Issue { series: issue.series.to_string(), number: issue.number },
+        Term::Program(terms) => schema::Term::Program {
+            sites: terms.sites.iter().map(|site| hex(site)).collect(),
+            releases_until: terms.releases_until.unless_never(),
+            grace_ms: terms.grace_ms,
+            borrow_ms: terms.borrow_ms,
+        },
     }
 }
 

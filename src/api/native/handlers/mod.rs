@@ -15,6 +15,7 @@ mod list;
 pub(super) mod pool;
 pub(super) mod replay;
 pub(super) mod seat;
+pub(super) mod seat_proof;
 pub(super) mod session;
 pub(super) mod settings;
 pub(super) mod slave;

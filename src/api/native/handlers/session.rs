@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep};
 use super::audit::failed;
 use super::list::{self, Rows};
 use super::seat::{may_see, requested_type};
+use super::usage::with_cluster;
 use super::{Call, Result, bad_body, done, missing};
 use crate::api::error::ApiError;
 use crate::api::native::schema::{self, SeatState};
@@ -332,7 +333,7 @@ pub(in crate::api::native) async fn heartbeat(call: &mut Call) -> Result {
     let wait = wait_time(request.unwrap_or_default().wait_ms)?;
     let answer = call.submit(Command::Seat(SeatCommand::Heartbeat { id }), &body).await?;
     let view = wait_for_seat(call, answer.view, id, wait).await?;
-    Ok(Reply::ok(&one(&view.state, id)?))
+    Ok(with_cluster(Reply::ok(&one(&view.state, id)?), &call.head, &view.state))
 }
 
 pub(in crate::api::native) async fn claim(call: &mut Call) -> Result {

@@ -7,6 +7,8 @@ use super::{Call, Result, bad_body, usage_stream};
 use crate::api::native::fast_json::{read, write};
 use crate::api::native::journal_view::{pool_name, report_status};
 use crate::api::native::schema::{self, moment};
+use crate::api::reply::Reply;
+use crate::api::request::Head;
 use crate::api::request_metrics::RequestMetrics;
 use crate::domain::command::Command;
 use crate::domain::license::warning::{self, FeatureStatus, Features};
@@ -26,6 +28,11 @@ const CLUSTER: &str = "quartermaster-cluster";
 const RESTORED_FROM: &str = "quartermaster-restored-from";
 /// The last record that all kept backups have.
 const BACKUP: &str = "quartermaster-backup";
+
+/// Names the cluster for a holder of a seat that asks, so that it notices a restore: ids of seats are then given anew.
+pub(super) fn with_cluster(reply: Reply, head: &Head, state: &State) -> Reply {
+    if head.header(NODES).is_some() { reply.with(CLUSTER, &state.cluster_id) } else { reply }
+}
 
 /// Reports: JSON as one request, `application/x-ndjson` as a stream of lines.
 pub(in crate::api::native) async fn report(call: &mut Call) -> Result {

@@ -187,6 +187,7 @@ fn term(term: Term) -> EventTerm {
         Term::Features(features) => EventTerm::Features { features: name_list(&features) },
         Term::Cluster(cluster) => EventTerm::Cluster { cluster: cluster.into() },
         Term::Issue(issue) => EventTerm::Issue { series: issue.series.into(), number: issue.number },
+        Term::Program(terms) => EventTerm::Program { sites: terms.sites.iter().map(|site| hex(site)).collect() },
     }
 }
 

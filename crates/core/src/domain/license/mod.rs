@@ -8,6 +8,7 @@ pub mod entitlement;
 pub mod in_force;
 pub mod issuer_key;
 pub mod outlook;
+pub mod program;
 pub mod revocation;
 pub mod stack;
 pub mod state;
@@ -18,6 +19,7 @@ pub mod warning;
 use std::sync::Arc;
 
 use in_force::StartGrant;
+use program::ProgramTerms;
 use serde::{Deserialize, Serialize};
 use stack::TRIAL_GROUP;
 use term::{IssueOrder, LevelLimit};
@@ -120,6 +122,8 @@ pub enum Term {
     Cluster(Name),
     /// Its number among the issues of one license.
     Issue(IssueOrder),
+    /// Where and how its vendor's program may run. Since rules 7.
+    Program(ProgramTerms),
 }
 
 /// Metered volume a day, added to a stack.
@@ -180,7 +184,8 @@ pub const LICENSES: usize = 1_000;
 /// Longest document, in bytes.
 pub const TEXT_BYTES: usize = 256 << 10;
 /// Most terms in a license.
-const TERMS: usize = 16;
+const TERMS: usize = 64;
+const TERMS_BEFORE_RULES_7: usize = 16;
 /// Most features, and most sourcetypes, in a term.
 pub(super) const NAMES_PER_TERM: usize = 1_000;
 /// Longest window of warnings, in days: a leap year.
@@ -256,6 +261,10 @@ pub(super) fn install(state: &State, license: &License) -> Result<Vec<Event>, Re
         in_force::check_time(state, &license)?;
         return in_force::install(state, license);
     }
+    // An issue replaces the lower ones at once, and for good.
+    if state.rules >= RULES_7 && license.is_numbered() {
+        in_force::check_time(state, &license)?;
+    }
     check_not_expired(state, &license)?;
     // The pools of the old license stay, because the new one is another issue of it.
     let superseded = revocation::superseded(state, &license).into_iter();
@@ -279,7 +288,8 @@ pub(super) fn checked(state: &State, license: &License) -> Result<License, Refus
     }
     revocation::check(state, license)?;
     check_range("license bytes", license.text.len() as u64, 1, TEXT_BYTES as u64)?;
-    check_range("terms", license.terms.len() as u64, 0, TERMS as u64)?;
+    let terms = if state.rules >= RULES_7 { TERMS } else { TERMS_BEFORE_RULES_7 };
+    check_range("terms", license.terms.len() as u64, 0, terms as u64)?;
     for (what, text) in
         [("label", &license.label), ("owner", &license.owner), ("kind", &license.kind), ("issue", &license.issue)]
     {

@@ -5,7 +5,7 @@ use super::{Format, License, LicenseId, Term};
 use crate::domain::event::Event;
 use crate::domain::name::{Name, hex};
 use crate::domain::refusal::Refusal;
-use crate::domain::state::State;
+use crate::domain::state::{RULES_7, State};
 
 /// Most licenses that are remembered as revoked. Revoking is for an issuer's mistakes, which are few.
 const REVOKED: usize = 10_000;
@@ -17,6 +17,11 @@ pub(in crate::domain) fn check(state: &State, license: &License) -> Result<(), R
     let series = (license.format, license.issue.clone());
     if state.licensing.revoked.contains(&license.id) || state.licensing.revoked_series.contains(&series) {
         return Err(Refusal::LicenseRevoked { license: license.id });
+    }
+    // A native license without a number is issue 0 of its series.
+    let unnumbered = license.series().filter(|_| state.rules >= RULES_7 && !license.is_numbered());
+    if let Some(newest) = unnumbered.and_then(|series| state.licensing.issues.get(&(license.format, series))) {
+        return Err(Refusal::LicenseSuperseded { number: 0, newest: *newest });
     }
     for (series, number) in issues(license) {
         match state.licensing.issues.get(&series) {
@@ -35,14 +40,19 @@ fn issues(license: &License) -> impl Iterator<Item = ((Format, Name), u64)> + '_
     license.terms.iter().filter_map(|term| match term {
         Term::Issue(issue) => Some(((license.format, issue.series.clone()), issue.number)),
         Term::Meter(_) | Term::Seats(_) | Term::Accounts(_) | Term::SeatLimits(_) => None,
-        Term::Level(_) | Term::Features(_) | Term::Cluster(_) => None,
+        Term::Level(_) | Term::Features(_) | Term::Cluster(_) | Term::Program(_) => None,
     })
 }
 
 /// The installed licenses that this one supersedes.
 pub(in crate::domain) fn superseded<'a>(state: &'a State, license: &License) -> Vec<&'a License> {
     let mine: Vec<_> = issues(license).collect();
+    // No higher issue is installed, and one that was signed twice must not count twice.
+    let own_series = license.series().filter(|_| state.rules >= RULES_7 && license.is_numbered());
     let below = |other: &License| {
+        if own_series.is_some() {
+            return other.id != license.id && other.issue == license.issue && other.series() == own_series;
+        }
         issues(other).any(|(series, number)| mine.iter().any(|(my_series, top)| *my_series == series && number < *top))
     };
     state.licensing.licenses.values().map(AsRef::as_ref).filter(|other| below(other)).collect()

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::program::SITES;
 use super::stack::{self, POOLABLE_GROUP};
 use super::{License, Meter, NAMES_PER_TERM, Term, WINDOW_DAYS};
 use crate::domain::account::license;
@@ -47,6 +48,7 @@ pub(in crate::domain) fn check(state: &State, license: &License, term: &mut Term
             Err(Refusal::OtherCluster { license: cluster.clone(), cluster: state.cluster_name.clone() })
         }
         Term::Issue(issue) => check_text("series", &issue.series, 2 * NAME_CHARS),
+        Term::Program(terms) => check_range("sites", terms.sites.len() as u64, 1, SITES as u64),
     }
 }
 

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use super::event::{EndCause, SeatEvent};
 use super::{QueueEntry, Session, outage, proofs};
+use crate::domain::account::seat_token;
 use crate::domain::account::user::Actor;
+use crate::domain::license::program;
 use crate::domain::license::validity::{Grant, end_of, sum_at};
 use crate::domain::name::Hash;
 use crate::domain::refusal::Refusal;
@@ -36,6 +38,20 @@ fn find_own<'a>(state: &'a State, actor: &Actor, id: u64) -> Result<Held<'a>, Re
         Held::QueueEntry(entry) => &entry.user,
     };
     if *user == actor.user { Ok(held) } else { Err(Refusal::NotYourSeat { id }) }
+}
+
+/// The session of an id, if the actor holds it, and with a seat's token only that seat.
+///
+/// # Errors
+/// When it has ended, is somebody else's, or still waits.
+pub fn own_session<'a>(state: &'a State, actor: &Actor, id: u64) -> Result<&'a Session, Refusal> {
+    if let Some(own) = seat_token::seat_of(state, actor.credential).filter(|own| own.id != id) {
+        return Err(Refusal::SeatTokenOnly { id: own.id });
+    }
+    match find_own(state, actor, id)? {
+        Held::Session(session) => Ok(session),
+        Held::QueueEntry(_) => Err(Refusal::SeatNotGranted { id }),
+    }
 }
 
 /// Extends a session or queue entry by another lease. A borrowed seat needs no heartbeat.
@@ -111,6 +127,9 @@ pub(super) fn borrow(state: &State, stamp: &Stamp, actor: &Actor, id: u64, for_m
         return Err(Refusal::BorrowBeyondLimit { product: product.clone(), borrowed, limit: rules.borrow_seats });
     }
     crate::domain::name::check_range("for_ms", for_ms, 1_000, rules.borrow_ms)?;
+    if let Some(longest_ms) = program::longest_borrow_ms(state, product).filter(|longest_ms| for_ms > *longest_ms) {
+        return Err(Refusal::BorrowBeyondLicense { product: product.clone(), longest_ms });
+    }
     let kind = state.seats.types.get(product).filter(|kind| kind.count > 0);
     let Some(kind) = kind else {
         let expired = state.seats.types.get(product).map_or(stamp.at, |kind| kind.expires);

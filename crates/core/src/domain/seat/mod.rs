@@ -18,6 +18,7 @@ pub mod types;
 
 pub(super) use apply::{day_closed, evolve, tokens_ended, user_gone};
 pub(super) use lease::due;
+pub use lease::own_session;
 pub(super) use queue::grants;
 use rules::{ChangeSeatRules, Principal};
 use serde::{Deserialize, Serialize};

@@ -1,5 +1,6 @@
 //! Seat types: the sums of all installed licenses of every format, recomputed whenever one of them changes.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -58,24 +59,38 @@ pub(in crate::domain) fn check(state: &State, grant: &SeatGrant) -> Result<(), R
 
 /// Recomputes the types that a license names.
 pub(in crate::domain) fn refresh_of(state: &mut State, license: &License) {
-    let products: Set<Name> = license.seat_grants().map(|grant| grant.product.clone()).collect();
-    for product in &products {
-        refresh(state, product);
-    }
+    refresh_all(state, license.seat_grants().map(|grant| grant.product.clone()).collect());
 }
 
 /// Recomputes the types that licenses with this key add to.
 pub(in crate::domain) fn refresh_of_key(state: &mut State, key: &Name) {
     let of_key = state.licensing.licenses.values().filter(|license| license.key.as_ref() == Some(key));
-    let products: Set<Name> =
-        of_key.flat_map(|license| license.seat_grants().map(|grant| grant.product.clone())).collect();
-    for product in &products {
-        refresh(state, product);
-    }
+    let products = of_key.flat_map(|license| license.seat_grants().map(|grant| grant.product.clone())).collect();
+    refresh_all(state, products);
 }
 
-fn refresh(state: &mut State, product: &Name) {
-    let computed = compute(state, product);
+/// A grant of seats, its license, and whether that counts now.
+type Named<'a> = (bool, &'a License, &'a SeatGrant);
+
+/// Visits each license once, however many types there are.
+fn refresh_all(state: &mut State, products: Set<Name>) {
+    if products.is_empty() {
+        return;
+    }
+    let mut named: BTreeMap<&Name, Vec<Named<'_>>> = products.iter().map(|product| (product, Vec::new())).collect();
+    for license in state.licensing.licenses.values() {
+        let counts = license.standing(state, state.now) == Standing::Valid;
+        for grant in license.seat_grants() {
+            if let Some(grants) = named.get_mut(&grant.product) {
+                grants.push((counts, license, grant));
+            }
+        }
+    }
+    let computed: Vec<_> = named.into_iter().map(|(product, named)| compute(state, product, named)).collect();
+    products.iter().zip(computed).for_each(|(product, computed)| store(state, product, computed));
+}
+
+fn store(state: &mut State, product: &Name, computed: Option<SeatType>) {
     let seats = Arc::make_mut(&mut state.seats);
     match computed {
         Some(kind) => {
@@ -92,18 +107,11 @@ fn refresh(state: &mut State, product: &Name) {
 }
 
 /// Sums the licenses of a type at the current time; `None` if no license names it.
-fn compute(state: &State, product: &Name) -> Option<SeatType> {
-    let mut named: Vec<(bool, &License, &SeatGrant)> = Vec::new();
-    for license in state.licensing.licenses.values() {
-        let counts = license.standing(state, state.now) == Standing::Valid;
-        named.extend(
-            license.seat_grants().filter(|grant| grant.product == *product).map(|grant| (counts, &**license, grant)),
-        );
-    }
+fn compute(state: &State, product: &Name, mut named: Vec<Named<'_>>) -> Option<SeatType> {
     named.sort_by_key(|(counts, license, _)| (!counts, license.installed, license.id));
     let (_, _, first) = named.first()?;
     let counting = || named.iter().filter(|(counts, ..)| *counts);
-    let ends = |(_, license, _): &(bool, &License, &SeatGrant)| license.expires;
+    let ends = |(_, license, _): &Named<'_>| license.expires;
     Some(SeatType {
         name: product.clone(),
         description: first.description.clone(),

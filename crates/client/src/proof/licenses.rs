@@ -1,0 +1,143 @@
+//! The vendor's part of a proof: the licenses, and what they grant together.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use aws_lc_rs::signature::{ED25519, UnparsedPublicKey};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde::Deserialize;
+
+use super::Program;
+use super::error::{ProofError, malformed};
+use super::statement::sha256;
+use crate::types::{SeatStatement, SignedClaims, Timestamp};
+
+/// Most licenses in a proof: as many as a cluster holds.
+const LICENSES: usize = 1_000;
+
+/// The claims that concern a program, as `license sign` writes them.
+#[derive(Deserialize)]
+struct Claims {
+    #[serde(default)]
+    owner: String,
+    starts: Timestamp,
+    expires: Option<Timestamp>,
+    #[serde(default)]
+    features: BTreeSet<String>,
+    #[serde(default)]
+    seats: Vec<Seats>,
+    sites: Vec<String>,
+    releases_until: Option<Timestamp>,
+    /// In seconds.
+    grace: u64,
+    /// In seconds.
+    borrow_for: u64,
+}
+
+#[derive(Deserialize)]
+struct Seats {
+    #[serde(rename = "type")]
+    product: String,
+    count: u64,
+    workers: u64,
+}
+
+/// What the licenses of a seat type grant together.
+pub(super) struct Grant {
+    pub(super) owner: String,
+    pub(super) seats: u64,
+    pub(super) workers: u64,
+    pub(super) features: BTreeSet<String>,
+    pub(super) grace_ms: u64,
+    pub(super) borrow_ms: u64,
+    /// The first moment that neither a license nor a renewal covers; `u64::MAX` for none.
+    pub(super) ends_ms: u64,
+}
+
+impl Claims {
+    /// A license is valid through the whole second of its expiry.
+    fn ends_ms(&self) -> u64 {
+        self.expires.map_or(u64::MAX, |expires| expires.millis() / 1_000 * 1_000 + 1_000)
+    }
+
+    fn seats_of<'a>(&'a self, product: &'a str) -> impl Iterator<Item = &'a Seats> {
+        self.seats.iter().filter(move |seats| seats.product == product)
+    }
+
+    /// Whether it is for this site and this release.
+    fn check(&self, id: &str, program: &Program, site: &str) -> Result<(), ProofError> {
+        if !self.sites.iter().any(|allowed| allowed == site) {
+            return Err(ProofError::OtherSite { license: id.to_owned(), site: site.to_owned() });
+        }
+        match self.releases_until.filter(|until| *until < program.released) {
+            Some(releases_until) => Err(ProofError::NewerRelease { license: id.to_owned(), releases_until }),
+            None => Ok(()),
+        }
+    }
+}
+
+/// The licenses that the program's vendor signed, by their ids.
+fn of_vendor(program: &Program, licenses: &[SignedClaims]) -> Result<BTreeMap<String, Claims>, ProofError> {
+    if licenses.len() > LICENSES {
+        return Err(malformed(format!("it has more than {LICENSES} licenses")));
+    }
+    let mut signed = BTreeMap::new();
+    for license in licenses {
+        let [payload, signature] = [&license.payload, &license.signature].map(|text| STANDARD.decode(text));
+        let (payload, signature) = (payload.map_err(malformed)?, signature.map_err(malformed)?);
+        let has_signed = |key| UnparsedPublicKey::new(&ED25519, key).verify(&payload, &signature).is_ok();
+        if program.keys.iter().any(has_signed)
+            && let Ok(claims) = serde_json::from_slice(&payload)
+        {
+            signed.insert(sha256(&payload), claims);
+        }
+    }
+    Ok(signed)
+}
+
+/// Checks each license that the statement counts, and adds them up.
+pub(super) fn verify(
+    program: &Program,
+    licenses: &[SignedClaims],
+    statement: &SeatStatement,
+    site: &str,
+) -> Result<Grant, ProofError> {
+    let (mut others, mut counting) = (of_vendor(program, licenses)?, Vec::new());
+    for id in &statement.licenses {
+        // One that is named twice is missing the second time.
+        let claims = others.remove(id).ok_or_else(|| ProofError::ForeignLicense { license: printable(id) })?;
+        claims.check(id, program, site)?;
+        if let Some(at) = claims.expires.filter(|_| claims.ends_ms() <= statement.time_ms) {
+            return Err(ProofError::Expired { at });
+        }
+        if claims.starts.millis() > statement.time_ms || claims.seats_of(&statement.product).next().is_none() {
+            return Err(malformed(format!("license {id} does not count")));
+        }
+        counting.push(claims);
+    }
+    let first = counting.first().ok_or(ProofError::NoLicense)?;
+    let seats = || counting.iter().flat_map(|claims| claims.seats_of(&statement.product));
+    let least_ms = |seconds: fn(&Claims) -> u64| counting.iter().map(seconds).min().unwrap_or(0).saturating_mul(1_000);
+    let is_common = |feature: &&String| counting.iter().all(|claims| claims.features.contains(*feature));
+
+    let is_renewal = |(id, claims): &(String, Claims)| {
+        claims.check(id, program, site).is_ok() && claims.seats_of(&statement.product).next().is_some()
+    };
+    let mut renewals: Vec<Claims> = others.into_iter().filter(is_renewal).map(|(_, claims)| claims).collect();
+    renewals.sort_by_key(|claims| claims.starts);
+    let extend = |ends: u64, next: &Claims| if next.starts.millis() <= ends { ends.max(next.ends_ms()) } else { ends };
+    Ok(Grant {
+        owner: first.owner.clone(),
+        seats: seats().map(|seats| seats.count).fold(0, u64::saturating_add),
+        workers: seats().map(|seats| seats.workers).fold(0, u64::saturating_add),
+        features: first.features.iter().filter(is_common).cloned().collect(),
+        grace_ms: least_ms(|claims| claims.grace),
+        borrow_ms: least_ms(|claims| claims.borrow_for),
+        ends_ms: renewals.iter().fold(counting.iter().map(Claims::ends_ms).fold(0, u64::max), extend),
+    })
+}
+
+/// What is an id in a text that anybody may have written.
+fn printable(id: &str) -> String {
+    id.chars().filter(char::is_ascii_hexdigit).take(64).collect()
+}

@@ -1,0 +1,48 @@
+//! The node's part of a proof: who signed it, and what it says.
+
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use aws_lc_rs::digest::{SHA256, digest};
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use rustls::RootCertStore;
+use rustls::client::verify_server_cert_signed_by_trust_anchor;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::server::ParsedCertificate;
+
+use super::error::{ProofError, malformed};
+use crate::types::{SEAT_PROOF_TITLE, SeatProof, SeatStatement};
+
+/// The statement, and the site of the node that signed it.
+pub(super) fn verify(proof: &SeatProof) -> Result<(SeatStatement, String), ProofError> {
+    let [node, authority] = [&proof.certificate, &proof.authority]
+        .map(|pem| CertificateDer::from_pem_slice(pem.as_bytes()).map_err(malformed));
+    let (node, authority) = (node?, authority?);
+    let node = ParsedCertificate::try_from(&node).map_err(malformed)?;
+    let signature = STANDARD.decode(&proof.signature).map_err(malformed)?;
+    UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, node.subject_public_key_info())
+        .verify(proof.statement.as_bytes(), &signature)
+        .map_err(|_unspecified| ProofError::BadSignature)?;
+    let json = proof.statement.strip_prefix(SEAT_PROOF_TITLE).ok_or_else(|| malformed("it has another first line"))?;
+    let statement: SeatStatement = serde_json::from_str(json).map_err(malformed)?;
+
+    let site = sha256(&ParsedCertificate::try_from(&authority).map_err(malformed)?.subject_public_key_info());
+    let mut roots = RootCertStore::empty();
+    roots.add(authority).map_err(malformed)?;
+    let then = UnixTime::since_unix_epoch(Duration::from_millis(statement.time_ms));
+    let algorithms = rustls::crypto::aws_lc_rs::default_provider().signature_verification_algorithms.all;
+    verify_server_cert_signed_by_trust_anchor(&node, &roots, &[], then, algorithms)
+        .map_err(|_why| ProofError::BadSignature)?;
+    Ok((statement, site))
+}
+
+/// SHA-256, in hex.
+pub(super) fn sha256(bytes: &[u8]) -> String {
+    digest(&SHA256, bytes).as_ref().iter().fold(String::new(), |mut hex, byte| {
+        write!(hex, "{byte:02x}").expect("a string takes any text");
+        hex
+    })
+}

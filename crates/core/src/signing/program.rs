@@ -1,0 +1,103 @@
+//! The claims of the native format that concern a vendor's own program.
+
+use quartermaster_types::duration;
+use serde_json::Value;
+
+use super::LicenseError;
+use super::claims::{Bound, Fields, bad};
+use super::native::rfc3339;
+use crate::domain::license::program::{ProgramTerms, SITES};
+use crate::domain::name::{Hash, from_hex, hex};
+use crate::domain::time::NEVER;
+
+/// The longest grace and the longest borrow: a leap year.
+const LONGEST_SPAN_MS: u64 = 366 * 86_400_000;
+
+/// Reads them; `None` for a license that is bound to no site.
+pub(super) fn parse(fields: &mut Fields) -> Result<Option<ProgramTerms>, LicenseError> {
+    let sites = fields.names("sites")?;
+    let releases_until = fields.moment("releases_until", Bound::Last)?;
+    let (grace_ms, borrow_ms) = (span(fields, "grace")?, span(fields, "borrow_for")?);
+    let Some(sites) = sites else {
+        let given =
+            [("releases_until", releases_until.is_some()), ("grace", grace_ms > 0), ("borrow_for", borrow_ms > 0)];
+        return match given.into_iter().find(|(_, is_given)| *is_given) {
+            Some((claim, _)) => Err(bad(claim, "it has no effect without `sites`: add a site, or leave it out")),
+            None => Ok(None),
+        };
+    };
+    if !(1..=SITES).contains(&sites.len()) {
+        return Err(bad("sites", format!("1 to {SITES} sites are needed, and there are {}", sites.len())));
+    }
+    let sites = sites.iter().map(|text| site(text)).collect::<Result<_, _>>()?;
+    Ok(Some(ProgramTerms { sites, releases_until: releases_until.unwrap_or(NEVER), grace_ms, borrow_ms }))
+}
+
+fn site(text: &str) -> Result<Hash, LicenseError> {
+    let wrong = || bad("sites", format!("`{text}` is not the 64 hex digits that `quartermaster cluster site` prints"));
+    from_hex(&text.to_ascii_lowercase()).ok_or_else(wrong)
+}
+
+/// A time span in milliseconds. It is given in whole seconds or with a unit, and is 0 when absent.
+fn span(fields: &mut Fields, claim: &'static str) -> Result<u64, LicenseError> {
+    let text = match fields.take(claim) {
+        None => return Ok(0),
+        Some(Value::String(text)) => text,
+        Some(other) => other.to_string(),
+    };
+    let is_zero = text.strip_prefix('0').is_some_and(|unit| unit.chars().all(|letter| letter.is_ascii_alphabetic()));
+    let ms = if is_zero { Ok(0) } else { duration::parse(&text).map(duration::millis) };
+    match ms.map_err(|error| bad(claim, error.to_string()))? {
+        ms if ms <= LONGEST_SPAN_MS && ms.is_multiple_of(1_000) => Ok(ms),
+        _ => Err(bad(claim, "whole seconds are needed, and at most 366 days")),
+    }
+}
+
+/// Adds them to a payload, in the one spelling that programs read.
+pub(super) fn write(terms: &ProgramTerms, payload: &mut Value) {
+    payload["sites"] = terms.sites.iter().map(|site| hex(site)).collect();
+    payload["grace"] = Value::from(terms.grace_ms / 1_000);
+    payload["borrow_for"] = Value::from(terms.borrow_ms / 1_000);
+    if terms.releases_until != NEVER {
+        payload["releases_until"] = Value::from(rfc3339(terms.releases_until));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::signing::claims::ClaimsFile;
+
+    fn read(claims: &str) -> Result<Option<ProgramTerms>, LicenseError> {
+        let claims = claims.replace("SITE", &format!("sites = [\" {} \"]", "Ab".repeat(32)));
+        parse(&mut Fields::new(ClaimsFile::parse(&claims).expect("TOML").0))
+    }
+
+    #[test]
+    fn claims_are_read_as_people_write_them_and_written_in_one_way() {
+        let terms = read("SITE\ngrace = \"4 hours\"\nborrow_for = 90\nreleases_until = 2027-12-31").unwrap().unwrap();
+        let mut payload = serde_json::json!({});
+        write(&terms, &mut payload);
+        let written = serde_json::json!({
+            "sites": ["ab".repeat(32)], "grace": 14_400, "borrow_for": 90, "releases_until": "2027-12-31T23:59:59Z",
+        });
+        assert_eq!(payload, written);
+        assert_eq!(read(&payload.to_string()), Ok(Some(terms)));
+        assert_eq!(read("SITE\ngrace = \"0s\"\nborrow_for = 0"), read("SITE"));
+    }
+
+    #[test]
+    fn a_claim_that_would_not_do_what_it_says_is_refused() {
+        for (claims, wrong) in [
+            ("grace = \"1h\"", "grace"),
+            ("releases_until = 2027-12-31", "releases_until"),
+            ("sites = []", "sites"),
+            ("sites = [\"ab\"]", "sites"),
+            ("SITE\ngrace = -1", "grace"),
+            ("SITE\ngrace = \"1500ms\"", "grace"),
+            ("SITE\nborrow_for = \"367d\"", "borrow_for"),
+        ] {
+            assert!(matches!(read(claims), Err(LicenseError::BadClaims { field, .. }) if field == wrong), "{claims}");
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! The proof that a seat is held under a vendor's licenses.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+
+use super::audit::{failed, signer};
+use super::{Call, Result};
+use crate::api::error::{ApiError, BadRequest};
+use crate::api::native::schema::{SEAT_PROOF_TITLE, SeatProof, SeatStatement, SignedClaims};
+use crate::api::pipeline::consistency;
+use crate::api::reply::Reply;
+use crate::domain::license::program::of_type;
+use crate::domain::license::{License, Standing};
+use crate::domain::name::hex;
+use crate::domain::seat::{self, Session, proofs};
+use crate::domain::state::State;
+use crate::replica::Consistency;
+use crate::signing::native::Envelope;
+
+/// Longest nonce, in hex digits.
+const NONCE_DIGITS: usize = 128;
+
+pub(in crate::api::native) fn get(call: &Call) -> Result {
+    let id = call.number()?;
+    let bad = |name, what: String| Err(BadRequest::BadQuery { name, what }.into());
+    if consistency(&call.head)? == Consistency::Stale {
+        return bad("consistency", "a proof is always of the present".to_owned());
+    }
+    let nonce = call.head.param("nonce").unwrap_or_default();
+    if nonce.len() > NONCE_DIGITS || !nonce.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+        return bad("nonce", format!("at most {NONCE_DIGITS} hex digits"));
+    }
+    let state = &call.view().state;
+    let session = seat::own_session(state, &call.caller().actor, id).map_err(ApiError::Refused)?;
+    let signer = signer(&call.cx, state.now.seconds())?;
+    let counting: Vec<&License> = of_type(state, &session.product, Standing::Valid).collect();
+    let statement = serde_json::to_string(&statement(state, session, nonce, &counting)).map_err(failed)?;
+    let statement = format!("{SEAT_PROOF_TITLE}{statement}");
+    // With the renewals that start before this proof ends, a program runs on through a license's last moment.
+    let grace_ms = counting.iter().filter_map(|license| Some(license.program()?.grace_ms)).min().unwrap_or(0);
+    let renewals = of_type(state, &session.product, Standing::NotYetValid)
+        .filter(|license| license.is_trusted(state) && license.starts <= session.ends.plus_ms(grace_ms));
+    let proof = SeatProof {
+        signature: STANDARD.encode(signer.sign(statement.as_bytes()).map_err(failed)?),
+        statement,
+        certificate: signer.certificate().to_owned(),
+        authority: signer.authority().ok_or_else(|| failed("ca.pem lacks the issuer of node.pem"))?.to_owned(),
+        licenses: counting.iter().copied().chain(renewals).filter_map(signed_claims).collect(),
+    };
+    Ok(Reply::ok(&proof).with("cache-control", "no-store"))
+}
+
+fn statement(state: &State, session: &Session, nonce: &str, counting: &[&License]) -> SeatStatement {
+    let (product, tally) = (&session.product, state.seats.tally(&session.product));
+    SeatStatement {
+        nonce: nonce.to_owned(),
+        cluster: state.cluster_id.to_string(),
+        seat: session.id,
+        product: product.to_string(),
+        client: session.client.to_string(),
+        workers: session.workers,
+        time_ms: state.now.0,
+        ends_ms: session.ends.0,
+        borrowed: session.borrowed,
+        count: state.seats.types.get(product).map_or(0, |kind| kind.count),
+        held: tally.held + proofs::without_seat(state, product),
+        held_workers: tally.workers,
+        licenses: counting.iter().map(|license| hex(&license.id)).collect(),
+    }
+}
+
+/// Only of a license that is bound to sites: any other could be installed wherever its key is trusted.
+fn signed_claims(license: &License) -> Option<SignedClaims> {
+    let envelope = license.program().and_then(|_| Envelope::parse(&license.text).ok())?;
+    let (payload, signature) = envelope.signed();
+    Some(SignedClaims { payload: STANDARD.encode(payload), signature: STANDARD.encode(signature) })
+}
