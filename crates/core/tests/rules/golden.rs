@@ -254,7 +254,6 @@ fn of_every_term() -> License {
     license
 }
 
-/// A license that is bound to a site.
 fn of_a_program() -> License {
     let terms = ProgramTerms { sites: vec![[7; 32]], releases_until: Moment(5), grace_ms: 6, borrow_ms: 7 };
     License { terms: vec![Term::Program(terms)], ..license("program", 100) }
