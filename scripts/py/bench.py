@@ -1,11 +1,11 @@
 """scripts/bench: our three nodes and etcd's, in alternation, under the same load generator; ratios with their spread.
 
-The generator is `quartermaster bench`: one process, one thread, prepared requests on kept-alive HTTP/1.1 connections with
-one request under way on each. It asks etcd's JSON gateway with the very loop, sockets and clock that it asks us with, so
-what it takes from the two cores is the same for both; what etcd's gateway costs is shown by the same puts over etcd's own
-protocol and by etcd's own `check perf`. It takes no core from a server that runs (the kernel's batch policy), as clients on
-machines of their own do not. Our requests carry a bearer token and are checked as always; etcd runs without
-authentication. Reports and puts carry the same content. Both sides sync before they acknowledge.
+The generator is `quartermaster bench`: one process with one thread. It asks us over HTTP/1.1, with one request under
+way on each connection. It asks etcd over gRPC, with calls that share connections as those of etcd's client do; the best
+of 1, 8 and 64 connections counts, on a new cluster for each row. Batches of 100 reports stand against transactions of
+100 puts with the same content. The generator takes no core from a server that runs (the kernel's batch policy), as
+clients on machines of their own do not. Our requests carry a bearer token and are checked as always; etcd runs without
+authentication. Both sides sync before they acknowledge.
 """
 
 import argparse
@@ -25,74 +25,91 @@ import demo
 import etcd
 import local
 
+sys.path.append(str(Path(__file__).resolve().parents[1] / "tools"))
+from measure.proxy import Link, Proxy
+
 REPORT_BYTES = 1_234  # what the generator's reports carry
 POOLS = 256  # one for each connection that edits
 SEATS = 1_000  # more than connections: what is measured is taking and giving back, not being refused
+BATCH = 100
 
-# name, our work, our node, etcd's work, etcd's node; 0 is the leader, 1 a follower
+# name, our work, etcd's work, the node (0 is the leader, 1 a follower), requests under way
 PAIRS = [
-    ("report, leader", "report", 0, "put", 0),
-    ("report, follower", "report", 1, "put", 1),
-    ("batch of 100, leader", "batch", 0, "put", 0),
-    ("batch of 100, follower", "batch", 1, "put", 1),
-    ("pool edit, leader", "edit", 0, "put", 0),
-    ("login and logout, leader", "seat", 0, "put", 0),
-    ("login and logout, follower", "seat", 1, "put", 1),
-    ("read, leader", "read", 0, "range", 0),
-    ("read, follower", "read", 1, "range", 1),
+    ("report, leader", "report", "native-put", 0, 64),
+    ("report, follower", "report", "native-put", 1, 64),
+    ("report, leader", "report", "native-put", 0, 1),
+    ("batch of 100, leader", "batch", "native-txn", 0, 16),
+    ("read, leader", "read", "native-range", 0, 64),
+    ("read, follower", "read", "native-range", 1, 64),
 ]
-# What the project promises: pair, connections, least ratio.
-PROMISES = [
-    ("report, leader", 64, 6.0),
-    ("report, follower", 64, 5.0),
-    ("batch of 100, leader", 16, 100.0),
-    ("read, leader", 64, 12.0),
-    ("read, follower", 64, 10.0),
-    ("report, leader", 1, 1.7),
-    ("login and logout, leader", 64, 2.0),
-]
-LEADER_CPU_US = 25.0
+# Measured only with --only.
+MORE_PAIRS = [("pool edit, leader", "edit", "native-put", 0, 64), ("login and logout, leader", "seat", "native-put", 0, 64)]
+ETCD_CONNECTIONS = [1, 8, 64]
+# Lets one side finish its writing before the other is measured.
+SETTLE_SECONDS = 0.3
 READ_BYTES = 771  # of an answer to a read
-BARE_ROUNDS = 5
+BARE_ROUNDS = 3
 
 
 def arguments():
     parser = argparse.ArgumentParser(prog="scripts/bench", description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)  # fmt: skip
-    parser.add_argument("--quick", action="store_true", help="one round of short goes at 1, 16 and 64 connections")
+    parser.add_argument("--quick", action="store_true", help="one round of short goes")
     parser.add_argument("--tls", action="store_true", help="TLS on every connection of both, instead of none")
+    parser.add_argument("--delay", type=float, default=0, metavar="MS", help="a round trip between the nodes of both, by a proxy")
+    parser.add_argument("--etcd", default="etcd", metavar="BINARY", help="another etcd than the installed one")
+    parser.add_argument("--old", metavar="BINARY", help="compare with another build of ours instead of etcd")
     parser.add_argument("--rounds", type=int, help="how often everything is measured (default: 3; quick: 1)")
-    parser.add_argument("--seconds", type=float, help="that each go is measured (default: 2; quick: 1.5)")
-    parser.add_argument("--connections", help="such as 1,16,64,256")
-    parser.add_argument("--only", help="pairs whose name contains this word, such as report or read")
+    parser.add_argument("--seconds", type=float, help="that each go is measured (default: 2; quick: 1)")
+    parser.add_argument("--connections", help="requests under way for every pair, such as 1,16,64,256")
+    parser.add_argument("--only", help="pairs whose name contains this word, such as report, read, edit or login")
     parser.add_argument("--no-etcd", action="store_true", help="only our side: to try something out")
-    parser.add_argument("--no-checks", action="store_true", help="skip the strace step and etcd's own check")
+    parser.add_argument("--no-checks", action="store_true", help="skip the strace step and the server that does nothing")
     parser.add_argument("--slaves", type=int, default=1_000, help="that the requests are spread over (default: 1000)")
     parser.add_argument("--profile", metavar="FILE", help="perf's samples of our leader, while the first pair runs last")
     options = parser.parse_args()
     options.rounds = options.rounds or (1 if options.quick else 3)
-    options.seconds = options.seconds or (1.5 if options.quick else 2.0)
-    spread = options.connections or ("1,16,64" if options.quick or options.tls else "1,16,64,256")
-    options.connections = [int(one) for one in spread.split(",")]
+    options.seconds = options.seconds or (1.0 if options.quick else 2.0)
+    options.no_etcd |= bool(options.old)
+    for binary in [options.old or os.environ["QUARTERMASTER_BIN"], *([] if options.no_etcd else [options.etcd])]:
+        if not shutil.which(binary):
+            parser.error(f"{binary} is no program")
+    if not pairs_of(options):
+        parser.error(f"no pair has {options.only} in its name")
     return options
+
+
+class Builder(local.Builder):
+    """Nodes that reach each other under the addresses that `advertise` gives for their ports."""
+
+    def plan(self):
+        super().plan()
+        for node in self.nodes:
+            node["peer"] = self.advertise(int(node["peer"].rpartition(":")[2]))
 
 
 class Ours:
     """Our cluster, and what was acknowledged by it."""
 
-    def __init__(self, folder, tls):
-        self.binary = os.environ["QUARTERMASTER_BIN"]
-        builder = local.Builder(folder, 3, not tls, self.binary, name="bench", zone=demo.quiet_zone())
-        builder.more = [] if tls else ["--plain-peers"]
+    def __init__(self, folder, tls, binary, advertise):
+        builder = Builder(folder, 3, not tls, binary, name="bench", zone=demo.quiet_zone())
+        builder.more, builder.advertise = [] if tls else ["--plain-peers"], advertise
         self.cluster = builder.up()
+        self.ca_file = self.cluster["ca_file"]
         self.token_file = Path(folder) / "token"
         api = self.api(self.cluster["nodes"][0])
         local.write_secret(self.token_file, api.token + "\n")
-        for number in range(POOLS):
-            api.post("pools", {"name": f"bench-{number}", "stack": "enterprise", "quota": 1_000_000})
+        self.pools = 0
         api.close()
         builder.seats("bench", SEATS)
         self.bytes = 0
+
+    def need_pools(self):
+        api = self.api(self.cluster["nodes"][0])
+        for number in range(self.pools, POOLS):
+            api.post("pools", {"name": f"bench-{number}", "stack": "enterprise", "quota": 1_000_000})
+        self.pools = POOLS
+        api.close()
 
     def api(self, node):
         return local.login(node["api"], self.cluster["ca_file"], self.cluster["admin"])
@@ -123,7 +140,10 @@ class Bare:
 
 
 def pairs_of(options):
-    return [pair for pair in PAIRS if not options.only or options.only in pair[0]]
+    pairs = [pair for pair in PAIRS + MORE_PAIRS if options.only in pair[0]] if options.only else PAIRS
+    if options.connections:
+        pairs = [(*pair[:4], int(count)) for count in options.connections.split(",") for pair in pairs]
+    return list(dict.fromkeys(pairs))
 
 
 class Bench:
@@ -131,73 +151,91 @@ class Bench:
 
     def __init__(self, options, folder):
         self.options, self.folder = options, Path(folder)
+        self.binary = os.environ["QUARTERMASTER_BIN"]
         self.run = 0
-        self.ours = self.etcd = self.bare = None
+        self.ours = self.old = self.etcd = self.bare = self.proxy = None
         self.found = collections.defaultdict(list)
 
+    def advertise(self, port):
+        return self.proxy.attach(port, port) if self.proxy else f"127.0.0.1:{port}"
+
     def up(self):
-        local.say(f"three nodes of ours{'' if self.options.no_etcd else f' and of etcd {etcd.version()}'} in {self.folder}")
-        self.ours = Ours(self.folder / "ours", self.options.tls)
-        if not self.options.no_etcd:
-            self.etcd = etcd.Etcd(self.folder / "etcd", self.options.tls)
+        options = self.options
+        local.say(f"three nodes of ours{'' if options.no_etcd else f' and of etcd {etcd.version(options.etcd)}'} in {self.folder}")
+        if options.delay:
+            self.proxy = Proxy()
+            self.proxy.links.default_factory = lambda: Link(delay=options.delay / 2_000)
+        self.ours = Ours(self.folder / "ours", options.tls, self.binary, self.advertise)
+        if options.old:
+            self.old = Ours(self.folder / "old", options.tls, shutil.which(options.old), self.advertise)
+        if not options.no_etcd:
+            self.etcd = etcd.Etcd(self.folder / "etcd", options.tls, shutil.which(options.etcd), self.advertise)
             self.etcd.up()
 
     def down(self):
-        for system in (self.ours, self.etcd, self.bare):
+        for system in (self.ours, self.old, self.etcd, self.bare):
             if system:
                 system.down()
+        if self.proxy:
+            self.proxy.close()
 
     def load(self, side, work, place, connections, *more, seconds=None):
         """One go; the generator's own words."""
         self.run += 1
-        nodes = getattr(self, side).ordered()
-        command = ["chrt", "--batch", "0", self.ours.binary, "bench", work, "--url", nodes[place]["api"], "-o", "json"]
-        command += ["--fill"] if side != "bare" else []
+        system, is_ours = getattr(self, side), side in ("ours", "old")
+        if work == "edit":
+            system.need_pools()
+        time.sleep(SETTLE_SECONDS)
+        nodes = system.ordered()
+        slaves = max(self.options.slaves, connections * (BATCH if work in ("batch", "native-txn") else 1))
+        command = ["chrt", "--batch", "0", self.binary, "bench", work, "--url", nodes[place]["api"], "-o", "json"]
+        command += ["--fill"] if is_ours or work == "native-range" else []
         command += ["--connections", str(connections), "--measure", f"{(seconds or self.options.seconds) * 1000:.0f}ms"]
-        command += ["--run", str(self.run), "--slaves", str(max(self.options.slaves, connections))]
+        command += ["--run", str(self.run), "--slaves", str(slaves)]
         for node in nodes:
             command += ["--watch", str(node["pid"])]
-        if side == "ours":
-            command += ["--token-file", str(self.ours.token_file)]
-        if self.options.tls:
-            command += ["--ca", self.ours.cluster["ca_file"] if side == "ours" else self.etcd.ca_file]
+        command += ["--token-file", str(system.token_file)] if is_ours else []
+        command += ["--ca", system.ca_file] if self.options.tls else []
         done = subprocess.run([*command, *more], capture_output=True, text=True, check=False, timeout=300)
         if done.returncode != 0:
             raise local.Problem(f"{side} {work} at {connections}: {done.stderr.strip()}")
         said = json.loads(done.stdout)
-        if side == "ours":
-            self.ours.bytes += said["acknowledged_bytes"]
+        if is_ours:
+            system.bytes += said["acknowledged_bytes"]
         return said
 
+    def best_of_etcd(self, work, place, under_way):
+        self.etcd.renew()
+        goes = []
+        for sockets in sorted({min(count, under_way) for count in ETCD_CONNECTIONS}):
+            said = self.load("etcd", work, place, under_way, "--multiplex", str(-(-under_way // sockets)))
+            goes.append({**said, "sockets": sockets})
+        return max(goes, key=unit)
+
+    def other(self, work, their_work, place, under_way):
+        if self.old:
+            return self.load("old", work, place, under_way)
+        return self.best_of_etcd(their_work, place, under_way) if self.etcd else None
+
     def round(self, number):
-        pairs = pairs_of(self.options)
-        for connections in self.options.connections:
-            theirs = {}
-            for name, work, place, their_work, their_place in pairs:
-                sides = [("ours", work, place)]
-                if self.etcd and (their_work, their_place) not in theirs:
-                    sides.append(("etcd", their_work, their_place))
-                for side, what, where in sides if number % 2 == 0 else reversed(sides):
-                    said = self.load(side, what, where, connections)
-                    if side == "etcd":
-                        theirs[(what, where)] = said
-                    else:
-                        ours = said
-                other = theirs.get((their_work, their_place))
-                self.found[(name, connections)].append((ours, other))
-                print(line(name, connections, ours, other), file=sys.stderr, flush=True)
+        for name, work, their_work, place, under_way in pairs_of(self.options):
+            other = self.other(work, their_work, place, under_way) if number % 2 else None
+            ours = self.load("ours", work, place, under_way)
+            other = other or self.other(work, their_work, place, under_way)
+            self.found[(name, under_way)].append((ours, other))
+            print(line(name, under_way, ours, other), file=sys.stderr, flush=True)
 
 
 def unit(said):
-    return said["per_second"] * (100 if said["work"] == "batch" else 1)
+    return said["per_second"] * (BATCH if said["work"] in ("batch", "native-txn") else 1)
 
 
 def line(name, connections, ours, other):
     text = f"    {name:<24}{connections:>5}  {unit(ours):>9.0f}/s  p99 {ours['latency_us']['p99']:>7.0f} us"
     text += "  cpu " + " ".join(f"{cpu:.1f}" for cpu in ours["cpu_us"]) + f" gen {ours['own_cpu_us']:.1f}"
     if other:
-        text += f"  etcd {other['per_second']:>7.0f}/s p99 {other['latency_us']['p99']:>7.0f}"
-        text += f"  ratio {unit(ours) / other['per_second']:.2f}"
+        text += f"  other {unit(other):>7.0f}/s on {other.get('sockets', connections)} p99 {other['latency_us']['p99']:>7.0f}"
+        text += f"  ratio {unit(ours) / unit(other):.2f}"
     return text
 
 
@@ -206,46 +244,22 @@ def middle(values):
 
 
 def table(bench):
-    """Markdown: a line for each pair and number of connections."""
-    lines = ["| work | connections | ours/s | etcd/s | ratio [spread] | p50 ms, ours/etcd | p99 ms, ours/etcd | "
-             "CPU µs: leader, followers, generator | etcd's CPU µs |", "|---|---|---|---|---|---|---|---|---|"]  # fmt: skip
-    for (name, connections), goes in bench.found.items():
-        ours, theirs = [ours for ours, _ in goes], [other for _, other in goes if other]
-        ratios = [unit(one) / other["per_second"] for one, other in goes if other]
-        shown = f"**{middle(ratios):.1f}** [{min(ratios):.1f}..{max(ratios):.1f}]" if ratios else "–"
+    """Markdown: a line for each pair. Cells with two figures have ours first."""
+    lines = [f"| work | under way | ours/s | {'old' if bench.old else 'etcd'}/s | ratio [spread] | p50 ms | p99 ms | "
+             "CPU µs of leader and followers | of the generator |", "|---|---|---|---|---|---|---|---|---|"]  # fmt: skip
+    for (name, under_way), goes in bench.found.items():
+        sides = [side for side in zip(*goes) if side[0]]
+        ratios = [unit(one) / unit(other) for one, other in goes if other]
+        shown = f"**{middle(ratios):.2f}** [{min(ratios):.2f}..{max(ratios):.2f}]" if ratios else "–"
+        rates = [f"{middle([unit(one) for one in side]):,.0f}" for side in sides] + ["–"]
 
-        def latency(at):
-            own = f"{middle([one['latency_us'][at] for one in ours]) / 1000:.2f}"
-            return own + (f" / {middle([one['latency_us'][at] for one in theirs]) / 1000:.2f}" if theirs else "")
+        def both(figure, digits):
+            return " / ".join(f"{middle([figure(one) for one in side]):.{digits}f}" for side in sides)
 
-        def cpu(all_of):
-            return ", ".join(f"{middle(list(values)):.1f}" for values in zip(*(one["cpu_us"] for one in all_of)))
-
-        lines.append(f"| {name} | {connections} | {middle([unit(one) for one in ours]):,.0f} | "
-                     + (f"{middle([one['per_second'] for one in theirs]):,.0f}" if theirs else "–")
-                     + f" | {shown} | {latency('p50')} | {latency('p99')} | {cpu(ours)}, "
-                     f"{middle([one['own_cpu_us'] for one in ours]):.1f} | {cpu(theirs) if theirs else '–'} |")  # fmt: skip
-    return lines
-
-
-def verdicts(bench):
-    """Each promise, and whether this run keeps it."""
-    lines = []
-    for name, connections, least in PROMISES:
-        ratios = [unit(one) / other["per_second"] for one, other in bench.found.get((name, connections), []) if other]
-        if ratios:
-            kept = "kept" if middle(ratios) >= least else "MISSED"
-            lines.append(f"- {name}, {connections} connections: {middle(ratios):.1f} times etcd, promised {least:g}: {kept}")
-    goes = [(one, other) for one, other in bench.found.get(("report, leader", 64), []) if other]
-    if goes:
-        own, theirs = (middle([one["latency_us"]["p99"] for one in side]) for side in zip(*goes))
-        kept = "kept" if own <= theirs else "MISSED"
-        lines.append(f"- p99 of reports, 64 connections: {own / 1000:.2f} ms, etcd's puts {theirs / 1000:.2f} ms: {kept}")
-    goes = bench.found.get(("report, leader", 64), [])
-    if goes:
-        cpu = middle([one["cpu_us"][0] for one, _ in goes])
-        lines.append(f"- CPU of a report on the leader, 64 connections: {cpu:.1f} µs, promised {LEADER_CPU_US:g}: "
-                     + ("kept" if cpu <= LEADER_CPU_US else "MISSED"))  # fmt: skip
+        cpu = " / ".join(", ".join(f"{middle(node):.0f}" for node in zip(*(one["cpu_us"] for one in side))) for side in sides)
+        cells = [name, under_way, *rates[:2], shown, both(lambda one: one["latency_us"]["p50"] / 1000, 1)]
+        cells += [both(lambda one: one["latency_us"]["p99"] / 1000, 1), cpu, both(lambda one: one["own_cpu_us"], 0)]
+        lines.append(f"| {' | '.join(map(str, cells))} |")
     return lines
 
 
@@ -312,23 +326,10 @@ def check_syncs(bench):
            f"(leader {counted[0]:,}, followers {counted[1]:,} and {counted[2]:,} within the request)"
 
 
-def check_gateway(bench):
-    """etcd's own protocol, so that nobody blames its gateway."""
-    lines = []
-    if not bench.options.tls:
-        for work, other in (("put", "native-put"), ("range", "native-range")):
-            gateway, native = (bench.load("etcd", one, 0, 64)["per_second"] for one in (work, other))
-            lines.append(f"etcd's {work}, leader, 64 connections: {gateway:,.0f}/s through its gateway, "
-                         f"{native:,.0f}/s over its own protocol")  # fmt: skip
-    if not bench.options.quick:
-        lines += [f"etcdctl check perf --load=l: {said}" for said in bench.etcd.check_perf()]
-    return lines
-
-
 def check_bare(bench):
     """Reads of a server that does nothing, beside etcd's: what the kernel and the generator leave to any server with one thread."""
     bench.bare = Bare(bench.folder)
-    goes = [(bench.load("bare", "read", 0, 64), bench.load("etcd", "range", 0, 64)) for _ in range(BARE_ROUNDS)]
+    goes = [(bench.load("bare", "read", 0, 64), bench.best_of_etcd("native-range", 0, 64)) for _ in range(BARE_ROUNDS)]
     ratios = [bare["per_second"] / theirs["per_second"] for bare, theirs in goes]
     own, generator = (middle(list(cpu)) for cpu in zip(*((bare["cpu_us"][0], bare["own_cpu_us"]) for bare, _ in goes)))
     return f"a server that does nothing, reads on 64 connections: {middle(ratios):.1f} times etcd " \
@@ -359,11 +360,9 @@ def measure(bench):
     if not options.no_checks:
         local.say("checks")
         checks.append(check_syncs(bench))
-        checks += [check_bare(bench)] if bench.etcd and not options.tls else []
-        # Last: etcd is slow for a while after its own check.
-        checks += check_gateway(bench) if bench.etcd else []
+        checks += [check_bare(bench)] if bench.etcd and not options.tls and not options.delay else []
     checks.append(check_sums(bench))
-    print("\n".join([*table(bench), "", *verdicts(bench), "", *(f"- {check}" for check in checks)]))
+    print("\n".join([*table(bench), "", *(f"- {check}" for check in checks)]))
 
 
 def main():

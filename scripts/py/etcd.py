@@ -3,18 +3,22 @@
 import json
 import os
 import shutil
+import signal
 import subprocess
 from pathlib import Path
 
 import local
 
 NODES = 3
+QUOTA_BYTES = 8 << 30  # the most that etcd recommends; a run must not fill it
 
 
 class Etcd:
-    """A cluster that runs from `up` to `down`, with its default settings and durable."""
+    """A cluster that runs from `up` to `down`, durable, and with its default settings but for its quota."""
 
-    def __init__(self, folder, tls):
+    def __init__(self, folder, tls, binary, advertise):
+        """`advertise` gives the address under which peers reach a node's port."""
+        self.binary, self.advertise = binary, advertise
         self.folder = Path(folder)
         self.tls = tls
         self.nodes = []
@@ -24,15 +28,15 @@ class Etcd:
         scheme = "https" if self.tls else "http"
         self.folder.mkdir(parents=True)
         more = self.certificates() if self.tls else []
-        peers = {f"e{at + 1}": f"{scheme}://127.0.0.1:{ports[2 * at]}" for at in range(NODES)}
+        peers = {f"e{at + 1}": f"{scheme}://{self.advertise(ports[2 * at])}" for at in range(NODES)}
         for at, (name, peer) in enumerate(peers.items()):
             client = f"{scheme}://127.0.0.1:{ports[2 * at + 1]}"
-            command = [shutil.which("etcd"), "--name", name, "--data-dir", str(self.folder / name)]
+            command = [self.binary, "--name", name, "--data-dir", str(self.folder / name)]
             command += ["--listen-client-urls", client, "--advertise-client-urls", client]
-            command += ["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]
+            command += ["--listen-peer-urls", f"{scheme}://127.0.0.1:{ports[2 * at]}", "--initial-advertise-peer-urls", peer]
             command += ["--initial-cluster", ",".join(f"{one}={url}" for one, url in peers.items())]
             command += ["--initial-cluster-state", "new", "--initial-cluster-token", "bench"]
-            command += ["--logger", "zap", "--log-level", "error", *more]
+            command += ["--logger", "zap", "--log-level", "error", "--quota-backend-bytes", str(QUOTA_BYTES), *more]
             node = {"name": name, "api": client, "start": command, "env": {}, "pid": None}
             node["log_file"] = str(self.folder / f"{name}.log")
             self.nodes.append(node)
@@ -41,6 +45,15 @@ class Etcd:
 
     def down(self):
         local.stop_all(self.nodes)
+
+    def renew(self):
+        """An empty cluster in this one's place: after many transactions, etcd 3.4 reads at half its speed."""
+        for node in self.nodes:
+            local.send(node["pid"], signal.SIGKILL)
+        self.down()
+        shutil.rmtree(self.folder)
+        self.nodes = []
+        self.up()
 
     def certificates(self):
         """A certificate of its own for everything; what to tell each node about it."""
@@ -80,11 +93,6 @@ class Etcd:
     def ordered(self):
         return local.wait_for("etcd has a leader", local.START_SECONDS, self.look)
 
-    def check_perf(self):
-        """What etcd's own client says about its writes, over its own protocol: the lines that name a figure."""
-        said = self.ctl("check", "perf", "--load=l", seconds=120)
-        return [line.strip() for line in said.replace("\r", "\n").splitlines() if "hroughput" in line]
-
 
 def openssl(*arguments):
     done = subprocess.run(["openssl", *arguments], capture_output=True, text=True, check=False)
@@ -92,7 +100,7 @@ def openssl(*arguments):
         raise local.Problem(f"openssl {arguments[0]}: {done.stderr.strip()}")
 
 
-def version():
-    said = subprocess.run(["etcd", "--version"], capture_output=True, text=True, check=True).stdout
+def version(binary):
+    said = subprocess.run([binary, "--version"], capture_output=True, text=True, check=True).stdout
     return said.splitlines()[0].split(":")[1].strip()
 

@@ -33,7 +33,7 @@ SLAVES = 20_000
 
 
 def train(folder, tls):
-    nodes = bench.Bench(argparse.Namespace(tls=tls, no_etcd=True, seconds=SECONDS, slaves=SLAVES), folder)
+    nodes = bench.Bench(argparse.Namespace(tls=tls, no_etcd=True, old=None, delay=0, seconds=SECONDS, slaves=SLAVES), folder)
     try:
         nodes.up()
         for work, place, connections in GOES:

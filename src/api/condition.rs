@@ -9,14 +9,18 @@ use super::submit::needs_upgrade;
 use crate::domain::command::Command;
 use crate::domain::name::{from_hex, hex};
 use crate::domain::state::{RULES_7, State};
-use crate::domain::version::{Condition, Conditional, Object};
+use crate::domain::version::{Condition, Conditional, Object, Version};
 
 /// Most tags in `If-Match`.
 const TAGS: usize = 16;
 
 /// An object's entity tag, with its quotation marks; `None` before rules 7.
 pub(super) fn etag(state: &State, object: Object<'_>) -> Option<String> {
-    object.version(state).map(|version| ["\"", &hex(&version), "\""].concat())
+    object.version(state).map(quoted)
+}
+
+pub(super) fn quoted(version: Version) -> String {
+    ["\"", &hex(&version), "\""].concat()
 }
 
 impl Reply {

@@ -36,6 +36,8 @@ pub enum Work {
     NativePut,
     /// etcd's own protocol: one key, linearizable
     NativeRange,
+    /// etcd's own protocol: a transaction of a hundred puts
+    NativeTxn,
 }
 
 impl Work {
@@ -43,13 +45,17 @@ impl Work {
     pub(super) const fn writes(self) -> u64 {
         match self {
             Work::Report | Work::Edit | Work::Seat | Work::Put | Work::NativePut => 1,
-            Work::Batch => BATCH,
+            Work::Batch | Work::NativeTxn => BATCH,
             Work::Read | Work::Range | Work::NativeRange => 0,
         }
     }
 
     pub(super) const fn reports(self) -> bool {
         matches!(self, Work::Report | Work::Batch)
+    }
+
+    pub(super) const fn is_grpc(self) -> bool {
+        matches!(self, Work::NativePut | Work::NativeRange | Work::NativeTxn)
     }
 
     /// The HTTP status of a successful request.
@@ -68,6 +74,7 @@ impl Work {
             Work::Range => ("POST", "/v3/kv/range"),
             Work::NativePut => ("POST", "/etcdserverpb.KV/Put"),
             Work::NativeRange => ("POST", "/etcdserverpb.KV/Range"),
+            Work::NativeTxn => ("POST", "/etcdserverpb.KV/Txn"),
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! It can send the same load to Quartermaster and to etcd, with the same loop, sockets and clock, so that the
 //! generator's own cost is the same for both. Requests are prepared bytes on keep-alive connections, with one request
-//! at a time on each. Nothing is retried, and every request's response is awaited, so that the number of acknowledged
+//! at a time on each; calls of gRPC can share them. Nothing is retried, and every request's response is awaited, so that the number of acknowledged
 //! writes is exact.
 
 mod message;
@@ -35,6 +35,8 @@ pub struct Plan {
     pub work: Work,
     /// Number of connections, each with one request at a time.
     pub connections: usize,
+    /// How many of them share a connection instead, if they are calls of gRPC.
+    pub multiplex: usize,
     /// How long to send requests before the measurement starts.
     pub warm_up: Duration,
     /// Duration of the measurement.
@@ -115,6 +117,9 @@ pub async fn run(plan: Plan) -> Result<Outcome, BenchError> {
     if plan.connections == 0 || plan.slaves < plan.connections as u64 {
         return Err(BenchError("at least one connection, and a slave for each".to_owned()));
     }
+    if plan.work == Work::NativeTxn && plan.slaves / message::BATCH < plan.connections as u64 {
+        return Err(BenchError(format!("a transaction needs {} slaves for each connection", message::BATCH)));
+    }
     let plan = Arc::new(plan);
     let mut workers = connect(&plan).await?;
     if plan.fill {
@@ -137,8 +142,15 @@ pub async fn run(plan: Plan) -> Result<Outcome, BenchError> {
 
 async fn connect(plan: &Arc<Plan>) -> Result<Vec<Worker>, BenchError> {
     let mut workers = Vec::with_capacity(plan.connections);
+    let mut caller = None;
     for number in 0..plan.connections {
-        let worker = tokio::time::timeout(CONNECT, Worker::connect(Arc::clone(plan), number)).await;
+        let worker = async {
+            if plan.work.is_grpc() && number.is_multiple_of(plan.multiplex) {
+                caller = Some(native::Caller::connect(plan).await?);
+            }
+            Worker::connect(Arc::clone(plan), number, caller.clone()).await
+        };
+        let worker = tokio::time::timeout(CONNECT, worker).await;
         workers.push(worker.map_err(|error| BenchError::new("connecting", error))??);
     }
     Ok(workers)

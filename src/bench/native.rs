@@ -1,51 +1,88 @@
-//! The part of etcd's own protocol that the comparison needs: gRPC calls over HTTP/2, on one connection for each
-//! caller. It shows that etcd's JSON gateway is not the bottleneck.
+//! The part of etcd's own protocol that the comparison needs: gRPC calls that share HTTP/2 connections, as those of
+//! etcd's client do.
 
-use super::message::{guid, report};
-use super::{BenchError, Plan, Work};
+use bytes::Bytes;
+use h2::client::SendRequest;
+use hyper::{Request, Uri};
 
-/// One connection.
+use super::message::{report, write_guid};
+use super::{BenchError, Plan, Work, wire};
+
+/// The bytes that may be under way to this side, so that flow control never slows etcd.
+const WINDOW_BYTES: u32 = 4 << 20;
+/// gRPC's prefix of a message: a flag, and its length.
+const PREFIX_BYTES: usize = 5;
+
+/// A connection. Clones share it.
+#[derive(Clone)]
 pub(super) struct Caller {
-    client: reqwest::Client,
-    url: String,
+    requests: SendRequest<Bytes>,
+    uri: Uri,
 }
 
 impl Caller {
-    pub(super) fn new(plan: &Plan) -> Result<Caller, BenchError> {
-        // the provider is global; if another thread has just installed it, the error does not matter
-        if rustls::crypto::CryptoProvider::get_default().is_none() {
-            drop(rustls::crypto::aws_lc_rs::default_provider().install_default());
-        }
-        let client = reqwest::Client::builder().no_proxy().http2_prior_knowledge().tcp_nodelay(true).build();
-        let client = client.map_err(|error| BenchError::new("no HTTP/2 client", error))?;
-        Ok(Caller { client, url: format!("{}{}", plan.url.trim_end_matches('/'), plan.work.target().1) })
+    pub(super) async fn connect(plan: &Plan) -> Result<Caller, BenchError> {
+        let uri = format!("{}{}", plan.url.trim_end_matches('/'), plan.work.target().1);
+        let uri = uri.parse().map_err(|error| BenchError::new(&uri, error))?;
+        let mut builder = h2::client::Builder::new();
+        builder.initial_window_size(WINDOW_BYTES).initial_connection_window_size(WINDOW_BYTES);
+        let connected = builder.handshake(wire::connect(plan, b"h2").await?).await;
+        let (requests, connection) = connected.map_err(|error| BenchError::new("HTTP/2", error))?;
+        tokio::spawn(connection);
+        Ok(Caller { requests, uri })
     }
 
-    /// Makes one call. Returns the HTTP status and the message, or 500 and gRPC's error text if there is no message.
-    pub(super) async fn call(&self, message: Vec<u8>) -> Result<(u16, Vec<u8>), BenchError> {
-        let failed = |error: reqwest::Error| BenchError::new("gRPC", error);
-        let request = self.client.post(&self.url).header("content-type", "application/grpc").header("te", "trailers");
-        let response = request.body(message).send().await.map_err(failed)?;
-        let status = response.status().as_u16();
-        let grpc_message = response.headers().get("grpc-message").map(|said| said.as_bytes().to_vec());
-        let body = response.bytes().await.map_err(failed)?;
-        if body.is_empty() { Ok((500, grpc_message.unwrap_or_default())) } else { Ok((status, body.to_vec())) }
+    /// Makes one call. Returns 200, or 500 and gRPC's error text.
+    pub(super) async fn call(&self, message: &[u8]) -> Result<(u16, Vec<u8>), h2::Error> {
+        let request =
+            Request::post(self.uri.clone()).header("content-type", "application/grpc").header("te", "trailers");
+        let request = request.body(()).expect("constant headers are valid");
+        let (response, mut stream) = self.requests.clone().ready().await?.send_request(request, false)?;
+        stream.send_data(Bytes::copy_from_slice(message), true)?;
+        let (head, mut body) = response.await?.into_parts();
+        while let Some(data) = body.data().await {
+            body.flow_control().release_capacity(data?.len())?;
+        }
+        // A call that fails at once has its status in the head.
+        let end = body.trailers().await?.unwrap_or(head.headers);
+        Ok(match end.get("grpc-status") {
+            Some(status) if status == "0" => (200, Vec::new()),
+            _ => (500, end.get("grpc-message").map(|text| text.as_bytes().to_vec()).unwrap_or_default()),
+        })
     }
 }
 
-/// A request message with gRPC's prefix of five bytes.
-pub(super) fn message(work: Work, run: u32, slave: u64, sequence: u64) -> Vec<u8> {
-    let mut message = Vec::new();
-    field(&mut message, 1, guid(run, slave).as_bytes());
-    if work == Work::NativePut {
-        let mut value = String::new();
-        report(&mut value, run, slave, sequence);
-        field(&mut message, 2, value.as_bytes());
+/// Writes a request with its prefix. `next` returns the slave and the sequence of each key.
+pub(super) fn message(to: &mut Vec<u8>, work: Work, run: u32, mut next: impl FnMut() -> (u64, u64)) {
+    let mut text = String::new();
+    // PutRequest and RangeRequest: key = 1, value = 2
+    let mut key = |to: &mut Vec<u8>| {
+        let (slave, sequence) = next();
+        text.clear();
+        write_guid(&mut text, run, slave);
+        field(to, 1, text.as_bytes());
+        if work != Work::NativeRange {
+            text.clear();
+            report(&mut text, run, slave, sequence);
+            field(to, 2, text.as_bytes());
+        }
+    };
+    to.resize(PREFIX_BYTES, 0);
+    if work == Work::NativeTxn {
+        // TxnRequest: success = 2, each a RequestOp: request_put = 2
+        let (mut put, mut operation) = (Vec::new(), Vec::new());
+        for _ in 0..work.writes() {
+            put.clear();
+            operation.clear();
+            key(&mut put);
+            field(&mut operation, 2, &put);
+            field(to, 2, &operation);
+        }
+    } else {
+        key(to);
     }
-    let mut framed = vec![0];
-    framed.extend_from_slice(&u32::try_from(message.len()).unwrap_or(u32::MAX).to_be_bytes());
-    framed.extend_from_slice(&message);
-    framed
+    let length = u32::try_from(to.len() - PREFIX_BYTES).unwrap_or(u32::MAX);
+    to[1..PREFIX_BYTES].copy_from_slice(&length.to_be_bytes());
 }
 
 /// Appends a bytes field in protocol buffers encoding.
@@ -66,7 +103,8 @@ mod tests {
 
     #[test]
     fn a_message_is_framed_and_a_long_field_has_a_long_length() {
-        let range = message(Work::NativeRange, 1, 2, 3);
+        let mut range = Vec::new();
+        message(&mut range, Work::NativeRange, 1, || (2, 3));
         assert_eq!(range[..7], [0, 0, 0, 0, 38, 0x0a, 36]);
         let mut long = Vec::new();
         field(&mut long, 2, &[7; 300]);

@@ -16,7 +16,7 @@ const ANSWER_BYTES: usize = 16 << 20;
 /// The header with the body's length.
 const LENGTH: &[u8] = b"content-length:";
 
-trait Channel: AsyncRead + AsyncWrite + Send + Unpin {}
+pub(super) trait Channel: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Channel for T {}
 
 /// One connection.
@@ -36,19 +36,23 @@ pub(super) fn authority(url: &str) -> Result<(bool, &str), BenchError> {
     Ok((tls, rest.trim_end_matches('/')))
 }
 
+/// Connects, with TLS if the address says so; `protocol` is the one to agree on then.
+pub(super) async fn connect(plan: &Plan, protocol: &[u8]) -> Result<Box<dyn Channel>, BenchError> {
+    let (tls, address) = authority(&plan.url)?;
+    let broken = |error: std::io::Error| BenchError::new(address, error);
+    let stream = TcpStream::connect(address).await.map_err(broken)?;
+    stream.set_nodelay(true).map_err(broken)?;
+    if !tls {
+        return Ok(Box::new(stream));
+    }
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    let name = ServerName::try_from(host.to_owned()).map_err(|error| BenchError::new(host, error))?;
+    Ok(Box::new(connector(plan, protocol)?.connect(name, stream).await.map_err(broken)?))
+}
+
 impl Connection {
     pub(super) async fn open(plan: &Plan) -> Result<Connection, BenchError> {
-        let (tls, address) = authority(&plan.url)?;
-        let broken = |error: std::io::Error| BenchError::new(address, error);
-        let stream = TcpStream::connect(address).await.map_err(broken)?;
-        stream.set_nodelay(true).map_err(broken)?;
-        let channel: Box<dyn Channel> = if tls {
-            let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-            let name = ServerName::try_from(host.to_owned()).map_err(|error| BenchError::new(host, error))?;
-            Box::new(connector(plan)?.connect(name, stream).await.map_err(broken)?)
-        } else {
-            Box::new(stream)
-        };
+        let channel = connect(plan, b"http/1.1").await?;
         Ok(Connection { channel, buffer: Vec::with_capacity(16 << 10), body: Vec::new() })
     }
 
@@ -134,7 +138,7 @@ fn head_of(head: &[u8]) -> std::io::Result<(u16, Option<usize>)> {
     Ok((status, length))
 }
 
-fn connector(plan: &Plan) -> Result<tokio_rustls::TlsConnector, BenchError> {
+fn connector(plan: &Plan, protocol: &[u8]) -> Result<tokio_rustls::TlsConnector, BenchError> {
     let mut roots = rustls::RootCertStore::empty();
     let pem = plan.ca_pem.as_deref().ok_or_else(|| BenchError("an https:// address needs --ca".to_owned()))?;
     for certificate in CertificateDer::pem_slice_iter(pem) {
@@ -142,11 +146,12 @@ fn connector(plan: &Plan) -> Result<tokio_rustls::TlsConnector, BenchError> {
         roots.add(certificate).map_err(|error| BenchError::new("the CA file", error))?;
     }
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let config = rustls::ClientConfig::builder_with_provider(provider)
+    let mut config = rustls::ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(|error| BenchError::new("TLS", error))?
         .with_root_certificates(roots)
         .with_no_client_auth();
+    config.alpn_protocols = vec![protocol.to_vec()];
     Ok(tokio_rustls::TlsConnector::from(Arc::new(config)))
 }
 

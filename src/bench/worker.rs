@@ -70,16 +70,13 @@ fn count(body: &[u8]) -> u64 {
     memchr::memmem::find_iter(body, ACCEPTED).count() as u64
 }
 
-enum Channel {
-    Http(Box<Connection>),
-    Native(Caller),
-}
-
-/// One connection with its own share of the slaves.
+/// One caller with its own share of the slaves.
 pub(super) struct Worker {
     plan: Arc<Plan>,
     number: u64,
-    channel: Channel,
+    /// Its own connection. Calls of gRPC use `caller` instead.
+    connection: Option<Connection>,
+    caller: Option<Caller>,
     /// The beginning of every request, up to the variable end of the path.
     head: String,
     /// What follows the path, up to the body's length.
@@ -95,17 +92,17 @@ pub(super) struct Worker {
 }
 
 impl Worker {
-    pub(super) async fn connect(plan: Arc<Plan>, number: usize) -> Result<Worker, BenchError> {
-        let channel = open(&plan).await?;
+    pub(super) async fn connect(plan: Arc<Plan>, number: usize, caller: Option<Caller>) -> Result<Worker, BenchError> {
         let ((method, path), (_, host)) = (plan.work.target(), authority(&plan.url)?);
         let token = plan.token.as_ref().map(|token| format!("Authorization: Bearer {token}\r\n")).unwrap_or_default();
         let tail = format!(" HTTP/1.1\r\nHost: {host}\r\n{token}Content-Type: application/json\r\nContent-Length: ");
         let number = number as u64;
         let own = (plan.slaves - number).div_ceil(plan.connections as u64);
         let sequences = vec![0; usize::try_from(own).map_err(|error| BenchError::new("slaves", error))?];
-        Ok(Worker {
+        let mut worker = Worker {
             number,
-            channel,
+            connection: None,
+            caller,
             head: format!("{method} {path}"),
             tail,
             sequences,
@@ -116,12 +113,13 @@ impl Worker {
             request: Vec::new(),
             tally: Tally::default(),
             plan,
-        })
+        };
+        worker.connect_again().await.map(|()| worker)
     }
 
     /// Opens a new connection.
     pub(super) async fn connect_again(&mut self) -> Result<(), BenchError> {
-        self.channel = open(&self.plan).await?;
+        self.connection = if self.caller.is_some() { None } else { Some(Connection::open(&self.plan).await?) };
         Ok(())
     }
 
@@ -129,8 +127,8 @@ impl Worker {
     pub(super) async fn fill(&mut self) -> Result<(), BenchError> {
         let own = self.sequences.len() as u64;
         let mut at = 0;
-        let ours = !matches!(self.plan.work, Work::Put | Work::Range | Work::NativePut | Work::NativeRange);
-        self.channel = Channel::Http(Box::new(Connection::open(&self.plan).await?));
+        let ours = !matches!(self.plan.work, Work::Put | Work::Range) && self.caller.is_none();
+        self.connection = Some(Connection::open(&self.plan).await?);
         let work = if ours { Work::Batch } else { Work::Put };
         while at < own {
             let (first, count) = (at, if ours { FILL.min(own - at) } else { 1 });
@@ -150,15 +148,16 @@ impl Worker {
             let head = format!("{method} {path}{}{}\r\n\r\n", self.tail, self.body.len());
             self.request.extend_from_slice(head.as_bytes());
             self.request.extend_from_slice(self.body.as_bytes());
-            let (mut status, mut body) = exchange(&mut self.channel, &self.request).await?;
+            let (mut status, mut body) =
+                exchange(self.connection.as_mut(), self.caller.as_ref(), &self.request).await?;
             // a node cannot accept a million new slaves at once, so wait and try again, as any client would
             for _ in 1..FILL_TRIES {
                 if status != 503 {
                     break;
                 }
                 tokio::time::sleep(Duration::from_millis(FILL_PAUSE_MS)).await;
-                self.channel = Channel::Http(Box::new(Connection::open(&self.plan).await?));
-                (status, body) = exchange(&mut self.channel, &self.request).await?;
+                self.connection = Some(Connection::open(&self.plan).await?);
+                (status, body) = exchange(self.connection.as_mut(), self.caller.as_ref(), &self.request).await?;
             }
             self.tally.record_response(work, count, status, &body);
             at += count;
@@ -176,10 +175,11 @@ impl Worker {
             if begun >= end {
                 return Ok(self.tally);
             }
-            let (mut status, mut body) = exchange(&mut self.channel, &self.request).await?;
+            let (mut status, mut body) =
+                exchange(self.connection.as_mut(), self.caller.as_ref(), &self.request).await?;
             if work == Work::Seat && status == 201 {
                 logout_request(&mut self.request, &self.plan, &body)?;
-                (status, body) = exchange(&mut self.channel, &self.request).await?;
+                (status, body) = exchange(self.connection.as_mut(), self.caller.as_ref(), &self.request).await?;
             }
             let ended = Instant::now();
             if begun >= start && ended <= end {
@@ -203,7 +203,12 @@ impl Worker {
         self.random ^= self.random << 13;
         self.random ^= self.random >> 7;
         self.random ^= self.random << 17;
-        let index = usize::try_from(self.random % self.sequences.len() as u64).unwrap_or_default();
+        self.take(self.random)
+    }
+
+    /// The slave of this worker that a number picks, and its next sequence.
+    fn take(&mut self, number: u64) -> (u64, u64) {
+        let index = usize::try_from(number % self.sequences.len() as u64).unwrap_or_default();
         let sequence = self.sequences[index];
         self.sequences[index] += 1;
         (self.number + index as u64 * self.plan.connections as u64, sequence)
@@ -235,10 +240,15 @@ impl Worker {
                 message::put(&mut body, run, slave, sequence);
             }
             Work::Range => message::range(&mut body, run, self.next().0),
-            Work::NativePut | Work::NativeRange => {
-                let (slave, sequence) = self.next();
-                self.request = native::message(work, run, slave, sequence);
-                (self.body, self.head_buffer) = (body, head);
+            Work::NativePut | Work::NativeRange | Work::NativeTxn => {
+                let mut request = std::mem::take(&mut self.request);
+                // A transaction must not name a key twice.
+                let mut number = self.requests * work.writes();
+                native::message(&mut request, work, run, || {
+                    number += 1;
+                    if work == Work::NativeTxn { self.take(number) } else { self.next() }
+                });
+                (self.request, self.body, self.head_buffer) = (request, body, head);
                 return;
             }
         }
@@ -268,28 +278,19 @@ fn logout_request(request: &mut Vec<u8>, plan: &Plan, response: &[u8]) -> Result
     Ok(())
 }
 
-/// Opens the kind of connection that the work needs.
-async fn open(plan: &Plan) -> Result<Channel, BenchError> {
-    match plan.work {
-        Work::NativePut | Work::NativeRange => Ok(Channel::Native(Caller::new(plan)?)),
-        Work::Report | Work::Batch | Work::Edit | Work::Read | Work::Seat | Work::Put | Work::Range => {
-            Ok(Channel::Http(Box::new(Connection::open(plan).await?)))
-        }
+async fn exchange<'a>(
+    connection: Option<&'a mut Connection>,
+    caller: Option<&Caller>,
+    request: &[u8],
+) -> Result<(u16, Cow<'a, [u8]>), BenchError> {
+    if let Some(connection) = connection {
+        let response = connection.exchange(request).await;
+        let (status, body) = response.map_err(|error| BenchError::new("a connection broke", error))?;
+        return Ok((status, Cow::Borrowed(body)));
     }
-}
-
-async fn exchange<'a>(channel: &'a mut Channel, request: &[u8]) -> Result<(u16, Cow<'a, [u8]>), BenchError> {
-    match channel {
-        Channel::Http(connection) => {
-            let response = connection.exchange(request).await;
-            let (status, body) = response.map_err(|error| BenchError::new("a connection broke", error))?;
-            Ok((status, Cow::Borrowed(body)))
-        }
-        Channel::Native(caller) => {
-            let (status, body) = caller.call(request.to_vec()).await?;
-            Ok((status, Cow::Owned(body)))
-        }
-    }
+    let response = caller.expect("a worker without a connection has a caller").call(request).await;
+    let (status, body) = response.map_err(|error| BenchError::new("gRPC", error))?;
+    Ok((status, Cow::Owned(body)))
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! `bench`: measures one node of this system or of etcd under load. scripts/bench compares the two with it.
 
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use crate::duration;
 const EXAMPLES: &str = "\
 Examples:
   quartermaster bench report --url http://127.0.0.1:8089 --token-file token --connections 64
-  quartermaster bench put --url http://127.0.0.1:2379 --connections 64 --measure 10s -o json
+  quartermaster bench native-put --url http://127.0.0.1:2379 --connections 64 --multiplex 8 -o json
 
 It writes real reports of slaves that it makes up: never point it at a cluster whose numbers matter. scripts/bench
 starts clusters of its own and compares them.";
@@ -28,6 +29,9 @@ pub(super) struct Bench {
     /// Number of connections, each with one request at a time
     #[arg(long, value_name = "N", default_value_t = 64)]
     connections: usize,
+    /// For etcd's own protocol: so many of these requests share one connection
+    #[arg(long, value_name = "N", default_value = "1")]
+    multiplex: NonZeroUsize,
     /// How long to run before the measurement starts
     #[arg(long, value_name = "TIME", value_parser = duration::parse, default_value = "500ms")]
     warm_up: Duration,
@@ -59,6 +63,7 @@ impl Bench {
             token: context.client.bearer()?,
             work: self.work,
             connections: self.connections,
+            multiplex: self.multiplex.get(),
             warm_up: self.warm_up,
             measured: self.measure,
             slaves: self.slaves.max(self.connections as u64),

@@ -9,6 +9,7 @@ use super::command::Command;
 use super::name::{Name, blake3, shortened};
 use super::refusal::Refusal;
 use super::seat::SeatCommand;
+use super::slave::Slave;
 use super::slave::spelling::known_as;
 use super::state::{RULES_7, State};
 use crate::codec;
@@ -91,7 +92,7 @@ impl<'a> Object<'a> {
                 let pool = state.pools.by_name.get(name)?;
                 hash(&(pool.uid, pool.quota, &pool.members, &pool.description))
             }
-            Object::Slave(id) => hash(&state.slaves.get(&known_as(state, id))?.label),
+            Object::Slave(id) => return state.slaves.get(&known_as(state, id))?.version(state),
             Object::User(name) => {
                 let user = accounts.users.get(name)?;
                 hash(&(user.created, &user.roles, user.disabled, &user.slave))
@@ -120,6 +121,14 @@ impl<'a> Object<'a> {
             Object::Settings => ("settings", ""),
         };
         (what.into(), shortened(name))
+    }
+}
+
+impl Slave {
+    /// The version of [`Object::Slave`], for a caller that has found the slave already.
+    #[must_use]
+    pub fn version(&self, state: &State) -> Option<Version> {
+        (state.rules >= RULES_7).then(|| hash(&self.label))
     }
 }
 

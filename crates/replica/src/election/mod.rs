@@ -13,7 +13,7 @@ use std::time::Duration;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::Fatal;
 use openraft::{Instant as _, RaftState, ServerState};
-use standing::{Role, Standing};
+use standing::{Role, Standing, TURN};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 use super::health::{NodeHealth, commits};
@@ -125,19 +125,27 @@ impl Elections<'_> {
         loop {
             let standing = self.standing().await?;
             let left = standing.until_campaign(picked);
+            let vote = standing.vote;
             if !left.is_zero() {
-                sleep(left).await;
+                tokio::select! {
+                    () = sleep(left) => {}
+                    () = self.shared.peers.wait_until_gone(vote.leader_id.node_id), if standing.role == Role::Follower => {}
+                }
                 continue;
             }
-            let vote = standing.vote;
-            if standing.role == Role::Follower {
+            if matches!(standing.role, Role::Follower | Role::Leaderless { .. }) {
                 // Ends openraft's own, long lease: a leader that hands over to itself releases its followers.
                 let release = TransferRequest::new(vote, vote.leader_id.node_id, None);
                 super::ignore(self.raft.handle_transfer_leader(release).await?);
             }
             self.raft.trigger().elect(true).await?;
             picked = random();
-            sleep(standing.delays.round_trip() + timing.election_timeout(picked, 0)).await;
+            let pause = match standing.role {
+                // The others may notice a moment later.
+                Role::Leaderless { since, .. } if since < timing.lease() => 3 * TURN + standing.delays.election(),
+                _ => timing.election_timeout(picked, 0),
+            };
+            sleep(standing.delays.round_trip() + pause).await;
         }
     }
 
@@ -165,6 +173,13 @@ impl Elections<'_> {
         Delays::new(self.shared.peers.longest_round_trip(), vote)
     }
 
+    fn following(self, leader: u64) -> Role {
+        let Some(since) = self.shared.peers.gone_for(leader) else { return Role::Follower };
+        let published = self.shared.published.newest();
+        let before = published.membership.voter_ids().filter(|&node| node != leader && node < self.shared.node);
+        Role::Leaderless { since, rank: u32::try_from(before.count()).unwrap_or(0) }
+    }
+
     async fn standing(self) -> Result<Standing, Ended> {
         let read = |state: &RaftState<TypeConfig>| {
             (*state.vote_ref(), state.log_ids.last().copied(), state.vote_last_modified(), state.server_state)
@@ -172,7 +187,7 @@ impl Elections<'_> {
         let (vote, last_log, heard, server_state) = self.raft.with_raft_state(read).await?;
         let role = match server_state {
             ServerState::Leader => Role::Leader { acknowledged_ago: acknowledged_ago(self.shared, self.raft) },
-            _ if vote.committed && vote.leader_id.node_id != self.shared.node => Role::Follower,
+            _ if vote.committed && vote.leader_id.node_id != self.shared.node => self.following(vote.leader_id.node_id),
             _ => Role::Undecided,
         };
         // openraft hears nothing while it saves a vote.

@@ -5,6 +5,10 @@ use std::time::Duration;
 use crate::peers::messages::{LogId, Vote, VoteRequest};
 use crate::timing::{Delays, Timing};
 
+/// The time between the campaigns of nodes whose leader has ended, besides that of an election. The first one waits for
+/// half of it, so that the others have noticed, too.
+pub(super) const TURN: Duration = Duration::from_millis(20);
+
 /// What a node's vote makes of it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
@@ -12,6 +16,8 @@ pub(super) enum Role {
     Leader { acknowledged_ago: Option<Duration> },
     /// It has accepted another node as the leader.
     Follower,
+    /// Its leader's process has ended so long ago. `rank` voters with a lower id are left to campaign before it.
+    Leaderless { since: Duration, rank: u32 },
     /// It has voted, perhaps for itself, and knows no winner.
     Undecided,
 }
@@ -35,7 +41,7 @@ impl Standing {
             Role::Leader { acknowledged_ago: Some(ago) } => ago < self.timing.leader_lease(self.delays),
             Role::Leader { acknowledged_ago: None } => self.silence < self.timing.lease() + self.delays.election(),
             Role::Follower => self.silence < self.timing.lease(),
-            Role::Undecided => false,
+            Role::Leaderless { .. } | Role::Undecided => false,
         }
     }
 
@@ -47,9 +53,14 @@ impl Standing {
 
     /// How much more silence it takes until this node campaigns; `random` picks the election timeout.
     pub(super) fn until_campaign(&self, random: u64) -> Duration {
+        let usual = self.timing.lease() + self.timing.election_timeout(random, 0);
         let wait = match self.role {
             Role::Leader { .. } => return self.timing.lease(),
-            Role::Follower => self.timing.lease() + self.timing.election_timeout(random, 0),
+            Role::Follower => usual,
+            Role::Leaderless { since, rank } => {
+                let turn = TURN / 2 + rank * (TURN + self.delays.election());
+                return turn.saturating_sub(since).min(usual.saturating_sub(self.silence));
+            }
             Role::Undecided => self.delays.election() + self.timing.election_timeout(random, self.failed_elections()),
         };
         wait.saturating_sub(self.silence)
@@ -95,6 +106,15 @@ mod tests {
             assert!(!at(Role::Follower, 299).would_vote_for(&candidate()));
             assert!(at(Role::Follower, 300).would_vote_for(&candidate()));
         }
+    }
+
+    #[test]
+    fn nodes_whose_leader_has_ended_campaign_in_turn_and_get_no_vote_from_one_that_hears_it() {
+        let ended = |rank| Role::Leaderless { since: ms(1), rank };
+        assert_eq!([0, 1, 3].map(|rank| near(ended(rank), 0).until_campaign(0)), [9, 29, 69].map(ms));
+        assert_eq!(far(ended(1), 0).until_campaign(0), ms(450), "never later than by silence");
+        assert!(near(ended(1), 0).would_vote_for(&candidate()));
+        assert!(!near(Role::Follower, 49).would_vote_for(&candidate()));
     }
 
     #[test]

@@ -14,6 +14,7 @@ use super::framing::{Bytecount, Link, LinkError};
 use super::messages::{
     Acknowledged, Build, LeaderId, PeerCall, PeerReply, Purpose, Rejected, RequestBody, ResponseBody,
 };
+use super::presence::Presence;
 use super::rollback_guard::RollbackGuard;
 use crate::types::Member;
 
@@ -150,6 +151,8 @@ pub(crate) struct Peer {
     pub(super) calls: Mutex<Option<mpsc::Sender<Job>>>,
     /// Why the last snapshot for it failed, while it is tried again.
     pub(super) snapshot_error: Mutex<Option<String>>,
+    /// What its connections to this node say about it.
+    pub(super) presence: watch::Sender<Presence>,
     pause: Mutex<Pause>,
     count: Arc<Bytecount>,
     failures: AtomicU64,
@@ -351,6 +354,7 @@ impl Peer {
             rollback_guard: Mutex::default(),
             calls: Mutex::default(),
             snapshot_error: Mutex::default(),
+            presence: watch::Sender::default(),
             pause: Mutex::default(),
             count: Arc::default(),
             failures: AtomicU64::new(0),
@@ -388,7 +392,7 @@ impl Peer {
     }
 
     /// The address for the next connection. If there are two, they take turns until one works.
-    fn address(&self) -> String {
+    pub(super) fn address(&self) -> String {
         let other = self.other_address.clone().filter(|_| lock(&self.pause).failures.is_multiple_of(2));
         other.unwrap_or_else(|| lock(&self.member).peer.clone())
     }

@@ -14,6 +14,7 @@ mod connection_limit;
 mod framing;
 mod handlers;
 pub mod messages;
+mod presence;
 mod rollback_guard;
 mod server;
 mod snapshot_receive;

@@ -128,6 +128,7 @@ async fn handle_connection<I: RequestHandler>(
         let greeted = timeout(state.timeouts.greeting, greet(&state, stream, from)).await;
         let (mut link, hello, _standing) = greeted.unwrap_or(Err(LinkError::Slow("the greeting")))?;
         drop(greeting);
+        let _incoming = state.peers.incoming(hello.node);
         let slot = state.connection_limit.add(hello.node, hello.purpose);
         tokio::select! {
             () = slot.evicted() => Err(LinkError::Replaced),

@@ -1,4 +1,4 @@
-//! What happens between two attempts to send a snapshot. openraft would try again at once, and for ever.
+//! What happens between two attempts to send a snapshot. openraft would try again at once, and forever.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -8,10 +8,11 @@ use bytes::Bytes;
 use openraft::errors::{ClientWriteError, RaftError};
 use quartermaster_core::domain::ledger::encode_batch;
 use quartermaster_core::domain::time::Calendar;
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 
 use super::gather::wait_to_fill;
+use super::window::Window;
 use crate::cluster::clock::TimeStatus;
 use crate::cluster::outages::OUTAGE;
 use crate::cluster::settle;
@@ -28,9 +29,6 @@ pub(crate) const BATCH_INTENTS: usize = 2_048;
 pub(crate) const BATCH_BYTES: usize = 256 << 10;
 /// The largest intent in bytes: a full usage request, or a license of any realistic size.
 pub(crate) const INTENT_BYTES: usize = 8 << 20;
-/// How many batches are proposed at a time. Each one costs every node a round of work, whatever its size, so one large
-/// batch was cheaper than several small ones. With a slow disk or distant peers, more at a time might be better.
-const MAX_IN_FLIGHT: usize = 1;
 /// How long an attempt may take before the intents are proposed again. A new leader ends the wait sooner, so it only
 /// takes this long when the leader hangs.
 const ATTEMPT: Duration = Duration::from_secs(5);
@@ -162,15 +160,17 @@ impl PendingBatch {
 
 /// Batches and proposes the waiting items until the node stops.
 pub(crate) async fn run(shared: Arc<Shared>, Queue(mut queue): Queue) {
-    let permits = Arc::new(Semaphore::new(MAX_IN_FLIGHT));
-    let mut left_over = None;
-    while let Ok(permit) = Arc::clone(&permits).acquire_owned().await {
+    let (mut window, mut left_over) = (Window::default(), None);
+    // A step of time, or the end of an outage, is the business of one batch.
+    let may_overlap = || settle::status(&shared) == TimeStatus::Settled && shared.outages.unrecorded().is_none();
+    loop {
         let first = match left_over.take() {
             Some(item) => Some(item),
-            None => queue.recv().await,
+            None => window.meanwhile(queue.recv()).await,
         };
         let Some(first) = first else { return };
-        wait_to_fill(&queue).await;
+        window.room(may_overlap).await;
+        window.meanwhile(wait_to_fill(&queue)).await;
         let (mut gathered, time) = (PendingBatch::default(), settle::status(&shared));
         left_over = gathered.take(first, &shared, time);
         while left_over.is_none()
@@ -180,17 +180,13 @@ pub(crate) async fn run(shared: Arc<Shared>, Queue(mut queue): Queue) {
             left_over = gathered.take(item, &shared, time);
         }
         if !gathered.is_empty() {
-            let shared = Arc::clone(&shared);
-            tokio::spawn(async move {
-                propose(&shared, gathered, time).await;
-                drop(permit);
-            });
+            window.push(gathered.bytes, propose(&shared, gathered, time));
         }
     }
 }
 
-/// Makes one attempt to propose a batch. If it is not known to be committed, its intents are queued again.
-async fn propose(shared: &Shared, gathered: PendingBatch, time: TimeStatus) {
+/// Makes one attempt to propose a batch. Returns whether it is known to be committed; if not, its intents are queued again.
+async fn propose(shared: &Shared, gathered: PendingBatch, time: TimeStatus) -> bool {
     let PendingBatch { numbers, intents, forwarded, tick, .. } = gathered;
     let mut leadership = shared.leadership.subscribe();
     let leader = leadership.borrow_and_update().leader;
@@ -218,7 +214,7 @@ async fn propose(shared: &Shared, gathered: PendingBatch, time: TimeStatus) {
         if tick && attempt == Attempt::Unclear {
             tracing::debug!("advancing cluster time had an unclear result; it is tried again while it is due");
         }
-        return;
+        return attempt == Attempt::Committed;
     }
     if attempt == Attempt::NotProposed {
         shared.waiters.attempt_failed(&numbers);
@@ -226,6 +222,7 @@ async fn propose(shared: &Shared, gathered: PendingBatch, time: TimeStatus) {
     let another = leadership.wait_for(|lead| lead.leader.is_some() && lead.leader != leader);
     ignore(timeout(BETWEEN_ATTEMPTS, another).await);
     numbers.into_iter().for_each(|number| shared.proposals.propose(number));
+    false
 }
 
 /// As the leader: stamps the batch and writes it as one log entry.

@@ -4,3 +4,4 @@ pub(crate) mod batcher;
 pub(crate) mod gather;
 pub(crate) mod pending;
 pub(crate) mod submit;
+mod window;

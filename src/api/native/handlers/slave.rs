@@ -2,7 +2,7 @@
 
 use super::list::{self, Rows};
 use super::{Call, PLAIN, Result, done, missing};
-use crate::api::condition::etag;
+use crate::api::condition::quoted;
 use crate::api::error::BadRequest;
 use crate::api::native::fast_json::write;
 use crate::api::native::schema;
@@ -12,7 +12,6 @@ use crate::domain::name::{Name, hex};
 use crate::domain::slave::EditSlave;
 use crate::domain::slave::spelling::known_as;
 use crate::domain::state::State;
-use crate::domain::version::Object;
 use crate::projection::messages::{self, Category, MessageView};
 use crate::projection::slave_search::{SlaveFilter, SlaveOrder};
 use crate::projection::slaves::{self, SlaveStatus, SlaveView};
@@ -47,8 +46,9 @@ pub(in crate::api::native) fn get_message(call: &Call) -> Result {
 }
 
 fn one(state: &State, id: &str) -> Result {
-    let slave = slaves::slave(state, &known_as(state, id)).ok_or_else(|| missing("slave", id))?;
-    let etag = etag(state, Object::Slave(&slave.slave.id));
+    let found = slaves::slave(state, id).or_else(|| slaves::slave(state, &known_as(state, id)));
+    let slave = found.ok_or_else(|| missing("slave", id))?;
+    let etag = slave.slave.version(state).map(quoted);
     Ok(write::slave_reply(&self::slave(slave)).with_etag(etag.as_ref()))
 }
 

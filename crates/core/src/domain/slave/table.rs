@@ -216,7 +216,8 @@ impl Slaves {
             ));
         }
         for slave in &slaves {
-            black_box(slave.id.as_bytes().first());
+            // A GUID may lie in two cache lines.
+            black_box((slave.id.as_bytes().first().copied(), slave.id.as_bytes().last().copied()));
         }
     }
 

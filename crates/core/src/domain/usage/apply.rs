@@ -117,7 +117,9 @@ impl Slave {
         if open || change.placement.is_none() {
             change.changed_pool |= self.pool != counted.pool;
             self.pool = counted.pool;
-            if *self.requested_pool != **requested {
+            // Most request none, and comparing empty texts is slow on some CPUs: their pointers lead nowhere.
+            let is_none = requested.is_empty() && self.requested_pool.is_empty();
+            if !is_none && *self.requested_pool != **requested {
                 self.requested_pool = requested.text().into();
             }
         }

@@ -1,0 +1,125 @@
+//! Notices that a peer's process has ended: all its connections to this node have closed, and its port refuses new ones.
+//! A machine that has lost power or its link shows neither. Only its silence tells.
+
+use std::io::ErrorKind;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::client::{Peer, Peers};
+use super::connect::CONNECT_TIMEOUT;
+use crate::ignore;
+
+/// How often the port is tried: a process that ends closes its files one after the other.
+const PROBES: usize = 3;
+const BETWEEN_PROBES: Duration = Duration::from_millis(10);
+
+/// What a peer's connections to this node say about it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Presence {
+    /// It has none, and may run.
+    #[default]
+    Unknown,
+    /// It has so many.
+    Connected(usize),
+    /// The last one has closed, and its port was not tried since.
+    Disconnected,
+    /// Then its port refused a connection, at this time.
+    Gone(Instant),
+}
+
+/// Counts as a connection from a peer until it is dropped.
+pub(super) struct Incoming(Arc<Peer>);
+
+impl Drop for Incoming {
+    fn drop(&mut self) {
+        self.0.presence.send_modify(|presence| {
+            *presence = match *presence {
+                Presence::Connected(count @ 2..) => Presence::Connected(count - 1),
+                _ => Presence::Disconnected,
+            };
+        });
+    }
+}
+
+impl Peers {
+    /// Notes a connection from a peer.
+    pub(super) fn incoming(&self, node: u64) -> Option<Incoming> {
+        let peer = self.get(node)?;
+        peer.presence.send_modify(|presence| {
+            *presence = Presence::Connected(if let Presence::Connected(count) = presence { *count + 1 } else { 1 });
+        });
+        Some(Incoming(peer))
+    }
+
+    /// For how long a peer is known to be gone.
+    pub(crate) fn gone_for(&self, node: u64) -> Option<Duration> {
+        let presence = *self.get(node)?.presence.borrow();
+        if let Presence::Gone(since) = presence { Some(since.elapsed()) } else { None }
+    }
+
+    /// Waits until a peer is newly found to be gone.
+    pub(crate) async fn wait_until_gone(&self, node: u64) {
+        let Some(peer) = self.get(node) else { return std::future::pending().await };
+        loop {
+            ignore(peer.presence.subscribe().wait_for(|presence| *presence == Presence::Disconnected).await);
+            let is_refused = refuses(&peer).await;
+            let found = if is_refused { Presence::Gone(Instant::now()) } else { Presence::Unknown };
+            // It may have connected meanwhile.
+            let note = |presence: &mut Presence| {
+                let is_away = *presence == Presence::Disconnected;
+                *presence = if is_away { found } else { *presence };
+                is_away
+            };
+            if peer.presence.send_if_modified(note) && is_refused {
+                return;
+            }
+        }
+    }
+}
+
+async fn refuses(peer: &Peer) -> bool {
+    for _ in 0..PROBES {
+        match timeout(CONNECT_TIMEOUT, TcpStream::connect(peer.address())).await {
+            Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => return true,
+            Ok(_) => sleep(BETWEEN_PROBES).await,
+            Err(_) => return false,
+        }
+    }
+    false
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::peers::{Local, Security};
+    use crate::types::Member;
+
+    #[tokio::test]
+    async fn a_peer_is_gone_only_without_connections_and_with_a_port_that_refuses() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let peers = Peers::new(Local { node: 1, cluster: "c".to_owned(), security: Security::PlainLoopback });
+        let member = Member { peer: listener.local_addr().expect("an address").to_string(), ..Member::default() };
+        let mut presence = peers.get_or_add(2, &member).presence.subscribe();
+
+        drop(peers.incoming(2));
+        tokio::select! {
+            () = peers.wait_until_gone(2) => panic!("it still listens"),
+            _ = presence.wait_for(|presence| *presence == Presence::Unknown) => {}
+        }
+
+        let (first, second) = (peers.incoming(2), peers.incoming(2));
+        drop((listener, first));
+        assert_eq!((peers.wait_until_gone(2).now_or_never(), *presence.borrow()), (None, Presence::Connected(1)));
+        drop(second);
+        peers.wait_until_gone(2).await;
+        assert!(peers.gone_for(2).is_some());
+        let _back = peers.incoming(2);
+        assert_eq!(peers.gone_for(2), None);
+    }
+}

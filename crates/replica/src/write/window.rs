@@ -1,0 +1,132 @@
+//! The batches that are under way, and when the next one may follow.
+//!
+//! Each batch costs every node a round of work, whatever its size. So while rounds are short, one runs at a time and
+//! takes all that waits. Long rounds mostly wait for the network or a disk: then batches follow each other evenly.
+
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
+use tokio::time::{Instant, sleep_until};
+
+use super::batcher::BATCH_BYTES;
+
+/// How many batches begin within one long round. A request then waits for a small part of a round.
+const BATCHES_PER_ROUND: u32 = 24;
+/// The shortest time between two batches that are under way together: the resolution of the timers.
+const SHORTEST_GAP: Duration = Duration::from_millis(1);
+/// A batch that takes so many usual rounds may be stuck. None follows it, so that other requests keep a clear outcome.
+const OVERDUE_ROUNDS: u32 = 3;
+
+/// It starts attempts in the order in which they are pushed, so their time stamps enter the log in order.
+#[derive(Default)]
+pub(super) struct Window<'a> {
+    /// Each ends with its number, and whether it was committed.
+    attempts: FuturesUnordered<BoxFuture<'a, (u64, bool)>>,
+    /// When each began, and its bytes, by its number.
+    under_way: BTreeMap<u64, (Instant, usize)>,
+    last: u64,
+    /// How long the last batch took; zero if it failed.
+    round: Duration,
+}
+
+impl<'a> Window<'a> {
+    /// Adds an attempt, which tells whether its batch was committed. It runs whenever this window is awaited.
+    pub(super) fn push(&mut self, bytes: usize, attempt: impl Future<Output = bool> + Send + 'a) {
+        self.last += 1;
+        let number = self.last;
+        self.under_way.insert(number, (Instant::now(), bytes));
+        self.attempts.push(attempt.map(move |is_committed| (number, is_committed)).boxed());
+    }
+
+    /// Waits for something else, while the attempts go on.
+    pub(super) async fn meanwhile<T>(&mut self, other: impl Future<Output = T>) -> T {
+        let mut other = pin!(other);
+        loop {
+            tokio::select! {
+                biased;
+                Some(ended) = self.attempts.next() => self.note(ended),
+                value = &mut other => return value,
+            }
+        }
+    }
+
+    /// Waits until another batch may begin. It begins beside others only if `may_overlap` says so.
+    pub(super) async fn room(&mut self, may_overlap: impl Fn() -> bool) {
+        while !self.under_way.is_empty() {
+            let due = self.next_due();
+            let is_due = async {
+                sleep_until(due?).await;
+                may_overlap().then_some(())
+            };
+            tokio::select! {
+                biased;
+                Some(ended) = self.attempts.next() => self.note(ended),
+                Some(()) = is_due => return,
+            }
+        }
+    }
+
+    /// When the next batch may follow those under way; `None`: not before one of them has ended.
+    fn next_due(&self) -> Option<Instant> {
+        let ((oldest, _), (newest, _)) = (self.under_way.values().next()?, self.under_way.values().next_back()?);
+        let due = (*newest + (self.round / BATCHES_PER_ROUND).max(SHORTEST_GAP)).max(Instant::now());
+        // More bytes would only queue up on a narrow link.
+        let bytes: usize = self.under_way.values().map(|(_, bytes)| bytes).sum();
+        let is_long = self.round >= 2 * SHORTEST_GAP;
+        (is_long && bytes < BATCH_BYTES && due < *oldest + OVERDUE_ROUNDS * self.round).then_some(due)
+    }
+
+    fn note(&mut self, (number, is_committed): (u64, bool)) {
+        let began = self.under_way.remove(&number).filter(|_| is_committed);
+        self.round = began.map_or(Duration::ZERO, |(began, _)| began.elapsed());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::sleep;
+
+    use super::*;
+
+    /// When four batches begin, in milliseconds after a first one has ended. Time is simulated.
+    async fn starts(first: (u64, bool), later_ms: u64, bytes: usize, may_overlap: bool) -> Vec<u128> {
+        let taking = |ms, is_committed| sleep(Duration::from_millis(ms)).map(move |()| is_committed);
+        let mut window = Window::default();
+        window.push(bytes, taking(first.0, first.1));
+        window.room(|| true).await;
+        let (begin, mut starts) = (Instant::now(), Vec::new());
+        for _ in 0..4 {
+            window.room(|| may_overlap).await;
+            starts.push(begin.elapsed().as_millis());
+            window.push(bytes, taking(later_ms, true));
+        }
+        starts
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn batches_overlap_only_in_long_rounds_that_succeed() {
+        assert_eq!(starts((240, true), 240, 100, true).await, [0, 10, 20, 30]);
+        assert_eq!(starts((1, true), 1, 100, true).await, [0, 1, 2, 3]);
+        assert_eq!(starts((1, true), 240, 100, true).await, [0, 240, 250, 260]);
+        assert_eq!(starts((240, false), 240, 100, true).await, [0, 240, 250, 260]);
+        assert_eq!(starts((240, true), 240, 100, false).await, [0, 240, 480, 720]);
+        assert_eq!(starts((240, true), 240, BATCH_BYTES / 2, true).await, [0, 10, 240, 250]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn no_batch_follows_one_that_is_overdue() {
+        let mut window = Window { round: Duration::from_millis(240), ..Window::default() };
+        let fill = async {
+            loop {
+                window.room(|| true).await;
+                window.push(1, std::future::pending());
+            }
+        };
+        assert!(tokio::time::timeout(Duration::from_secs(60), fill).await.is_err());
+        assert_eq!(window.last, u64::from(OVERDUE_ROUNDS * BATCHES_PER_ROUND));
+    }
+}
