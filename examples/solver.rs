@@ -12,7 +12,7 @@ use std::{env, fs, io};
 
 use quartermaster_client::{Client, ClientConfig, Credential, Expected, Program, SeatRequest, Secret};
 
-/// The private half of this key lies beside it, so anybody can license this example. Create your own.
+/// The private half of this key is in the repository, so anybody can license this example. Create your own.
 const ISSUER: &str = include_str!("example-issuer.pem.pub");
 const RELEASED: &str = "2026-12-01";
 const SEAT_TYPE: &str = "solver";

@@ -1,4 +1,4 @@
-"""Verify a Quartermaster seat proof. Needs Python 3.10+ and `cryptography`.
+"""Verify a Quartermaster seat proof. Needs Python 3.10+ and `cryptography` 38+.
 
 Run it as a command, or copy it and call `verify`. The numbers are the checks in docs/vendors.md, "Verify a proof".
 """
@@ -12,13 +12,13 @@ import time
 from base64 import b64decode
 from collections.abc import Sequence
 from contextlib import suppress
-from datetime import date, datetime
+from datetime import date, datetime, timezone
 from hashlib import sha256
 from pathlib import Path
 from typing import Any, TypeVar
 
 from cryptography import x509
-from cryptography.exceptions import InvalidSignature
+from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519
 
@@ -77,16 +77,24 @@ class License:
         self.workers = sum(typed(seat["workers"], int) for seat in seats)
 
 
-def signed_by_node(statement: bytes, signature: bytes, node: x509.Certificate, ca: x509.Certificate, time_ms: int) -> bool:
+def signed_by(signer: x509.Certificate, signature: bytes, data: bytes) -> bool:
     try:
-        key = node.public_key()
+        key = signer.public_key()
         if not isinstance(key, ec.EllipticCurvePublicKey) or not isinstance(key.curve, ec.SECP256R1):
             return False
-        key.verify(signature, statement, ec.ECDSA(hashes.SHA256()))
-        node.verify_directly_issued_by(ca)
-    except Exception:  # a wrong signature, issuer or algorithm
+        key.verify(signature, data, ec.ECDSA(hashes.SHA256()))
+    except (InvalidSignature, UnsupportedAlgorithm, ValueError):
         return False
-    return bool(node.not_valid_before_utc.timestamp() <= time_ms // 1000 <= node.not_valid_after_utc.timestamp())
+    return True
+
+
+def signed_by_node(statement: bytes, signature: bytes, node: x509.Certificate, ca: x509.Certificate, time_ms: int) -> bool:
+    if hasattr(node, "not_valid_before_utc"):
+        first, last = node.not_valid_before_utc, node.not_valid_after_utc
+    else:  # before cryptography 42
+        first, last = (moment.replace(tzinfo=timezone.utc) for moment in (node.not_valid_before, node.not_valid_after))
+    signed = signed_by(node, signature, statement) and signed_by(ca, node.signature, node.tbs_certificate_bytes)
+    return signed and bool(first.timestamp() <= time_ms // 1000 <= last.timestamp())
 
 
 def verify(
@@ -100,7 +108,7 @@ def verify(
     renewal: bool = False,
     now_ms: int | None = None,
 ) -> dict[str, Any]:
-    """Return {"verdict": "valid", "valid_for_ms": ..., "features": [...]}, or {"verdict": reason}.
+    """Return "verdict": "valid" with `seat`, `features`, `valid_for_ms` and `next_proof_in_ms`, or {"verdict": reason}.
 
     `issuers` are your public keys as PEM. `nonce` is None for a saved proof. `renewal`: not the seat's first proof.
     Count `valid_for_ms` from your request, and check yourself that a renewal has the same `seat`.
@@ -123,7 +131,7 @@ def verify(
         its_nonce, its_type, its_client = (typed(seat[name], str) for name in ("nonce", "type", "client"))
         time_ms, ends_ms, count = (typed(seat[name], int) for name in ("time_ms", "ends_ms", "count"))
         held, held_workers, workers = (typed(seat[name], int) for name in ("held", "held_workers", "workers"))
-        borrowed, ids = typed(seat["borrowed"], bool), strings(seat["licenses"])
+        number, borrowed, ids = typed(seat["seat"], int), typed(seat["borrowed"], bool), strings(seat["licenses"])
         node, ca = (x509.load_pem_x509_certificate(parts[name].encode()) for name in ("certificate", "authority"))
         ca_key = ca.public_key().public_bytes(serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo)
         licenses = [License(entry, keys, seat_type) for entry in typed(parts["licenses"], list)]
@@ -167,7 +175,8 @@ def verify(
     grace = 0 if saved else min(lic.grace for lic in named)
     end = min(now + lease + grace, licensed_until)
     features = set.intersection(*(lic.features for lic in named))
-    return {"verdict": "valid", "valid_for_ms": end - now, "features": sorted(features)}
+    times = {"valid_for_ms": end - now, "next_proof_in_ms": lease // 3}
+    return {"verdict": "valid", "seat": number, "features": sorted(features), **times}
 
 
 def main() -> int:

@@ -329,7 +329,7 @@ groups:
         for: 1h
         labels: { severity: warning }
         annotations:
-          summary: "{{ if gt $value 1e9 }}There is no backup of {{ $labels.cluster }}{{ else }}The last good backup of {{ $labels.cluster }} is {{ $value | humanizeDuration }} old{{ end }}"
+          summary: "{{ if gt $value 1e9 }}There is no backup of {{ $labels.cluster }}{{ else }}The last verified backup of {{ $labels.cluster }} is {{ $value | humanizeDuration }} old{{ end }}"
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#backuptooold'
       - alert: WritesStalled
         expr: quartermaster_db_write_stall == 1

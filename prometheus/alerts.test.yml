@@ -731,7 +731,7 @@ tests:
         alertname: BackupTooOld
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: The last good backup of bad is 1h 30m 0s old, runbook_url: docs/monitoring.md#backuptooold }
+            exp_annotations: { summary: The last verified backup of bad is 1h 30m 0s old, runbook_url: docs/monitoring.md#backuptooold }
 
   # API.
   - name: answers that are errors

@@ -96,7 +96,7 @@ pub struct Settings {
     /// The only directory from which license files can be installed by name [default: none]
     #[arg(long, env = "QUARTERMASTER_LICENSE_FOLDER", value_name = "DIR")]
     pub license_folder: Option<PathBuf>,
-    /// Directory for the backups that `settings set --backup-every` schedules [default: this node makes none]
+    /// Directory for the backups that `settings set --backup-every` schedules [default: this node creates none]
     #[arg(long, env = "QUARTERMASTER_BACKUP_FOLDER", value_name = "DIR")]
     pub backup_folder: Option<PathBuf>,
     /// Maximum number of API connections [default: 4096]
@@ -165,7 +165,7 @@ pub struct NodeConfig {
     pub prepared: Option<PathBuf>,
     /// The only directory from which license files can be installed by name.
     pub license_folder: Option<PathBuf>,
-    /// Directory for scheduled backups; `None` if this node makes none.
+    /// Directory for scheduled backups; `None` if this node creates none.
     pub backup_folder: Option<PathBuf>,
     /// Maximum number of API connections.
     pub connections: usize,

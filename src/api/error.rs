@@ -142,6 +142,6 @@ pub fn complete_reply(head: &Head, error: &ApiError, reply: Reply) -> Reply {
     }
     let status = reply.status.as_u16();
     let (request, path) = (head.shown_id(), head.shown_path());
-    tracing::error!(request, %path, status, ?error, "a request could not be answered");
+    tracing::error!(request, %path, status, ?error, "a request failed");
     reply.with("quartermaster-write", if surely_not_done(error) { "not-done" } else { "unknown" })
 }

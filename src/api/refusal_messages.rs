@@ -74,7 +74,7 @@ pub fn refusal(refusal: &Refusal) -> RefusalMessage {
         ),
         Refusal::CredentialStale => describe(
             StatusCode::UNAUTHORIZED,
-            "the password or token was changed or ended meanwhile".to_owned(),
+            "the password or token was changed or revoked meanwhile".to_owned(),
             Numbers::CredentialStale {},
             "log in again",
         ),
@@ -176,7 +176,7 @@ pub fn refusal(refusal: &Refusal) -> RefusalMessage {
         Refusal::StackNotPoolable { stack } => bad(
             format!("stack {} takes no pools", shown(stack)),
             Numbers::StackNotPoolable { stack: shown(stack) },
-            "pools are made in stacks of group Enterprise only",
+            "pools can be created in stacks of group Enterprise only",
         ),
         Refusal::MaxPoolExists { pool } => conflict(
             format!("pool {} has what the stack leaves (MAX), and a stack has one such pool", shown(pool)),
@@ -231,7 +231,7 @@ pub fn refusal(refusal: &Refusal) -> RefusalMessage {
         Refusal::RoleIsBuiltin { role } => conflict(
             format!("role {} came with the cluster", shown(role)),
             Numbers::RoleIsBuiltin { role: shown(role) },
-            "make another role",
+            "create another role",
         ),
         Refusal::RoleInUse { role, user } => conflict(
             format!("{} has role {}", shown(user), shown(role)),
@@ -251,20 +251,20 @@ pub fn refusal(refusal: &Refusal) -> RefusalMessage {
             |name| Numbers::NoSuchTicket { name },
             "ticket for node",
             &node.to_string(),
-            "make a new ticket: each is good once",
+            "create a new ticket: each can be used once",
         ),
         Refusal::TicketExpired { node, expired } => conflict(
             format!("the ticket for node {node} ended at {}", expired),
             Numbers::TicketExpired { node: *node, expired: (*expired).into() },
-            "make a new ticket",
+            "create a new ticket",
         ),
         Refusal::NoSuchNode { node } => {
             missing(|name| Numbers::NoSuchNode { name }, "node", &node.to_string(), "see the cluster's members")
         }
         Refusal::NodeWasRemoved { node } => conflict(
-            format!("node {node} was removed for good"),
+            format!("node {node} was removed permanently"),
             Numbers::NodeWasRemoved { node: *node },
-            "make a ticket and join under a new id",
+            "create a ticket and join under a new id",
         ),
         Refusal::NoSuchSeatType { product } => {
             missing(|name| Numbers::NoSuchSeatType { name }, "seat type", product, "see the list of seat types")
@@ -323,7 +323,7 @@ pub fn refusal(refusal: &Refusal) -> RefusalMessage {
         ),
         Refusal::SeatTokenOnly { id } => describe(
             StatusCode::FORBIDDEN,
-            format!("this is the token of seat {id}: it makes no credential and touches no other seat"),
+            format!("this is the token of seat {id}: it creates no credential and touches no other seat"),
             Numbers::SeatTokenOnly { seat: *id },
             "use a password, a login or an API token",
         ),
@@ -335,7 +335,7 @@ pub fn refusal(refusal: &Refusal) -> RefusalMessage {
         Refusal::SeatIsBorrowed { id, user, until } => conflict(
             format!("{} has borrowed seat {id} until {} and works offline", shown(user), until),
             Numbers::SeatIsBorrowed { seat: *id, user: shown(user), until: (*until).into() },
-            "have it returned, or release it with even_borrowed: its proof stays good until then",
+            "have it returned, or release it with even_borrowed: its proof stays valid until then",
         ),
         Refusal::BorrowBeyondLimit { product, borrowed, limit } => conflict(
             format!("{borrowed} seats of {} are borrowed, and at most {limit} may be", shown(product)),
@@ -446,7 +446,7 @@ pub fn refusal(refusal: &Refusal) -> RefusalMessage {
         Refusal::AdminResetUsed => conflict(
             "this request to reset an administrator was carried out before".to_owned(),
             Numbers::AdminResetUsed {},
-            "make a new one: quartermaster cluster reset-admin",
+            "create a new one: quartermaster cluster reset-admin",
         ),
         Refusal::ChangedMeanwhile { what, name } => describe(
             StatusCode::PRECONDITION_FAILED,

@@ -52,7 +52,7 @@ struct Run {
     /// The sourcetype of what --watch names
     #[arg(long, value_name = "NAME", requires = "watch")]
     sourcetype: Option<String>,
-    /// Measure once, and end when the cluster has counted all of it
+    /// Measure once, and exit when the cluster has counted all of it
     #[arg(long)]
     once: bool,
     #[command(flatten)]

@@ -23,11 +23,18 @@ pub(super) fn read_secret(path: &Path, what: &str) -> Result<Secret, Failure> {
 /// A new secret from a file, or else from a prompt. The prompt asks twice, so that a typing error locks nobody out.
 pub(super) fn new_secret(path: Option<&Path>, what: &str, flag: &str) -> Result<Secret, Failure> {
     if let Some(path) = path {
-        return read_secret(path, what);
+        let is_missing = path != Path::new("-") && !path.exists();
+        let hint = "this file is read, not created: write one first, such as by `openssl rand -hex 16`";
+        return read_secret(path, what).map_err(|failure| if is_missing { failure.hint(hint) } else { failure });
     }
     let first = prompt_secret(&format!("new {what}: "), flag)?;
     let second = prompt_secret(&format!("new {what} again: "), flag)?;
     if first == second { Ok(first) } else { Err(Failure::usage("the two entries are not the same")) }
+}
+
+/// A random password that is shown to nobody.
+pub(super) fn unknown_password() -> Secret {
+    Secret::new(&uuid::Uuid::new_v4().to_string())
 }
 
 /// Asks for a secret on the terminal. `flag` is the option to use instead when there is no terminal.
@@ -52,7 +59,7 @@ pub(super) fn confirm(question: &str, yes: bool) -> Result<(), Failure> {
     if yes {
         return Ok(());
     }
-    let no_terminal = || Failure::usage(format!("not done: {question}")).hint("add --yes to skip the question");
+    let no_terminal = || Failure::usage(format!("not done: {question}")).hint("add --yes to skip the confirmation");
     match line(&format!("{} [y/N] ", super::print::plain(question)))?.ok_or_else(no_terminal)?.to_lowercase().as_str() {
         "y" | "yes" => Ok(()),
         _ => Err(Failure::usage("not done")),

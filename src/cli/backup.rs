@@ -55,7 +55,7 @@ const HEAD: [Field; 12] = [
     ("Time", "/time", Kind::Plain),
     ("Digest", "/digest", Kind::Plain),
     ("Rules", "/rules", Kind::Plain),
-    ("Made by", "/made_by", Kind::Plain),
+    ("Created by", "/made_by", Kind::Plain),
     ("Licenses", "/counts/licenses", Kind::Plain),
     ("Pools", "/counts/pools", Kind::Plain),
     ("Slaves", "/counts/slaves", Kind::Plain),
@@ -100,7 +100,9 @@ impl Save {
         let note = json!({ "node": head.node, "began": head.time, "seq": head.seq, "bytes": bytes });
         match client.send(Request::post(["backup"]).json(&note)).await {
             Ok(_) => {}
-            Err(error) => context.out.say(&format!("the backup is good, but the cluster does not know of it: {error}")),
+            Err(error) => {
+                context.out.say(&format!("the backup is valid, but the cluster does not know of it: {error}"))
+            }
         }
         let output = json!({ "file": file, "bytes": bytes, "backup": shown(&head) });
         context.out.either(&output, || {
@@ -125,7 +127,7 @@ pub(super) fn invalid(file: &Path, error: BackupError) -> Failure {
         BackupError::Write(_) => Failure::usage(format!("{file} cannot be unpacked: {why}")),
         BackupError::Read(_) | BackupError::Changed(_) => Failure::refused(format!("{file}: {why}")),
         BackupError::OtherAuthority(_) => Failure::refused(format!("{file}: {why}")).hint(
-            "--ca must have the CA that the cluster had when it made the backup: after a new CA, that is ca.pem of the \
+            "--ca must have the CA that the cluster had when it created the backup: after a new CA, that is ca.pem of the \
              old operator directory; behind a proxy, append the cluster's ca.pem to the proxy's",
         ),
     }

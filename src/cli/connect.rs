@@ -47,7 +47,7 @@ pub(super) struct ClientOptions {
     /// Only show what a change would do; nothing is changed
     #[arg(long, global = true)]
     dry_run: bool,
-    /// Answer as of a record (8419), a time in the cluster's zone (2026-11-30T23:59) or the end of a day (2026-11-30)
+    /// Show the state as of a record (8419), a time in the cluster's zone (2026-11-30T23:59) or the end of a day (2026-11-30)
     #[arg(long, global = true, value_name = "WHEN")]
     at: Option<String>,
     /// The client that asks about the past. It knows which moment the answers were of.

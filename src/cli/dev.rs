@@ -54,7 +54,7 @@ pub(super) fn serve(mut settings: Settings, within: Option<PathBuf>) -> Result<(
             (home.display(), if has_tls { format!(" --ca {}", home.join("ca.pem").display()) } else { String::new() });
         print::say(&format!(
             "A throw-away node runs; Ctrl-C stops it and deletes its data.\n\n  Console  {url}/ui/\n  Sign in  user {ADMIN}, password \
-             {password}\n  Command  quartermaster login --addr {url} --user {ADMIN}{ca}\n  Issuer   {home}/issuer.pem signs more licenses\n"
+             {password}\n  Command  quartermaster login --addr {url} --user {ADMIN}{ca}\n  Issuer   {home}/issuer.pem signs more licenses\n  CA       {home}/ca.pem verifies proofs and reports\n"
         ));
     });
     Ok(node::run(config)?)

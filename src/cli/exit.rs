@@ -200,7 +200,7 @@ fn unreachable_hint(tried: &[Attempt]) -> String {
              cert … --host {host}`"
         );
     } else if find("certificate expired").is_some() {
-        "the node's certificate has ended, or this machine's clock is ahead: check `date`, then renew the certificate \
+        "the node's certificate has expired, or this machine's clock is ahead: check `date`, then renew the certificate \
          by `quartermaster cluster cert`"
     } else if find("certificate not valid yet").is_some() {
         "the node's certificate is not valid yet: this machine's clock is behind, check `date`"
@@ -282,7 +282,7 @@ mod tests {
                     for DnsName(\"n1.example\")";
         assert!(hint(name).contains("--host n9.example"));
         assert!(
-            hint("invalid peer certificate: certificate expired: verification time 1 (UNIX)").contains("has ended")
+            hint("invalid peer certificate: certificate expired: verification time 1 (UNIX)").contains("has expired")
         );
         assert!(hint("invalid peer certificate: certificate not valid yet: verification time 1").contains("behind"));
         assert!(hint("invalid peer certificate: UnknownIssuer").contains("--ca"));

@@ -76,7 +76,7 @@ pub(super) fn cannot_write(path: &Path, error: &std::io::Error) -> Failure {
 
 /// Creates a directory that only its owner can access. An existing one must be empty.
 pub(super) fn make_empty_dir(path: &Path) -> Result<(), Failure> {
-    let failed = |error: std::io::Error| Failure::usage(format!("cannot make {}: {error}", path.display()));
+    let failed = |error: std::io::Error| Failure::usage(format!("cannot create {}: {error}", path.display()));
     DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(failed)?;
     match fs::read_dir(path)
         .map_err(failed)?

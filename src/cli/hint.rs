@@ -14,6 +14,9 @@ pub(super) fn of(status: u16, error: &ApiError) -> Option<String> {
         (Some(Refusal::NoSeatLeft { .. }), _) => "wait for one with --wait, or see who holds them",
         (Some(Refusal::NoWorkersLeft { .. }), _) => "ask for fewer workers, wait with --wait, or see who holds them",
         (Some(Refusal::SeatIsBorrowed { .. }), _) => "have it returned, or end it while its proof stays valid",
+        (Some(Refusal::BorrowBeyondLimit { .. }), _) => {
+            "a borrowed seat counts until its proof expires, also if it was returned; an operator can allow more"
+        }
         _ if error.code == "membership" => "see the members and their versions",
         (_, Some(hint)) if hint.contains("quartermaster ") => return Some(hint.to_owned()),
         (_, Some(hint)) => hint,
@@ -95,7 +98,8 @@ fn for_refusal(refusal: &Refusal) -> &'static str {
         | R::ConcurrentUsers { .. } => "seat sessions",
         R::SeatEnded { .. } => "seat take TYPE",
         R::SeatIsBorrowed { .. } => "seat release ID --even-borrowed",
-        R::SeatNotAllowed { .. } | R::BorrowBeyondLimit { .. } | R::ReservedBeyondCount { .. } => "seat show TYPE",
+        R::BorrowBeyondLimit { .. } => "seat rules TYPE --borrow-seats N",
+        R::SeatNotAllowed { .. } | R::ReservedBeyondCount { .. } => "seat show TYPE",
         R::SignedBasicRefused { .. } | R::NoSuchChoice { .. } => "settings set --policy NAME=CHOICE",
         R::ChangedMeanwhile { .. } | R::NameTaken { .. } => "journal tail --audit",
         // the message says all

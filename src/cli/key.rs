@@ -39,7 +39,7 @@ pub(super) enum KeyCommand {
         #[arg(long)]
         label: Option<String>,
     },
-    /// Stop trusting a key: licenses that it signed no longer count
+    /// Stop trusting a key: licenses that it signed are no longer valid
     #[command(visible_alias = "rm", aliases = ["delete", "remove"])]
     Distrust {
         /// Its label or id

@@ -32,7 +32,7 @@ pub(super) enum KeyKind {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum LicenseCommand {
-    /// Make an issuer's key pair (offline)
+    /// Create an issuer's key pair (offline)
     Keygen {
         /// What kind of key
         #[arg(long, default_value = "ed25519")]
@@ -214,7 +214,7 @@ impl LicenseCommand {
             LicenseCommand::Revoke { id, series, yes, replay } => {
                 let client = context.client.connect()?;
                 let id = labels::license(&client, id).await?;
-                context.client.confirm(&format!("revoke license {id} for ever?"), yes || replay.is_asked())?;
+                context.client.confirm(&format!("revoke license {id} permanently?"), yes || replay.is_asked())?;
                 let path = ["licenses".to_owned(), id.clone(), "revoke".to_owned()];
                 let request = Request::post(path).query("series", series);
                 replay.send_and_say(context, client, request, &format!("revoked license {id}")).await
@@ -326,9 +326,9 @@ fn validity(license: &License, now: Moment) -> String {
     } else if license.starts > now {
         format!("not yet active, starts in {}", print::duration_text(now, license.starts))
     } else if license.expires == NEVER {
-        "active, without an end".to_owned()
+        "active, never expires".to_owned()
     } else {
-        format!("active, ends in {}", print::duration_text(now, license.expires))
+        format!("active, expires in {}", print::duration_text(now, license.expires))
     }
 }
 

@@ -20,7 +20,7 @@ pub(super) struct ManPages {
 impl ManPages {
     pub(super) fn run(self, context: &Context) -> Result<(), Failure> {
         let dir = &self.out_dir;
-        fs::create_dir_all(dir).map_err(|error| Failure::usage(format!("cannot make {}: {error}", dir.display())))?;
+        fs::create_dir_all(dir).map_err(|error| Failure::usage(format!("cannot create {}: {error}", dir.display())))?;
         let mut program = Cli::command().disable_help_subcommand(true);
         program.build();
         let pages = write_pages(&program, dir)?;

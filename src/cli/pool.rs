@@ -118,7 +118,7 @@ pub(super) const FIELDS: [Field; 12] = [
     ("In violation", pointer!(Pool.in_violation), Kind::Plain),
     ("Slaves", pointer!(Pool.slaves), Kind::Few),
     ("Slaves that used it", pointer!(Pool.slaves_used_bytes), Kind::Count),
-    ("Fixed", pointer!(Pool.fixed), Kind::Plain),
+    ("Read-only", pointer!(Pool.fixed), Kind::Plain),
     ("Created", pointer!(Pool.created), Kind::Plain),
 ];
 

@@ -57,8 +57,8 @@ pub(super) async fn verify(context: &Context, file: &Path, data_dir: Option<&Pat
     let checked = match (data_dir, found.and_then(|found| found.digest)) {
         (Some(_), Some(_)) => "all records that are kept, from their bytes",
         (Some(_), None) => "audit records, from their bytes; that day's usage was dropped by age",
-        (None, Some(_)) => "audit records and the stored digest, by the node that answered",
-        (None, None) => "audit records, by the node that answered; that day's usage was dropped by age",
+        (None, Some(_)) => "audit records and the stored digest, by the node that responded",
+        (None, None) => "audit records, by the node that responded; that day's usage was dropped by age",
     };
     let output = json!({
         "verdict": format!("unchanged up to record {seq}"), "cluster_id": position.cluster, "seq": seq,
@@ -88,6 +88,6 @@ async fn in_cluster(context: &Context, position: &Position) -> Result<Option<Fou
         context.out.say(&format!("this is cluster {id}: it was restored since, or another cluster signed"));
     }
     let audit =
-        from_hex(&chain.audit).ok_or_else(|| Failure::failed("the node's answer has no head of the audit chain"))?;
+        from_hex(&chain.audit).ok_or_else(|| Failure::failed("the node's response has no head of the audit chain"))?;
     Ok((chain.seq == position.seq).then(|| Found { audit, digest: chain.digest.as_deref().and_then(from_hex) }))
 }

@@ -50,7 +50,7 @@ pub(super) struct Set {
     /// How long a login's token is valid
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     session: Option<Duration>,
-    /// Time between two backups, such as 6h, by nodes with a backup_folder; 0 ends them
+    /// Time between two backups, such as 6h, by nodes with a backup_folder; 0 turns them off
     #[arg(long, value_name = "TIME", value_parser = interval)]
     backup_every: Option<Duration>,
     /// How many of these backups each node keeps

@@ -13,6 +13,7 @@ use crate::client::Request;
 use crate::client::types::{
     Page, Source, SourceDay, SourceLicense, SourceMeter, Timestamp, WatchedLicense, amount_text,
 };
+use crate::domain::time::Moment;
 use crate::fields::pointer;
 
 #[derive(Debug, Subcommand)]
@@ -168,7 +169,7 @@ async fn check(context: &Context, mut settings: AgentSettings, name: Option<Stri
     match checked.iter().filter(|one| one.report.problem.is_some()).count() {
         0 => Ok(()),
         failed => {
-            Err(Failure::new(Exit::Unhealthy, format!("{failed} of {} sources were not read whole", checked.len())))
+            Err(Failure::new(Exit::Unhealthy, format!("{failed} of {} sources could not be fully read", checked.len())))
         }
     }
 }
@@ -204,5 +205,8 @@ fn usage(used: Option<u64>, limit: Option<u64>, unit: &str) -> String {
 }
 
 fn expiry(time: Option<Timestamp>) -> String {
-    time.map_or("never".to_owned(), |time| time.0.format("%F").to_string())
+    time.map_or("never".to_owned(), |time| {
+        let (day, now, then) = (time.0.format("%F"), super::now(), Moment(time.millis()));
+        if then > now { format!("{day}, in {}", print::duration_text(now, then)) } else { format!("{day}, expired") }
+    })
 }

@@ -164,7 +164,7 @@ fn summary(cluster: &Cluster, is_healthy: bool) -> Vec<(&'static str, String)> {
     lines
 }
 
-/// The last good backup, and why the last one failed, if it did.
+/// The last verified backup, and why the last one failed, if it did.
 fn backup(cluster: &Cluster) -> Option<String> {
     let good = match &cluster.backups.as_ref()?.last_good {
         Some(good) => format!("up to record {}, of {}", good.seq, good.ended),

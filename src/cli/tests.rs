@@ -167,7 +167,7 @@ fn a_failure_says_what_was_tried_and_what_helps() {
     let tried = vec![Attempt { node: "http://10.0.0.99:8089".to_owned(), why: "connection refused".to_owned() }];
     let text = Failure::from(ClientError::NoNode { tried }).to_string();
     let lines: Vec<&str> = text.lines().collect();
-    assert_eq!(lines[0], "error: no node answered");
+    assert_eq!(lines[0], "error: no node responded");
     assert_eq!(lines[1], "  tried http://10.0.0.99:8089: connection refused");
     assert!(lines[2].starts_with("  hint: set --addr or QUARTERMASTER_ADDR"));
 }
@@ -298,7 +298,7 @@ fn every_command_in_the_docs_is_accepted() {
     let pages = pages.into_iter().flatten().map(|page| page.expect("a page").path());
     let mut seen = 0;
     for path in pages.chain([root.join("README.md")]).filter(|path| path.extension().is_some_and(|end| end == "md")) {
-        for words in commands_of(&std::fs::read_to_string(&path).expect("a page")) {
+        for words in commands_of(&std::fs::read_to_string(&path).expect("a page").replace(" SEQ\n", " 1\n")) {
             seen += 1;
             let args = std::iter::once("quartermaster".to_owned()).chain(words.iter().cloned());
             if let Err(error) = Cli::try_parse_from(args) {

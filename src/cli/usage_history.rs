@@ -190,7 +190,7 @@ fn history_table(history: &UsageHistory) -> String {
     let mut rows = Vec::new();
     for day in &history.days {
         let (total, closed) = (shown(day.bytes, Kind::Bytes), shown(day.closed, Kind::Plain));
-        rows.push(vec![day.day.to_string(), "(all)".to_owned(), total, String::new(), closed]);
+        rows.push(vec![day.day.to_string(), "(all)".to_owned(), total, String::new(), String::new(), closed]);
         rows.extend(day.rows.iter().map(|row| {
             vec![
                 day.day.to_string(),
@@ -198,8 +198,9 @@ fn history_table(history: &UsageHistory) -> String {
                 shown(row.used_bytes, Kind::Bytes),
                 shown(row.quota_bytes, Kind::Bytes),
                 shown(row.over, Kind::Plain),
+                String::new(),
             ]
         }));
     }
-    print::grid(&["DAY", &history.by.to_uppercase(), "USED", "QUOTA", "CLOSED/OVER"], rows, &[2, 3])
+    print::grid(&["DAY", &history.by.to_uppercase(), "USED", "QUOTA", "OVER", "DAY CLOSED"], rows, &[2, 3])
 }

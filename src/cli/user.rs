@@ -18,6 +18,7 @@ const EXAMPLES: &str = "\
 Examples:
   quartermaster user create jane --role operator
   quartermaster user create idx7 --role reporter --slave 4F2C… --new-password-file idx7.password
+  quartermaster user create batch --role seat_holder --no-password
   quartermaster user password jane
   quartermaster user unlock jane
   quartermaster user edit jane --disable
@@ -45,12 +46,15 @@ pub(super) enum UserCommand {
         /// A role; may be given several times
         #[arg(long = "role", value_name = "ROLE", value_parser = list::names)]
         roles: Vec<Names>,
-        /// The one slave that it may report for, by GUID or label
+        /// The one slave or source that it may report for, by GUID, name or label
         #[arg(long, value_name = "GUID")]
         slave: Option<String>,
         /// File with its password, - for standard input; without it you are prompted
         #[arg(long, value_name = "FILE")]
         new_password_file: Option<PathBuf>,
+        /// For a program that uses API tokens: set a password that nobody knows
+        #[arg(long, conflicts_with = "new_password_file")]
+        no_password: bool,
     },
     /// Change a user; options that are not given stay unchanged
     Edit {
@@ -80,7 +84,7 @@ pub(super) enum UserCommand {
         #[arg(long, value_name = "FILE")]
         new_password_file: Option<PathBuf>,
     },
-    /// End a user's lock-outs after wrong passwords, from all addresses and on all nodes
+    /// Lift a user's lock-outs after wrong passwords, from all addresses and on all nodes
     Unlock {
         /// Its name
         name: String,
@@ -134,9 +138,17 @@ impl UserCommand {
                 &COLUMNS,
             ),
             UserCommand::Show { name } => show(out, &Answer::to(Request::get(["users", &name]), &client).await?),
-            UserCommand::Create { name, roles, slave, new_password_file } => {
+            UserCommand::Create { name, roles, slave, new_password_file, no_password } => {
                 let slave = slave_id(&client, slave).await?;
-                let password = ask::new_secret(new_password_file.as_deref(), "password", "--new-password-file FILE")?;
+                let password = if no_password {
+                    ask::unknown_password()
+                } else {
+                    ask::new_secret(
+                        new_password_file.as_deref(),
+                        "password",
+                        "--new-password-file FILE, or --no-password",
+                    )?
+                };
                 let body =
                     json!({ "name": name, "password": password.expose(), "roles": list::all(roles), "slave": slave });
                 out.one(&client.send(Request::post(["users"]).json(&body)).await?.json()?, &COLUMNS)

@@ -47,7 +47,7 @@ impl NodeFile {
                 return Err(refused(format!("a restore into {dir} was not finished: repeat it")));
             }
             let help =
-                "make one with `quartermaster cluster init`, or join a cluster with `quartermaster cluster join`";
+                "create one with `quartermaster cluster init`, or join a cluster with `quartermaster cluster join`";
             return Err(refused(format!("{dir} is no node's data directory: {help}")));
         }
         let text = read_bounded(&path)?;

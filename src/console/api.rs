@@ -165,7 +165,7 @@ pub(super) fn body<T: DeserializeOwned>(reply: &Reply) -> Result<T> {
         Content::Stream(_) => &[],
     };
     let unreadable = |error| {
-        Problem::new(StatusCode::INTERNAL_SERVER_ERROR, format!("the API's answer is not as expected: {error}"))
+        Problem::new(StatusCode::INTERNAL_SERVER_ERROR, format!("the API's response is not as expected: {error}"))
     };
     serde_json::from_slice(bytes).map_err(unreadable)
 }

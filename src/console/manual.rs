@@ -12,18 +12,35 @@ macro_rules! pages {
 }
 
 const PAGES: &[(&str, &str)] = pages!(
-    "agent.md" "api.md" "architecture.md" "audit.md" "cli.md"
+    "agent.md" "api.md" "architecture.md" "audit.md" "cli.md" "concepts.md"
     "configuration.md" "console.md" "containers.md" "design.md" "development.md"
     "dialects/elastic.md" "dialects/immuta.md" "dialects/nuix.md" "dialects/redis.md" "dialects/splunk.md"
     "forecast.md" "formats.md" "guarantees.md" "install.md" "journal.md"
     "kubernetes.md" "licensing.md" "monitoring.md" "operations.md" "performance.md"
-    "reporting.md" "seats.md" "security.md" "sizing.md" "sources.md"
-    "upgrading.md" "vendors.md" "what-if.md"
+    "reporting.md" "routes.md" "seats.md" "security.md" "sizing.md" "sources.md"
+    "tutorial.md" "upgrading.md" "vendors.md" "what-if.md"
 );
 
 pub(super) fn serve(name: &str) -> Result<Reply> {
-    let (_, text) = PAGES.iter().find(|(known, _)| *known == name).ok_or_else(Problem::no_page)?;
-    let mut events: Vec<Event<'_>> = Parser::new_ext(text, Options::ENABLE_TABLES).collect();
+    let text = match name {
+        "" => include_str!("../../README.md").replace("](docs/", "](/ui/manual/"),
+        "console.png" => {
+            return Ok(Reply::of(StatusCode::OK, "image/png", &include_bytes!("../../docs/console.png")[..]));
+        }
+        _ => PAGES.iter().find(|(known, _)| *known == name).ok_or_else(Problem::no_page)?.1.to_owned(),
+    };
+    let mut events: Vec<Event<'_>> = Parser::new_ext(&text, Options::ENABLE_TABLES).collect();
+    // Files outside of the manual are in the package, and not here.
+    let mut is_outside = false;
+    events.retain(|event| match event {
+        Event::Start(Tag::Link { dest_url, .. }) => {
+            let page = dest_url.split('#').next().and_then(|path| path.rsplit('/').next()).unwrap_or_default();
+            is_outside = !page.is_empty() && !PAGES.iter().any(|(known, _)| known.rsplit('/').next() == Some(page));
+            !is_outside
+        }
+        Event::End(TagEnd::Link) => !is_outside,
+        _ => true,
+    });
     for at in 0..events.len() {
         if let [Event::Start(Tag::Heading { id, .. }), rest @ ..] = &mut events[at..] {
             *id = Some(anchor(rest).into());

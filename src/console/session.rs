@@ -111,8 +111,7 @@ impl Sessions {
         let is_left = matches!(api.credential, Some(Credentials::Token(_)))
             && (!api.has_majority() || api.write(&logout).await.is_err_and(|problem| problem.status.is_server_error()));
         let reply = if is_left {
-            let text =
-                "This browser has forgotten the session. The cluster could not revoke its token, which ends by itself.";
+            let text = "This browser has forgotten the session. The cluster could not revoke its token, which expires by itself.";
             let notice = Notice::new(Tone::Warning, text).link("Sign in", Url::page(""));
             bare_page(&Page::new("", "Signed out").notice(notice))
         } else {
@@ -163,7 +162,7 @@ fn form_page(head: &Head, carried: Values, problem: Option<Problem>, newcomer: O
         _ => problem.into(),
     }));
     if !carried.is_empty() {
-        page = page.notice(Notice::new(Tone::Info, "Your session has ended. Sign in to go on with your form."));
+        page = page.notice(Notice::new(Tone::Info, "Your session has expired. Sign in to go on with your form."));
     }
     let input = |name, label, kind, autocomplete| Input {
         is_required: true,

@@ -13,7 +13,7 @@ const MAX_LAG: u64 = 10_000;
 const DAY_MS: u64 = 86_400_000;
 /// From how many days before their end certificates are listed.
 const CERTIFICATE_DAYS: u64 = 30;
-/// After how many days the last good backup is too old.
+/// After how many days the last verified backup is too old.
 const BACKUP_DAYS: u64 = 7;
 /// A disk is nearly full with less than this free, or less than a tenth.
 const FREE_BYTES: u64 = 1 << 30;
@@ -144,7 +144,7 @@ fn certificates(member: &Member, now: Timestamp) -> Option<AttentionItem> {
     let days = member.certificates_end?.millis().checked_sub(now.millis()).map(|ms| ms / DAY_MS);
     let (node, name) = (member.id, &member.name);
     let host = member.api.parse::<hyper::Uri>().ok()?.host()?.trim_matches(['[', ']']).to_owned();
-    let when = days.map_or("have ended".to_owned(), |days| format!("end in {days}d"));
+    let when = days.map_or("have expired".to_owned(), |days| format!("expire in {days}d"));
     let folder = quoted(&format!("{name}.certs"));
     (days < Some(CERTIFICATE_DAYS)).then(|| {
         warning("certificates_ending", format!("the certificates of {name} {when}")).next(
@@ -171,13 +171,13 @@ fn backup(cluster: &Cluster) -> Option<AttentionItem> {
     let age = good.map(|good| cluster.time.millis().saturating_sub(good.ended.millis()));
     let item = match (backup_error(cluster), age) {
         (Some(error), _) => warning("backup_failed", format!("the last backup failed: {error}")),
-        (None, None) => warning("no_backup", "no backup was ever made"),
+        (None, None) => warning("no_backup", "no backup was ever created"),
         (None, Some(ms)) if ms > BACKUP_DAYS * DAY_MS => {
-            warning("backup_old", format!("the last good backup is {} old", duration::rough(ms / 1_000)))
+            warning("backup_old", format!("the last verified backup is {} old", duration::rough(ms / 1_000)))
         }
         (None, Some(_)) => return None,
     };
-    Some(item.next("make one, and schedule them in the settings", "backup save FILE"))
+    Some(item.next("create one, and schedule them in the settings", "backup save FILE"))
 }
 
 #[cfg(test)]
@@ -196,9 +196,9 @@ mod tests {
         let member = Member { id: 2, name, api, certificates_end: Some(day(100)), ..Member::default() };
         assert_eq!(certificates(&member, day(69)), None);
         let soon = certificates(&member, day(91)).expect("an item");
-        assert!(soon.text.contains("n2 end in 9d"), "{soon:?}");
+        assert!(soon.text.contains("n2 expire in 9d"), "{soon:?}");
         assert!(soon.command.expect("a command").ends_with("--node 2 --out-dir n2.certs --host n2.example"));
-        assert!(certificates(&member, day(102)).expect("an item").text.contains("have ended"));
+        assert!(certificates(&member, day(102)).expect("an item").text.contains("have expired"));
     }
 
     #[test]

@@ -63,7 +63,10 @@ async fn propose_until_decided(replica: &Replica, request: &AdminReset, id: Hash
     loop {
         match propose(replica, request, &key, begin.elapsed() > ABSENCE).await {
             Ok(Outcome::Refused(Refusal::AdminResetUsed)) => {
-                tracing::error!(user, "this request to reset an administrator was carried out before; make a new one");
+                tracing::error!(
+                    user,
+                    "this request to reset an administrator was carried out before; create a new one"
+                );
                 return;
             }
             Ok(Outcome::Refused(refusal)) => {

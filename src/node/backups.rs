@@ -189,7 +189,7 @@ fn check(file: &Path, ca: &Path) -> io::Result<()> {
     if done.status.success() {
         return Ok(());
     }
-    Err(io::Error::other(format!("not good: {}", String::from_utf8_lossy(&done.stderr).trim())))
+    Err(io::Error::other(format!("not valid: {}", String::from_utf8_lossy(&done.stderr).trim())))
 }
 
 /// This node's files of one cluster in the folder, with this ending.

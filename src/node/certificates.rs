@@ -172,7 +172,7 @@ impl Certificates {
         for (file, renew) in [(self.dir.join("node.pem"), RENEW), (api, renewed_by), (self.dir.join("ca.pem"), RENEW)] {
             if let Some(days) = ends_soon(&file) {
                 let file = file.display();
-                tracing::warn!(%file, days, node = self.node, "a certificate ends soon: renew it by {renew}");
+                tracing::warn!(%file, days, node = self.node, "a certificate expires soon: renew it by {renew}");
             }
         }
     }

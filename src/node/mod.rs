@@ -200,7 +200,7 @@ async fn serve(
     };
     tracing::info!(
         node = file.node, name = file.name, cluster = file.cluster, api = %config.listen, peers = %config.peer_listen,
-        metrics = %config.metrics_listen, "the node is up"
+        metrics = %config.metrics_listen, "the ports are open"
     );
     notify_ready();
     let upkeep = tokio::spawn(async move {

@@ -260,8 +260,6 @@ fn seat_run_verifies_and_stops_its_job_after_the_grace_of_a_revoked_license() {
         format!("{} license revoke bought --yes --addr {} --token-file token", binary(), cluster.nodes[0].url());
     let stopped = seat_run("2027-01-01", &format!("{revoke} && sleep 600"));
     assert_eq!(stopped.status.code(), Some(75), "{stopped:?}");
-    assert!(
-        String::from_utf8_lossy(&stopped.stderr).contains("no valid license has seats of this type"),
-        "{stopped:?}"
-    );
+    let said = String::from_utf8_lossy(&stopped.stderr);
+    assert_eq!(said.matches("no valid license has seats of this type").count(), 2, "a warning, then the loss: {said}");
 }

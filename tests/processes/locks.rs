@@ -135,7 +135,7 @@ fn a_lost_administrator_comes_back_with_the_operator_s_key_alone() {
     restart(&mut cluster, 2);
     wait_for("the copy is refused", || {
         let log = cluster.nodes[2].log_text();
-        if log.contains("was carried out before; make a new one") { Ok(()) } else { Err(log) }
+        if log.contains("was carried out before; create a new one") { Ok(()) } else { Err(log) }
     });
     assert_eq!(resets(&cluster, 0, &token), json!(["done", "refused"]), "its tokens are still good");
 }

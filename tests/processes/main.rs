@@ -40,5 +40,6 @@ mod source_mocks;
 mod sources;
 mod splunk;
 mod trio;
+mod tutorial;
 mod vendor;
 mod wire;

@@ -103,7 +103,7 @@ fn an_old_backup_of_an_earlier_ca_is_restored_onto_a_fresh_file_system() {
         ["old", "operator", "old/ca.pem", "operator/ca.pem"].map(|name| path(&cluster, name));
     fs::rename(&new, &old).expect("renamed");
     says(&offline(&["cluster", "cert", "--operator-dir", &old, "--new-ca", &new]), 0, "");
-    says(&offline(&["cluster", "cert", "--operator-dir", &new, "--forget-old-ca"]), 0, "make a backup now");
+    says(&offline(&["cluster", "cert", "--operator-dir", &new, "--forget-old-ca"]), 0, "create a backup now");
     says(&cluster.cli(&["backup", "save", &format!("{file}-2"), "--ca", &new_ca]), 6, "append the cluster's ca.pem");
     assert_eq!(backups(&cluster), [&*file]);
 

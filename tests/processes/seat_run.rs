@@ -238,3 +238,31 @@ fn twenty_jobs_on_three_seats_never_overlap_whatever_is_killed_or_stopped() {
         running.retain(|job| lines[at + 1..].contains(job));
     }
 }
+
+#[test]
+fn a_newcomer_s_mistakes_are_named() {
+    let cluster = with_seats(1, 1, 3_600_000);
+    let said = |line: &str| String::from_utf8(cluster.cli(&line.split(' ').collect::<Vec<_>>()).stderr).expect("text");
+    assert!(said("user create ann --new-password-file none").contains("read, not created"));
+    assert_eq!(said("user create ann --role seat_holder --no-password"), "");
+    assert!(said("seat reserve sim ann 1").contains("write user:ann or group:ann"));
+    assert!(said("seat reserve sim user:anne 1").contains("there is no user:anne"));
+    assert_eq!([said("seat reserve sim user:anne 0"), said("seat reserve sim user:ann 1")], ["", ""]);
+
+    let _waiting = Process::start(&cluster, "take sim --wait 1h", "");
+    sessions(&cluster, 1);
+    assert_eq!(said("seat queue sim"), "");
+    let token = cluster.write("POST", "/api/v1/tokens", &json!({"user": "ann"}));
+    fs::write(cluster.path("token"), token["token"].as_str().expect("a token")).expect("written");
+    assert_eq!(Process::start(&cluster, "queue sim", "").code(), Some(0));
+    assert!(line(&cluster, "errors").contains("1 wait in all"));
+}
+
+#[test]
+fn an_unknown_ca_is_no_reason_to_try_again() {
+    let cluster = Cluster::encrypted();
+    fs::write(cluster.path("token"), "never sent").expect("written");
+    assert_eq!(Process::start(&cluster, "run sim", "true").code(), Some(125));
+    let errors = line(&cluster, "errors");
+    assert!(errors.contains("--ca ca.pem"), "{errors}");
+}

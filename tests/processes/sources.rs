@@ -128,7 +128,7 @@ fn two_other_clusters_are_read_in_three_dialects_and_only_with_a_trusted_certifi
         .arg(identity.join("api.pem"))
         .output()
         .unwrap();
-    let hash = String::from_utf8_lossy(&printed.stdout).split_once('=').unwrap().1.trim().to_owned();
+    let hash = String::from_utf8_lossy(&printed.stdout).trim().to_owned();
     let mut sources = String::new();
     for (name, kinds, other, trust) in [
         ("plain", &["splunk", "elastic", "redis"][..], &plain, String::new()),
@@ -166,4 +166,14 @@ fn two_other_clusters_are_read_in_three_dialects_and_only_with_a_trusted_certifi
     ] {
         assert_eq!(run_agent(&cluster, &wrong).status.code(), Some(2), "{wrong}");
     }
+}
+
+#[test]
+fn a_user_of_another_slave_is_told_which_source_it_may_not_report_on() {
+    let mut cluster = Cluster::start(1);
+    cluster.cli(&["user", "create", "one", "--role", "reporter", "--slave", "search", "--no-password"]);
+    let token = cluster.write("POST", "/api/v1/tokens", &json!({"user": "one"}));
+    cluster.token = token["token"].as_str().expect("a token").to_owned();
+    let output = run_agent(&cluster, &source("cache", "redis", &cluster.nodes[0].url(), ""));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("may not report on the source cache"), "{output:?}");
 }

@@ -23,7 +23,7 @@ pub struct AnsweringCluster {
     pub restored_from: Vec<String>,
     /// The journal position that covers the response; the greatest number if none was named.
     pub record: u64,
-    /// The journal position that the last good backup covers.
+    /// The journal position that the last verified backup covers.
     pub backup: Option<u64>,
 }
 

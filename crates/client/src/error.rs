@@ -132,13 +132,13 @@ impl fmt::Display for ClientError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             ClientError::Config(why) => f.write_str(why),
-            ClientError::NoNode { .. } => f.write_str("no node answered"),
+            ClientError::NoNode { .. } => f.write_str("no node responded"),
             ClientError::NotServed { .. } => f.write_str("no node could serve the request; it was not done"),
-            ClientError::Unknown { .. } => f.write_str("no answer in time: the write may or may not have been done"),
+            ClientError::Unknown { .. } => f.write_str("no response in time: the write may or may not have been done"),
             ClientError::Refused { status, error, .. } if error.message.is_empty() => write!(f, "HTTP status {status}"),
             ClientError::Refused { error, .. } => f.write_str(&error.message),
             ClientError::Strange { node, why } => {
-                write!(f, "{node} answered what this client does not understand: {why}")
+                write!(f, "{node} sent a response that this client does not understand: {why}")
             }
         }
     }
@@ -149,7 +149,7 @@ impl std::error::Error for ClientError {}
 /// The root cause of a failed connection or transfer, without the URL and the wrapping errors.
 pub(crate) fn cause(error: &reqwest::Error) -> String {
     if error.is_timeout() {
-        return if error.is_connect() { "no connection in time" } else { "no answer in time" }.to_owned();
+        return if error.is_connect() { "no connection in time" } else { "no response in time" }.to_owned();
     }
     let mut deepest: &dyn std::error::Error = error;
     while let Some(source) = deepest.source() {

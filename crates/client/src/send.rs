@@ -140,7 +140,7 @@ impl Client {
                 ))));
             }
             Ok(Err(error)) => return AttemptResult::Lost(cause(&error)),
-            Err(_) => return AttemptResult::Lost("no answer in time".to_owned()),
+            Err(_) => return AttemptResult::Lost("no response in time".to_owned()),
         };
         let name = display_url(&self.inner.nodes[node]);
         let (status, retry_after) = (response.status().as_u16(), retry_after(response.headers()));
@@ -164,7 +164,7 @@ impl Client {
                 return AttemptResult::Settled(Err(ClientError::Strange { node: name, why }));
             }
             Ok(Err(error)) => return AttemptResult::Lost(cause(&error)),
-            Err(_) => return AttemptResult::Lost("no whole answer in time".to_owned()),
+            Err(_) => return AttemptResult::Lost("no complete response in time".to_owned()),
         };
         if (200..300).contains(&status) {
             let reply = Reply { node: name, status, body };

@@ -2,7 +2,7 @@
 //!
 //! Such a change takes two log entries. After the first, a write needs a majority of the old voters and one of the new.
 //! openraft leaves the second entry to whoever asked for the change. If that leader dies or the request times out,
-//! three voters would for ever need both of the two old ones.
+//! three voters would forever need both of the two old ones.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -222,7 +222,11 @@ pub const ALL: &[Metric] = &[
     scraped(RUNS_OUT, "When a quota, seats or warnings run out, by the forecast.", &["kind", "name"]),
     scraped(SOURCE_UP, "Whether the last attempt to read a source is recent and succeeded.", &["source", "kind"]),
     scraped(SOURCE_READ, "When a source was last read whole; absent if never.", &["source"]),
-    scraped(SOURCE_USED, "The value of a source's meter; absent while it is not read.", &["source", "meter", "unit"]),
+    scraped(
+        SOURCE_USED,
+        "The value of a source's meter; absent after ten minutes without a reading.",
+        &["source", "meter", "unit"],
+    ),
     scraped(SOURCE_LIMIT, "The limit of a source's meter.", &["source", "meter", "unit"]),
     scraped(SOURCE_EXPIRY, "When a source's license expires, if that lowers a limit.", &["source", "license", "label"]),
     scraped(STACK_QUOTA, "What the licenses of a stack add up to, a day.", &["stack"]),
@@ -296,7 +300,7 @@ pub const ALL: &[Metric] = &[
     recorded(DATA_DIR_FREE, Gauge, "Bytes free on the data directory's file system."),
     recorded(DATA_DIR_TOTAL, Gauge, "Size of the data directory's file system in bytes."),
     recorded(SNAPSHOT_LAST_SUCCESS, Gauge, "When a checkpoint was last written."),
-    scraped(BACKUP_LAST_SUCCESS, "When the last good backup ended; 0 if there was none.", &[]),
+    scraped(BACKUP_LAST_SUCCESS, "When the last verified backup ended; 0 if there was none.", &[]),
     scraped(BACKUP_INTERVAL, "Time between two scheduled backups; 0 if there are none.", &[]),
     recorded(HTTP_REQUESTS, Counter, "Requests answered.").labelled(&["dialect", "route", "method", "code"], &[]),
     recorded(HTTP_REQUEST_DURATION, Histogram, "From a request's head to its reply's.")

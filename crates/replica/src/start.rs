@@ -112,7 +112,7 @@ impl StartError {
 /// When there is data already, or on an I/O error.
 pub fn create(dir: &Path, first: Option<&InitCluster>) -> Result<(), StartError> {
     let dirs = Dirs { root: dir.to_owned() };
-    let made = |error: std::io::Error| StartError::Other(format!("cannot make {}: {error}", dir.display()));
+    let made = |error: std::io::Error| StartError::Other(format!("cannot create {}: {error}", dir.display()));
     std::fs::create_dir_all(dir).map_err(made)?;
     if let Some(first) = first {
         founding::write(&dirs.init(), first).map_err(made)?;

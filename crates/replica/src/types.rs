@@ -16,7 +16,7 @@ openraft::declare_raft_types!(
         Node = Member,
 );
 
-/// One log entry's payload: a batch as `domain::apply` encodes it. Cloning is cheap.
+/// One log entry's payload: a batch as `domain::ledger` encodes it. Cloning is cheap.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Batch(pub Bytes);
 

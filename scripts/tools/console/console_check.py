@@ -59,7 +59,7 @@ class Day:
         (cookie,) = self.browser.driver.get_cookies()
         assert (cookie["name"], cookie["secure"], cookie["httpOnly"]) == ("__Host-qm", True, True), cookie
         self.estate.live()
-        until("the page says that its session has ended", lambda: "Your session has ended" in self.browser.text())
+        until("the page says that its session has ended", lambda: "Your session has expired" in self.browser.text())
         self.browser.press("Load it again")
         self.sign_in()
         self.browser.sees("Needs attention", "over its quota", "1 waiting", "Acme volume")

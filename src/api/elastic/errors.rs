@@ -96,10 +96,10 @@ fn describe(head: &Head, api_error: &ApiError) -> ErrorReply {
         ApiError::TooLate { write: true } => error(
             StatusCode::SERVICE_UNAVAILABLE,
             "process_cluster_event_timeout_exception",
-            "there was no answer in time, and whether the change was made is not known: read before you send it again",
+            "there was no response in time, and whether the change was made is not known: read before you send it again",
         ),
         ApiError::TooLate { write: false } => {
-            error(StatusCode::SERVICE_UNAVAILABLE, NO_MASTER, "there was no answer in time; ask another node")
+            error(StatusCode::SERVICE_UNAVAILABLE, NO_MASTER, "there was no response in time; ask another node")
         }
     }
 }

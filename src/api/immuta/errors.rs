@@ -51,7 +51,7 @@ fn describe(api_error: &ApiError) -> Reply {
             boom(StatusCode::NOT_FOUND, format!("No {what} found with ID {}.", shown(name)))
         }
         ApiError::License(problem) => license(problem),
-        ApiError::TooLate { .. } => boom(StatusCode::GATEWAY_TIMEOUT, "there was no answer before the deadline"),
+        ApiError::TooLate { .. } => boom(StatusCode::GATEWAY_TIMEOUT, "there was no response before the deadline"),
     }
 }
 

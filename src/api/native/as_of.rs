@@ -93,7 +93,7 @@ fn gone(why: HistoryError) -> Result {
     };
     let message = format!("{what}; the past is known from record {} of {}", kept_from.seq, kept_from.time);
     let numbers = json!({"kept_from": kept_from.seq, "kept_from_time": kept_from.time.to_string()});
-    let hint = "ask for a later moment, or read the journal's audit records, which stay for ever";
+    let hint = "ask for a later moment, or read the journal's audit records, which stay forever";
     Ok(Reply { status: StatusCode::GONE, ..errors::conflict(code, message, numbers, hint) })
 }
 

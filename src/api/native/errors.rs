@@ -94,7 +94,7 @@ fn error_message(head: &Head, error: &ApiError) -> ErrorMessage {
         ApiError::TooLate { write } => {
             let hint = if *write { "read before you send it again, or use an idempotency key" } else { "try again" };
             let message =
-                describe(StatusCode::GATEWAY_TIMEOUT, "too_late", "there was no answer before the deadline", hint);
+                describe(StatusCode::GATEWAY_TIMEOUT, "too_late", "there was no response before the deadline", hint);
             ErrorMessage { done: if *write { Done::Unknown } else { Done::No }, ..message }
         }
     }
@@ -200,7 +200,7 @@ fn auth_error(auth_error: AuthError) -> ErrorMessage {
             StatusCode::TOO_MANY_REQUESTS,
             "locked_out",
             "too many failed logins of this user from this address",
-            "wait, use a token, or have an administrator end it: quartermaster user unlock NAME",
+            "wait, use a token, or have an administrator lift it: quartermaster user unlock NAME",
         )
         .numbers(json!({"retry_after_s": retry_after_s}))
         .with(RETRY_AFTER, &retry_after_s.to_string()),
@@ -221,7 +221,7 @@ fn auth_error(auth_error: AuthError) -> ErrorMessage {
         AuthError::LicenseEnded => describe(
             StatusCode::FORBIDDEN,
             "license_ended",
-            "the license that this account needs has ended",
+            "the license that this account needs has expired",
             "ask an administrator to install a license that is valid",
         ),
     }

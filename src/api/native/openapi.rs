@@ -127,9 +127,10 @@ fn parameters(route: &Route) -> Vec<Value> {
         json!({"name": name, "in": "query", "description": says, "schema": schema})
     }));
     if !route.reads() {
-        let says = "only say what would happen: nothing is changed, and the answer is marked by Quartermaster-Dry-Run";
+        let says =
+            "only say what would happen: nothing is changed, and the response is marked by Quartermaster-Dry-Run";
         all.push(json!({"name": "dry_run", "in": "query", "description": says, "schema": {"type": "boolean"}}));
-        let says = "in a dry run: add the fields of DryRunChanges to the answer, if the caller has the right view";
+        let says = "in a dry run: add the fields of DryRunChanges to the response, if the caller has the right view";
         all.push(json!({"name": "changes", "in": "query", "description": says, "schema": {"type": "boolean"}}));
         let header = |name: &str, says: &str, most: usize| {
             let schema = json!({"type": "string", "maxLength": most});
@@ -178,20 +179,22 @@ fn of_route(route: &Route, name: &str) -> Option<(&'static str, Value)> {
 
 fn describe(name: &str) -> &'static str {
     match name {
-        "at" => "answer as of this record, time or end of a day; see Quartermaster-At-Record and Quartermaster-At-Time",
+        "at" => {
+            "the state as of this record, time or end of a day; see Quartermaster-At-Record and Quartermaster-At-Time"
+        }
         "explain" => "add the rule, its numbers, who held what, and what would have made the request pass",
         "plain" => "word texts for people: they name what they are about, with rounded volumes and local times",
         "limit" => "at most so many; 0 means all, streamed",
         "after" => "begin after this: the last page's `next`",
         "all" => "everything, streamed",
         "consistency" => "linearizable (default), or stale: what this node has, with its age in Quartermaster-Age-Ms",
-        "slaves_after" => "begin slaves_used_bytes after this GUID: the last answer's `slaves_next`",
+        "slaves_after" => "begin slaves_used_bytes after this GUID: the last response's `slaves_next`",
         "search" => "only those that have this in their name or label, in any case",
         "nonce" => "hex digits that the proof repeats: random ones show that it is new",
         "before" => "only records before this one",
         "wait_ms" => "wait so long for the next record, at most 30000",
         "from" => "the first license day, as 2026-11-22",
-        "replay" => "in a dry run: replay so many days, as 30d, and add the field of DryRunReplay to the answer",
+        "replay" => "in a dry run: replay so many days, as 30d, and add the field of DryRunReplay to the response",
         "instead_of" => "in a replay: leave out the installed license with this id",
         "person" => "list only this user's refusals; may be given several times",
         "anonymous" => "count refusals, and name nobody",

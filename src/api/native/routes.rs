@@ -41,7 +41,7 @@ pub static ROUTES: &[Route] = &[
         .request(one::<schema::LoginRequest>())
         .response(one::<schema::LoginAnswer>()),
     later("POST", "/api/v1/logout", AUTHENTICATED, |call| Box::pin(account::logout(call)))
-        .operation("logout", "End the token that the request came with"),
+        .operation("logout", "Revoke the token that the request came with"),
     now("GET", "/api/v1/whoami", AUTHENTICATED, account::who_am_i)
         .operation("whoami", "Who the credential belongs to, and what it may do")
         .response(one::<schema::Identity>()),
@@ -70,7 +70,7 @@ pub static ROUTES: &[Route] = &[
         .operation("setPassword", "Set a password: one's own, or anybody's with the right manage_users")
         .request(one::<schema::NewPassword>()),
     later("POST", "/api/v1/users/{name}/unlock", MANAGE_USERS, |call| Box::pin(account::unlock_user(call)))
-        .operation("unlockUser", "End a user's lock-outs, and have every node forget its failed logins")
+        .operation("unlockUser", "Lift a user's lock-outs, and have every node forget its failed logins")
         .response(one::<schema::User>()),
     now("GET", "/api/v1/users/{name}/rights", AUTHENTICATED, user_group::user_rights)
         .operation("getUserRights", "What a user may do, in our words and in each product's")
@@ -120,7 +120,7 @@ pub static ROUTES: &[Route] = &[
         .response(page::<schema::Token>())
         .query(&["limit", "after", "all", "user", "search"]),
     later("POST", "/api/v1/tokens", AUTHENTICATED, |call| Box::pin(account::create_token(call)))
-        .operation("createToken", "Make an API token; it is shown once")
+        .operation("createToken", "Create an API token; it is shown once")
         .request(one::<schema::NewToken>())
         .response(one::<schema::TokenAnswer>())
         .statuses(CREATED),
@@ -157,13 +157,16 @@ pub static ROUTES: &[Route] = &[
         .operation("removeLicense", "Remove a license")
         .query(&["replay"]),
     later("POST", "/api/v1/licenses/{id}/revoke", INSTALL_LICENSES, |call| Box::pin(license::revoke(call)))
-        .operation("revokeLicense", "Revoke a license for ever, installed or not; with series=true every issue of it")
+        .operation(
+            "revokeLicense",
+            "Revoke a license permanently, installed or not; with series=true every issue of it",
+        )
         .query(&["series", "replay"]),
     now("GET", "/api/v1/licenses/{id}/text", READ_LICENSE_TEXT, license::text)
         .operation("getLicenseText", "A license's document, byte for byte")
         .response(Shape::Text),
     later("POST", "/api/v1/grants", INSTALL_LICENSES, |call| Box::pin(license::grant(call)))
-        .operation("grant", "Make a license that needs no issuer")
+        .operation("grant", "Create a license that needs no issuer")
         .request(one::<schema::GrantRequest>())
         .response(one::<schema::License>())
         .statuses(CREATED),
@@ -301,7 +304,7 @@ pub static ROUTES: &[Route] = &[
         .request(one::<schema::SeatRulesChanges>())
         .response(one::<schema::SeatType>()),
     later("PUT", "/api/v1/seats/{type}/reservations/{for}", MANAGE_SEATS, |call| Box::pin(seat::reserve(call)))
-        .operation("reserveSeats", "Keep seats for user:NAME or group:NAME; 0 ends it")
+        .operation("reserveSeats", "Keep seats for user:NAME or group:NAME; 0 removes it")
         .versioned()
         .request(one::<schema::NewReservation>())
         .response(one::<schema::SeatType>()),
@@ -345,7 +348,7 @@ pub static ROUTES: &[Route] = &[
     later("POST", "/api/v1/sessions/{id}/borrow", TAKE_SEATS, |call| Box::pin(session::borrow(call)))
         .operation(
             "borrowSession",
-            "Take one's own seat along for offline use, until an absolute end, with a signed proof",
+            "Take one's own seat along for offline use, until a fixed time, with a signed proof",
         )
         .request(one::<schema::BorrowRequest>())
         .response(one::<schema::BorrowAnswer>()),
@@ -386,21 +389,21 @@ pub static ROUTES: &[Route] = &[
         .operation("getCluster", "The cluster, its members, and how far this node is")
         .response(one::<schema::Cluster>()),
     later("POST", "/api/v1/cluster/tickets", MANAGE_CLUSTER, |call| Box::pin(cluster::create_ticket(call)))
-        .operation("createTicket", "Make a one-time ticket to join")
+        .operation("createTicket", "Create a one-time ticket to join")
         .request(one::<schema::NewTicket>())
         .response(one::<schema::Ticket>())
         .statuses(CREATED),
     later("DELETE", "/api/v1/cluster/tickets/{node}", MANAGE_CLUSTER, |call| Box::pin(cluster::revoke_ticket(call)))
-        .operation("revokeTicket", "End an unused ticket"),
+        .operation("revokeTicket", "Revoke an unused ticket"),
     later("POST", "/api/v1/cluster/members/{id}/promote", MANAGE_CLUSTER, |call| Box::pin(cluster::promote(call)))
-        .operation("promote", "Make a learner that has caught up a voter")
+        .operation("promote", "Promote a learner that has caught up to a voter")
         .response(one::<schema::Cluster>()),
     later("PATCH", "/api/v1/cluster/members/{id}", MANAGE_CLUSTER, |call| Box::pin(cluster::update_member(call)))
         .operation("updateMember", "Change a member's addresses; absent ones stay")
         .request(one::<schema::MemberAddresses>())
         .response(one::<schema::Cluster>()),
     later("DELETE", "/api/v1/cluster/members/{id}", MANAGE_CLUSTER, |call| Box::pin(cluster::remove_member(call)))
-        .operation("removeMember", "Remove a member for good; its id is never used again"),
+        .operation("removeMember", "Remove a member permanently; its id is never used again"),
     later("POST", "/api/v1/cluster/leader", MANAGE_CLUSTER, |call| Box::pin(cluster::transfer_leader(call)))
         .operation("transferLeader", "Hand leadership to a voter")
         .request(one::<schema::NewLeader>())
@@ -438,7 +441,7 @@ pub static ROUTES: &[Route] = &[
         .response(one::<schema::Digest>())
         .query(&["seq"]),
     later("GET", "/api/v1/journal/checksums", VIEW, |call| Box::pin(journal::checksums(call)))
-        .operation("verifyChecksums", "Verify the checksums of the answering node's next files")
+        .operation("verifyChecksums", "Verify the checksums of this node's next files")
         .response(one::<schema::Checksums>())
         .query(&["after"])
         .long(),

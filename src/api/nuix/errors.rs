@@ -63,7 +63,7 @@ fn describe(api_error: &ApiError) -> Reply {
         ApiError::TooLate { .. } => error(
             StatusCode::GATEWAY_TIMEOUT,
             "SERVICE_UNAVAILABLE",
-            "there was no answer before the deadline; ask whether it happened before you try again",
+            "there was no response before the deadline; ask whether it happened before you try again",
         ),
     }
 }
@@ -135,7 +135,7 @@ fn auth_error(auth_error: AuthError) -> Reply {
         AuthError::LicenseEnded => error(
             StatusCode::FORBIDDEN,
             "UNAUTHORISED",
-            "the license that this account needs has ended; ask an administrator to install a valid one",
+            "the license that this account needs has expired; ask an administrator to install a valid one",
         ),
     }
 }

@@ -60,10 +60,10 @@ fn describe(head: &Head, api_error: &ApiError) -> ErrorReply {
         ApiError::TooLate { write: true } => error(
             StatusCode::SERVICE_UNAVAILABLE,
             "unknown_outcome",
-            "there was no answer in time, and whether the license was installed is not known: read it first",
+            "there was no response in time, and whether the license was installed is not known: read it first",
         ),
         ApiError::TooLate { write: false } => {
-            error(StatusCode::SERVICE_UNAVAILABLE, "too_late", "there was no answer in time; ask another node")
+            error(StatusCode::SERVICE_UNAVAILABLE, "too_late", "there was no response in time; ask another node")
         }
     }
 }

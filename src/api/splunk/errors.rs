@@ -54,7 +54,7 @@ pub(super) fn reply(head: &Head, mode: Mode, api_error: &ApiError) -> Reply {
             request = head.shown_id(),
             path = %head.shown_path(),
             message = error.text,
-            "a request could not be answered"
+            "a request failed"
         );
     }
     let mut reply = render_message(mode, &error);
@@ -133,7 +133,7 @@ fn describe(head: &Head, api_error: &ApiError) -> ErrorReply {
         ApiError::License(problem) => error(StatusCode::BAD_REQUEST, bad_license(problem)),
         ApiError::TooLate { write } => ErrorReply {
             not_done: !write,
-            ..error(StatusCode::GATEWAY_TIMEOUT, "There was no answer in time. Read before you send it again.")
+            ..error(StatusCode::GATEWAY_TIMEOUT, "There was no response in time. Read before you send it again.")
         },
     }
 }

@@ -50,7 +50,9 @@ impl Cert {
         }
         if self.forget_old_ca {
             authority.forget_old(&self.operator_dir)?;
-            context.out.say("make a backup now, and keep the old ca.pem: earlier backups and reports need it as --ca");
+            context
+                .out
+                .say("create a backup now, and keep the old ca.pem: earlier backups and reports need it as --ca");
             return ca_written(context, &self.operator_dir, "the new CA only");
         }
         let (node, dir, hosts) = match (self.data_dir, self.node, self.out_dir) {

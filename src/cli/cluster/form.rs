@@ -188,7 +188,7 @@ impl Plan {
             let _lock = lock.map_or_else(|| self.lock(), Ok)?;
             self.setup.publish_operator()?;
             if !is_authority_of(&self.authority()?, data_dir, &file) {
-                let failure = Failure::usage(format!("another node has founded the cluster since {dir} was made"));
+                let failure = Failure::usage(format!("another node has founded the cluster since {dir} was created"));
                 return Err(failure.hint("it has never served: empty it, and check --expect on all nodes").into());
             }
         }
@@ -234,7 +234,7 @@ impl Plan {
             return Err(Halt::Wait(format!("{} has not started with an empty disk and the same --form", absent.name)));
         }
         if let Some(running) = node::answering(self.others.clone()).await.first() {
-            return Err(Halt::Wait(format!("{} answers, so there may be a cluster already", running.peer)));
+            return Err(Halt::Wait(format!("{} responds, so there may be a cluster already", running.peer)));
         }
         if self.setup.has_cluster()? {
             return Err(Halt::Wait("another node has founded it".to_owned()));

@@ -60,9 +60,9 @@ pub(super) enum ClusterCommand {
     ResetAdmin(reset_admin::ResetAdmin),
     /// Create new certificates for a node with the cluster's CA, or a new CA (offline)
     Cert(cert::Cert),
-    /// Begin a cluster from a backup, with one node (offline)
+    /// Create a cluster from a backup, with one node (offline)
     Restore(restore::Restore),
-    /// Go on from one surviving disk when the majority is gone for good (offline)
+    /// Recover from one surviving disk when the majority is permanently lost (offline)
     Rescue(rescue::Rescue),
     /// Show the cluster and its members; exit code 5 when it is not healthy
     Status,
@@ -82,7 +82,7 @@ pub(super) enum ClusterCommand {
         #[arg(long, value_name = "TIME", value_parser = duration::parse, default_value = "60s")]
         wait: Duration,
     },
-    /// Remove a member for good; its id is never used again
+    /// Remove a member permanently; its id is never used again
     #[command(visible_alias = "rm", aliases = ["delete"])]
     Remove {
         /// The node's id or name
@@ -153,7 +153,7 @@ impl ClusterCommand {
             ClusterCommand::Remove { node, yes } => {
                 let client = context.client.connect()?;
                 let node = node_id(&client, &node).await?;
-                context.client.confirm(&format!("remove node {node} for good?"), yes)?;
+                context.client.confirm(&format!("remove node {node} permanently?"), yes)?;
                 let request = Request::delete(["cluster".to_owned(), "members".to_owned(), node.to_string()]);
                 client.send(request).await?;
                 context.out.say(&format!("node {node} is no longer a member; stop it, and never start it again"));

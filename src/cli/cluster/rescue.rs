@@ -1,4 +1,4 @@
-//! Goes on from one surviving disk when the majority is gone for good: one voter, a new cluster id, the same CA. Runs
+//! Goes on from one surviving disk when the majority is permanently lost: one voter, a new cluster id, the same CA. Runs
 //! offline.
 
 use std::path::PathBuf;
@@ -28,10 +28,10 @@ pub(crate) struct Rescue {
     /// Directory of the cluster's CA
     #[arg(long, value_name = "DIR")]
     operator_dir: PathBuf,
-    /// Names a member that is gone although something answers at its address; may be given several times
+    /// Names a member that is gone although something responds at its address; may be given several times
     #[arg(long, value_name = "NODE")]
     gone: Vec<String>,
-    /// End all tokens and logins
+    /// Revoke all tokens and logins
     #[arg(long)]
     end_tokens: bool,
     /// Do not ask for confirmation
@@ -64,7 +64,7 @@ impl Rescue {
         let survivor = survivor?;
         let state = survivor.state;
         if state.cluster_id != file.cluster {
-            return Err(Failure::usage("this node was restored and has not begun: start it, it needs no rescue"));
+            return Err(Failure::usage("this node was restored and has not started: start it, it needs no rescue"));
         }
         // `cluster update` changes the members, not the node's file
         if let Some((_, own)) = survivor.members.iter().find(|(id, _)| *id == file.node) {
@@ -75,8 +75,8 @@ impl Rescue {
         });
         if let Some(alive) = node::answering(others.map(|(_, member)| member)).await.first() {
             let (name, peer) = (&alive.name, &alive.peer);
-            return Err(Failure::refused(format!("node {name} answers at {peer}")).hint(format!(
-                "if a majority can run, start it: nothing needs a rescue. If not, stop {name} for good. If something else \
+            return Err(Failure::refused(format!("node {name} responds at {peer}")).hint(format!(
+                "if a majority can run, start it: nothing needs a rescue. If not, stop {name} permanently. If something else \
                  answers there, add --gone {name}"
             )));
         }

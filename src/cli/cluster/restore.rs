@@ -47,7 +47,7 @@ pub(crate) struct Restore {
     /// A name or address in the API's certificate; may be given several times [default: the host of --api]
     #[arg(long = "host", value_name = "HOST", value_delimiter = ',')]
     hosts: Vec<String>,
-    /// End all tokens and logins, so that none works that was revoked after the backup
+    /// Revoke all tokens and logins, so that none works that was revoked after the backup
     #[arg(long)]
     end_tokens: bool,
 }
@@ -79,7 +79,7 @@ impl Restore {
             .out
             .say(&format!("{}\nthen add the other nodes by ticket, with empty data directories", node.next_step()));
         for old in output["answering"].as_array().into_iter().flatten().filter_map(Value::as_str) {
-            context.out.say(&format!("the old cluster's node {old} answers: stop it, unless this is a trial"));
+            context.out.say(&format!("the old cluster's node {old} responds: stop it, unless this is a trial"));
         }
         warn_of_lost_usage(context, output["days_old"].as_u64().unwrap_or_default());
         if output["days_old"].as_u64().is_some_and(|days| days >= STEP_DAYS) {

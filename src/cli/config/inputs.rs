@@ -13,7 +13,7 @@ use super::values::Names;
 use crate::auth::password;
 use crate::cli::labels::Slaves;
 use crate::cli::{ask, files, key, print};
-use crate::client::{Request, Secret};
+use crate::client::Request;
 use crate::domain::license::in_force::product_of;
 use crate::domain::license::issuer_key::TrustedKey;
 use crate::domain::license::{License, Term};
@@ -100,7 +100,7 @@ pub(super) fn licenses(
         if let Some(other) = place.and_then(|place| places.insert(place, file)) {
             return Err(fault(
                 &at,
-                format!("{file} and {other} replace each other: name only the one that is to count"),
+                format!("{file} and {other} replace each other: name only the one that is to be valid"),
             ));
         }
         if found.licenses.iter().all(|installed| installed.id != hex(&license.id)) {
@@ -118,7 +118,7 @@ pub(super) fn passwords(wanted: &Config, found: &Found, dir: &Path) -> Result<Pa
         let secret = ask::read_secret(&dir.join(file), "password").map_err(|failure| fault(&at, failure.message))?;
         password::check(secret.expose()).map(|()| secret).map_err(|problem| fault(&at, problem))
     };
-    let unknown = || Ok(Secret::new(&uuid::Uuid::new_v4().to_string()));
+    let unknown = || Ok(ask::unknown_password());
     new.map(|(name, user)| {
         Ok((name.clone(), user.password_file.as_ref().map_or_else(unknown, |file| read(name, file))?))
     })

@@ -78,11 +78,11 @@ pub(super) enum SeatCommand {
     Release {
         /// The session's id, or its user or client
         id: String,
-        /// Also a borrowed seat, whose holder works offline until its proof ends
+        /// Also a borrowed seat, whose holder works offline until its proof expires
         #[arg(long)]
         even_borrowed: bool,
     },
-    /// List who waits for a seat type, in order
+    /// List who waits for a seat type, in order: yourself, or everybody with the right `view`
     Queue {
         /// The type
         name: String,
@@ -94,12 +94,12 @@ pub(super) enum SeatCommand {
         /// For whom: user:NAME or group:NAME
         #[arg(value_name = "FOR")]
         principal: String,
-        /// How many; 0 ends the reservation
+        /// How many; 0 removes the reservation
         seats: u64,
     },
     /// Change who may have how many seats of a type; options that are not given stay unchanged
     Rules(Box<change::Rules>),
-    /// Borrow your seat for offline use, until a fixed end
+    /// Borrow your seat for offline use, until a fixed time
     Borrow {
         /// The session's id, or its user or client
         id: String,
@@ -162,14 +162,14 @@ const TYPE: [Field; 22] = [
     ("Free workers", pointer!(SeatType.free_workers), Kind::Plain),
     ("Workers can be chosen", pointer!(SeatType.can_choose_workers), Kind::Plain),
     ("Expires", pointer!(SeatType.expires), Kind::Plain),
-    ("Allowed", pointer!(SeatType.rules, SeatRules.allow), Kind::Plain),
-    ("Denied", pointer!(SeatType.rules, SeatRules.deny), Kind::Plain),
-    ("Most of one user", pointer!(SeatType.rules, SeatRules.per_user), Kind::Plain),
-    ("Most of one address", pointer!(SeatType.rules, SeatRules.per_address), Kind::Plain),
+    ("Allow list", pointer!(SeatType.rules, SeatRules.allow), Kind::Plain),
+    ("Deny list", pointer!(SeatType.rules, SeatRules.deny), Kind::Plain),
+    ("Limit for a user", pointer!(SeatType.rules, SeatRules.per_user), Kind::Plain),
+    ("Limit for an address", pointer!(SeatType.rules, SeatRules.per_address), Kind::Plain),
     ("Priorities", pointer!(SeatType.rules, SeatRules.priorities), Kind::Plain),
     ("Lease", pointer!(SeatType.rules, SeatRules.lease_ms), Kind::Span),
-    ("Queue entry", pointer!(SeatType.rules, SeatRules.place_ms), Kind::Span),
-    ("Most borrowed", pointer!(SeatType.rules, SeatRules.borrow_seats), Kind::Plain),
+    ("Lease in the queue", pointer!(SeatType.rules, SeatRules.place_ms), Kind::Span),
+    ("Borrow limit", pointer!(SeatType.rules, SeatRules.borrow_seats), Kind::Plain),
     ("Reservations", pointer!(SeatType.reservations), Kind::Plain),
 ];
 
@@ -209,7 +209,7 @@ const QUEUE: [Field; 6] = [
     ("ESTIMATE", pointer!(Seat.estimate_ms), Kind::Wait),
 ];
 
-const DAYS: [Field; 9] = [
+const DAYS: [Field; 10] = [
     ("DAY", pointer!(SeatDay.day), Kind::Plain),
     ("SEATS", pointer!(SeatDay.count), Kind::Plain),
     ("PEAK", pointer!(SeatDay.peak_used), Kind::Plain),
@@ -218,7 +218,8 @@ const DAYS: [Field; 9] = [
     ("SERVED FROM QUEUE", pointer!(SeatDay.served), Kind::Plain),
     ("TRUE DENIALS", pointer!(SeatDay.true_denials), Kind::Plain),
     ("NO SEAT", pointer!(SeatDay.denied; "no_seats"), Kind::Plain),
-    ("LEASES ENDED", pointer!(SeatDay.ended; "lease_ended"), Kind::Plain),
+    ("LEASES EXPIRED", pointer!(SeatDay.ended; "lease_ended"), Kind::Plain),
+    ("WAITED", pointer!(SeatDay.waited_ms), Kind::Wait),
 ];
 
 impl SeatCommand {
@@ -257,12 +258,14 @@ impl SeatCommand {
                 Ok(())
             }
             SeatCommand::Queue { name } => {
-                out.list(&ask(context, Request::get(["seats", &name, "queue"]).query("all", true)).await?, &QUEUE)
+                let queue = ask(context, Request::get(["seats", &name, "queue"]).query("all", true)).await?;
+                let shown = queue.pointer(print::ITEMS).and_then(Value::as_array).map_or(0, Vec::len);
+                if queue["total"].as_u64().is_some_and(|total| total > shown as u64) {
+                    out.say(&format!("{} wait in all; seeing others takes the right `view`", queue["total"]));
+                }
+                out.list(&queue, &QUEUE)
             }
-            SeatCommand::Reserve { name, principal, seats } => {
-                let request = Request::put(["seats", &name, "reservations", &principal]);
-                out.one(&ask(context, request.json(&json!({ "seats": seats }))).await?, &TYPE)
-            }
+            SeatCommand::Reserve { name, principal, seats } => reserve(context, &name, &principal, seats).await,
             SeatCommand::Borrow { id, span, out: file } => {
                 let (client, id) = session(context, id).await?;
                 let request = Request::post(["sessions", &id, "borrow"]).json(&json!({ "for_ms": millis(span) }));
@@ -280,6 +283,22 @@ impl SeatCommand {
             }
         }
     }
+}
+
+/// A reservation may come before its user or group. It blocks seats meanwhile, so a mistyped name gets a warning.
+async fn reserve(context: &Context, name: &str, principal: &str, seats: u64) -> Result<(), Failure> {
+    let holder = match principal.split_once(':') {
+        Some(("user", user)) => Request::get(["users", user]),
+        Some(("group", group)) => Request::get(["user-groups", group]),
+        _ => return Err(Failure::usage(format!("write user:{principal} or group:{principal}"))),
+    };
+    let client = context.client.connect()?;
+    let request = Request::put(["seats", name, "reservations", principal]).json(&json!({ "seats": seats }));
+    let kind = client.send(request).await?.json()?;
+    if seats > 0 && matches!(client.send(holder).await, Err(ClientError::Refused { status: 404, .. })) {
+        print::say(&format!("warning: there is no {principal}; its seats stay idle until you create it, or reserve 0"));
+    }
+    context.out.one(&kind, &TYPE)
 }
 
 async fn session(context: &Context, name: String) -> Result<(Client, String), Failure> {

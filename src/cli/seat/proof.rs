@@ -36,7 +36,7 @@ pub(in crate::cli) struct Verify {
     /// With --issuer: the nonce that was given to `seat proof`; absent: the seat has to be borrowed
     #[arg(long, value_name = "HEX", requires = "issuer")]
     nonce: Option<String>,
-    /// An earlier proof of this seat was good: it stays so if licenses shrink below what is held
+    /// An earlier proof of this seat was valid: it stays so if licenses shrink below what is held
     #[arg(long, requires = "nonce")]
     renewal: bool,
 }
@@ -91,7 +91,7 @@ fn verdict(authority: &str, text: &str, now: Moment) -> Result<Value, Failure> {
         return Err(invalid("it names another cluster than its certificate"));
     }
     if until <= now {
-        return Err(invalid(format!("it ended at {}", print::moment(until))));
+        return Err(invalid(format!("it expired at {}", print::moment(until))));
     }
     Ok(json!({
         "verdict": format!("good, ends in {}", print::duration_text(now, until)), "seat": borrowed.seat,
@@ -107,7 +107,7 @@ fn invalid(why: impl std::fmt::Display) -> Failure {
 /// Writes the proof to `file`, if there is one, and prints the rest of the response.
 pub(super) fn save(context: &Context, answer: Answer<BorrowAnswer>, file: Option<&Path>) -> Result<(), Failure> {
     if answer.shortened {
-        context.out.say("warning: the seat ends sooner than you asked for, because no license covers it after that");
+        context.out.say("warning: the seat expires sooner than you asked for, because no license covers it after that");
     }
     let Some(file) = file.filter(|_| !context.client.is_dry_run()) else {
         return context.out.one(&answer.json, &SESSION);

@@ -119,6 +119,7 @@ impl Run {
             return Err(Failure::interrupted());
         }
         let (client, request) = (context.client.connect()?, self.request(wrapper)?);
+        show_warnings();
         let (mut signals, mut ending) = (Signals::new(&[&PASSED_ON[..], &[SIGCHLD, WRAPPER_DIED]].concat())?, None);
         let cancel = async {
             while ending.is_none() {
@@ -229,8 +230,14 @@ fn wrap() -> Result<u8, Failure> {
 async fn give_back(seat: Seat) {
     let id = seat.details().seat;
     if let Err(error) = seat.give_back().await {
-        say(&format!("warning: seat {id} was not returned, and ends with its lease: {error}"));
+        say(&format!("warning: seat {id} was not returned, and expires with its lease: {error}"));
     }
+}
+
+/// Prints what the seat logs while it renews itself: that a proof was refused.
+fn show_warnings() {
+    let lines = tracing_subscriber::fmt().with_env_filter("quartermaster_client::seat=warn").with_writer(io::stderr);
+    drop(lines.with_ansi(false).without_time().log_internal_errors(false).try_init());
 }
 
 fn cannot_watch(error: impl Into<io::Error>) -> Failure {

@@ -18,7 +18,7 @@ use crate::duration;
 pub(super) struct Wanted {
     /// The seat type; absent: the first one that has a free seat for you
     name: Option<String>,
-    /// How many workers; absent: one, or the type's fixed number
+    /// How many workers; absent: one if the type has workers, or its fixed number
     #[arg(long)]
     workers: Option<u64>,
     /// Fail instead of taking a seat with fewer workers

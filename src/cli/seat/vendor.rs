@@ -14,7 +14,7 @@ use crate::signing::keys::PublicKey;
 /// What a vendor would build into the program.
 #[derive(Debug, Args)]
 pub(super) struct Vendor {
-    /// The public key of the program's vendor: only its licenses count. May be given several times
+    /// The public key of the program's vendor: only its licenses are accepted. May be given several times
     #[arg(long, value_name = "FILE", requires = "released")]
     issuer: Vec<PathBuf>,
     /// With --issuer: when this version of the program was released, such as 2027-03-01

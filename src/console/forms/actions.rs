@@ -66,12 +66,17 @@ pub(in crate::console) const SEAT_RULES: &[Field] = &[
 
 pub(in crate::console) const SETTINGS: &[Field] = &[
     field(name!(Settings.zone), "Time zone", Kind::Name, "Such as Europe/Berlin. Its midnight ends the license day."),
-    field(name!(Settings.retention_days), "Days of usage records", Kind::Number, "Older records are dropped for good."),
+    field(
+        name!(Settings.retention_days),
+        "Days of usage records",
+        Kind::Number,
+        "Older records are dropped permanently.",
+    ),
     field(
         name!(Settings.retention_bytes),
         "Room for usage records",
         Kind::Bytes,
-        "Above this, the oldest day is dropped for good.",
+        "Above this, the oldest day is dropped permanently.",
     ),
     field(name!(Settings.report_interval_ms), "Slaves report every", Kind::Span, ""),
     field(name!(Settings.silent_after_ms), "A slave is silent after", Kind::Span, ""),
@@ -136,7 +141,7 @@ const LICENSES: &[Action] = &[
     },
     Action {
         fields: &[field("public_key", "Public key file", Kind::Document, ""), field("label", "Label", Kind::Line, "")],
-        effect: "Licenses that are signed with this key can be installed, and count.",
+        effect: "Licenses that are signed with this key can be installed, and are valid.",
         ..action("trust-key", "Trust key", "Trust a key", "trustKey")
     },
     Action {
@@ -229,7 +234,12 @@ const USAGE: &[Action] = &[Action {
 const SEATS: &[Action] = &[
     Action {
         subject: Subject::Seat,
-        fields: &[field("even_borrowed", "Even if it is borrowed", Kind::Flag, "Its proof stays good until it ends.")],
+        fields: &[field(
+            "even_borrowed",
+            "Even if it is borrowed",
+            Kind::Flag,
+            "Its proof stays valid until it expires.",
+        )],
         effect: "The session ends at once, and its seat goes to the next in the queue.",
         confirm: Confirm::Name,
         ..action("release-seat", "Release seat", "Release", "releaseSession")
@@ -238,7 +248,7 @@ const SEATS: &[Action] = &[
         subject: Subject::Item("seats", name!(SeatType.product)),
         fields: &[
             field("for", "For", Kind::Name, "user:NAME or group:NAME"),
-            field("seats", "Seats", Kind::Number, "0 ends the reservation."),
+            field("seats", "Seats", Kind::Number, "0 removes the reservation."),
         ],
         effect: "Nobody else gets the seats that are reserved.",
         then: Then::Page("seat-type"),
@@ -280,7 +290,7 @@ const CLUSTER: &[Action] = &[
     },
     Action {
         subject: Subject::Member,
-        effect: "It leaves the cluster for good. The machine can only come back with an empty disk and a new \
+        effect: "It leaves the cluster permanently. The machine can only come back with an empty disk and a new \
                  ticket.",
         confirm: Confirm::Name,
         ..action("remove-node", "Remove node", "Remove", "removeMember")
@@ -309,7 +319,7 @@ const PEOPLE: &[Action] = &[
     Action {
         subject: USER,
         fields: &[PASSWORD],
-        effect: "This ends the user's logins and lock-outs. API tokens stay.",
+        effect: "This revokes the user's logins and lifts their lock-outs. API tokens stay.",
         then: Then::Page("user"),
         ..action("set-password", "Set password", "Set password", "setPassword")
     },
@@ -321,7 +331,7 @@ const PEOPLE: &[Action] = &[
     },
     Action {
         subject: USER,
-        effect: "The account and its tokens end. The journal keeps what it did.",
+        effect: "The account is deleted, and its tokens are revoked. The journal keeps what it did.",
         confirm: Confirm::Name,
         ..action("delete-user", "Delete user", "Delete", "deleteUser")
     },
@@ -329,7 +339,7 @@ const PEOPLE: &[Action] = &[
         fields: &[
             field("label", "Label", Kind::Line, ""),
             field("user", "User", Kind::NameOrNull, "Empty: yourself."),
-            field("ttl_ms", "Good for", Kind::Span, "Such as 12h or 90d; 366d at most."),
+            field("ttl_ms", "Valid for", Kind::Span, "Such as 12h or 90d; 366d at most."),
         ],
         effect: "A token has the rights of its user. It is shown once.",
         then: Then::Token,

@@ -39,7 +39,7 @@ pub(super) fn of_settings(visit: &Visit, now: &Value, call: &Call) -> Vec<Block>
         _ => format!("If it is tomorrow in {zone}, the license day closes at once. That cannot be undone."),
     });
     let records = (shrinks(name!(Settings.retention_days)) || shrinks(name!(Settings.retention_bytes))).then(|| {
-        "Usage records beyond the new limit are dropped for good, and with them the view of those days.".to_owned()
+        "Usage records beyond the new limit are dropped permanently, and with them the view of those days.".to_owned()
     });
     let backups =
         shrinks(name!(Settings.backup_keep)).then(|| "Older backups are deleted after the next one.".to_owned());

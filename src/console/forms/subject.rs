@@ -97,8 +97,8 @@ async fn token(visit: &Visit) -> Result<Current> {
     let after = id.checked_sub(1).map(|id| id.to_string()).unwrap_or_default();
     let next: Page<Token> = visit.api.get(Url::api("tokens").with("after", after).with("limit", 1)).await?;
     let token = next.items.into_iter().find(|token| token.id == id);
-    let token = token.ok_or_else(|| Problem::new(StatusCode::NOT_FOUND, "this token has ended"))?;
-    let details = format!("Token {id} of {}, made {}.", token.user, visit.clock.minute(token.created));
+    let token = token.ok_or_else(|| Problem::new(StatusCode::NOT_FOUND, "this token has expired or was revoked"))?;
+    let details = format!("Token {id} of {}, created {}.", token.user, visit.clock.minute(token.created));
     let label = if token.label.trim().is_empty() { token.user } else { token.label };
     Ok(Current { label, details, ..Current::default() })
 }

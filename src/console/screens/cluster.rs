@@ -17,7 +17,7 @@ const WITHOUT_MAJORITY: &[(&str, &str)] = &[
         "quartermaster status --addr URL",
     ),
     (
-        "Only if the majority is gone for good: stop the node with the newest record, and rescue the cluster from it.",
+        "Only if the majority is permanently lost: stop the node with the newest record, and rescue the cluster from it.",
         "quartermaster cluster rescue --data-dir /var/lib/quartermaster --operator-dir operator",
     ),
 ];
@@ -82,7 +82,7 @@ fn tiles(visit: &Visit, cluster: &Cluster) -> Block {
         ),
         ("Voters up", Cell::text(format!("{} of {}", voters.up, voters.all))),
         ("Can lose", Cell::number(voters.can_lose() as u64).note(advice)),
-        ("Last good backup", backup),
+        ("Last verified backup", backup),
     ])
 }
 

@@ -108,9 +108,9 @@ fn name(license: &License) -> &str {
 fn state(license: &License) -> Cell {
     let (tone, why) = match license.state {
         LicenseState::Valid => (Tone::Good, ""),
-        LicenseState::Expired => (Tone::Bad, "It no longer counts"),
+        LicenseState::Expired => (Tone::Bad, "It is no longer valid"),
         LicenseState::Untrusted => (Tone::Bad, "Its key is not trusted"),
-        LicenseState::NotYetValid => (Tone::Info, "It counts from its start"),
+        LicenseState::NotYetValid => (Tone::Info, "It is valid from its start"),
         LicenseState::Other => (Tone::Warning, ""),
     };
     Cell::badge(tone, license.state.as_str()).note(why)

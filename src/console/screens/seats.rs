@@ -20,7 +20,7 @@ const REFUSALS: usize = 10;
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let types = List { title: "Types", name: "seats", heads: &TYPE_HEADS, empty: NO_SEATS, ..List::default() };
-    let frozen = Notice::new(Tone::Info, "No lease ends meanwhile.").more("Time passes only through a leader.");
+    let frozen = Notice::new(Tone::Info, "No lease expires meanwhile.").more("Time passes only through a leader.");
     Ok(Page::new("seats", "Seats")
         .notice(visit.age.map(|_| frozen))
         .section(types.section(visit, |seats| type_row(visit, seats)).await)
@@ -96,7 +96,7 @@ async fn sessions(visit: &Visit, seat_type: &str) -> Section {
             SeatState::Waiting => {
                 Cell::badge(Tone::Warning, "waiting").note(format!("Place {}", seat.position.unwrap_or(0)))
             }
-            SeatState::Borrowed => Cell::badge(Tone::Info, "borrowed").note("Its proof is good until it ends"),
+            SeatState::Borrowed => Cell::badge(Tone::Info, "borrowed").note("Its proof is valid until it expires"),
             other => Cell::badge(Tone::Good, other.as_str()),
         };
         vec![

@@ -81,7 +81,7 @@ async fn first_steps(visit: &Visit, slaves: u64, seats: &[SeatType]) -> Result<O
     let step = |text, command, is_done| Step { text, command, is_done };
     let mut steps = vec![
         step(
-            "Get the public key of your license's issuer, or make a key to issue your own.",
+            "Get the public key of your license's issuer, or create a key to issue your own.",
             "quartermaster license keygen --out issuer.pem",
             has_key,
         ),

@@ -18,7 +18,7 @@ const DEFINITIONS: [(&str, &str); 19] = [
     ("Slaves", "Slaves that were in the pool at their last report."),
     ("Held", "Seats that sessions hold, borrowed ones too, against those that valid licenses give."),
     ("Waiting", "Clients in the queue for a seat."),
-    ("Borrowed", "Held seats that were taken along for offline use. Their proofs stay good until they end."),
+    ("Borrowed", "Held seats that were taken along for offline use. Their proofs stay valid until they expire."),
     ("Reserved", "Free seats that are kept for a user or a group."),
     ("Peak", "The most seats held at one time on that day."),
     (
@@ -27,8 +27,8 @@ const DEFINITIONS: [(&str, &str); 19] = [
     ),
     ("Can lose", "How many more voters may fail before the cluster stops taking writes."),
     ("Behind by", "Records that the newest node has applied, and this one has not."),
-    ("Last good backup", "The newest backup that was read back without an error. Downloads in a browser are not."),
-    ("Runs out", "An estimate from recent use, but for a license: its end."),
+    ("Last verified backup", "The newest backup that was read back without an error. Downloads in a browser are not."),
+    ("Runs out", "An estimate from recent use, but for a license: its expiry."),
 ];
 
 /// What a right allows.
@@ -44,7 +44,7 @@ pub(crate) fn right(name: &str) -> &'static str {
         Right::TakeSeats => "take and return seats",
         Right::ManageSeats => "reserve, limit and release seats",
         Right::ManageUsers => "manage users, groups and roles",
-        Right::ManageTrust => "decide whose licenses count",
+        Right::ManageTrust => "decide whose licenses are valid",
         Right::ManageCluster => "manage nodes and settings",
     })
 }

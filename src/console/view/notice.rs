@@ -38,7 +38,7 @@ impl From<Problem> for Notice {
     fn from(problem: Problem) -> Notice {
         if problem.may_have_been_done() {
             return Notice::new(Tone::Warning, "It may have been done.")
-                .more("The cluster did not answer in time. Send the form again as it is: it is not done twice.");
+                .more("The cluster did not respond in time. Send the form again as it is: it is not done twice.");
         }
         let mut notice = Notice::new(Tone::Bad, sentence(&problem.message));
         if !FOR_PROGRAMMERS.contains(&problem.error.code.as_str()) {

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use hyper::HeaderMap;
+use quartermaster::api::Needs;
+use quartermaster::api::native::routes::ROUTES;
 use quartermaster::config::Settings as NodeSettings;
 use quartermaster::domain::account::user_group;
 use quartermaster::domain::cluster::node;
@@ -146,4 +148,25 @@ async fn every_route_that_the_manual_names_is_documented() {
         }
     }
     assert!(seen > 5, "{seen} routes");
+}
+
+/// `UPDATE=1` writes the page.
+#[test]
+fn the_list_of_routes_is_that_of_the_route_table() {
+    let mut list = "# Routes\n\nThe routes of the [API](api.md), below `/api/v1`, with the [right](security.md#roles-and-rights) \
+                    that each needs. \"Login\"\nis any valid credential.\n\n| route | right | what it does |\n|---|---|---|\n"
+        .to_owned();
+    for route in ROUTES {
+        let right = match route.needs {
+            Needs::Public => "none",
+            Needs::Authenticated | Needs::Job => "login",
+            Needs::Right(right) => right.name(),
+        };
+        list +=
+            &format!("| `{} {}` | {right} | {} |\n", route.method, &route.path["/api/v1".len()..], route.docs.summary);
+    }
+    if std::env::var_os("UPDATE").is_some() {
+        std::fs::write(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/routes.md"), &list).expect("written");
+    }
+    assert_eq!(page("docs/routes.md"), list);
 }

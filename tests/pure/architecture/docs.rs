@@ -62,6 +62,42 @@ fn the_pages_name_scripts_and_files_that_exist() {
     expect_none(&all.iter().flat_map(|file| links(file, in_tree)).collect::<Vec<_>>());
 }
 
+/// Whether the page at a path from the root has a heading with this anchor.
+fn has_anchor(path: &Path, anchor: &str) -> bool {
+    let text = std::fs::read_to_string(root().join(path)).unwrap_or_default();
+    text.lines().filter_map(|line| line.strip_prefix('#')).any(|heading| {
+        let heading = heading.trim_start_matches(['#', ' ']).to_lowercase().replace(' ', "-");
+        heading.chars().filter(|letter| letter.is_alphanumeric() || "-_".contains(*letter)).eq(anchor.chars())
+    })
+}
+
+#[test]
+fn every_link_leads_to_its_heading() {
+    let mut breaches = Vec::new();
+    for file in pages() {
+        for (at, open) in file.text.match_indices("](") {
+            let target = file.text[at + open.len()..].split(')').next().unwrap_or_default();
+            let Some((page, anchor)) = target.split_once('#') else { continue };
+            let own = Path::new(&file.path);
+            if !has_anchor(&if page.is_empty() { own.to_owned() } else { own.with_file_name(page) }, anchor) {
+                breaches.push(file.breach(line_of(&file.text, at), format!("no heading {target}")));
+            }
+        }
+    }
+    expect_none(&breaches);
+}
+
+#[test]
+fn the_links_of_released_alerts_and_hints_lead_somewhere() {
+    for release in ["f014c14", "35f2d7e"] {
+        for link in read(&root().join(format!("tests/released/{release}/links.txt"))).text.lines() {
+            let leads =
+                link.split_once('#').map_or(in_tree(link), |(page, anchor)| has_anchor(Path::new(page), anchor));
+            assert!(leads, "{release}: {link}");
+        }
+    }
+}
+
 #[test]
 fn the_readme_shows_the_two_commands() {
     let readme = read(&root().join("README.md")).text;

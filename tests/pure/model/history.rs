@@ -19,7 +19,7 @@ pub(super) const ZONES: [&str; 9] = [
     "America/Santiago",
 ];
 
-/// A linear congruential generator, so that a seed means the same history for ever.
+/// A linear congruential generator, so that a seed means the same history forever.
 struct Dice(u64);
 
 impl Dice {

@@ -109,9 +109,10 @@ impl SourceSettings {
             (_, None, None) => Ok(Trust::System),
             (_, Some(ca), None) => Ok(Trust::Ca(ca.clone())),
             (_, None, Some(hash)) => {
-                let hash = hash.trim().replace(':', "").to_ascii_lowercase();
+                // openssl prints "sha256 Fingerprint=AB:CD:…"
+                let hash = hash.rsplit('=').next().unwrap_or(hash).trim().replace(':', "").to_ascii_lowercase();
                 let is_hash = hash.len() == 64 && hash.bytes().all(|digit| digit.is_ascii_hexdigit());
-                is_hash.then_some(Trust::Pinned(hash)).ok_or("certificate_sha256 has 64 hex digits".to_owned())
+                is_hash.then_some(Trust::Pinned(hash)).ok_or("certificate_sha256 must be 64 hex digits".to_owned())
             }
             (_, Some(_), Some(_)) => Err("give either ca or certificate_sha256".to_owned()),
         }

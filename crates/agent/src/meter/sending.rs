@@ -18,7 +18,7 @@ use crate::spool::state::{AgentState, SealedReport, Step};
 
 /// Maximum size of a request, in bytes: less than the 1 MiB that a node accepts.
 pub(crate) const REQUEST_BYTES: u64 = 768 << 10;
-/// To which size requests shrink when there is no answer in time, in bytes. A request has at least one report.
+/// To which size requests shrink when there is no response in time, in bytes. A request has at least one report.
 const REQUEST_LEAST: u64 = 16 << 10;
 /// Maximum number of reports in a request.
 pub(crate) const REQUEST_REPORTS: usize = 500;
@@ -101,7 +101,7 @@ impl Meter {
     }
 
     /// Processes the failure of a request. If no node can have counted it, its reports are as if they were never sent.
-    /// If there was no answer in time, the next request is smaller.
+    /// If there was no response in time, the next request is smaller.
     pub(crate) fn sending_failed(&mut self, batch: &Batch, error: &ClientError) -> Result<(), AgentError> {
         let server_error = matches!(error, ClientError::Refused { status: 500.., .. });
         if server_error || error.may_have_been_done() {

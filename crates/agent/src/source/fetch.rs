@@ -58,5 +58,11 @@ impl Reader {
 /// The innermost error: those around it only say that a request has failed.
 fn cause(error: &(dyn Error + 'static)) -> String {
     let cause = std::iter::successors(Some(error), |error| Error::source(*error)).last().unwrap_or(error).to_string();
-    if cause.contains("peer certificate") { format!("{cause}; set ca or certificate_sha256") } else { cause }
+    if cause.contains("CaUsedAsEndEntity") {
+        "its certificate is self-signed: set certificate_sha256, and no ca".to_owned()
+    } else if cause.contains("peer certificate") {
+        format!("{cause}; set ca or certificate_sha256")
+    } else {
+        cause
+    }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
 use quartermaster_client::{Client, ClientError, Request};
-use quartermaster_types::api::SourceProblem;
+use quartermaster_types::api::{Refusal, SourceProblem};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 
@@ -23,7 +23,7 @@ const SPACING: Duration = Duration::from_millis(25);
 /// How long a reading waits for the cluster. After that, the next one is better.
 const PATIENCE: Duration = Duration::from_secs(25);
 
-/// Runs for ever. Each source has its own pace, so that a slow one delays no other.
+/// Runs forever. Each source has its own pace, so that a slow one delays no other.
 pub(crate) async fn run<C: Fn() -> Result<Client, ClientError>>(
     readers: &[Reader],
     disk: &Disk,
@@ -40,7 +40,7 @@ pub(crate) async fn run<C: Fn() -> Result<Client, ClientError>>(
                 same if same == shown => {}
                 "" => tracing::info!(source = reader.config.name, "the source is read and reported again"),
                 why => {
-                    tracing::warn!(source = reader.config.name, why, "the source is not read whole, or not reported")
+                    tracing::warn!(source = reader.config.name, why, "the source is not fully read, or not reported")
                 }
             }
             shown = why;
@@ -61,14 +61,14 @@ pub(crate) async fn once<C: Fn() -> Result<Client, ClientError>>(
     for read in rounds.buffer_unordered(AT_ONCE).collect::<Vec<_>>().await {
         let read = read?;
         if read.report.problem.is_some() {
-            tracing::warn!(source = read.name, why = read.why, "the source is not read whole");
+            tracing::warn!(source = read.name, why = read.why, "the source is not fully read");
             failed += 1;
         }
     }
     if failed == 0 {
         Ok(())
     } else {
-        Err(AgentError::new(format!("{failed} of {} sources were not read whole", readers.len())))
+        Err(AgentError::new(format!("{failed} of {} sources could not be fully read", readers.len())))
     }
 }
 
@@ -82,7 +82,14 @@ async fn round<C: Fn() -> Result<Client, ClientError>>(
     let sent = timeout(PATIENCE, send(cluster, request))
         .await
         .map_err(|_cause| AgentError::new("the cluster does not respond"))?;
-    sent.map(|()| read).map_err(AgentError::Client)
+    match sent {
+        Ok(()) => Ok(read),
+        Err(error) if matches!(error.refusal(), Some(Refusal::NotAllowed { .. })) => Err(AgentError::Config(format!(
+            "this user may not report on the source {}: it needs the role reporter, and no --slave of another name",
+            read.name
+        ))),
+        Err(error) => Err(AgentError::Client(error)),
+    }
 }
 
 impl Reader {

@@ -82,7 +82,7 @@ impl KnownCluster {
         }
     }
 
-    /// Goes on with another cluster. The clusters that it was restored from are left for ever.
+    /// Goes on with another cluster. The clusters that it was restored from are left forever.
     pub(crate) fn follow(&mut self, to: &AnsweringCluster, resend_to: u64) -> io::Result<()> {
         let restored = self.relation(to) == Relation::Restored;
         let before = restored.then(|| self.stored.id.clone());

@@ -14,7 +14,7 @@ use crate::{Client, ClientError, Request};
 const LONG_POLL: Duration = Duration::from_secs(20);
 /// The pause after a request that no node served, and between two looks at a limit.
 const PAUSE: Duration = Duration::from_secs(1);
-/// The longest pause between two checkouts that a limit refuses. The journal keeps each refusal for ever.
+/// The longest pause between two checkouts that a limit refuses. The journal keeps each refusal forever.
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 /// How long it may take to leave the queue: enough for an election.
 pub(super) const CLEAN_UP: Duration = Duration::from_secs(5);
@@ -81,7 +81,9 @@ impl<P: Fn(&str)> Checkout<'_, P> {
                         return Err(SeatError::TimedOut { ahead: position.saturating_sub(1) });
                     }
                     position => {
-                        position.inspect(|position| (self.progress)(&format!("waiting in the queue: {position}")));
+                        position.inspect(|position| {
+                            (self.progress)(&format!("waiting in the queue at position {position}"))
+                        });
                         heard = asked;
                         continue;
                     }
@@ -143,7 +145,7 @@ impl<P: Fn(&str)> Checkout<'_, P> {
         Ok((is_whole || self.client.dry_run).then_some(response))
     }
 
-    /// Keeps the place, and waits a while for its seat. Heartbeats are not kept for ever, as checkouts are.
+    /// Keeps the place, and waits a while for its seat. Heartbeats are not kept forever, as checkouts are.
     async fn wait_in_queue(&mut self, place: &Seat) -> Result<Option<SeatAnswer>, ClientError> {
         let interval = place.next_beat_in_ms.map_or(LONG_POLL, Duration::from_millis).min(LONG_POLL);
         let wait = interval.min(self.deadline.duration_since(Instant::now()));

@@ -31,7 +31,7 @@ pub(super) struct Lease {
     is_lost: bool,
     /// The id of the cluster that has the seat. A restored cluster has another one.
     cluster: Option<String>,
-    /// The last good proof, if the seat is a licensed program's.
+    /// The last valid proof, if the seat is a licensed program's.
     pub(super) verified: Option<Verified>,
     /// Why the proofs since then were refused.
     refused: Option<ProofError>,
@@ -132,7 +132,7 @@ impl Lease {
         error.map_or(LossReason::NotRenewed, LossReason::Unlicensed)
     }
 
-    /// Waits until a heartbeat is due, and sends it until a node serves it, and its proof is good.
+    /// Waits until a heartbeat is due, and sends it until a node serves it, and its proof is valid.
     async fn renew(&mut self) -> Result<(), LossReason> {
         let interval = self.seat.next_beat_in_ms.map_or(self.length / 3, Duration::from_millis);
         let interval = self.verified.as_ref().map_or(interval, |last| interval.min(last.lease / 3).max(PAUSE / 4));
@@ -164,7 +164,9 @@ impl Lease {
                 }
                 // Heartbeats succeed without a license. An operator may be about to add one.
                 Err(SeatError::Unlicensed(error)) => {
-                    tracing::warn!(%error, "the seat's proof is refused: the program stops when the last good one ends");
+                    if self.refused.is_none() {
+                        tracing::warn!("{error}; the program stops when its last valid proof expires");
+                    }
                     self.refused = Some(error);
                     sleep((self.length / 10).min(PAUSE_AFTER_REFUSAL)).await;
                 }

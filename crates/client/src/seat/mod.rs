@@ -89,7 +89,9 @@ impl SeatError {
             return matches!(self, SeatError::TimedOut { .. } | SeatError::Unlicensed(ProofError::Overused { .. }));
         };
         let is_full = matches!(error.refusal(), Some(NoSeatLeft { .. } | NoWorkersLeft { .. }));
-        is_full || checkout::is_limit(error) || is_unserved(error)
+        let is_untrusted = matches!(error, ClientError::NoNode { tried }
+            if !tried.is_empty() && tried.iter().all(|attempt| attempt.why.contains("invalid peer certificate")));
+        is_full || checkout::is_limit(error) || (is_unserved(error) && !is_untrusted)
     }
 }
 
@@ -122,7 +124,7 @@ pub enum LossReason {
     Released,
     /// Its lease ended, and no other seat was free.
     Expired,
-    /// The last good proof ran out, and this is why there is no newer one.
+    /// The last valid proof ran out, and this is why there is no newer one.
     Unlicensed(ProofError),
 }
 
@@ -173,13 +175,13 @@ impl Seat {
         self.status.borrow().details.clone()
     }
 
-    /// What its last good proof has shown; `None` if it was not taken with [`SeatRequest::licensed`].
+    /// What its last valid proof has shown; `None` if it was not taken with [`SeatRequest::licensed`].
     #[must_use]
     pub fn verified(&self) -> Option<Verified> {
         self.status.borrow().verified.clone()
     }
 
-    /// Whether all its licenses have this feature, by its last good proof.
+    /// Whether all its licenses have this feature, by its last valid proof.
     #[must_use]
     pub fn has_feature(&self, feature: &str) -> bool {
         self.status.borrow().verified.as_ref().is_some_and(|verified| verified.features.contains(feature))

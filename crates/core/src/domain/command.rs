@@ -23,7 +23,7 @@ use super::source::SourceCommand;
 use super::usage::batch::ReportBatch;
 use super::version::Conditional;
 
-/// Identifies an intent for ever: the node that accepted it, that node's run, and its number in that run.
+/// Identifies an intent forever: the node that accepted it, that node's run, and its number in that run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct IntentId {
     /// The id of the node that accepted the intent.
@@ -144,7 +144,7 @@ pub enum Command {
     ReplaceLicense(ReplaceLicense),
     /// Installs a built-in license in place of the license in force.
     StartGrant(StartGrant),
-    /// Revokes a license for ever, and removes it if it is installed.
+    /// Revokes a license forever, and removes it if it is installed.
     RevokeLicense {
         /// Its content hash.
         license: LicenseId,

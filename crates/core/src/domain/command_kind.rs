@@ -149,7 +149,7 @@ pub enum CommandKind {
 /// Which of the two chains a record belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Class {
-    /// Kept until the operator prunes.
+    /// Kept forever.
     Audit,
     /// Kept for a number of days or bytes. The audit chain holds each day's chain head, which proves these records.
     Bulk,

@@ -173,7 +173,7 @@ pub enum Event {
         /// Its name and addresses.
         address: NodeAddress,
     },
-    /// A node was removed for good.
+    /// A node was removed permanently.
     NodeRemoved {
         /// Its id.
         node: u64,
@@ -222,7 +222,7 @@ pub enum Event {
         /// The chosen value.
         choice: Choice,
     },
-    /// A license was revoked for ever.
+    /// A license was revoked forever.
     LicenseRevoked {
         /// Its id.
         license: LicenseId,

@@ -211,7 +211,7 @@ pub enum Refusal {
         /// The id.
         node: u64,
     },
-    /// The node was removed for good.
+    /// The node was removed permanently.
     NodeWasRemoved {
         /// The id.
         node: u64,

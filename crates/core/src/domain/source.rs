@@ -141,7 +141,7 @@ pub struct MeterDay {
 }
 
 impl SourceCommand {
-    /// Readings are bulk records; what changes a source's licenses or limits is kept for ever.
+    /// Readings are bulk records; what changes a source's licenses or limits is kept forever.
     #[must_use]
     pub const fn kind(&self) -> CommandKind {
         match self {

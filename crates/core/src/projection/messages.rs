@@ -310,10 +310,10 @@ impl<'a> Cause<'a> {
                 format!("stack {} is over its quota: {used} of {} today", stack.id, human(stack.quota_bytes))
             }
             Cause::Expiring(license, losses) => {
-                ending(license, &format!("ends in {}", distance(license)), losses, false)
+                ending(license, &format!("expires in {}", distance(license)), losses, false)
             }
             Cause::Expired(license, losses) => {
-                ending(license, &format!("ended {} ago", distance(license)), losses, true)
+                ending(license, &format!("expired {} ago", distance(license)), losses, true)
             }
             Cause::Warned(..) | Cause::Exceeded(_) | Cause::Orphan(_) => return None,
         })

@@ -1,4 +1,4 @@
-//! Follows the audit records alone, from the first one. They are kept for ever, so this reaches any day of the past.
+//! Follows the audit records alone, from the first one. They are kept forever, so this reaches any day of the past.
 
 use crate::domain::event::Event;
 use crate::domain::evolve;

@@ -345,7 +345,7 @@ impl ClockState {
 }
 
 /// When cluster time is ahead of the wall clock, it runs at half speed until the wall clock has caught up, unless that
-/// would take for ever. It never stops or goes back.
+/// would take forever. It never stops or goes back.
 fn natural_or_slower(last: Moment, elapsed: u64, wall: Moment) -> Moment {
     let natural = last.plus_ms(elapsed);
     let waits = wall < natural && natural.0 - wall.0 <= LARGEST_WAIT_MS;

@@ -40,7 +40,7 @@ pub(super) const WRITE_BYTES: usize = 1 << 20;
 /// How long a row is kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Retention {
-    /// Audit rows: for ever.
+    /// Audit rows: forever.
     Audit,
     /// Bulk rows: until their day is dropped ([`StateDb::drop_range`]).
     Bulk,

@@ -215,7 +215,7 @@ string_enum! {
         Valid = "valid",
         /// It has expired.
         Expired = "expired",
-        /// It counts from its start.
+        /// It is valid from its start.
         NotYetValid = "not_yet_valid",
         /// Its key is not trusted.
         Untrusted = "untrusted",

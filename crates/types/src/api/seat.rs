@@ -224,7 +224,7 @@ string_enum! {
     pub enum SeatState {
         /// It has, while it sends heartbeats.
         Held = "held",
-        /// It has, until a fixed end.
+        /// It has, until a fixed time.
         Borrowed = "borrowed",
         /// It is in the queue.
         Waiting = "waiting",

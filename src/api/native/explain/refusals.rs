@@ -93,22 +93,22 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [],
         ),
         Refusal::NoSuchKey { key } | Refusal::KeyDistrusted { key, .. } => {
-            because("Only trusted keys count.", [format!("Key {key} had been trusted.")], [Keys])
+            because("Only trusted keys are accepted.", [format!("Key {key} had been trusted.")], [Keys])
         }
         Refusal::KeyExists { key } => {
             because("A key is trusted once.", [format!("Key {key} had not been trusted yet.")], [Keys])
         }
         Refusal::NoSuchLicense { license } => missing("license", license, [Licenses]),
         Refusal::LicenseExists { .. } => {
-            because("A license counts once.", ["It had not been installed yet.".to_owned()], [Licenses])
+            because("A license is installed only once.", ["It had not been installed yet.".to_owned()], [Licenses])
         }
         Refusal::LicenseExpired { expired } => because(
-            "A license that has ended cannot be installed.",
+            "An expired license cannot be installed.",
             [format!("It had come before {}.", time(*expired))],
             [Licenses],
         ),
         Refusal::NotYetValid { starts } => because(
-            "A license that would be in force at once must have begun.",
+            "A license that would be in force at once must have started.",
             [format!("It had come at {} or later.", time(*starts))],
             [Licenses],
         ),
@@ -131,7 +131,7 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             because("A license can forbid being added again.", ["It had never been removed.".to_owned()], [Licenses])
         }
         Refusal::LicenseRevoked { .. } => {
-            because("A revoked license never counts again.", ["It had not been revoked.".to_owned()], [Licenses])
+            because("A revoked license is never valid again.", ["It had not been revoked.".to_owned()], [Licenses])
         }
         Refusal::LicenseSuperseded { newest, .. } => because(
             "An older issue of a license cannot follow a newer one.",
@@ -139,8 +139,8 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [Licenses],
         ),
         Refusal::OtherCluster { cluster, .. } => because(
-            "What names a cluster is good for that cluster only.",
-            [format!("It had been made for {cluster}.")],
+            "What names a cluster is valid for that cluster only.",
+            [format!("It had been created for {cluster}.")],
             [],
         ),
         Refusal::LimitBelowUse { level, used, limit } => because(
@@ -240,12 +240,14 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             ],
             [Accounts],
         ),
-        Refusal::AdminResetUsed => {
-            because("A request to reset an administrator is good once.", ["It had been a new request.".to_owned()], [])
-        }
+        Refusal::AdminResetUsed => because(
+            "A request to reset an administrator can be used once.",
+            ["It had been a new request.".to_owned()],
+            [],
+        ),
         Refusal::NoSuchTicket { node } => missing("matching ticket for node", node, [Nodes]),
         Refusal::TicketExpired { expired, .. } => because(
-            "A ticket is good for a limited time.",
+            "A ticket is valid for a limited time.",
             [format!("The node had joined before {}.", time(*expired))],
             [Nodes],
         ),
@@ -321,7 +323,7 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             because("What is new needs a name of its own.", [format!("There had been no {what} {}.", shown(name))], [])
         }
         Refusal::SeatTokenOnly { id } => because(
-            "A seat's token makes no credential and touches no other seat.",
+            "A seat's token creates no credential and touches no other seat.",
             [format!("{actor} had used a password, a login or an API token.")],
             [Seat(*id)],
         ),

@@ -134,7 +134,7 @@ impl Watch<'_> {
             }
             Event::LicenseRemoved { license } => format!("{actor} removed license \"{}\"", self.licenses.get(license)?),
             Event::LicenseStarted { license } => format!("license \"{}\" began", self.licenses.get(license)?),
-            Event::LicenseExpired { license } => format!("license \"{}\" ended", self.licenses.get(license)?),
+            Event::LicenseExpired { license } => format!("license \"{}\" expired", self.licenses.get(license)?),
             Event::KeyTrusted { key } if is_subject() => format!("{actor} trusted key {}", key.id),
             Event::KeyDistrusted { key } if is_subject() => format!("{actor} distrusted key {key}"),
             Event::GroupActivated { group } if is_subject() => format!("{actor} activated group {group}"),

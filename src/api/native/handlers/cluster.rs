@@ -254,7 +254,7 @@ pub(in crate::api::native) async fn create_ticket(call: &mut Call) -> Result {
         Event::TicketCreated { ticket } => Some(ticket),
         _ => None,
     });
-    let ticket = made.ok_or_else(|| Unavailable::NotServing("no ticket was made".to_owned()))?;
+    let ticket = made.ok_or_else(|| Unavailable::NotServing("no ticket was created".to_owned()))?;
     let (status, state) = (call.cx.replica.status(), &answer.view.state);
     let members = status.members.iter().map(|member| self::member(member, &status, state)).collect();
     let cluster_id = state.cluster_id.to_string();

@@ -33,7 +33,7 @@ pub struct SettingsChanges {
     pub lockout_ms: Option<u64>,
     /// How long a login's token is good.
     pub session_ms: Option<u64>,
-    /// The time between two scheduled backups; 0 ends them.
+    /// The time between two scheduled backups; 0 turns them off.
     pub backup_every_ms: Option<u64>,
     /// How many scheduled backups each node keeps.
     pub backup_keep: Option<u32>,

@@ -50,7 +50,7 @@ pub struct CheckoutRequest {
     /// Which type; absent: the first one, by name, that has a free seat for the caller.
     #[serde(rename = "type")]
     pub product: Option<String>,
-    /// How many workers; absent: one, or the type's fixed number.
+    /// How many workers; absent: one if the type has workers, or its fixed number.
     pub workers: Option<u64>,
     /// When fewer workers are free: `clamp` (the default) takes those, `refuse` takes none.
     pub over: Option<String>,

@@ -8,7 +8,7 @@ use crate::domain::name::{Hash, Name, Set, check_name};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
 
-/// Most requests that a cluster carries out. It remembers each for ever, and each takes a restart and the operator's key.
+/// Most requests that a cluster carries out. It remembers each forever, and each takes a restart and the operator's key.
 const ADMIN_RESETS: usize = 10_000;
 
 /// Gives the account a new password and all rights, and ends its tokens: nobody else gets in with what was left of it.

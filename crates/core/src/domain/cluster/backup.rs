@@ -68,7 +68,7 @@ impl Backups {
         self.kept.first().filter(|_| full).map(|(seq, _)| *seq)
     }
 
-    /// When the last good backup ended; with a schedule, the last scheduled one. A date after `now` is that of a wrong clock,
+    /// When the last verified backup ended; with a schedule, the last scheduled one. A date after `now` is that of a wrong clock,
     /// and does not count.
     #[must_use]
     pub fn last_success(&self, now: Moment) -> Option<Moment> {

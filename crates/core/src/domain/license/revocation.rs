@@ -58,7 +58,7 @@ pub(in crate::domain) fn superseded<'a>(state: &'a State, license: &License) -> 
     state.licensing.licenses.values().map(AsRef::as_ref).filter(|other| below(other)).collect()
 }
 
-/// Revokes a license for ever, installed or not. With `series`, revokes every issue of an installed one, by the
+/// Revokes a license forever, installed or not. With `series`, revokes every issue of an installed one, by the
 /// issuer's own id.
 pub(in crate::domain) fn revoke(state: &State, id: &LicenseId, series: bool) -> Result<Vec<Event>, Refusal> {
     let installed = state.licensing.licenses.get(id);

@@ -30,7 +30,7 @@ pub struct Licensing {
     pub stacks: Map<Name, Stack>,
 
     // These are not part of the first chunk of a checkpoint. They have chunks of their own, or are derived.
-    /// Licenses that were revoked for ever.
+    /// Licenses that were revoked forever.
     #[serde(skip)]
     pub revoked: Set<LicenseId>,
     /// Licenses of which every issue was revoked: the format, and the issuer's own id.

@@ -80,7 +80,7 @@ pub enum SeatEvent {
         /// Why.
         cause: EndCause,
     },
-    /// A session was borrowed until a fixed end.
+    /// A session was borrowed until a fixed time.
     Borrowed {
         /// The session.
         id: u64,
@@ -93,7 +93,7 @@ pub enum SeatEvent {
         product: Name,
         /// For whom.
         principal: Principal,
-        /// How many seats are reserved; 0 ends the reservation.
+        /// How many seats are reserved; 0 removes the reservation.
         seats: u64,
     },
     /// The rules of a type were set.

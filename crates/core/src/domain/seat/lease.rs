@@ -116,7 +116,7 @@ pub(super) fn release(state: &State, id: u64, even_borrowed: bool) -> Result<Sea
     }
 }
 
-/// Borrows a seat: it stays taken until a fixed end, however long its client is away, but not beyond the end of its
+/// Borrows a seat: it stays taken until a fixed time, however long its client is away, but not beyond the end of its
 /// licenses and their renewals.
 pub(super) fn borrow(state: &State, stamp: &Stamp, actor: &Actor, id: u64, for_ms: u64) -> Result<SeatEvent, Refusal> {
     let Held::Session(session) = find_own(state, actor, id)? else { return Err(Refusal::SeatNotGranted { id }) };

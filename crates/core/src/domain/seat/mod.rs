@@ -101,14 +101,14 @@ pub enum SeatCommand {
         /// ends.
         even_borrowed: bool,
     },
-    /// Borrows the actor's own seat for offline use until a fixed end.
+    /// Borrows the actor's own seat for offline use until a fixed time.
     Borrow {
         /// [`Session::id`]
         id: u64,
         /// For how long, in milliseconds.
         for_ms: u64,
     },
-    /// Reserves seats of a type for a user or a group; 0 ends the reservation.
+    /// Reserves seats of a type for a user or a group; 0 removes the reservation.
     Reserve {
         /// The type.
         product: Name,

@@ -2,7 +2,7 @@
 //!
 //! The leader marks its first batch after an outage. Every seat and queue entry that was alive then gets a full lease.
 //! If another outage comes before its holder is heard from, it keeps the time that it had left: otherwise a cluster
-//! that restarts often would keep dead holders for ever. Borrowed seats keep their end.
+//! that restarts often would keep dead holders forever. Borrowed seats keep their end.
 //!
 //! There may be too many leases for one batch. Until all are extended, they are judged by the outage's beginning.
 
