@@ -1,7 +1,7 @@
 //! `user`: users and their rights.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use serde_json::{Map, json};
@@ -11,7 +11,7 @@ use super::print::{Field, Kind, Output, grid, lines, shown};
 use super::search::Search;
 use super::{Answer, Context, Failure, ask, labels};
 use crate::client::types::{KnownRight, LockOut, Page, Rights, User};
-use crate::client::{Client, Request};
+use crate::client::{Client, Request, Secret};
 use crate::fields::pointer;
 
 const EXAMPLES: &str = "\
@@ -140,15 +140,7 @@ impl UserCommand {
             UserCommand::Show { name } => show(out, &Answer::to(Request::get(["users", &name]), &client).await?),
             UserCommand::Create { name, roles, slave, new_password_file, no_password } => {
                 let slave = slave_id(&client, slave).await?;
-                let password = if no_password {
-                    ask::unknown_password()
-                } else {
-                    ask::new_secret(
-                        new_password_file.as_deref(),
-                        "password",
-                        "--new-password-file FILE, or --no-password",
-                    )?
-                };
+                let password = first_password(new_password_file.as_deref(), no_password)?;
                 let body =
                     json!({ "name": name, "password": password.expose(), "roles": list::all(roles), "slave": slave });
                 out.one(&client.send(Request::post(["users"]).json(&body)).await?.json()?, &COLUMNS)
@@ -205,6 +197,13 @@ fn show(out: Output, user: &Answer<User>) -> Result<(), Failure> {
         return out.one(&user.json, &COLUMNS);
     }
     out.either(&user.json, || lines(&user.json, &COLUMNS) + &user.lock_outs.iter().map(lock_out).collect::<String>())
+}
+
+fn first_password(file: Option<&Path>, is_unknown: bool) -> Result<Secret, Failure> {
+    if is_unknown {
+        return Ok(ask::unknown_password());
+    }
+    ask::new_secret(file, "password", "--new-password-file FILE, or --no-password")
 }
 
 async fn slave_id(client: &Client, slave: Option<String>) -> Result<Option<String>, Failure> {

@@ -31,6 +31,7 @@ NEVER_SECONDS = 30.0
 AT_ONCE_SECONDS = 1.0
 BACKLOG_BYTES = 4_000_000
 THROTTLED_BITS_PER_SECOND = 1_000_000
+WRITERS_PER_NODE = 6
 POLL_SECONDS = 0.1
 UNHEALTHY = 5
 
@@ -133,6 +134,24 @@ def slow(trial: Trial, round_trip_ms: int, sync_ms: int) -> None:
     trial.begin(f"the leader {leader.name} is killed")
     trial.serve(followers, SERVES_SECONDS + SLOW_ROUNDS * (round_trip_ms + sync_ms) / 1000)
     trial.agree(healthy=False, writes=True)
+
+
+def busy_slow_disks(trial: Trial) -> None:
+    """No node's writes starve while the others keep the disks busy."""
+    trial.cluster.slow_down(0, 500)
+    trial.begin(f"syncs of 500 ms, and {WRITERS_PER_NODE} writers at each node")
+
+    def refused(member: Member) -> int:
+        count = 0
+        while trial.elapsed() < NEVER_SECONDS:
+            count += member.write() != 200
+            time.sleep(secrets.randbelow(500) / 1000)
+        return count
+
+    writers = trial.cluster.members * WRITERS_PER_NODE
+    with ThreadPoolExecutor(len(writers)) as pool:
+        count = sum(pool.map(refused, writers))
+    trial.expect(count == 0, f"{count} writes were not taken")
 
 
 def hanging_followers(trial: Trial) -> None:
@@ -238,6 +257,7 @@ CASES: dict[str, tuple[int, Callable[[Trial], None]]] = {
     "distance-300": (3, partial(slow, round_trip_ms=300, sync_ms=0)),
     "syncs-60": (3, partial(slow, round_trip_ms=0, sync_ms=60)),
     "syncs-500": (3, partial(slow, round_trip_ms=0, sync_ms=500)),
+    "syncs-busy": (3, busy_slow_disks),
     "distance-and-syncs": (3, partial(slow, round_trip_ms=300, sync_ms=500)),
     "hanging-followers": (3, hanging_followers),
     "hanging-leader": (3, hanging_leader),

@@ -42,10 +42,10 @@ pub(crate) async fn run(shared: Arc<Shared>, raft: Raft, log: LogHandle) {
 }
 
 /// Whether a majority has answered this leader of late. If not, a write would probably stay in its log with an unknown
-/// outcome, so it is better not proposed.
+/// outcome, so it is better not proposed. Commits count, too: with slow disks, an acknowledgement is old when it comes.
 pub(crate) fn has_lease(shared: &Shared, raft: &Raft) -> bool {
-    acknowledged_ago(shared, raft)
-        .is_some_and(|ago| ago < shared.timing.lease() || ago < shared.timing.leader_lease(shared.network_delays()))
+    let is_recent = |ago| ago < shared.timing.lease() || ago < shared.timing.leader_lease(shared.network_delays());
+    acknowledged_ago(shared, raft).is_some_and(|ago| is_recent(ago) || shared.commits.overdue().is_some_and(is_recent))
 }
 
 /// How long ago this leader sent what a majority has acknowledged last; `None` before the first time.

@@ -24,14 +24,30 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often [`probe`] looks for them.
 const PROBE_POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// A commit that took longer was a stall, and is counted as this.
+const LONGEST_ROUND: Duration = Duration::from_secs(1);
 
-/// While an entry is due: the last applied one, and since when this node has been waiting for the next.
 #[derive(Default)]
-pub(crate) struct Commits(Mutex<Option<(u64, Instant)>>);
+pub(crate) struct Commits {
+    /// While an entry is due: the last applied one, and since when this node has been waiting for the next.
+    waiting: Mutex<Option<(u64, Instant)>>,
+    /// When this leader's next batch would be committed, if it took as long as the last.
+    next_due: Mutex<Option<Instant>>,
+}
 
 impl Commits {
     fn lock(&self) -> MutexGuard<'_, Option<(u64, Instant)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Notes that a batch of this leader is committed, and how long that took.
+    pub(crate) fn note(&self, took: Duration) {
+        *self.next_due.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now() + took.min(LONGEST_ROUND));
+    }
+
+    /// For how long this leader's next commit is overdue; `None` before its first.
+    pub(crate) fn overdue(&self) -> Option<Duration> {
+        self.next_due.lock().unwrap_or_else(PoisonError::into_inner).map(|due| due.elapsed())
     }
 }
 
@@ -92,6 +108,22 @@ pub(crate) async fn probe(raft: &Raft, enough: impl Fn(&BTreeSet<u64>) -> bool) 
         let synced = synced(raft, index)?;
         if enough(&synced) || Instant::now() >= until {
             return Some(synced);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_next_commit_may_take_as_long_as_the_last_unless_that_stalled() {
+        let commits = Commits::default();
+        assert_eq!(commits.overdue(), None);
+        for (took_ms, later_ms, overdue_ms) in [(500, 0, 0), (500, 500, 0), (500, 800, 300), (4_000, 1_300, 300)] {
+            commits.note(Duration::from_millis(took_ms));
+            tokio::time::advance(Duration::from_millis(later_ms)).await;
+            assert_eq!(commits.overdue(), Some(Duration::from_millis(overdue_ms)));
         }
     }
 }

@@ -242,9 +242,10 @@ async fn propose_as_leader(shared: &Shared, intents: &[Bytes], time: TimeStatus)
     if stamp.at >= ends {
         stamp.calendar = next_calendar(&shared.published.newest().state, stamp.at).unwrap_or(stamp.calendar);
     }
-    let batch = encode_batch(&stamp, intents);
+    let (batch, began) = (encode_batch(&stamp, intents), Instant::now());
     match timeout(ATTEMPT, raft.client_write(Batch(batch))).await {
         Ok(Ok(_)) => {
+            shared.commits.note(began.elapsed());
             shared.clock.stamp_applied(&stamp);
             outage.into_iter().for_each(|outage| shared.outages.recorded(outage));
             Attempt::Committed
