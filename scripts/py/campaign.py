@@ -54,19 +54,20 @@ class Probe:
     def work(self):
         try:
             while not self.stop.is_set():
+                sent = time.monotonic()
                 self.reporter.send([self.fleet.next_report(self.slave, rows=1)])
-                self.acknowledged.append(time.monotonic())
+                self.acknowledged.append((sent, time.monotonic()))
                 time.sleep(0.001)
         except Exception as problem:  # whatever it is, the campaign must end with it
             self.problems.append(problem)
 
     def first_after(self, moment, seconds=60.0):
-        """How long after `moment` the next report was acknowledged."""
+        """How long after `moment` the next report was acknowledged. One that was sent before may be the old leader's work."""
 
         def look():
             if self.problems:
                 raise self.problems[0]
-            later = [at for at in self.acknowledged[-20_000:] if at > moment]
+            later = [at for sent, at in self.acknowledged[-20_000:] if sent > moment]
             return (later[0] - moment) if later else None, "no acknowledged write"
 
         return local.wait_for("the next acknowledged write", seconds, look)
@@ -85,11 +86,10 @@ def disturb(options, cluster):
         return moment, lambda: None
     leader = demo.leader_of(cluster)
     [pid] = local.processes(leader)
+    local.send(pid, signal.SIGKILL if options.what == "kills" else signal.SIGSTOP)
     moment = time.monotonic()
     if options.what == "kills":
-        local.send(pid, signal.SIGKILL)
         return moment, lambda: (local.reap(), local.start(leader))
-    local.send(pid, signal.SIGSTOP)
     return moment, lambda: (time.sleep(options.pause), local.send(pid, signal.SIGCONT))
 
 

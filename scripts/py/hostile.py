@@ -277,7 +277,8 @@ def report(hostile, memory):
           f"{last >> 20} MB in the last")
     if bad:
         raise local.Problem(f"neither a 4xx nor a close: {', '.join(bad)}")
-    if last > middle * GROWTH:
+    # single samples swing by a tenth
+    if statistics.median(memory[2 * third :]) > statistics.median(memory[third : 2 * third]) * GROWTH:
         raise local.Problem("the node's memory grew to the end")
 
 

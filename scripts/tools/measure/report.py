@@ -67,6 +67,7 @@ def measure(node: Node, home: Path) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="scripts/campaign report", description=__doc__)
+    parser.add_argument("kind", choices=["report"], help=argparse.SUPPRESS)
     parser.add_argument("--refusals", type=int, default=300_000)
     refusals = parser.parse_args().refusals
     with tempfile.TemporaryDirectory(prefix="quartermaster-report-") as folder:
