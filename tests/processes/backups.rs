@@ -167,7 +167,7 @@ fn each_of_three_disks_can_be_rescued_alone() {
     assert!(text(&refused).contains("another node uses"), "{}", text(&refused));
     cluster.nodes[0].kill();
     let refused = rescue(&cluster, &members[0]).output().expect("it runs");
-    assert!(text(&refused).contains("answers at"), "{}", text(&refused));
+    assert!(text(&refused).contains("responds at"), "{}", text(&refused));
     cluster.nodes.iter_mut().for_each(Node::kill);
 
     let before: Vec<Node> = std::mem::take(&mut cluster.nodes);
