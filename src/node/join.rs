@@ -23,7 +23,7 @@ pub enum NotJoined {
 }
 
 /// Adds the node of `ticket`, which peers reach at `address`, to the cluster. Tries the ticket's members in turn until
-/// it finds the leader. The node can use its ticket again, for example after an interrupted attempt.
+/// one reaches the leader. The node can use its ticket again, for example after an interrupted attempt.
 ///
 /// # Errors
 /// If no member accepts the node before `deadline`, or the cluster refuses it.
@@ -57,7 +57,7 @@ pub async fn join(
                 Ok(PeerReply::Refused(why)) => {
                     return Err(NotJoined::Refused(why));
                 }
-                Ok(PeerReply::NotLeader { .. }) => format!("{} is not the leader", known.peer),
+                Ok(PeerReply::NotLeader { .. }) => format!("{} could not ask the leader", known.peer),
                 Ok(other) => format!("{} answered {other:?}", known.peer),
                 Err(error) => format!("{}: {error}", known.peer),
             };

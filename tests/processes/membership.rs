@@ -101,6 +101,23 @@ fn a_ticket_works_once_and_only_while_it_is_known() {
 }
 
 #[test]
+fn a_ticket_works_once_under_a_leader_that_it_does_not_name() {
+    let mut cluster = Cluster::start(1);
+    let ticket = cluster.path("early.ticket");
+    cluster.ticket(&ticket);
+    let second = cluster.join();
+    cluster.promote(second);
+    let transfer = cluster.cli(&["cluster", "transfer", &cluster.nodes[second].id.to_string()]);
+    assert!(transfer.status.success(), "{}", output_text(&transfer));
+
+    let joined = cluster.join_with(&ticket, &cluster.new_node("early"));
+    assert!(joined.status.success(), "{}", output_text(&joined));
+    assert_eq!(role(&cluster, second, 2).as_deref(), Some("learner"));
+    let again = output_text(&cluster.join_with(&ticket, &cluster.new_node("again")));
+    assert!(again.contains("the cluster refuses this node"), "{again}");
+}
+
+#[test]
 fn a_join_into_a_directory_that_holds_something_is_refused() {
     let cluster = Cluster::start(1);
     let ticket = cluster.path("n2.ticket");

@@ -164,9 +164,15 @@ impl RequestHandler for PeerRequests {
             PeerCall::Propose { intents } => self.propose(intents).await,
             PeerCall::ReadIndex { followed_leader } => self.read_index(from, followed_leader).await,
             PeerCall::Join { node, secret, member } if node == from => {
-                members::join(&self.shared, node, &secret, member).await
+                members::join(&self.shared, node, secret, member).await
             }
-            PeerCall::Join { .. } => PeerReply::Refused("a node can only join for itself".to_owned()),
+            PeerCall::Join { node, secret, member }
+                if self.shared.published.newest().membership.get_node(&from).is_some() =>
+            {
+                members::join_as_leader(&self.shared, node, &secret, member).await
+            }
+            // Only members forward joins. This may be a new one, and a refusal would be final.
+            PeerCall::Join { .. } => PeerReply::Busy,
             PeerCall::Acknowledged => PeerReply::Acknowledged(self.shared.peers.acknowledged(from)),
             PeerCall::Status => {
                 self.shared.peer_statuses.reached_by(from);

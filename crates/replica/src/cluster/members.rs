@@ -322,8 +322,21 @@ fn address_of(member: &Member) -> NodeAddress {
     }
 }
 
+/// Has the leader add a node. Its ticket need not name the leader, which may have joined later. A leader of version 0.2 or
+/// earlier takes no forwarded join, so then the node must ask it directly.
+pub(crate) async fn join(shared: &Arc<Shared>, node: u64, secret: String, member: Member) -> PeerReply {
+    let leader = shared.leadership.borrow().leader;
+    let Some(other) = leader.filter(|&leader| leader != shared.node) else {
+        return join_as_leader(shared, node, &secret, member).await;
+    };
+    match shared.peers.call(other, PeerCall::Join { node, secret, member }, Instant::now() + CHANGE).await {
+        Ok(reply) => reply,
+        Err(_not_now) => PeerReply::NotLeader { leader },
+    }
+}
+
 /// Adds a node that has a valid ticket as a learner.
-pub(crate) async fn join(shared: &Arc<Shared>, node: u64, secret: &str, member: Member) -> PeerReply {
+pub(crate) async fn join_as_leader(shared: &Arc<Shared>, node: u64, secret: &str, member: Member) -> PeerReply {
     let Some(raft) = shared.raft().filter(|_| shared.leads()) else {
         return PeerReply::NotLeader { leader: shared.leadership.borrow().leader };
     };

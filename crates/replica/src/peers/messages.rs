@@ -22,7 +22,7 @@ pub const WIRE_FORMAT: u8 = 1;
 /// higher number.
 ///
 /// - 2: [`PeerCall::Build`], [`MembersCall::Update`]
-/// - 3: [`PeerCall::Health`]
+/// - 3: [`PeerCall::Health`], and a [`PeerCall::Join`] that a member forwards
 pub const NEWEST_MESSAGES: u8 = 3;
 /// The format number of the greeting itself. It never changes, so that any two releases can tell each other why they
 /// refuse.
@@ -137,7 +137,7 @@ pub enum PeerCall {
         #[serde(with = "encoding")]
         followed_leader: LeaderId,
     },
-    /// To the leader: add this node as a learner. Answer: [`PeerReply::Joined`].
+    /// To any member: add this node as a learner. Answer: [`PeerReply::Joined`].
     Join {
         /// The id that the ticket names.
         node: u64,
