@@ -30,8 +30,10 @@ pub const FIRST_RULES: u32 = 5;
 pub const RULES_6: u32 = 6;
 /// The rules that version 0.3 brought; docs/formats.md lists what they change.
 pub const RULES_7: u32 = 7;
+/// The rules that version 0.4 brought; docs/formats.md lists what they change.
+pub const RULES_8: u32 = 8;
 /// The newest rules that this build knows.
-pub const NEWEST_RULES: u32 = RULES_7;
+pub const NEWEST_RULES: u32 = RULES_8;
 
 /// The heads of the two chains, and the position that they reach.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
