@@ -124,6 +124,10 @@ def version(binary: Path) -> str:
     return run(binary, ["--version"]).stdout.split()[1]
 
 
+def is_at_least(binary: Path, release: tuple[int, int]) -> bool:
+    return tuple(map(int, version(binary).split(".")[:2])) >= release
+
+
 def is_first_release(binary: Path) -> bool:
     return version(binary) == "0.1.0"
 

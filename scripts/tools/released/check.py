@@ -12,7 +12,7 @@ from author import Author
 from compat import UTC, parse_toml
 from nodes import Answer, Daemon, Problem, run
 
-from released import exits, questions, surface
+from released import exits, questions, surface, user_files
 from released.compare import Difference, differences, lost_lines
 from released.corrections import corrected
 from released.opened import Opened, opened, unpack
@@ -65,6 +65,11 @@ def check(verdict: Verdict, binary: Path, fixtures: Path) -> None:
         finalized(verdict, at)
         if fixtures.name != FIRST:
             restored(verdict, at)
+    if (fixtures / "user.tar.gz").exists():
+        with opened(binary, fixtures, archives=("node", "user")) as at:
+            by = Author(at.node, at.clock, at.home)
+            by.wait_for_clock()
+            user_files.check(verdict.expect, by, fixtures)
     with opened(binary, fixtures, archives=("killed",)) as at:
         killed(verdict, at)
         unpack(fixtures / "node.tar.gz", at.home, "operator")

@@ -9,9 +9,9 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from author import PASSWORD, Author
-from nodes import CLOCK_FORMAT, Clock, Daemon, Node, Problem, is_first_release, moment, say
+from nodes import CLOCK_FORMAT, Clock, Daemon, Node, Problem, is_at_least, is_first_release, moment, say
 
-from released import history, prelude, questions
+from released import history, prelude, questions, user_files
 
 BEGIN = moment("2026-03-26 10:00:00")
 """With this the license days of Europe/Berlin hold the one that has 23 hours."""
@@ -43,6 +43,8 @@ trusted_proxy = ["192.0.2.0/24"]
 peer_address = []
 """
 """The settings that version 0.2 added."""
+SERVE_PREPARED = 'prepared = "{home}/prepared.node"\n'
+"""The setting that version 0.3 added. As with the packaged service, the file need not be there."""
 AGENT = """\
 # The agent runs in this file's directory, wherever that is: watched paths must be absolute.
 slave = "AGENT-1"
@@ -90,16 +92,19 @@ def make(binary: Path, out: Path) -> list[questions.Question]:
     out.mkdir(parents=True, exist_ok=True)
     with TemporaryDirectory(prefix="quartermaster-released-") as folder:
         home = Path(folder)
-        first = is_first_release(binary)
+        first, has_user_files = is_first_release(binary), is_at_least(binary, (0, 3))
         clock = Clock(home / "clock", BEGIN if first else prelude.BEGIN)
         (home / "backups").mkdir()
         flags = ["--plain-peers"] if first else ["--plain-peers", f"--backup-folder={home}/backups"]
         node = Node(binary, home / "node", home / "node.log", clock, flags)
         by = Author(node, clock, home)
-        asked = live(by, first)
-        (out / "serve.toml").write_text(SERVE if first else SERVE + SERVE_LATER, encoding="utf-8")
+        asked = live(by, first, has_user_files)
+        settings = SERVE + ("" if first else SERVE_LATER) + (SERVE_PREPARED if has_user_files else "")
+        (out / "serve.toml").write_text(settings, encoding="utf-8")
         pack(out / "node.tar.gz", home, NODE_FILES if first else (*NODE_FILES, "signed"))
         pack(out / "agent.tar.gz", home, ("agent",))
+        if has_user_files:
+            pack(out / "user.tar.gz", home, (user_files.FOLDER,))
         kill(by)
         pack(out / "killed.tar.gz", home, ("node", "credentials.json", "killed.json"))
         (out / "clock").write_text(f"{clock.now() + timedelta(minutes=1):{CLOCK_FORMAT}}\n", encoding="utf-8")
@@ -108,7 +113,7 @@ def make(binary: Path, out: Path) -> list[questions.Question]:
     return asked
 
 
-def live(by: Author, first: bool) -> list[questions.Question]:
+def live(by: Author, first: bool, has_user_files: bool) -> list[questions.Question]:
     """Lets a cluster live through its days and stops it; what can be asked about it."""
     node, home, clock = by.node, by.home, by.clock
     by.password_file.write_text(f"{PASSWORD}\n", encoding="utf-8")
@@ -126,6 +131,8 @@ def live(by: Author, first: bool) -> list[questions.Question]:
             clock.set(begun)
             by.wait("/api/v1/cluster", "day", f"{begun:%Y-%m-%d}")
             day(by)
+            if has_user_files:
+                user_files.watch(by, number)
             if number in (2, len(history.DAYS) - 1):
                 an_hour(node, clock, by)
         history.last_hour(by)
@@ -133,11 +140,14 @@ def live(by: Author, first: bool) -> list[questions.Question]:
         by.wait("/api/v1/slaves/AGENT-1", "used_bytes", written(home / "agent"))
         if not first:
             prelude.sign(by)
-        asked = ([] if first else prelude.questions()) + questions.everything(by)
+        asked = user_files.make(by) if has_user_files else []
+        asked += ([] if first else prelude.questions()) + questions.everything(by)
         (home / "credentials.json").write_text(json.dumps(by.who, indent=1) + "\n", encoding="utf-8")
         tell(by)
         node.stop()
         outage(agent, home / "agent")
+        if has_user_files:
+            user_files.outage(by)
     finally:
         node.stop()
         if agent:

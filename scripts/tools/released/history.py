@@ -416,6 +416,9 @@ def last_hour(by: Author) -> None:
     by.do(200, "PATCH", "/api/v1/pools/databases", {"quota": "90MB"})
     by.do(200, "PUT", "/api/v1/roles/night-shift", {"rights": ["view", "read_journal", "read_metrics"]})
     by.install(201, "last", {"label": "Installed last", "quota": "3MB"})
+    # since rules 7 a jump of the clock is an outage, which extends the lease of the second day
+    for held in by.do(200, "GET", "/api/v1/sessions?type=studio")["items"]:
+        by.do(204, "DELETE", f"/api/v1/sessions/{held['seat']}", who="ann")
     by.do(201, "POST", "/api/v1/sessions", {"type": "studio", "client": "took the last one"}, "ann")
     login = {"username": "ned", "password": "ned's own password", "licenseShortName": "workstation", "workers": 1}
     token = by.do(201, "PUT", "/svc/authenticatedUsers/login", login, "nobody").get("authToken", "")

@@ -1,9 +1,9 @@
-"""The days before the history, in a cluster with rules 6: what version 0.2 added, and what rules 7 decide differently."""
+"""The days before the history, since version 0.2: what that version added, and what rules 7 decide differently."""
 
 import time
 
 from author import PASSWORD, Author
-from nodes import Problem, moment
+from nodes import Problem, is_at_least, moment
 
 from released.history import DAY
 from released.questions import Question, question
@@ -91,6 +91,9 @@ def zone(by: Author) -> None:
     """A zone in which it is tomorrow, and back."""
     by.report(SLAVE, 6, 150 * MB)
     by.do(200, "PATCH", "/api/v1/settings", {"zone": "Pacific/Kiritimati"})
+    if is_at_least(by.node.binary, (0, 3)):
+        # since rules 7 the open day keeps its end
+        go_to(by, "2026-03-21 23:30:00")
     by.wait("/api/v1/cluster", "day", "2026-03-22")
     by.report(SLAVE, 7, MB)
     by.do(200, "PATCH", "/api/v1/settings", {"zone": "Europe/Berlin"})

@@ -5,12 +5,13 @@ step every node must have counted exactly what was acknowledged, and all must ag
 build while they can. While both builds run, each hands leadership to the other and is elected with the other's vote. Then the
 upgrade is finalized while a node is killed, and the released build must refuse to start.
 
-Each release is upgraded directly. Build them beside this checkout:
+Each release is upgraded directly; since 0.3 also a cluster that has formed from prepared files. Build them beside this checkout:
 
     git worktree add ../0.1 f014c14
     git worktree add ../0.2 35f2d7e
-    for old in ../0.1 ../0.2; do (cd $old && scripts/cargo build --release); done
-    scripts/campaign upgrade --old ../0.[12]/target/release/quartermaster
+    git worktree add ../0.3 7a7d9ae
+    for old in ../0.[123]; do (cd $old && scripts/cargo build --release); done
+    scripts/campaign upgrade --old ../0.[123]/target/release/quartermaster
 
 This build is QUARTERMASTER_BIN.
 """
@@ -30,7 +31,9 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from nodes import ROOT, Problem, local, run, say, script, version
+from nodes import ROOT, Problem, is_at_least, local, run, say, script, version
+
+from released import prepared
 
 demo, usage = script("demo"), script("usage")
 
@@ -44,8 +47,10 @@ HAND_OVER_TRIES = 3
 FINALIZE_SECONDS = 90.0
 REFUSE_SECONDS = 30.0
 REFUSALS = ("needs_a_quartermaster_that_knows_rules", "install the newer build")
-"""What versions 0.1 and 0.2 say about a directory with newer rules."""
+"""What version 0.1 and later ones say about a directory with newer rules."""
 VICTIMS = ("follower", "leader")
+FORMED_BY = {"both": (False, True), "tickets": (False,), "prepared": (True,)}
+"""For each choice of --formed-by, whether its clusters form from prepared files."""
 
 Node = dict[str, Any]
 
@@ -88,10 +93,10 @@ class Clients:
 class Upgrade:
     """One cluster on its way from the old build to the new one."""
 
-    def __init__(self, folder: Path, old: Path, new: Path) -> None:
+    def __init__(self, folder: Path, old: Path, new: Path, is_prepared: bool) -> None:
         self.old, self.new = old, new
         self.builder = local.Builder(folder, 3, False, str(old), name="upgrade", zone=demo.quiet_zone())
-        self.cluster: dict[str, Any] = self.builder.up()
+        self.cluster: dict[str, Any] = prepared.up(self.builder) if is_prepared else self.builder.up()
         self.nodes: list[Node] = self.cluster["nodes"]
         fleet = usage.Fleet(usage.measured_files(ROOT))
         demo.make_pools(self.cluster, fleet)
@@ -271,15 +276,16 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("upgrade", nargs="?", help=argparse.SUPPRESS)
     parser.add_argument("--old", type=Path, nargs="+", action="extend", required=True, help="the released builds")
     parser.add_argument("--no-finalize", action="store_true", help="only replace nodes: all of it can be taken back")
+    parser.add_argument("--formed-by", choices=FORMED_BY, default="both", help="how the released clusters form")
     return parser.parse_args()
 
 
-def campaign(options: argparse.Namespace, old: Path, victim: str) -> None:
+def campaign(options: argparse.Namespace, old: Path, victim: str, is_prepared: bool) -> None:
     """One cluster, from its beginning to its end."""
     folder = Path(tempfile.mkdtemp(prefix="quartermaster-upgrade-"))
     upgrade = None
     try:
-        upgrade = Upgrade(folder, old, Path(os.environ["QUARTERMASTER_BIN"]).resolve())
+        upgrade = Upgrade(folder, old, Path(os.environ["QUARTERMASTER_BIN"]).resolve(), is_prepared)
         upgrade.run(not options.no_finalize, victim)
         print(upgrade.clients.told())
         for wait, what in upgrade.clients.waits:
@@ -302,9 +308,13 @@ def main() -> None:
         raise SystemExit(2)
     try:
         for old in map(Path.resolve, options.old):
-            print(f"from version {version(old)}", flush=True)
-            for victim in VICTIMS[:1] if options.no_finalize else VICTIMS:
-                campaign(options, old, victim)
+            for is_prepared in FORMED_BY[options.formed_by]:
+                if is_prepared and not is_at_least(old, (0, 3)):
+                    print(f"version {version(old)} has no prepared files", flush=True)
+                    continue
+                print(f"from version {version(old)}, formed by {'prepared files' if is_prepared else 'tickets'}", flush=True)
+                for victim in VICTIMS[:1] if options.no_finalize else VICTIMS:
+                    campaign(options, old, victim, is_prepared)
     except (Problem, local.Problem) as problem:
         print(f"error: {problem}", file=sys.stderr)
         raise SystemExit(1) from None

@@ -1,0 +1,285 @@
+"""What version 0.3 added, and the files that its users keep: `make` and `watch` run the release, `check` a later build."""
+
+import json
+import os
+import re
+import secrets
+import shutil
+import subprocess
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+from author import PASSWORD, Author
+from compat import parse_toml
+from nodes import Daemon, Problem, environment, local
+
+from released import prepared
+from released.history import DAY, SLAVES
+from released.questions import Question, question
+
+FOLDER = "user"
+"""Where the files are, in the fixture's home."""
+NONCE = "0123456789abcdef" * 2
+CONTRACT = "0b6f3c1e-5a52-4c0e-9d57-6f1f4c2a7e10"
+INDEXERS = [f"1D0E2A0C-5F0E-4B1B-9C3E-{number:012}" for number in (1, 2)]
+CONFIG = """\
+keys = ["../issuer/first.pub"]
+licenses = ["../licenses/enterprise.license"]
+
+[settings]
+zone = "Europe/Berlin"
+retention_days = 90
+lockout = "10m"
+
+[roles.pool-admin]
+rights = ["view", "edit_pools"]
+
+[users.ops]
+roles = ["pool-admin"]
+password_file = "../admin.password"
+
+[user_groups.operators]
+members = ["ops"]
+
+[pools.configured]
+stack = "enterprise"
+quota = "4MB"
+slaves = ["conf-1", "conf-2"]
+"""
+WATCHER = """\
+state_dir = "state"
+scan_interval_ms = 200
+user = "watcher"
+password_file = "../../admin.password"
+
+[[watch]]
+path = "/proc/self/cwd/license_usage.log"
+format = "splunk_license_usage"
+existing = "recent"
+"""
+SOURCE = """
+[[source]]
+name = "{kind}-1"
+kind = "{kind}"
+url = "{api}"
+user = "admin"
+password_file = "../../admin.password"
+"""
+SOURCES = ("splunk", "elastic", "redis")
+
+Expect = Callable[[str, object, object], None]
+"""Takes what is checked, the value that it should have, and the value that it has."""
+
+
+def command(by: Author, *arguments: object, folder: Path | None = None) -> str:
+    """Runs a command that succeeds, under the fixture's stored logins; its standard output."""
+    env = {**environment(by.clock), "XDG_CONFIG_HOME": str(by.home / FOLDER / "config")}
+    words = [str(by.node.binary), *map(str, arguments)]
+    done = subprocess.run(words, env=env, cwd=folder, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=60)
+    if done.returncode:
+        raise Problem(f"quartermaster {' '.join(words[1:4])} ended with {done.returncode}: {done.stdout}{done.stderr}")
+    return done.stdout
+
+
+def watcher(by: Author) -> Path:
+    """The folder of an agent that reads a license usage log, and the node itself as a source of each kind."""
+    folder = by.home / FOLDER / "watcher"
+    folder.mkdir(parents=True, exist_ok=True)
+    sources = [SOURCE.format(kind=kind, api=by.node.api) for kind in SOURCES]
+    settings = f'addr = ["{by.node.api}"]\n{WATCHER}{sources[0]}zone = "Europe/Berlin"\n{"".join(sources[1:])}'
+    (folder / "agent.toml").write_text(settings, encoding="utf-8")
+    return folder
+
+
+def log_usage(by: Author, size: int) -> None:
+    """Appends a line for each indexer."""
+    now = by.clock.now()
+    head = f"{now:%m-%d-%Y %H:%M:%S}.{now.microsecond // 1000:03} +0000 INFO  LicenseUsage - type=Usage"
+    with open(watcher(by) / "license_usage.log", "a", encoding="utf-8") as log:
+        for indexer in INDEXERS:
+            log.write(f'{head} s="/var/log/a.log" st="syslog" h="web" o="" idx="main" i="{indexer}" pool="auto" b={size}\n')
+
+
+def run_agent(by: Author) -> None:
+    command(by, "agent", "--config", "agent.toml", "--once", folder=watcher(by))
+
+
+def watch(by: Author, day: int) -> None:
+    """Readings of a source on each day, so that it has a history."""
+    terms = {"id": "AB12", "label": "Example", "kind": "enterprise", "expires": "2026-04-20T10:00:00Z", "amount": 1000}
+    meter = {"name": "stack enterprise", "unit": "bytes", "daily": True, "limit": 1000, "used": 900 + day}
+    reading = {"kind": "splunk", "day": f"{by.clock.now():%Y-%m-%d}", "meters": [meter]}
+    reading["licenses"] = [{**terms, "meter": "stack enterprise", "unit": "bytes"}]
+    by.do(204, "POST", "/api/v1/sources/daily/readings", reading)
+    if day == 0:
+        for name in ("failing", "forgotten"):
+            by.do(204, "POST", f"/api/v1/sources/{name}/readings", reading)
+    if day == 1:
+        by.do(204, "POST", "/api/v1/sources/failing/readings", {"kind": "splunk", "problem": "unauthorized"})
+        by.do(204, "DELETE", "/api/v1/sources/forgotten")
+        by.do(404, "DELETE", "/api/v1/sources/forgotten")
+
+
+def make(by: Author) -> list[Question]:
+    """Uses each addition once; what can be asked about them."""
+    folder = by.home / FOLDER
+    by.do(201, "POST", "/api/v1/users", {"name": "watcher", "password": PASSWORD, "roles": ["reporter"]})
+    log_usage(by, 1)
+    run_agent(by)
+    conditions(by)
+    proofs(by, folder)
+    (folder / "written.toml").write_text(CONFIG, encoding="utf-8")
+    by.command(0, "config", "apply", folder / "written.toml")
+    (folder / "exported.toml").write_text(by.command(0, "config", "export"), encoding="utf-8")
+    by.command(0, "cluster", "prepare", "n1", "--operator-dir", by.home / "operator", "--out-dir", folder / "renewal")
+    prepare_and_log_in(by, folder)
+    paths = ["sources", "sources?limit=2", "source-licenses", "sources/daily/days?from=2026-03-25&to=2026-03-31"]
+    paths += [f"sources/{name}" for name in ("daily", "failing", "forgotten", *(f"{kind}-1" for kind in SOURCES))]
+    paths += ["usage/top?by=slave&day=2026-03-30", "usage/top?by=sourcetype&pool=web", "usage/changes?pool=web&by=slave"]
+    paths += ["usage/days?from=2026-03-26&to=2026-03-31&pool=web&by=slave"]
+    return [question(f"/api/v1/{path}") for path in paths]
+
+
+def conditions(by: Author) -> None:
+    """Conditional writes, and a slave that changes pools."""
+    etag = by.do(200, "GET", "/api/v1/pools/databases")["etag"]
+    by.do(200, "PATCH", "/api/v1/pools/databases", {"description": "edited once"}, if_match=etag)
+    by.do(412, "PATCH", "/api/v1/pools/databases", {"description": "edited twice"}, if_match=etag)
+    by.do(412, "PUT", "/api/v1/roles/keeper", {"rights": ["view"]}, if_none_match="*")
+    by.do(200, "POST", "/api/v1/pools/databases/slaves", {"slaves": [SLAVES[3]]})
+
+
+def proofs(by: Author, folder: Path) -> None:
+    """A vendor's license in two issues, and the proofs of a seat that is held and of one that is borrowed."""
+    claims = {"id": CONTRACT, "label": "Solver", "sites": [by.command(0, "cluster", "site").strip()], "features": ["gpu"]}
+    claims |= {"grace": "4h", "borrow_for": "7d", "releases_until": "2026-12-31"}
+    for issue in (1, 2):
+        by.install(201, f"solver-{issue}", {**claims, "issue": issue, "seats": [{"type": "solver", "count": 2 + issue}]})
+    by.do(200, "PATCH", "/api/v1/seats/solver", {"lease_ms": DAY, "borrow_seats": 1})
+    for client in ("live", "borrowed"):
+        by.command(0, "seat", "take", "solver", "--client", client)
+    by.command(0, "seat", "proof", "live", "--nonce", NONCE, "--out", folder / "live.proof")
+    by.command(0, "seat", "borrow", "borrowed", "--for", "48h")
+    by.command(0, "seat", "proof", "borrowed", "--out", folder / "borrowed.proof")
+
+
+def builder(by: Author) -> Any:
+    """For a second cluster, which forms from prepared files."""
+    made = local.Builder(by.home / FOLDER / "prepared", 3, False, str(by.node.binary), name="prepared", zone="Europe/Berlin")
+    made.admin["password"], made.env = PASSWORD, by.clock.environment
+    return made
+
+
+def prepare_and_log_in(by: Author, folder: Path) -> None:
+    """Files for a cluster whose nodes are empty; a context for it without a token, and one for the first with a token."""
+    second, ports = builder(by), local.free_ports(3)
+    second.folder.mkdir()
+    prepared.prepare(second, *ports[:2])
+    prepared.form(second, *ports)
+    try:
+        command(by, "login", *second.client())
+        command(by, "logout")
+    finally:
+        local.stop_all(second.nodes)
+    for node in second.nodes:
+        shutil.rmtree(node["data_dir"])
+        os.remove(node["log_file"])
+    command(by, "login", "--addr", by.node.api, "--user", "admin", "--password-file", by.password_file)
+    used = [*ports[:2], int(by.node.api.rpartition(":")[2])]
+    (folder / "ports.json").write_text(json.dumps(used) + "\n", encoding="utf-8")
+
+
+def outage(by: Author) -> None:
+    """While the node is down: lines that wait in the agent's spool, and after a rotation some that it has not seen."""
+    folder = watcher(by)
+    log_usage(by, 10)
+    agent = Daemon([by.node.binary, "agent", "--config", "agent.toml"], by.home / "watcher.log", by.clock, folder)
+    time.sleep(3)
+    if agent.stop() != 0:
+        raise Problem(f"the agent did not stop well:\n{agent.last_words()}")
+    log_usage(by, 100)
+    (folder / "license_usage.log").rename(folder / "license_usage.log.1")
+    time.sleep(0.1)
+    log_usage(by, 1000)
+
+
+def check(expect: Expect, by: Author, fixtures: Path) -> None:
+    """Every file still does its job. The node has the release's rules, and nothing was changed yet."""
+    folder, ports = by.home / FOLDER, local.free_ports(3)
+    move_ports(folder, [*ports[:2], int(by.node.api.rpartition(":")[2])])
+    contexts = json.loads(command(by, "context", "list", "-o", "json"))["items"]
+    expect("the stored contexts", ["prepared", "released"], sorted(context["name"] for context in contexts))
+    for file in ("written.toml", "exported.toml"):
+        command(by, "config", "apply", folder / file, "--check")
+    check_proofs(expect, by, folder)
+    status = json.loads(command(by, "agent", "status", "--state-dir", folder / "watcher" / "state", "-o", "json"))
+    expect("bytes in the spool of a usage log's agent", 10 * len(INDEXERS), status["pending_bytes"])
+    for _ in range(2):
+        run_agent(by)
+        used = [by.do(200, "GET", f"/api/v1/slaves/{indexer}").get("used_bytes") for indexer in INDEXERS]
+        expect("bytes of a license usage log", [1111] * len(INDEXERS), used)
+    for kind in SOURCES:
+        source = by.do(200, "GET", f"/api/v1/sources/{kind}-1")
+        recorded = json.loads((fixtures / "answers.json").read_text(encoding="utf-8"))
+        before = next(one["answer"] for one in recorded if one["path"] == f"/api/v1/sources/{kind}-1")
+        expect(f"the source {kind}-1 is read again", ("ok", True), (source["state"], source["read_at"] > before["read_at"]))
+    check_renewal(expect, by, folder / "renewal" / "n1.node")
+    check_forming(expect, by, ports)
+    expect("requests about the user's files", [], by.surprises)
+
+
+def move_ports(folder: Path, ports: list[int]) -> None:
+    """Puts ports that are free now in the place of those that the files name."""
+    old = json.loads((folder / "ports.json").read_text(encoding="utf-8"))
+    moved = {f':{before}"': f':{after}"' for before, after in zip(old, ports, strict=True)}
+    for file in [folder / "config" / "quartermaster" / "contexts.toml", *(folder / "prepared" / "nodes").iterdir()]:
+        text = re.sub("|".join(moved), lambda port: moved[port[0]], file.read_text(encoding="utf-8"))
+        file.write_text(text, encoding="utf-8")
+
+
+def check_proofs(expect: Expect, by: Author, folder: Path) -> None:
+    """The release's proofs are valid, and so are new ones for the seats that it gave out."""
+    program = ["--issuer", by.home / "issuer" / "first.pub", "--released", "2026-03-01", "--type", "solver", "-o", "json"]
+    nonce = secrets.token_hex(16)
+    command(by, "seat", "proof", "live", "--nonce", nonce, "--out", folder / "new.proof")
+    cases = {"live": ["live", "--nonce", NONCE], "borrowed": ["borrowed"], "new": ["live", "--nonce", nonce]}
+    for name, holder in cases.items():
+        verified = json.loads(command(by, "seat", "verify", folder / f"{name}.proof", *program, "--client", *holder))
+        expect(f"the {name} proof", ("valid", ["gpu"]), (verified["verdict"], verified["features"]))
+
+
+def check_renewal(expect: Expect, by: Author, file: Path) -> None:
+    """The node takes the certificates of a file that was prepared for it."""
+
+    def certificates() -> set[str]:
+        return {path.read_text(encoding="utf-8") for path in (by.node.data / "identity").glob("*.pem")}
+
+    def texts(table: dict[str, Any]) -> set[str]:
+        return {text for value in table.values() for text in (texts(value) if isinstance(value, dict) else [str(value)])}
+
+    renewed = {text for text in texts(parse_toml(file.read_text(encoding="utf-8"))) if text.startswith("-----BEGIN")}
+    expect("a renewal's file has new certificates", True, bool(renewed - certificates()))
+    by.node.stop()
+    settings, by.node.more = by.node.more, (*by.node.more, "--prepared", file)
+    by.node.start()
+    by.node.more = settings
+    local.wait_for("the node takes the renewed certificates", 20, lambda: (renewed <= certificates(), "it has others"))
+
+
+def check_forming(expect: Expect, by: Author, ports: list[int]) -> None:
+    """Empty nodes form a cluster from the release's files. Its context signs in, and its configuration applies."""
+    second = builder(by)
+    prepared.form(second, *ports)
+    try:
+        context = ["--context", "prepared"]
+        command(by, "login", *context, "--password-file", by.password_file)
+        command(by, "config", "apply", by.home / FOLDER / "written.toml", *context)
+        pool = json.loads(command(by, "pool", "show", "configured", "-o", "json", *context))
+        expect("a pool of the configuration file", (4 << 20, ["conf-1", "conf-2"]), (pool["quota_bytes"], pool["slaves"]))
+        cluster = second.api(second.nodes[0]).get("cluster")
+        newest = cluster["members"][0]["newest_rules"]
+        expect("a cluster from prepared files", ("prepared", newest), (cluster["name"], cluster["rules"]))
+    finally:
+        local.stop_all(second.nodes)
