@@ -95,7 +95,7 @@ pub struct Context {
     /// Signs proofs, reports and backups; `None` when this node has no certificate of a cluster.
     pub signer: Option<CurrentSigner>,
     /// Held by a request that reads all audit records, so that they take turns.
-    pub audit_turn: tokio::sync::Mutex<()>,
+    pub audit_turn: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Context {
@@ -111,7 +111,7 @@ impl Context {
             license_folder: None,
             offload: None,
             signer: None,
-            audit_turn: tokio::sync::Mutex::default(),
+            audit_turn: Arc::default(),
         }
     }
 

@@ -100,8 +100,9 @@ impl Drop for SharedCheck<'_> {
     /// The last request removes the check, whether or not there is a result.
     fn drop(&mut self) {
         let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
-        let alone = Arc::strong_count(&self.result) == 2;
-        if alone {
+        // Released under the lock: two requests that end at once would otherwise each leave the removal to the other.
+        let is_last = Arc::strong_count(&std::mem::take(&mut self.result)) == 2;
+        if is_last {
             running.remove(&self.key);
         }
     }

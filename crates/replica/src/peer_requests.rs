@@ -83,6 +83,27 @@ impl PeerRequests {
     }
 }
 
+/// Verifies and installs a snapshot, and removes what is left of its files.
+async fn install_snapshot(
+    raft: Raft,
+    vote: Vote,
+    meta: SnapshotMeta,
+    files: SnapshotFiles,
+) -> Result<SnapshotResponse, Stopped> {
+    let dir = files.dir.clone();
+    if let Err(reason) = snapshot::verify(dir.clone()).await {
+        tracing::warn!(%reason, "a snapshot is refused");
+        drop(OwnedDir(dir));
+        return Err(Stopped(reason.to_string()));
+    }
+    let snapshot = SnapshotOf::<TypeConfig, SnapshotFiles> { meta, snapshot: files };
+    let response = raft.install_full_snapshot(vote, snapshot).await;
+    let response = response.map_err(|fatal| Stopped(fatal.to_string()))?;
+    // An installed snapshot has moved away, but one that was not needed any more is still there.
+    drop(OwnedDir(dir));
+    Ok(response)
+}
+
 /// The result of a membership change as the reply to the node that requested it.
 fn change_reply(done: Result<(), Unavailable>, shared: &Shared) -> PeerReply {
     match done {
@@ -145,18 +166,9 @@ impl RequestHandler for PeerRequests {
         meta: SnapshotMeta,
         files: SnapshotFiles,
     ) -> Result<SnapshotResponse, Stopped> {
-        let dir = files.dir.clone();
-        if let Err(reason) = snapshot::verify(dir.clone()).await {
-            tracing::warn!(%reason, "a snapshot is refused");
-            drop(OwnedDir(dir));
-            return Err(Stopped(reason.to_string()));
-        }
-        let snapshot = SnapshotOf::<TypeConfig, SnapshotFiles> { meta, snapshot: files };
-        let response = self.raft()?.install_full_snapshot(vote, snapshot).await;
-        let response = response.map_err(|fatal| Stopped(fatal.to_string()))?;
-        // An installed snapshot has moved away, but one that was not needed any more is still there.
-        drop(OwnedDir(dir));
-        Ok(response)
+        // In a task of its own, so that the files are also removed if the connection is closed meanwhile.
+        let installed = tokio::spawn(install_snapshot(self.raft()?.clone(), vote, meta, files)).await;
+        installed.unwrap_or_else(|error| Err(Stopped(error.to_string())))
     }
 
     async fn call(&self, from: u64, call: PeerCall) -> PeerReply {

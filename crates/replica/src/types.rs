@@ -51,8 +51,22 @@ impl fmt::Display for Member {
 /// A snapshot as openraft passes it on: a directory with the files of a RocksDB checkpoint of the `state` database.
 #[derive(Debug)]
 pub struct SnapshotFiles {
-    /// The directory of the files. The receiver of this value owns it.
+    /// The directory of the files.
     pub dir: PathBuf,
+    _remover: Option<OwnedDir>,
+}
+
+impl SnapshotFiles {
+    /// Files that stay until somebody removes them.
+    #[must_use]
+    pub const fn new(dir: PathBuf) -> SnapshotFiles {
+        SnapshotFiles { dir, _remover: None }
+    }
+
+    /// Files that are removed with this value, also if openraft drops it without sending them.
+    pub(crate) fn temporary(dir: PathBuf) -> SnapshotFiles {
+        SnapshotFiles { dir: dir.clone(), _remover: Some(OwnedDir(dir)) }
+    }
 }
 
 /// A directory that is removed with this value. That happens in another thread, because it may have many files.

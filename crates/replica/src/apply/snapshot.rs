@@ -80,7 +80,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
         let built = build(&self.shared).await?;
         let (dir, meta) = (built.0.0.clone(), built.1.clone());
         // openraft keeps only the metadata; `for_peer` provides the files.
-        Ok(SnapshotOf::<TypeConfig, SnapshotFiles> { meta, snapshot: SnapshotFiles { dir } })
+        Ok(SnapshotOf::<TypeConfig, SnapshotFiles> { meta, snapshot: SnapshotFiles::new(dir) })
     }
 }
 
@@ -112,9 +112,10 @@ pub(crate) async fn for_peer(shared: &Shared) -> Result<Option<SnapshotOf<TypeCo
         None => build(shared).await?,
     };
     let (dir, meta) = (shared.snapshots.fresh_dir(&shared.dirs.snapshots(), "sent"), current.1.clone());
-    let linked = tokio::task::spawn_blocking(move || link_all(&current.0.0, &dir).map(|()| dir));
-    let dir = linked.await.map_err(io::Error::other)??;
-    Ok(Some(SnapshotOf::<TypeConfig, SnapshotFiles> { meta, snapshot: SnapshotFiles { dir } }))
+    let files = SnapshotFiles::temporary(dir);
+    let linked = tokio::task::spawn_blocking(move || link_all(&current.0.0, &files.dir).map(|()| files));
+    let snapshot = linked.await.map_err(io::Error::other)??;
+    Ok(Some(SnapshotOf::<TypeConfig, SnapshotFiles> { meta, snapshot }))
 }
 
 fn meta(position: &Position) -> Meta {

@@ -54,6 +54,13 @@ impl Peers {
         Some(Incoming(peer))
     }
 
+    /// Returns the number of open connections from all peers.
+    #[cfg(test)]
+    pub(crate) fn incoming_count(&self) -> usize {
+        let count = |peer: Arc<Peer>| if let Presence::Connected(count) = *peer.presence.borrow() { count } else { 0 };
+        self.all().into_iter().map(count).sum()
+    }
+
     /// For how long a peer is known to be gone.
     pub(crate) fn gone_for(&self, node: u64) -> Option<Duration> {
         let presence = *self.get(node)?.presence.borrow();

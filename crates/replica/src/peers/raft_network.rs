@@ -21,7 +21,7 @@ use super::messages::{
 };
 use super::snapshot_retry::Retries;
 use super::{Appender, CallFailed, LinkError, Peer, Peers, STALL_TIMEOUT};
-use crate::types::{Member, OwnedDir, SnapshotFiles, TypeConfig};
+use crate::types::{Member, SnapshotFiles, TypeConfig};
 
 /// How long openraft waits at first after it could not reach a peer. The wait doubles each time.
 const FIRST_BACKOFF: Duration = Duration::from_millis(20);
@@ -181,10 +181,10 @@ impl NetSnapshot<TypeConfig> for Network {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse, StreamingError<TypeConfig>> {
-        let dir = OwnedDir(snapshot.snapshot.dir);
+        let files = snapshot.snapshot;
         let attempt = async {
-            let sent = self.peers.send_snapshot(&self.peer, vote, snapshot.meta, &dir.0).await;
-            drop(dir);
+            let sent = self.peers.send_snapshot(&self.peer, vote, snapshot.meta, &files.dir).await;
+            drop(files);
             match sent {
                 Ok(response) => Ok(response),
                 Err(error) => {

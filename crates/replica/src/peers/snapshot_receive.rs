@@ -180,7 +180,7 @@ async fn install<I: RequestHandler>(
     meta: SnapshotMeta,
     dir: PathBuf,
 ) -> Result<SnapshotAnswer, LinkError> {
-    let installing = handler.install_snapshot(vote, meta, SnapshotFiles { dir });
+    let installing = handler.install_snapshot(vote, meta, SnapshotFiles::new(dir));
     Ok(match reporting(&mut link.writer, installing).await? {
         Ok(response) => SnapshotAnswer::Installed(response),
         Err(Stopped(reason)) => SnapshotAnswer::Refused(reason),

@@ -1,14 +1,13 @@
 //! Batches waiting intents into log entries, without a timer, and proposes them again until their records are applied.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::errors::{ClientWriteError, RaftError};
 use quartermaster_core::domain::ledger::encode_batch;
 use quartermaster_core::domain::time::Calendar;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 
 use super::gather::wait_to_fill;
@@ -35,7 +34,7 @@ const ATTEMPT: Duration = Duration::from_secs(5);
 /// The pause after a failed attempt; a new leader ends it sooner.
 const BETWEEN_ATTEMPTS: Duration = Duration::from_millis(50);
 /// How many batches that other nodes forwarded may wait here.
-const FORWARDED_WAITING: usize = 256;
+const MAX_FORWARDED: usize = 256;
 
 /// The result of an attempt to propose a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,16 +52,29 @@ enum Item {
     /// An intent that a caller on this node waits for, by its number.
     Own(u64),
     /// A batch that another node forwards to this one as the leader.
-    Forwarded(Vec<Bytes>, oneshot::Sender<Attempt>),
+    Forwarded(Vec<Bytes>, Forwarder),
     /// An empty batch, whose stamp advances cluster time.
     Tick,
+}
+
+/// The node that waits for a forwarded batch.
+struct Forwarder {
+    answer: oneshot::Sender<Attempt>,
+    /// Stays with the batch and not with the call, which may be cancelled while the batch is still queued.
+    _permit: OwnedSemaphorePermit,
+}
+
+impl Forwarder {
+    fn reply(self, attempt: Attempt) {
+        ignore(self.answer.send(attempt));
+    }
 }
 
 /// The queue of items to propose. This node's own intents are bounded by the number of waiting callers
 /// ([`super::pending::MOST_WAITING`]).
 pub(crate) struct Proposals {
     items: mpsc::UnboundedSender<Item>,
-    forwarded: AtomicUsize,
+    forwarded: Arc<Semaphore>,
 }
 
 /// The receiving end of the queue, for [`run`].
@@ -73,7 +85,7 @@ pub(crate) struct Queue(mpsc::UnboundedReceiver<Item>);
 #[expect(clippy::disallowed_methods, reason = "bounded by how many callers may wait on a node")]
 pub(crate) fn queue() -> (Proposals, Queue) {
     let (items, queue) = mpsc::unbounded_channel();
-    (Proposals { items, forwarded: AtomicUsize::new(0) }, Queue(queue))
+    (Proposals { items, forwarded: Arc::new(Semaphore::new(MAX_FORWARDED)) }, Queue(queue))
 }
 
 impl Proposals {
@@ -90,15 +102,16 @@ impl Proposals {
 
     /// Proposes a batch that another node forwarded; `None` when too many wait.
     pub(crate) async fn forwarded(&self, intents: Vec<Bytes>) -> Option<Attempt> {
-        if self.forwarded.fetch_add(1, Ordering::Relaxed) >= FORWARDED_WAITING {
-            self.forwarded.fetch_sub(1, Ordering::Relaxed);
-            return None;
-        }
+        let permit = Arc::clone(&self.forwarded).try_acquire_owned().ok()?;
         let (answer, answered) = oneshot::channel();
-        let sent = self.items.send(Item::Forwarded(intents, answer)).is_ok();
-        let attempt = if sent { answered.await.unwrap_or(Attempt::Unclear) } else { Attempt::NotProposed };
-        self.forwarded.fetch_sub(1, Ordering::Relaxed);
-        Some(attempt)
+        let sent = self.items.send(Item::Forwarded(intents, Forwarder { answer, _permit: permit })).is_ok();
+        Some(if sent { answered.await.unwrap_or(Attempt::Unclear) } else { Attempt::NotProposed })
+    }
+
+    /// Returns the number of forwarded batches that are queued or under way.
+    #[cfg(test)]
+    pub(crate) fn forwarded_count(&self) -> usize {
+        MAX_FORWARDED - self.forwarded.available_permits()
     }
 }
 
@@ -109,7 +122,7 @@ struct PendingBatch {
     intents: Vec<Bytes>,
     bytes: usize,
     tick: bool,
-    forwarded: Vec<oneshot::Sender<Attempt>>,
+    forwarded: Vec<Forwarder>,
 }
 
 impl PendingBatch {
@@ -127,19 +140,19 @@ impl PendingBatch {
                 self.numbers.push(number);
                 self.intents.push(intent);
             }
-            Item::Forwarded(mut intents, answer) => {
+            Item::Forwarded(mut intents, forwarder) => {
                 let bytes: usize = intents.iter().map(Bytes::len).sum();
                 let fits = self.bytes + bytes <= BATCH_BYTES && self.intents.len() + intents.len() <= BATCH_INTENTS;
                 if !fits && !self.intents.is_empty() {
-                    return Some(Item::Forwarded(intents, answer));
+                    return Some(Item::Forwarded(intents, forwarder));
                 }
                 // Earlier releases forward what they should refuse. That must not hold up a login in the same batch.
                 let count = intents.len();
                 intents.retain(|intent| !is_refused(intent));
                 match intents.len() {
-                    0 => ignore(answer.send(Attempt::NotProposed)),
-                    left if left < count => ignore(answer.send(Attempt::Unclear)),
-                    _all => self.forwarded.push(answer),
+                    0 => forwarder.reply(Attempt::NotProposed),
+                    left if left < count => forwarder.reply(Attempt::Unclear),
+                    _all => self.forwarded.push(forwarder),
                 }
                 self.bytes += bytes;
                 self.intents.extend(intents);
@@ -207,8 +220,8 @@ async fn propose(shared: &Shared, gathered: PendingBatch, time: TimeStatus) -> b
         Some(_) | None => Attempt::NotProposed,
     };
     shared.counters.proposed(count, attempt);
-    for answer in forwarded {
-        ignore(answer.send(attempt));
+    for forwarder in forwarded {
+        forwarder.reply(attempt);
     }
     if attempt == Attempt::Committed || numbers.is_empty() {
         if tick && attempt == Attempt::Unclear {
@@ -263,5 +276,23 @@ async fn forward_to_leader(shared: &Shared, leader: u64, intents: Vec<Bytes>) ->
         Ok(PeerReply::NotLeader { .. } | PeerReply::Busy | PeerReply::Refused(_)) => Attempt::NotProposed,
         Err(failed) if failed.surely_not_sent() => Attempt::NotProposed,
         Ok(_) | Err(_) => Attempt::Unclear,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    #[test]
+    fn a_cancelled_call_holds_its_place_exactly_as_long_as_its_batch_is_queued() {
+        let (proposals, Queue(mut queued)) = queue();
+        let call_and_cancel = || proposals.forwarded(vec![Bytes::from_static(b"intent")]).now_or_never();
+        for _ in 0..2 {
+            assert!((0..MAX_FORWARDED).all(|_| call_and_cancel().is_none()), "there is room, so they wait");
+            assert_eq!(call_and_cancel(), Some(None), "the queue is full");
+            while queued.try_recv().is_ok() {}
+        }
     }
 }

@@ -94,6 +94,12 @@ impl PendingProposals {
         self.lock().by_number.len()
     }
 
+    /// The total size of the pending proposals.
+    #[cfg(test)]
+    pub(crate) fn bytes(&self) -> usize {
+        self.lock().bytes
+    }
+
     /// Adds an intent whose caller waits for its record; `None` when too many are waiting already.
     pub(crate) fn wait(
         &self,

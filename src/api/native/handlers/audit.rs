@@ -58,9 +58,11 @@ pub(in crate::api::native) async fn true_up(call: &mut Call) -> Result {
     })
     .with_short_excerpt(is_short);
     call.view = None;
-    let _turn = call.cx.audit_turn.lock().await;
+    let turn = call.cx.audit_turn.clone().lock_owned().await;
     let report = call.cx.replica.fold_audit(last, Box::new(report), |report, stored| report.add(stored)).await?;
-    let signed = tokio::task::spawn_blocking(move || report.finish(&sign)).await.map_err(failed)?.map_err(failed)?;
+    // The turn goes with the work, which continues if the request is cancelled.
+    let (signed, _turn) = tokio::task::spawn_blocking(move || (report.finish(&sign), turn)).await.map_err(failed)?;
+    let signed = signed.map_err(failed)?;
     let ((sender, mut pieces), replica) = (mpsc::channel(1), call.cx.replica.clone());
     tokio::spawn(async move {
         if let Err(error) = send(&replica, signed.parts, &sender).await {

@@ -64,16 +64,17 @@ pub(super) async fn answer(call: &Call, days: u32) -> Result<Replay> {
     let (from, last) = (before.state.calendar.today.back(days), before.state.heads.seq);
     // A license that is replaced must not count for the rest of its last day either.
     let as_of = starts.or(call.head.param(INSTEAD_OF).map(|_| after.now));
-    let _turn = call.cx.audit_turn.lock().await;
+    // The turn goes with the work, which continues if the request is cancelled.
+    let turn = call.cx.audit_turn.clone().lock_owned().await;
     let work = tokio::task::spawn_blocking(move || {
         if let Some(at) = as_of {
             after = Arc::new(outlook::as_of(&after, at));
         }
         let mut replay = of_volume(&before, &after, from);
         replay.notes.extend(not_replayed(&before.state, &after));
-        (replay, Box::new(SeatReplay::new(&before.state, &after, from)))
+        (replay, Box::new(SeatReplay::new(&before.state, &after, from)), turn)
     });
-    let (mut replay, seats) = work.await.map_err(|error| Unavailable::NotServing(error.to_string()))?;
+    let (mut replay, seats, _turn) = work.await.map_err(|error| Unavailable::NotServing(error.to_string()))?;
     if !seats.types.is_empty() {
         let add = |seats: &mut Box<SeatReplay>, stored: &Stored| {
             Record::decode(&stored.bytes).map(|record| seats.add(&record))

@@ -126,7 +126,7 @@ impl RaftSnapshotBuilder<C> for Machine {
         let dir = self.dir.join(format!("sent-{}", self.next.fetch_add(1, Ordering::Relaxed)));
         std::fs::create_dir_all(&dir)?;
         std::fs::write(dir.join("applied"), self.applied())?;
-        Ok(SnapshotOf::<C, SnapshotFiles> { meta, snapshot: SnapshotFiles { dir } })
+        Ok(SnapshotOf::<C, SnapshotFiles> { meta, snapshot: SnapshotFiles::temporary(dir) })
     }
 }
 
