@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::cluster::clock::wall;
 use super::partition_test::network::{self, Network};
 use super::peers::messages::{PeerCall, PeerReply};
-use super::peers::{Local, Peers, Security};
+use super::peers::{CallFailed, Local, Peers, Security};
 use super::types::Member;
 use super::{
     Answer, Cluster, Consistency, FlushPolicy, Options, Phase, Readers, Replica, Timing, Unavailable, View, create,
@@ -32,6 +32,7 @@ use crate::identity::{CertifiedKey, ClusterCa, NodeIdentity, peer_client, peer_s
 pub(crate) const LONG: Duration = Duration::from_secs(60);
 /// The pause before a request is sent again.
 const RETRY: Duration = Duration::from_millis(100);
+const TICKET_SECRET: &str = "ticket-secret";
 pub(crate) const CLUSTER: &str = "0190a0e2-0000-7000-8000-000000000001";
 
 /// The first administrator, authenticated by the cluster's initial password.
@@ -60,7 +61,7 @@ pub(crate) struct Node {
     pub dir: PathBuf,
     pub cluster: Arc<Cluster>,
     pub replica: Replica,
-    address: String,
+    pub address: String,
 }
 
 impl Fixture {
@@ -126,27 +127,13 @@ impl Fixture {
 
     /// Creates and starts a node, which joins the cluster as a learner with a ticket from `leader`.
     pub(crate) async fn join(&self, leader: &Node) -> Node {
-        let secret = "ticket-secret";
-        let create_ticket = CreateTicket { hash: sha256(&[secret.as_bytes()]), ttl_ms: 600_000 };
-        let answer = leader.insist(Command::Ticket(TicketCommand::Create(create_ticket))).await.expect("a ticket");
-        let Outcome::Done(events) = &answer.outcome else { panic!("{:?}", answer.outcome) };
-        let ticket = events.iter().find_map(|event| match event {
-            Event::TicketCreated { ticket } => Some(ticket.node),
-            _other => None,
-        });
-        let id = ticket.expect("a fresh id");
-        let (listener, address) = self.listen(id);
-        let dir = self.path(&format!("n{id}"));
-        create(&dir, None).expect("a new node");
-        let node = self.start_on(id, &dir, listener, &address);
-        let peers = Peers::new(Local { node: id, cluster: CLUSTER.to_owned(), security: self.security(id) });
-        let call = PeerCall::Join { node: id, secret: secret.to_owned(), member: member(id, &address) };
         let deadline = long_deadline();
+        let node = self.start_empty(retry(|| leader.create_ticket(deadline)).await.expect("a ticket"));
         // On a busy machine, another node may lead by now.
         loop {
             let members = leader.replica.status().members;
             let asked = members.iter().find(|member| member.role == MemberRole::Leader).unwrap_or(&members[0]);
-            let reply = peers.join(asked.id, &asked.member.peer, call.clone(), deadline).await;
+            let reply = self.ask_to_join(&node, asked.id, &asked.member.peer, deadline).await;
             if matches!(reply, Ok(PeerReply::Joined { .. })) {
                 break;
             }
@@ -155,6 +142,28 @@ impl Fixture {
         }
         node.wait_until_serving().await;
         node
+    }
+
+    /// Creates and starts a node that has yet to join.
+    pub(crate) fn start_empty(&self, id: u64) -> Node {
+        let (listener, address) = self.listen(id);
+        let dir = self.path(&format!("n{id}"));
+        create(&dir, None).expect("a new node");
+        self.start_on(id, &dir, listener, &address)
+    }
+
+    /// Shows the ticket of `node` to the member `asked` at `address`.
+    pub(crate) async fn ask_to_join(
+        &self,
+        node: &Node,
+        asked: u64,
+        address: &str,
+        deadline: Instant,
+    ) -> Result<PeerReply, CallFailed> {
+        let id = node.id;
+        let peers = Peers::new(Local { node: id, cluster: CLUSTER.to_owned(), security: self.security(id) });
+        let call = PeerCall::Join { node: id, secret: TICKET_SECRET.to_owned(), member: member(id, &node.address) };
+        peers.join(asked, address, call, deadline).await
     }
 
     /// A new cluster of three voters.
@@ -223,6 +232,19 @@ impl Node {
     /// The same, repeated while it is surely not done.
     pub(crate) async fn insist(&self, command: Command) -> Result<Answer, Unavailable> {
         retry(|| self.admin(command.clone())).await
+    }
+
+    /// Creates a ticket, and returns the id for its node.
+    pub(crate) async fn create_ticket(&self, deadline: Instant) -> Result<u64, Unavailable> {
+        let ticket = CreateTicket { hash: sha256(&[TICKET_SECRET.as_bytes()]), ttl_ms: 600_000 };
+        let answer =
+            self.replica.submit(&admin(), None, &Command::Ticket(TicketCommand::Create(ticket)), deadline).await?;
+        let Outcome::Done(events) = &answer.outcome else { panic!("{:?}", answer.outcome) };
+        let id = events.iter().find_map(|event| match event {
+            Event::TicketCreated { ticket } => Some(ticket.node),
+            _other => None,
+        });
+        Ok(id.expect("a fresh id"))
     }
 
     /// Reports `bytes` for a slave.

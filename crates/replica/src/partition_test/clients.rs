@@ -18,7 +18,7 @@ use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::seat::{Checkout, Overask, SeatCommand};
 use quartermaster_core::domain::slave::{EditSlave, ReportStatus};
 use quartermaster_core::domain::time::{Moment, NEVER};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::history::{Call, Operation, SEATS, Seen};
 use super::testbed::Testbed;
@@ -32,6 +32,8 @@ const PRODUCT: &str = "editor";
 const PAUSE_MS: std::ops::Range<u64> = 10..300;
 /// How long a client waits for an answer, in milliseconds. Short waits leave requests under way.
 const TIMEOUT_MS: std::ops::Range<u64> = 100..4_000;
+/// After how many milliseconds an impatient client hangs up.
+const HANG_UP_MS: std::ops::Range<u64> = 0..50;
 
 /// Whether clients begin new requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,13 +46,15 @@ pub(super) enum Mode {
 /// One reader and one writer for each node.
 pub(super) struct Clients<'a> {
     testbed: &'a Testbed,
+    /// The ids of the first nodes. The clients of a node that is replaced move on to its successor.
+    homes: Vec<u64>,
     pub mode: Cell<Mode>,
     pub calls: RefCell<Vec<Call>>,
 }
 
 impl<'a> Clients<'a> {
     pub(super) fn new(testbed: &'a Testbed) -> Clients<'a> {
-        Clients { testbed, mode: Cell::new(Mode::Work), calls: RefCell::default() }
+        Clients { testbed, homes: testbed.ids(), mode: Cell::new(Mode::Work), calls: RefCell::default() }
     }
 
     /// Installs the seats, and makes the slave that is edited.
@@ -76,7 +80,7 @@ impl<'a> Clients<'a> {
             let (reader, writer) = (self.reader(node, rng.fork()), self.writer(node, rng.fork()));
             async { tokio::try_join!(reader, writer) }
         };
-        try_join_all(self.testbed.ids().into_iter().map(at_node)).await.map(drop)
+        try_join_all(self.homes.iter().copied().map(at_node)).await.map(drop)
     }
 
     /// Waits for a client's next turn; `false` if there is none.
@@ -111,7 +115,7 @@ impl<'a> Clients<'a> {
         let label = view.state.slaves.get(EDITED).and_then(|slave| slave.label.parse().ok());
         Seen {
             label: label.unwrap_or(u64::MAX),
-            bytes: self.testbed.ids().into_iter().map(|node| used(view, &slave_of(node))).sum(),
+            bytes: self.homes.iter().map(|&node| used(view, &slave_of(node))).sum(),
             held: view.state.seats.sessions.keys().copied().collect(),
         }
     }
@@ -157,10 +161,13 @@ impl<'a> Clients<'a> {
     ) -> Option<(u64, Outcome)> {
         let mut may_be_done = false;
         loop {
-            match self.testbed.node(node).replica.submit(&admin(), key, command, deadline(rng)).await {
-                Ok(answer) => return Some((node, answer.outcome)),
-                Err(error) if error.surely_not_done() && !may_be_done => return None,
-                Err(_) => may_be_done = true,
+            // Some clients hang up before their deadline, which drops the request's future.
+            let (asked, until) = (self.testbed.node(node), deadline(rng));
+            let hangs_up = if rng.u8(..8) == 0 { Duration::from_millis(rng.u64(HANG_UP_MS)) } else { Duration::MAX };
+            match timeout(hangs_up, asked.replica.submit(&admin(), key, command, until)).await {
+                Ok(Ok(answer)) => return Some((node, answer.outcome)),
+                Ok(Err(error)) if error.surely_not_done() && !may_be_done => return None,
+                Ok(Err(_)) | Err(_) => may_be_done = true,
             }
             node = rng.choice(self.testbed.ids()).expect("there are nodes");
             sleep(Duration::from_millis(rng.u64(PAUSE_MS))).await;

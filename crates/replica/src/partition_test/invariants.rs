@@ -1,6 +1,8 @@
 //! What must hold on each node at all times, and between the nodes in the end.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
@@ -57,6 +59,40 @@ async fn positions(node: &Node) -> Option<[u64; 4]> {
     // openraft does not answer while it waits for a sync of its vote.
     let committed = raft.with_raft_state(|state| state.local_committed().map_or(0, |log| log.index));
     Some([purged, flushed, applied, timeout(POLL_INTERVAL, committed).await.ok()?.ok()?])
+}
+
+/// What the nodes hold for requests and transfers, apart from what is zero. An idle cluster holds nothing.
+pub(super) fn held(testbed: &Testbed) -> Vec<String> {
+    let of_node = |node: Rc<Node>| {
+        let shared = node.cluster.parts();
+        let entries = |dir: PathBuf| std::fs::read_dir(dir).into_iter().flatten().flatten();
+        let sent = entries(shared.dirs.snapshots()).filter(|dir| dir.file_name().to_string_lossy().starts_with("sent"));
+        let counts = [
+            ("forwarded batches", shared.proposals.forwarded_count()),
+            ("waiting writes", shared.waiters.count()),
+            ("bytes of waiting writes", shared.waiters.bytes()),
+            ("snapshot errors", shared.peers.snapshot_errors().len()),
+            ("snapshots to send", sent.count()),
+            ("received snapshots", entries(shared.dirs.received()).count()),
+        ];
+        let id = node.id;
+        counts
+            .into_iter()
+            .filter(|(_, count)| *count > 0)
+            .map(move |(what, count)| format!("node {id}: {count} {what}"))
+    };
+    testbed.running().into_iter().flat_map(of_node).collect()
+}
+
+/// Checks that nodes that have ended count no connections and no requests.
+pub(super) fn check_released(testbed: &Testbed) -> Result<(), String> {
+    testbed.running().iter().try_for_each(|node| {
+        let shared = node.cluster.parts();
+        match (shared.peers.incoming_count(), shared.proposals.forwarded_count()) {
+            (0, 0) => Ok(()),
+            counts => Err(format!("node {} has ended, and counts connections and batches: {counts:?}", node.id)),
+        }
+    })
 }
 
 /// Checks that all nodes have the same journal, up to the last record that any has applied. Waits for those that lag.

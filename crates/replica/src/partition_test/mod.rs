@@ -6,13 +6,16 @@ mod campaign;
 mod clients;
 mod history;
 mod invariants;
+mod lost_disk;
 pub(crate) mod network;
 mod plan;
 mod run;
 mod testbed;
 
-use plan::Fault::{self, Crash, Cut, Firewall, HangingSyncs, OneWay, RoundTrip, SlowSyncs};
-use plan::Load::{self, Busy, Quiet};
+use plan::Fault::{
+    self, Crash, Cut, DropConnections, EmptyDisk, Firewall, HangingSyncs, OneWay, Replace, RoundTrip, SlowSyncs,
+};
+use plan::Load::{self, Brief, Busy, Quiet};
 use plan::{MAX_ROUND_TRIP_MS, MAX_SYNC_MS, Plan, Step};
 
 fn step<const FAULTS: usize>(load: Load, ms: u64, faults: [Fault; FAULTS]) -> Step {
@@ -74,4 +77,20 @@ fn two_nodes_behind_a_firewall_do_not_keep_the_lead_between_them() {
 fn a_node_that_was_away_catches_up_by_snapshot() {
     let steps = vec![step(Busy, 1_000, [Crash(vec![1])]), step(Busy, 1_000, [Cut(vec![0], vec![1, 2])])];
     check_plan(&Plan { seed: 0, nodes: 3, purges: true, steps });
+}
+
+#[test]
+fn calls_that_are_cancelled_by_dropped_connections_leak_nothing() {
+    check(3, [step(Busy, 0, [SlowSyncs(vec![0, 1, 2], 200), DropConnections(vec![1, 2], 10)])]);
+}
+
+#[test]
+fn a_leader_with_an_emptied_disk_comes_back_only_under_a_new_id() {
+    check(3, [step(Busy, 1_000, [EmptyDisk(0)]), step(Busy, 0, [Replace]), step(Busy, 0, [Crash(vec![0])])]);
+}
+
+#[test]
+fn an_emptied_disk_makes_no_majority_with_a_node_that_missed_writes() {
+    let behind = step(Brief, 1_500, [Cut(vec![2], vec![0, 1])]);
+    check(3, [behind, step(Busy, 2_000, [EmptyDisk(1), Crash(vec![0])])]);
 }

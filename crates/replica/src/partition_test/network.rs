@@ -45,6 +45,8 @@ pub(super) type Links = BTreeMap<Direction, Link>;
 #[derive(Default)]
 pub(crate) struct Network {
     links: watch::Sender<Links>,
+    /// The nodes whose connections were dropped last.
+    dropped: watch::Sender<Vec<u64>>,
     /// Until when each throttled link is busy.
     busy: Mutex<BTreeMap<Direction, Instant>>,
     proxies: Mutex<BTreeMap<u64, SocketAddr>>,
@@ -73,6 +75,16 @@ impl Network {
     /// Replaces all links.
     pub(super) fn set(&self, links: Links) {
         self.links.send_replace(links);
+    }
+
+    /// Closes all connections from and to these nodes, with whatever is under way. New ones work.
+    pub(super) fn drop_connections(&self, nodes: &[u64]) {
+        self.dropped.send_replace(nodes.to_vec());
+    }
+
+    async fn wait_until_dropped(&self, (from, to): Direction) {
+        let mut dropped = self.dropped.subscribe();
+        while dropped.changed().await.is_ok() && !dropped.borrow().iter().any(|node| [from, to].contains(node)) {}
     }
 
     fn link(&self, direction: Direction) -> Link {
@@ -111,6 +123,7 @@ impl Network {
         tokio::select! {
             biased;
             () = self.wait_for((from, to), |link| link.rejects) => Ok(()),
+            () = self.wait_until_dropped((from, to)) => Ok(()),
             ended = self.connect(caller, (from, to), greeting) => ended,
         }
     }

@@ -12,6 +12,8 @@ use crate::store::slow_disk_test::HANGS;
 pub(super) const MAX_ROUND_TRIP_MS: u64 = 300;
 /// The slowest sync that they are made for.
 pub(super) const MAX_SYNC_MS: u64 = 500;
+/// The number of steps in a seeded plan.
+const STEPS: usize = 3;
 /// The speed of a throttled link.
 const THROTTLED_BITS_PER_SECOND: u32 = 1_000_000;
 
@@ -39,6 +41,13 @@ pub(super) enum Fault {
     Crash(Ranks),
     /// An operator asks this node to take the lead.
     Transfer(usize),
+    /// At the start of the step, the connections of these nodes are closed so many times.
+    DropConnections(Ranks, u32),
+    /// This node loses its disk, and tries to come back under its old id. That lasts until it is replaced, at the latest
+    /// after the last step.
+    EmptyDisk(usize),
+    /// If a majority is connected, an operator replaces the node that has lost its disk.
+    Replace,
 }
 
 /// What clients do during a step.
@@ -83,7 +92,21 @@ impl Plan {
             let faults = lasting.iter().cloned().chain((0..count).map(|_| failure(&mut rng, nodes))).collect();
             Step { load, ms: rng.u64(if load == Load::Quiet { 1_000..4_000 } else { 200..2_500 }), faults }
         };
-        Plan { seed, nodes, purges, steps: (0..3).map(step).collect() }
+        let mut steps: Vec<Step> = (0..STEPS).map(step).collect();
+        for step in &mut steps {
+            if rng.u8(..4) == 0 {
+                step.faults.push(Fault::DropConnections(some(&mut rng, nodes, nodes), rng.u32(1..=8)));
+            }
+        }
+        // Only one disk, because the guarantees end when a majority of them is lost.
+        if rng.u8(..3) == 0 {
+            let emptied = rng.usize(..STEPS);
+            steps[emptied].faults.push(Fault::EmptyDisk(some(&mut rng, nodes, 1)[0]));
+            if let Some(step) = steps.get_mut(rng.usize(emptied..=STEPS)) {
+                step.faults.push(Fault::Replace);
+            }
+        }
+        Plan { seed, nodes, purges, steps }
     }
 }
 
@@ -144,6 +167,11 @@ pub(super) struct Conditions {
     pub sync_times: Vec<(u64, Duration)>,
     pub crashed: Vec<u64>,
     pub transfer: Option<u64>,
+    /// Whose connections are dropped, and how often.
+    pub drops: (Vec<u64>, u32),
+    /// The member that has lost its disk, in this step or an earlier one.
+    pub emptied: Option<u64>,
+    pub replaces: bool,
 }
 
 impl Conditions {
@@ -170,9 +198,23 @@ impl Conditions {
                     conditions.crashed.extend(of(ranks));
                 }
                 Fault::Transfer(rank) => conditions.transfer = Some(ids[*rank]),
+                Fault::DropConnections(ranks, times) => conditions.drops = (of(ranks), *times),
+                Fault::EmptyDisk(rank) => conditions.emptied = Some(ids[*rank]),
+                Fault::Replace => conditions.replaces = true,
             }
         }
         conditions
+    }
+
+    /// Adds the member that has lost its disk in an earlier step, if there is one.
+    pub(super) fn with_emptied(mut self, earlier: Option<u64>, ids: &[u64]) -> Conditions {
+        self.emptied = earlier.or(self.emptied);
+        if let Some(emptied) = self.emptied {
+            // It reaches everybody. Its own port is closed, and another test may get it.
+            self.links.retain(|&(from, to), _| from != emptied && to != emptied);
+            self.one_way(ids, &[emptied], |link| link.rejects = true);
+        }
+        self
     }
 
     fn one_way(&mut self, senders: &[u64], receivers: &[u64], change: impl Fn(&mut Link)) {
@@ -208,7 +250,8 @@ impl Conditions {
         let reaches = |from, to| self.links.get(&(from, to)).is_none_or(|link| !link.drops && !link.rejects);
         (0..1_u32 << ids.len()).any(|set| {
             let group = || ids.iter().enumerate().filter(|(bit, _)| set >> bit & 1 == 1).map(|(_, &id)| id);
-            let is_well = |node| self.sync_time(node) != HANGS && group().all(|other| reaches(node, other));
+            let has_disk = |node| self.sync_time(node) != HANGS && self.emptied != Some(node);
+            let is_well = |node| has_disk(node) && group().all(|other| reaches(node, other));
             group().count() > ids.len() / 2 && group().all(is_well)
         })
     }
@@ -216,12 +259,13 @@ impl Conditions {
 
 #[test]
 fn a_majority_is_connected_if_all_of_it_is_well_and_reaches_each_other() {
-    use Fault::{Crash, Cut, Firewall, HangingSyncs, OneWay, SlowSyncs};
+    use Fault::{Crash, Cut, EmptyDisk, Firewall, HangingSyncs, OneWay, SlowSyncs};
     let has_one = |ids: &[u64], faults: &[Fault]| Conditions::new(faults, ids).has_connected_majority(ids);
     let (three, five) = (&[2, 1, 3], &[1, 2, 3, 4, 5]);
     assert!(has_one(three, &[Cut(vec![0], vec![1, 2]), SlowSyncs(vec![1, 2], MAX_SYNC_MS)]));
     assert!(has_one(five, &[Cut(vec![0], vec![2, 3, 4]), Crash(vec![1])]));
     assert!(!has_one(three, &[Crash(vec![0]), HangingSyncs(vec![1])]));
+    assert!(!has_one(three, &[Crash(vec![0]), EmptyDisk(1)]));
     assert!(!has_one(three, &[OneWay(vec![0], vec![1, 2]), Firewall(vec![1], vec![2])]));
     assert!(!has_one(five, &[Cut(vec![0, 1], vec![2, 3, 4]), Crash(vec![4])]));
 }

@@ -9,12 +9,12 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::future::{join_all, try_join_all};
 use futures_util::stream::FuturesUnordered;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use super::clients::{Clients, Mode};
 use super::plan::{Conditions, Load, Plan, Step};
 use super::testbed::{POLL_INTERVAL, Testbed};
-use super::{history, invariants};
+use super::{history, invariants, lost_disk};
 use crate::fixture_test::{LONG, Node, admin, long_deadline, usage};
 use crate::store::slow_disk_test::HANGS;
 use crate::{Phase, ignore};
@@ -31,6 +31,8 @@ const SLOW_ROUNDS: u32 = 16;
 const HANG_NOTICED: Duration = Duration::from_secs(2);
 /// And so much more if the logs are purged: the time to send and install a snapshot.
 const SNAPSHOT_TIME: Duration = Duration::from_secs(5);
+/// The time between two drops of connections: enough to connect and send requests again.
+const BETWEEN_DROPS: Duration = Duration::from_millis(350);
 /// The quiet spell after healing: longer than a leader's lease.
 const QUIET_SPELL: Duration = Duration::from_millis(1_500);
 
@@ -91,6 +93,7 @@ async fn run_on_testbed(plan: &Plan) -> Result<Passed, String> {
     let ended = ended.map_err(|error| format!("{error}{}", testbed.timeline()));
     let stopped = within("the nodes stop", testbed.stop()).await;
     ended.and(stopped)?;
+    invariants::check_released(&testbed)?;
     let calls = run.clients.calls.take();
     let operations = calls.len();
     history::check(calls)?;
@@ -122,7 +125,9 @@ impl Run<'_> {
             }
             self.testbed.note("healing");
             self.clients.mode.set(Mode::Work);
-            self.testbed.impose(&Conditions::default()).await;
+            let healed = Conditions::default().with_emptied(self.testbed.emptied(), &self.testbed.ids());
+            self.testbed.impose(&healed).await?;
+            self.replace().await?;
             self.recover("all nodes take writes after healing").await
         };
         tokio::select! {
@@ -139,15 +144,36 @@ impl Run<'_> {
             }
         };
         within("all nodes answer a read", join_all(self.testbed.ids().into_iter().map(read))).await?;
-        within("all nodes apply the last record", invariants::check_digests(self.testbed)).await?
+        within("all nodes apply the last record", invariants::check_digests(self.testbed)).await??;
+        let idle = async {
+            while !invariants::held(self.testbed).is_empty() {
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        let released = within("all counters return to zero", idle).await;
+        released.map_err(|error| format!("{error}: {:?}", invariants::held(self.testbed)))
+    }
+
+    /// Replaces the member that has lost its disk, if there is one.
+    async fn replace(&self) -> Result<(), String> {
+        let Some(old) = self.testbed.emptied() else { return Ok(()) };
+        within("the node with the empty disk is replaced", Box::pin(lost_disk::replace(self.testbed, old))).await?
     }
 
     async fn step(&self, number: usize, step: &Step) -> Result<(), String> {
         let ids = self.testbed.ids_by_rank();
         self.testbed.note(&format!("step {number}, with nodes {ids:?} by rank"));
-        let conditions = Conditions::new(&step.faults, &ids);
+        let conditions = Conditions::new(&step.faults, &ids).with_emptied(self.testbed.emptied(), &ids);
         self.clients.mode.set(if step.load == Load::Quiet { Mode::Pause } else { Mode::Work });
-        within("nodes end", self.testbed.impose(&conditions)).await?;
+        within("nodes end", self.testbed.impose(&conditions)).await??;
+        let (nodes, times) = &conditions.drops;
+        for _ in 0..*times {
+            sleep(BETWEEN_DROPS).await;
+            self.testbed.network.drop_connections(nodes);
+        }
+        if conditions.replaces && conditions.has_connected_majority(&ids) {
+            self.replace().await?;
+        }
         let end = Instant::now() + Duration::from_millis(step.ms);
         let transfer = async {
             if let Some(node) = conditions.transfer {
@@ -162,7 +188,13 @@ impl Run<'_> {
             sleep_until(end).await;
             if step.load == Load::Brief { Ok(()) } else { self.cope(&conditions).await }
         };
-        tokio::join!(transfer, checks).1
+        let come_back = async {
+            let Some(id) = self.testbed.emptied() else { return Ok(()) };
+            // Without a leader, nobody may answer it.
+            timeout_at(end, Box::pin(lost_disk::come_back(self.testbed, id))).await.unwrap_or(Ok(()))
+        };
+        let ((), checked, refused) = tokio::join!(transfer, checks, come_back);
+        refused.and(checked)
     }
 
     /// Waits until a majority takes writes, if one is connected, and until each node tells the truth about itself.

@@ -1,6 +1,6 @@
 //! A cluster with the default timers whose links, disks and nodes can fail.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::lost_disk;
 use super::network::Network;
 use super::plan::Conditions;
 use crate::background::renew_snapshot;
@@ -23,10 +24,14 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const PURGE_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) struct Testbed {
-    fixture: Fixture,
-    network: Arc<Network>,
+    pub fixture: Fixture,
+    pub network: Arc<Network>,
     nodes: RefCell<BTreeMap<u64, Rc<Node>>>,
     crashed: RefCell<BTreeSet<u64>>,
+    /// The member that has lost its disk, until it is replaced.
+    emptied: Cell<Option<u64>>,
+    /// The new ids of the nodes that were replaced.
+    successors: RefCell<BTreeMap<u64, u64>>,
     begun: Instant,
     timeline: RefCell<String>,
 }
@@ -52,6 +57,8 @@ impl Testbed {
             network,
             nodes,
             crashed: RefCell::default(),
+            emptied: Cell::default(),
+            successors: RefCell::default(),
             begun: Instant::now(),
             timeline: RefCell::default(),
         }
@@ -66,14 +73,30 @@ impl Testbed {
         self.nodes.borrow().keys().copied().collect()
     }
 
-    /// A node; one that has crashed refuses all requests.
+    /// A node, or the one that has replaced it. One that has crashed refuses all requests.
     pub(super) fn node(&self, id: u64) -> Rc<Node> {
-        Rc::clone(&self.nodes.borrow()[&id])
+        Rc::clone(&self.nodes.borrow()[self.successors.borrow().get(&id).unwrap_or(&id)])
     }
 
-    /// The nodes that have not crashed.
+    /// The nodes that have not crashed or lost their disk.
     pub(super) fn running(&self) -> Vec<Rc<Node>> {
-        self.ids().into_iter().filter(|id| !self.crashed.borrow().contains(id)).map(|id| self.node(id)).collect()
+        let runs = |id: &u64| !self.crashed.borrow().contains(id) && self.emptied.get() != Some(*id);
+        self.ids().into_iter().filter(runs).map(|id| self.node(id)).collect()
+    }
+
+    /// The member that has lost its disk and is not replaced yet.
+    pub(super) const fn emptied(&self) -> Option<u64> {
+        self.emptied.get()
+    }
+
+    /// Puts a new node in the place of the one that has lost its disk.
+    pub(super) fn substitute(&self, old: u64, new: Node) {
+        self.emptied.set(None);
+        self.crashed.borrow_mut().remove(&old);
+        self.successors.borrow_mut().insert(old, new.id);
+        let mut nodes = self.nodes.borrow_mut();
+        nodes.remove(&old);
+        nodes.insert(new.id, Rc::new(new));
     }
 
     /// The ids of all nodes, beginning with the leader of the latest term.
@@ -86,19 +109,26 @@ impl Testbed {
     }
 
     /// Replaces the faults.
-    pub(super) async fn impose(&self, conditions: &Conditions) {
+    pub(super) async fn impose(&self, conditions: &Conditions) -> Result<(), String> {
         // This also cuts off the nodes that crash, so that they say nothing more while they end.
         self.network.set(conditions.links.clone());
-        let crashing = self.running().into_iter().filter(|node| conditions.crashed.contains(&node.id));
+        let is_down = |id: u64| conditions.crashed.contains(&id) || conditions.emptied == Some(id);
+        let crashing = self.running().into_iter().filter(|node| is_down(node.id));
         for id in self.ids() {
             set_sync_time(&self.node(id).dir, conditions.sync_time(id));
         }
         let before = self.crashed.replace(conditions.crashed.iter().copied().collect());
-        for id in before.into_iter().filter(|id| !conditions.crashed.contains(id)) {
+        for id in before.into_iter().filter(|&id| !is_down(id)) {
             let restarted = self.fixture.restart(&self.node(id));
             self.nodes.borrow_mut().insert(id, Rc::new(restarted));
         }
+        let was_emptied = self.emptied.replace(conditions.emptied);
         join_all(crashing.map(crash)).await;
+        let Some(node) = conditions.emptied.filter(|_| was_emptied.is_none()).map(|id| self.node(id)) else {
+            return Ok(());
+        };
+        set_sync_time(&node.dir, Duration::ZERO);
+        lost_disk::empty(self, &node).await
     }
 
     /// Purges the nodes' logs, so that those that lag need a snapshot.
