@@ -6,8 +6,10 @@ use super::reply::Reply;
 use super::request::Head;
 use crate::auth::AuthError;
 use crate::domain::refusal::Refusal;
+use crate::domain::time::Moment;
 use crate::replica::Unavailable;
 use crate::signing::LicenseError;
+use crate::signing::native::rfc3339;
 
 /// A request that cannot be parsed or routed. It never reaches the replicated log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -118,6 +120,11 @@ impl From<Unavailable> for ApiError {
     fn from(unavailable: Unavailable) -> ApiError {
         ApiError::Unavailable(unavailable)
     }
+}
+
+/// Returns the message for [`AuthError::Expired`].
+pub(super) fn token_expired(at: Moment) -> String {
+    format!("the token expired at {}", rfc3339(at))
 }
 
 /// Whether the request certainly did not change anything.

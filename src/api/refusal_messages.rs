@@ -327,6 +327,12 @@ pub fn refusal(refusal: &Refusal) -> RefusalMessage {
             Numbers::SeatTokenOnly { seat: *id },
             "use a password, a login or an API token",
         ),
+        Refusal::RestrictedToken => describe(
+            StatusCode::FORBIDDEN,
+            "a restricted token cannot create tokens, passwords, users or tickets".to_owned(),
+            Numbers::RestrictedToken {},
+            "use a password, a login or an unrestricted token",
+        ),
         Refusal::SeatNotGranted { id } => conflict(
             format!("{id} is a place in line, not a seat yet"),
             Numbers::SeatNotGranted { seat: *id },

@@ -7,6 +7,7 @@ pub mod login_failures;
 pub mod password;
 mod password_cache;
 pub mod token;
+mod token_use;
 
 use std::fmt;
 use std::net::IpAddr;
@@ -20,14 +21,15 @@ use hyper::header::AUTHORIZATION;
 use tokio::time::Instant;
 
 use crate::domain::account;
-use crate::domain::account::user::{Actor, Credential, Right, User, UserCommand};
+use crate::domain::account::user::{Actor, Credential, Right, TokenKind, User, UserCommand};
 use crate::domain::account::{right, seat_token};
 use crate::domain::command::Command;
 use crate::domain::job;
 use crate::domain::name::{Name, Set, SlaveId, is_name, sha256};
 use crate::domain::origin::client_address;
 use crate::domain::state::State;
-use crate::replica::Replica;
+use crate::domain::time::Moment;
+use crate::replica::{Replica, Unavailable};
 
 /// How long the replication of a lock-out may take. Until then this node enforces it alone.
 const LOCK_OUT_DEADLINE: Duration = Duration::from_secs(2);
@@ -39,8 +41,13 @@ pub enum AuthError {
     Anonymous,
     /// The header has an unknown or invalid form.
     Unreadable,
-    /// Wrong user, password or token, or an expired one. The response does not say which.
+    /// Wrong user, password or token. The response does not say which.
     Wrong,
+    /// The token has expired. Only somebody who has the token learns this.
+    Expired {
+        /// When it expired.
+        at: Moment,
+    },
     /// Too many failures of this user from this address.
     LockedOut {
         /// After how many seconds to try again.
@@ -64,7 +71,7 @@ impl AuthError {
         match self {
             AuthError::Anonymous => "anonymous",
             AuthError::Unreadable => "unreadable",
-            AuthError::Wrong => "bad_credentials",
+            AuthError::Wrong | AuthError::Expired { .. } => "bad_credentials",
             AuthError::LockedOut { .. } => "locked_out",
             AuthError::Forbidden { .. } => "forbidden",
             AuthError::Busy => "busy",
@@ -158,6 +165,7 @@ pub struct Access {
     password_cache: password_cache::PasswordCache,
     failures: Arc<login_failures::Failures>,
     failure_log: failure_log::FailureLog,
+    uses: token_use::PendingUses,
 }
 
 impl Access {
@@ -170,7 +178,16 @@ impl Access {
             password_cache: password_cache::PasswordCache::default(),
             failures: Arc::default(),
             failure_log: failure_log::FailureLog::default(),
+            uses: token_use::PendingUses::default(),
         }
+    }
+
+    /// Records the uses of tokens that this node has seen since the last call.
+    ///
+    /// # Errors
+    /// When the cluster takes no writes. The next call tries again.
+    pub async fn record_token_use(&self, deadline: Instant) -> Result<(), Unavailable> {
+        self.uses.record(&self.replica, deadline).await
     }
 
     /// Hashes a new password, in the same queue as all password checks.
@@ -193,7 +210,7 @@ impl Access {
         peer: IpAddr,
     ) -> Result<Caller, AuthError> {
         match credentials {
-            Credentials::Token(token) => by_token(token, state, &self.replica),
+            Credentials::Token(token) => by_token(token, state, &self.replica, &self.uses),
             Credentials::Verified(actor) => {
                 Some(with_password(state, &actor.user)?).filter(|caller| caller.actor == *actor).ok_or(AuthError::Wrong)
             }
@@ -319,16 +336,24 @@ fn with_password(state: &State, user: &str) -> Result<Caller, AuthError> {
     Ok(Caller { actor, rights: rights_of(state, user), slave: account.slave.clone(), closing: false })
 }
 
-fn by_token(text: &str, state: &State, replica: &Replica) -> Result<Caller, AuthError> {
-    let token = state.accounts.tokens.with_hash(&sha256(&[text.as_bytes()])).ok_or(AuthError::Wrong)?;
+fn by_token(text: &str, state: &State, replica: &Replica, uses: &token_use::PendingUses) -> Result<Caller, AuthError> {
+    let hash = sha256(&[text.as_bytes()]);
+    let Some(token) = state.accounts.tokens.with_hash(&hash) else {
+        return Err(state.accounts.expired_at(&hash).map_or(AuthError::Wrong, |at| AuthError::Expired { at }));
+    };
     let credential = Credential::Token { id: token.id, version: token.version };
     let seat = seat_token::seat_of(state, credential);
     // Only the log ends a lease, because an outage extends it.
     let has_lease = seat.is_some_and(|seat| !seat.borrowed);
     if !token.is_alive(state) || (!has_lease && replica.has_passed(token.expires.plus_ms(token::step_ms(text)))) {
-        return Err(AuthError::Wrong);
+        return Err(if token.kind == TokenKind::Seat {
+            AuthError::Wrong
+        } else {
+            AuthError::Expired { at: token.expires }
+        });
     }
     let account = live_user(state, &token.user)?;
+    uses.note(state, token);
     let actor = Actor { user: token.user.clone(), credential };
     let closing = job::is_closing(state, credential);
     let mut rights = if closing { Set::new() } else { rights_of(state, &token.user) };

@@ -15,6 +15,7 @@ use crate::api::error::{ApiError, BadRequest};
 use crate::api::reply::Reply;
 use crate::api::request::Head;
 use crate::auth::Credentials;
+use crate::domain::account::token_use;
 use crate::domain::account::user::Right;
 use crate::domain::license::{Standing, Term};
 use crate::domain::name::hex;
@@ -33,7 +34,7 @@ use crate::signing::format_name;
 
 /// The content type of Prometheus' text format.
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
-/// Maximum number of pools, of stacks and of seat types with their own series; the others are omitted.
+/// Maximum number of pools, of stacks, of seat types and of tokens with their own series; the others are omitted.
 const SERIES: usize = 1_000;
 
 /// Maximum number of messages that a scrape counts.
@@ -93,6 +94,7 @@ async fn render(state: &ServerState, head: &Head) -> Result<String, ApiError> {
             }
             text.gauge(metrics::USAGE_BYTES, reported);
             backups(&mut text, &state);
+            tokens(&mut text, &state);
             crate::api::gauges(&mut text, &state);
             slaves(&mut text, &state);
             seats(&mut text, &state, &releases);
@@ -238,6 +240,15 @@ fn sources(text: &mut Exposition, state: &State) {
     text.gauge(metrics::SOURCE_USED, used);
     text.gauge(metrics::SOURCE_LIMIT, limits);
     text.gauge(metrics::SOURCE_EXPIRY, ends);
+}
+
+/// Only the id is a label: the metrics port has no credentials, and the names of users are not public.
+fn tokens(text: &mut Exposition, state: &State) {
+    let expiring = token_use::expiring(state).take(SERIES);
+    text.gauge(
+        metrics::TOKEN_EXPIRY,
+        expiring.map(|token| (vec![token.id.to_string()], value(token.expires.seconds()))),
+    );
 }
 
 fn backups(text: &mut Exposition, state: &State) {

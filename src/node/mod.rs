@@ -12,6 +12,7 @@ mod peers_left;
 mod promotion;
 mod signals;
 mod systemd;
+mod token_use;
 
 use std::fs::{File, OpenOptions};
 use std::net::{SocketAddr, TcpListener};
@@ -190,7 +191,8 @@ async fn serve(
     context.offload = together.then(|| Offload::new(Handle::current()));
     context.signer = Some(certificates.signer.clone());
     let context = Arc::new(context.with_license_folder(config.license_folder.clone()));
-    let state = ServerState::behind(config.trusted_proxy.clone(), context, Some(recorder.clone()), limits(config));
+    let state =
+        ServerState::behind(config.trusted_proxy.clone(), Arc::clone(&context), Some(recorder.clone()), limits(config));
     let listeners = match listen(config, &state, certificates.clients.as_ref(), &api_runtime).await {
         Ok(listeners) => listeners,
         Err(error) => {
@@ -210,6 +212,7 @@ async fn serve(
         }
     });
     let gauges = tokio::spawn(gauges::run(replica.clone(), config.data_dir.clone()));
+    let uses = tokio::spawn(token_use::run(Arc::clone(&context)));
     let reset = tokio::spawn(admin_reset::run(replica.clone(), config.data_dir.clone()));
     let backups = config.backup_folder.clone().map(|folder| {
         let (replica, ca) = (replica.clone(), config.data_dir.join("identity/ca.pem"));
@@ -226,11 +229,11 @@ async fn serve(
 
     state.begin_stop();
     tokio::select! {
-        () = shut_down(config, listeners, &replica) => {}
+        () = shut_down(config, listeners, &context) => {}
         () = signals.wait_for_stop() => return Err(NodeError("a second signal ended the node at once".to_owned())),
     }
     warnings.abort();
-    for task in [upkeep, gauges, reset].into_iter().chain(backups).chain(promotion) {
+    for task in [upkeep, gauges, uses, reset].into_iter().chain(backups).chain(promotion) {
         task.abort();
     }
     tracing::info!("the node has stopped");
@@ -238,10 +241,11 @@ async fn serve(
 }
 
 /// Stops the listeners, waits for running requests, then stops the replica.
-async fn shut_down(config: &NodeConfig, listeners: Vec<Listener>, replica: &Replica) {
+async fn shut_down(config: &NodeConfig, listeners: Vec<Listener>, context: &Context) {
     tokio::time::sleep(config.shutdown_delay).await;
     futures_util::future::join_all(listeners.into_iter().map(Listener::stop)).await;
-    replica.stop().await;
+    token_use::finish(context).await;
+    context.replica.stop().await;
 }
 
 /// Waits for a signal to stop or a failure of the replica; reloads certificates on SIGHUP.

@@ -115,6 +115,7 @@ names! {
     AUTH_FAILURES = "quartermaster_auth_failures_total";
     RATE_LIMITED = "quartermaster_rate_limited_total";
     TLS_EXPIRY = "quartermaster_tls_certificate_expiry_timestamp_seconds";
+    TOKEN_EXPIRY = "quartermaster_token_expiry_timestamp_seconds";
     BUILD_INFO = "quartermaster_build_info";
     NODE_INFO = "quartermaster_node_info";
     LICENSE_INFO = "quartermaster_license_info";
@@ -339,6 +340,7 @@ pub const ALL: &[Metric] = &[
     scraped(BDB_SHARDS_USED, "Shards in use, all databases together.", &["bdb", "cluster", "shard_type"]),
     scraped(LICENSE_EXPIRATION_DAYS, "Whole days until the license in force ends; below 0 since it has.", &["cluster"]),
     scraped(HEALTHCHECK, "Whether a check of this node passes.", &["type", "name"]),
+    scraped(TOKEN_EXPIRY, "When a long-lived API token in use expires, if that is within 30 days.", &["token"]),
     recorded(TLS_EXPIRY, Gauge, "When a certificate ends.").labelled(&["use"], &[]),
 ];
 

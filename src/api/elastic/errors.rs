@@ -12,7 +12,7 @@ use hyper::header::{
 use super::handlers::{ACCEPT_ENTERPRISE, NO_BASIC, with_warning};
 use super::json::{Node, list, object};
 use super::{media, routes};
-use crate::api::error::{ApiError, BadRequest, complete_reply};
+use crate::api::error::{ApiError, BadRequest, complete_reply, token_expired};
 use crate::api::reply::Reply;
 use crate::api::request::Head;
 use crate::api::{refusal_messages, shown};
@@ -200,6 +200,7 @@ fn auth_error(head: &Head, auth_error: AuthError) -> ErrorReply {
         AuthError::Unreadable => unauthenticated(format!(
             "unable to authenticate with provided credentials for REST request [{uri}]: neither Basic, Bearer nor ApiKey"
         )),
+        AuthError::Expired { at } => unauthenticated(token_expired(at)),
         AuthError::Wrong => unauthenticated(match user(head) {
             Some(user) => format!("unable to authenticate user [{user}] for REST request [{uri}]"),
             None => format!("unable to authenticate with provided credentials for REST request [{uri}]"),

@@ -6,7 +6,7 @@
 use hyper::StatusCode;
 use serde::Serialize;
 
-use crate::api::error::{ApiError, BadRequest, complete_reply};
+use crate::api::error::{ApiError, BadRequest, complete_reply, token_expired};
 use crate::api::refusal_messages;
 use crate::api::reply::Reply;
 use crate::api::request::Head;
@@ -102,6 +102,7 @@ fn auth_error(auth_error: AuthError) -> Reply {
     match auth_error {
         AuthError::Anonymous => challenged("Missing authentication"),
         AuthError::Unreadable => challenged("Bad HTTP authentication header format"),
+        AuthError::Expired { at } => challenged(&token_expired(at)),
         AuthError::Wrong => challenged("Invalid token, API key, or user name and password"),
         AuthError::LockedOut { retry_after_s } => {
             boom(StatusCode::TOO_MANY_REQUESTS, "too many failed logins of this user from this address")

@@ -10,7 +10,8 @@ use crate::api::router::Result;
 use crate::api::{Call, Dialect as _};
 use crate::auth::{AuthError, Credentials};
 use crate::domain::account::license::{installed, notices, seats};
-use crate::domain::account::user::{Actor, TokenKind};
+use crate::domain::account::restricted::restricted_token;
+use crate::domain::account::user::{Actor, Token, TokenKind};
 use crate::domain::command::Command;
 use crate::domain::license::{Format, LicenseId};
 use crate::domain::refusal::Refusal;
@@ -157,6 +158,12 @@ pub(super) async fn by_api_key(call: &mut Call) -> Result {
     };
     let view = call.cx.replica.view(Consistency::Linearizable, call.head.deadline).await?;
     let caller = call.cx.access.authenticate(&credentials, &view.state, call.head.peer).await?;
+    // A restricted key cannot create a login, so the client goes on with the key itself.
+    if let (Credentials::Token(key), Some(token)) =
+        (credentials, restricted_token(&view.state, caller.actor.credential))
+    {
+        return Ok(logged_in(&view.state, key, token));
+    }
     let ttl_ms = view.state.settings.session_ms;
     authenticated(call, caller.actor, ttl_ms).await
 }
@@ -181,10 +188,14 @@ async fn authenticated(call: &Call, actor: Actor, ttl_ms: u64) -> Result {
         TokenRequest { user: actor.user.clone(), kind: TokenKind::Session, label: Immuta::NAME.into(), ttl_ms };
     let (token, made) = login::make_token(&call.cx, &call.head, actor, &request).await?;
     let view = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?;
-    let notices = notices(&view.state).iter().map(ToString::to_string).collect();
-    let token_expiration = made.expires.unless_never();
-    Ok(Reply::ok(&Authenticated { authenticated: true, token, token_expiration, notices })
-        .with("cache-control", "no-store"))
+    Ok(logged_in(&view.state, token, &made))
+}
+
+fn logged_in(state: &State, token: String, facts: &Token) -> Reply {
+    let notices = notices(state).iter().map(ToString::to_string).collect();
+    let token_expiration = facts.expires.unless_never();
+    Reply::ok(&Authenticated { authenticated: true, token, token_expiration, notices })
+        .with("cache-control", "no-store")
 }
 
 fn current(call: &Call) -> Current {

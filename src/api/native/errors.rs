@@ -6,8 +6,8 @@ use hyper::StatusCode;
 use hyper::header::{ALLOW, CONNECTION, HeaderName, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
 use serde_json::{Value, json};
 
-use super::schema::{Done, ErrorDetail, ErrorResponse};
-use crate::api::error::{ApiError, BadRequest, complete_reply};
+use super::schema::{Done, ErrorDetail, ErrorResponse, Timestamp};
+use crate::api::error::{ApiError, BadRequest, complete_reply, token_expired};
 use crate::api::refusal_messages;
 use crate::api::reply::Reply;
 use crate::api::request::Head;
@@ -196,6 +196,11 @@ fn auth_error(auth_error: AuthError) -> ErrorMessage {
             "user and password, or the token, are not good",
             "log in again",
         )),
+        // It has the code of any invalid token, which is what clients look for before they log in again.
+        AuthError::Expired { at } => challenge(
+            describe(unauthorized, "wrong_credentials", token_expired(at), "log in again, or create a new token")
+                .numbers(json!({"expired": Timestamp::from(at)})),
+        ),
         AuthError::LockedOut { retry_after_s } => describe(
             StatusCode::TOO_MANY_REQUESTS,
             "locked_out",

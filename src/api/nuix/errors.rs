@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::handlers::SERVER_ID;
 use super::schema::{MEDIA, MISSING};
-use crate::api::error::{ApiError, BadRequest, complete_reply};
+use crate::api::error::{ApiError, BadRequest, complete_reply, token_expired};
 use crate::api::reply::Reply;
 use crate::api::request::Head;
 use crate::api::{refusal_messages, shown};
@@ -118,6 +118,7 @@ fn auth_error(auth_error: AuthError) -> Reply {
     match auth_error {
         AuthError::Anonymous => unauthorised("an authentication token is required"),
         AuthError::Unreadable => unauthorised("the authentication token cannot be read"),
+        AuthError::Expired { at } => unauthorised(&token_expired(at)),
         AuthError::Wrong => unauthorised("the user name and password, or the authentication token, are not good"),
         AuthError::LockedOut { retry_after_s } => {
             error(StatusCode::UNAUTHORIZED, "USER_ACCOUNT_LOCKED", "too many failed logins from this address")

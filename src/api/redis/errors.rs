@@ -6,7 +6,7 @@ use hyper::StatusCode;
 use hyper::header::{ALLOW, CONNECTION, HeaderName, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
 use serde_json::json;
 
-use crate::api::error::{ApiError, BadRequest, complete_reply};
+use crate::api::error::{ApiError, BadRequest, complete_reply, token_expired};
 use crate::api::reply::Reply;
 use crate::api::request::Head;
 use crate::api::{refusal_messages, shown};
@@ -106,6 +106,7 @@ fn auth_error(auth_error: AuthError) -> ErrorReply {
     match auth_error {
         AuthError::Anonymous => unauthorized("this needs a credential: Basic, or a token as Bearer"),
         AuthError::Unreadable => unauthorized("the Authorization header is neither Basic nor Bearer"),
+        AuthError::Expired { at } => unauthorized(&token_expired(at)),
         AuthError::Wrong => unauthorized("user and password, or the token, are not good"),
         AuthError::LockedOut { retry_after_s } => {
             error(StatusCode::TOO_MANY_REQUESTS, "locked_out", "too many failed logins of this user from this address")

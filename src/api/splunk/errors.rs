@@ -188,6 +188,8 @@ fn auth_error(head: &Head, auth_error: AuthError) -> ErrorReply {
         AuthError::Wrong if session::is_token(&head.headers) => {
             warning(unauthorized, "call not properly authenticated")
         }
+        // Splunk's clients know an expired session by this text.
+        AuthError::Expired { .. } => warning(unauthorized, "call not properly authenticated"),
         AuthError::Anonymous | AuthError::Unreadable | AuthError::Wrong => {
             error(unauthorized, "Unauthorized").with(WWW_AUTHENTICATE, "Basic realm=\"/splunk\"")
         }

@@ -131,6 +131,7 @@ pub(super) fn describe(refusal: &Refusal) -> ErrorReply {
         | Refusal::SeatEnded { .. }
         | Refusal::NotYourSeat { .. }
         | Refusal::SeatTokenOnly { .. }
+        | Refusal::RestrictedToken
         | Refusal::ChangedMeanwhile { .. }
         | Refusal::NameTaken { .. }
         | Refusal::SeatNotGranted { .. }

@@ -27,6 +27,7 @@ mod secrets;
 mod signed;
 mod sources;
 mod splunk;
+mod tokens;
 mod top;
 mod transcripts;
 mod trends;

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::account::license::{self, AccountLicense};
 use super::account::locks::Begun;
+use super::account::state::Accounts;
 use super::account::tokens::Tokens;
 use super::account::user::Token;
 use super::answered::{Answered, KeyAnswer};
@@ -106,6 +107,10 @@ enum Chunk {
     Silent(Vec<u64>),
     /// One source, with its history.
     Source(Name, Arc<Source>),
+    /// When tokens were last used.
+    TokenUse(Vec<(u64, Moment)>),
+    ExpiredTokens(Vec<(Moment, Hash)>),
+    ExpiredLogins(Vec<(Moment, Hash)>),
 }
 
 /// Seat data without the large collections.
@@ -189,7 +194,8 @@ pub fn encode_chunks(state: &State) -> impl Iterator<Item = Vec<u8>> + '_ {
     let chunks = chunks.chain(policies).chain(revoked).chain(series).chain(issues).chain(locks).chain(unlocked);
     let chunks = chunks.chain(resets).chain(times_set).chain(backups).chain(ancestors).chain(day_chunks(state));
     let sources = state.sources.iter().map(|(name, source)| Chunk::Source(name.clone(), Arc::clone(source)));
-    let chunks = chunks.chain(lease_chunks(&state.seats)).chain(sources).chain(end);
+    let chunks =
+        chunks.chain(lease_chunks(&state.seats)).chain(sources).chain(token_chunks(&state.accounts)).chain(end);
     let format = if state.rules >= RULES_6 { UPGRADED_FORMAT } else { CHUNK_FORMAT };
     chunks.map(move |chunk| codec::encode(format, &chunk))
 }
@@ -207,6 +213,14 @@ fn lease_chunks(seats: &Seats) -> impl Iterator<Item = Chunk> + '_ {
     let proofs = chunked(seats.proofs.clone().into_iter(), |part| Chunk::Proofs(part.collect()));
     let silent = chunked(seats.outages.silent.iter(), |part| Chunk::Silent(part.copied().collect()));
     proofs.chain(seats.outages.last.map(Chunk::Outage)).chain(silent)
+}
+
+/// The use and the expiry of tokens. There is none of it before rules 8.
+fn token_chunks(accounts: &Accounts) -> impl Iterator<Item = Chunk> + '_ {
+    let used = chunked(accounts.tokens.last_used().clone().into_iter(), |part| Chunk::TokenUse(part.collect()));
+    let api = chunked(accounts.expired_tokens.by_time().iter().copied(), |part| Chunk::ExpiredTokens(part.collect()));
+    let logins = accounts.expired_logins.by_time().iter().copied();
+    used.chain(api).chain(chunked(logins, |part| Chunk::ExpiredLogins(part.collect())))
 }
 
 /// Whether an encoded chunk holds slaves or the ids of their reports. Only its format and its variant are read.
@@ -322,6 +336,9 @@ fn load(state: &mut State, chunk: Chunk) {
         }
         Chunk::ReportIds(ids) => ids.into_iter().for_each(|(at, id)| state.report_ids.insert(id, at)),
         Chunk::Tokens(tokens) => tokens.into_iter().for_each(|token| state.accounts.tokens.insert(token)),
+        Chunk::TokenUse(uses) => uses.into_iter().for_each(|(id, at)| state.accounts.tokens.set_last_used(id, at)),
+        Chunk::ExpiredTokens(all) => all.into_iter().for_each(|one| state.accounts.expired_tokens.insert(one.0, one.1)),
+        Chunk::ExpiredLogins(all) => all.into_iter().for_each(|one| state.accounts.expired_logins.insert(one.0, one.1)),
         Chunk::Intents(intents) => {
             intents.into_iter().for_each(|(seq, at, id)| state.answered.intents.insert(seq, at, id));
         }
@@ -395,6 +412,9 @@ fn load_seats(seats: &mut Seats, chunk: Chunk) {
         | Chunk::PoolUsers(_)
         | Chunk::ReportIds(_)
         | Chunk::Tokens(_)
+        | Chunk::TokenUse(_)
+        | Chunk::ExpiredTokens(_)
+        | Chunk::ExpiredLogins(_)
         | Chunk::Intents(_)
         | Chunk::Keys(_)
         | Chunk::UserGroups(_)

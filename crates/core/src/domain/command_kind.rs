@@ -144,6 +144,8 @@ pub enum CommandKind {
     ReadSource,
     /// A source was forgotten.
     ForgetSource,
+    /// [`UserCommand::RecordTokenUse`]
+    RecordTokenUse,
 }
 
 /// Which of the two chains a record belongs to.
@@ -157,19 +159,24 @@ pub enum Class {
 
 impl CommandKind {
     /// The kinds whose records are [`Class::Bulk`].
-    pub const BULK: [CommandKind; 5] = [
+    pub const BULK: [CommandKind; 6] = [
         CommandKind::PassTime,
         CommandKind::ReportUsage,
         CommandKind::Mark,
         CommandKind::KeepSeat,
         CommandKind::ReadSource,
+        CommandKind::RecordTokenUse,
     ];
 
     /// The chain of every record of this kind. [`CommandKind::BULK`] lists those of [`Class::Bulk`].
     #[must_use]
     pub const fn class(self) -> Class {
-        use CommandKind::{KeepSeat, Mark, PassTime, ReadSource, ReportUsage};
-        if matches!(self, PassTime | ReportUsage | Mark | KeepSeat | ReadSource) { Class::Bulk } else { Class::Audit }
+        use CommandKind::{KeepSeat, Mark, PassTime, ReadSource, RecordTokenUse, ReportUsage};
+        if matches!(self, PassTime | ReportUsage | Mark | KeepSeat | ReadSource | RecordTokenUse) {
+            Class::Bulk
+        } else {
+            Class::Audit
+        }
     }
 
     /// The kind's name as the journal, the CLI and the metrics write it.
@@ -205,6 +212,7 @@ impl CommandKind {
             CommandKind::DeleteRole => "delete_role",
             CommandKind::CreateToken => "create_token",
             CommandKind::RevokeToken => "revoke_token",
+            CommandKind::RecordTokenUse => "record_token_use",
             CommandKind::LockOut => "lock_out",
             CommandKind::CreateTicket => "create_ticket",
             CommandKind::RevokeTicket => "revoke_ticket",

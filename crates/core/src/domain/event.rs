@@ -257,6 +257,11 @@ pub enum Event {
     },
     /// An event about a source.
     Source(SourceEvent),
+    /// Tokens were used shortly before this record.
+    TokensUsed {
+        /// [`Token::id`] of each.
+        ids: Vec<u64>,
+    },
 }
 
 /// A usage report and its result.

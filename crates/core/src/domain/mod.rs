@@ -150,6 +150,7 @@ pub fn evolve(state: &mut State, event: &Event) {
             account::tokens_ended(state, ids);
             seat::tokens_ended(state, ids);
         }
+        Event::TokensUsed { ids } => account::token_use::recorded(state, ids),
         Event::LockedOut { user, address, until } => account::locked_out(state, user, address, *until),
         Event::LocksEnded { locks } => account::locks_ended(state, locks),
         Event::AdminReset { request } => {

@@ -173,6 +173,7 @@ fn user(command: &UserCommand) -> RefusedRequest {
         | UserCommand::ResetAdmin { name, .. } => RefusedRequest::new(name, &[]),
         UserCommand::CreateToken { user, ttl_ms, .. } => RefusedRequest::new(user, &[("ttl_ms", Some(*ttl_ms))]),
         UserCommand::RevokeToken { id } => RefusedRequest::new("", &[("token", Some(*id))]),
+        UserCommand::RecordTokenUse { .. } => RefusedRequest::new("", &[]),
         UserCommand::LockOut { user, for_ms, .. } => RefusedRequest::new(user, &[("for_ms", Some(*for_ms))]),
     }
 }

@@ -439,4 +439,6 @@ pub enum Refusal {
     NoSuchSource { source: Name },
     /// The vendor's license allows no borrow of this length.
     BorrowBeyondLicense { product: Name, longest_ms: u64 },
+    /// A restricted token was used to create a credential.
+    RestrictedToken,
 }

@@ -15,7 +15,6 @@ use quartermaster_core::domain::cluster::policy::{Choice, Policy};
 use quartermaster_core::domain::cluster::settings::Settings;
 use quartermaster_core::domain::command::{Command, CommandKind, IdempotencyKey, Intent, IntentId};
 use quartermaster_core::domain::event::{DayClosed, DayTotals, DayUse, Event, ReportCounted};
-use quartermaster_core::domain::job::JobEvent;
 use quartermaster_core::domain::ledger::encode_batch;
 use quartermaster_core::domain::license::program::ProgramTerms;
 use quartermaster_core::domain::license::term::{IssueOrder, LevelLimit};
@@ -29,7 +28,7 @@ use quartermaster_core::domain::seat::event::{EndCause, SeatEvent};
 use quartermaster_core::domain::seat::rules::{Principal, SeatRules};
 use quartermaster_core::domain::seat::{Need, QueueEntry, Session};
 use quartermaster_core::domain::slave::{Level, Range, ReportRefusal, ReportStatus, Row};
-use quartermaster_core::domain::source::{SourceCommand, SourceEvent};
+use quartermaster_core::domain::source::SourceCommand;
 use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use quartermaster_core::domain::time::{Day, Moment, WrongDays};
 use quartermaster_core::domain::usage::batch::{CountedBatch, ReportBatch};
@@ -38,7 +37,9 @@ use quartermaster_testkit::world::{START, decode_batch, init, issuer, license, r
 use quartermaster_testkit::world::{source_description, source_events, source_reading};
 use smallvec::smallvec;
 
-/// Every event, once. [`named`] has no `_` arm: a new event stops the build until it is here.
+use crate::event_names::{EVENTS, variant_name};
+
+/// Every event, once. [`variant_name`] has no `_` arm: a new event stops the build until it is here.
 #[expect(clippy::too_many_lines, reason = "one line for each event there is")]
 fn events() -> Vec<Event> {
     let counted = |status| ReportCounted {
@@ -133,7 +134,9 @@ fn events() -> Vec<Event> {
         Event::UserDeleted { name: "ann".into() },
         Event::RolePut { name: "r".into(), rights: Right::ALL.into_iter().collect(), builtin: true },
         Event::RoleDeleted { name: "r".into() },
+        Event::TokenPut { token: Token { kind: TokenKind::Restricted, ..token.clone() } },
         Event::TokenPut { token },
+        Event::TokensUsed { ids: vec![1, 300] },
         Event::TokensEnded { ids: vec![1, 300] },
         Event::LockedOut { user: "ann".into(), address: "::1".into(), until: Moment(5) },
         Event::LocksEnded { locks: vec![("ann".into(), "::1".into())] },
@@ -272,79 +275,6 @@ pub(crate) fn backup() -> Backup {
     }
 }
 
-/// How many variants [`named`] names.
-const EVENTS: usize = 65;
-
-fn variant_name(event: &Event) -> &'static str {
-    match event {
-        Event::ClusterInitialized { .. } => "ClusterInitialized",
-        Event::SettingsChanged { .. } => "SettingsChanged",
-        Event::RulesAdopted { .. } => "RulesAdopted",
-        Event::KeyTrusted { .. } => "KeyTrusted",
-        Event::KeyDistrusted { .. } => "KeyDistrusted",
-        Event::LicenseInstalled { .. } => "LicenseInstalled",
-        Event::LicenseRemoved { .. } => "LicenseRemoved",
-        Event::LicenseStarted { .. } => "LicenseStarted",
-        Event::LicenseExpired { .. } => "LicenseExpired",
-        Event::WarningsReset { .. } => "WarningsReset",
-        Event::GroupActivated { .. } => "GroupActivated",
-        Event::PoolCreated { .. } => "PoolCreated",
-        Event::PoolEdited { .. } => "PoolEdited",
-        Event::PoolDeleted { .. } => "PoolDeleted",
-        Event::ReportCounted(_) => "ReportJudged",
-        Event::DayClosed(_) => "DayClosed",
-        Event::SlaveEdited { .. } => "SlaveEdited",
-        Event::SlaveForgotten { .. } => "SlaveForgotten",
-        Event::UserPut { .. } => "UserPut",
-        Event::UserDeleted { .. } => "UserDeleted",
-        Event::RolePut { .. } => "RolePut",
-        Event::RoleDeleted { .. } => "RoleDeleted",
-        Event::TokenPut { .. } => "TokenPut",
-        Event::TokensEnded { .. } => "TokensEnded",
-        Event::LockedOut { .. } => "LockedOut",
-        Event::LocksEnded { .. } => "LocksEnded",
-        Event::TicketCreated { .. } => "TicketCreated",
-        Event::TicketsEnded { .. } => "TicketsEnded",
-        Event::NodeJoined { .. } => "NodeJoined",
-        Event::NodeRemoved { .. } => "NodeRemoved",
-        Event::StateMarked => "StateMarked",
-        Event::GapClosed { .. } => "GapClosed",
-        Event::EpochClosed { .. } => "EpochClosed",
-        Event::CalendarChanged { .. } => "CalendarChanged",
-        Event::Seat(SeatEvent::Taken { .. }) => "SeatTaken",
-        Event::Seat(SeatEvent::Queued { .. }) => "SeatQueued",
-        Event::Seat(SeatEvent::Kept { .. }) => "SeatKept",
-        Event::Seat(SeatEvent::Claimed { .. }) => "SeatClaimed",
-        Event::Seat(SeatEvent::Ended { .. }) => "SeatsEnded",
-        Event::Seat(SeatEvent::Borrowed { .. }) => "SeatBorrowed",
-        Event::Seat(SeatEvent::Reserved { .. }) => "SeatsReserved",
-        Event::Seat(SeatEvent::RulesSet { .. }) => "SeatRulesSet",
-        Event::Seat(SeatEvent::OutageEnded { .. }) => "OutageEnded",
-        Event::Seat(SeatEvent::Extended { .. }) => "SeatsExtended",
-        Event::UserGroupPut { .. } => "UserGroupPut",
-        Event::UserGroupMembers { .. } => "UserGroupMembers",
-        Event::UserGroupDeleted { .. } => "UserGroupDeleted",
-        Event::Job(JobEvent::Asked { .. }) => "WorkAsked",
-        Event::Job(JobEvent::Begun { .. }) => "WorkBegun",
-        Event::Job(JobEvent::Ended { .. }) => "WorkEnded",
-        Event::Job(JobEvent::Forgotten { .. }) => "WorkForgotten",
-        Event::Job(JobEvent::Closing { .. }) => "SessionClosing",
-        Event::PolicySet { .. } => "PolicySet",
-        Event::LicenseRevoked { .. } => "LicenseRevoked",
-        Event::UserUnlocked { .. } => "UserUnlocked",
-        Event::AdminReset { .. } => "AdminReset",
-        Event::TimeSet { .. } => "TimeSet",
-        Event::Backup(BackupEvent::Scheduled { .. }) => "BackupsScheduled",
-        Event::Backup(BackupEvent::Began { .. }) => "BackupBegan",
-        Event::Backup(BackupEvent::Ended(_)) => "BackupEnded",
-        Event::ClusterRestored(_) => "ClusterRestored",
-        Event::DaySettled { .. } => "DaySettled",
-        Event::Source(SourceEvent::Described { .. }) => "SourceDescribed",
-        Event::Source(SourceEvent::Read { .. }) => "SourceRead",
-        Event::Source(SourceEvent::Forgotten { .. }) => "SourceForgotten",
-    }
-}
-
 /// One of each outcome, and refusals up to the end of the enum: a variant that is put in between changes their bytes.
 fn records() -> Vec<(&'static str, Record)> {
     let refused = [
@@ -360,6 +290,7 @@ fn records() -> Vec<(&'static str, Record)> {
         Refusal::SignedBasicRefused,
         Refusal::NoSuchChoice { policy: Policy::SignedBasic, choice: Choice::Clamp },
         Refusal::AdminResetUsed,
+        Refusal::RestrictedToken,
         Refusal::SeatTokenOnly { id: 7 },
         Refusal::ChangedMeanwhile { what: "pool".into(), name: "web".into() },
         Refusal::NameTaken { what: "role".into(), name: "ops".into() },

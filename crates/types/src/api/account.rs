@@ -187,6 +187,11 @@ pub struct Token {
     pub created: Timestamp,
     /// When it ends.
     pub expires: Option<Timestamp>,
+    /// Whether it is a restricted API token, which cannot create tokens, passwords, users or tickets.
+    #[serde(default)]
+    pub restricted: bool,
+    /// When it was last used, to within an hour; null if no use is recorded. Uses are recorded since rules 8.
+    pub last_used: Option<Timestamp>,
 }
 
 string_enum! {

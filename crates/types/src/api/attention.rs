@@ -30,7 +30,7 @@ pub struct AttentionItem {
     pub command: Option<String>,
     /// What kind of thing it is about.
     pub topic: Topic,
-    /// The name of the pool, stack, seat type or source, a license's id or a slave's GUID; null if it is about no single one.
+    /// The name of the pool, stack, seat type or source, a license's or token's id or a slave's GUID; null if it is about no single one.
     pub name: Option<String>,
 }
 
@@ -51,5 +51,7 @@ string_enum! {
         Seats = "seats",
         /// Sources.
         Source = "source",
+        /// API tokens.
+        Token = "token",
     }
 }

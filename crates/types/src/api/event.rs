@@ -130,6 +130,8 @@ events! {
     TokenPut { token: EventToken }
     /// Tokens expired or were revoked.
     TokensEnded { ids: Vec<u64> }
+    /// Tokens were used. The use of each is recorded at most once an hour.
+    TokensUsed { ids: Vec<u64> }
     /// A user cannot log in from an address for a while.
     LockedOut { user: String, address: String, until: Timestamp }
     /// Lock-outs expired.
@@ -290,6 +292,8 @@ pub struct EventToken {
     pub kind: TokenKind,
     pub label: String,
     pub expires: Option<Timestamp>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub restricted: bool,
 }
 
 /// A user and an address.

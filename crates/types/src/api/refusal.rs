@@ -86,6 +86,7 @@ refusals! {
     SeatEnded = "seat_ended" { seat: u64 }
     NotYourSeat = "not_your_seat" { seat: u64 }
     SeatTokenOnly = "seat_token_only" { seat: u64 }
+    RestrictedToken = "restricted_token" {}
     SeatNotGranted = "seat_not_granted" { seat: u64 }
     SeatIsBorrowed = "seat_is_borrowed" { seat: u64, user: String, until: Timestamp }
     BorrowBeyondLimit = "borrow_beyond_limit" { r#type: String, borrowed: u64, limit: u64 }

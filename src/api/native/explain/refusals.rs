@@ -327,6 +327,11 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [format!("{actor} had used a password, a login or an API token.")],
             [Seat(*id)],
         ),
+        Refusal::RestrictedToken => because(
+            "A restricted token cannot create credentials.",
+            [format!("{actor} had used a password, a login or an unrestricted token.")],
+            [],
+        ),
         Refusal::SeatNotGranted { id } => {
             because("A place in the queue is no seat yet.", [format!("Place {id} had come up.")], [Seat(*id)])
         }

@@ -37,6 +37,7 @@ pub(super) const fn of_command(kind: Kind) -> &'static str {
         Kind::DeleteRole => "A role that nobody has can be deleted.",
         Kind::PutUserGroup | Kind::EditUserGroup | Kind::DeleteUserGroup => "A group's members have its roles.",
         Kind::CreateToken | Kind::RevokeToken => "A token has its user's rights until it expires or is revoked.",
+        Kind::RecordTokenUse => "The use of a token is recorded at most once an hour.",
         Kind::LockOut => "Too many failed logins lock a user out from that address for a while.",
         Kind::UnlockUser => "Whoever manages users may lift a user's lock-outs.",
         Kind::ResetAdmin => "Whoever has the key of the cluster's CA may reset an administrator.",

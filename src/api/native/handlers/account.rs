@@ -12,12 +12,12 @@ use crate::api::native::schema;
 use crate::api::reply::Reply;
 use crate::api::submit::needs_upgrade;
 use crate::auth::password;
-use crate::domain::account::license;
 use crate::domain::account::user::{Credential, Right, Role, Token, TokenKind, User, UserCommand};
+use crate::domain::account::{license, token_use};
 use crate::domain::command::Command;
 use crate::domain::name::{Name, Set};
-use crate::domain::state::RULES_6;
-use crate::domain::state::State;
+use crate::domain::state::{RULES_6, RULES_8, State};
+use crate::domain::time::Moment;
 use crate::domain::version::Object;
 use crate::replica::Consistency;
 
@@ -253,7 +253,7 @@ pub(in crate::api::native) async fn put_role(call: &mut Call) -> Result {
     one_role(&answer.view.state, &name)
 }
 
-fn token(token: &Token) -> schema::Token {
+fn token(token: &Token, last_used: Option<Moment>) -> schema::Token {
     schema::Token {
         id: token.id,
         user: token.user.to_string(),
@@ -261,6 +261,8 @@ fn token(token: &Token) -> schema::Token {
         label: token.label.to_string(),
         created: token.created.into(),
         expires: token.expires.unless_never(),
+        restricted: token.kind == TokenKind::Restricted,
+        last_used: last_used.map(Into::into),
     }
 }
 
@@ -280,7 +282,8 @@ pub(in crate::api::native) fn list_tokens(call: &Call) -> Result {
         let tokens = view.state.accounts.tokens.by_id().range(after..);
         let visible = |found: &Token| {
             let is_owners = owner.as_ref().is_none_or(|user| *user == found.user);
-            (is_owners && (search.is_in(&found.label) || search.is_in(&found.user))).then(|| token(found))
+            (is_owners && (search.is_in(&found.label) || search.is_in(&found.user)))
+                .then(|| token(found, token_use::last_used(&view.state, found)))
         };
         Rows::collect(tokens.map(|(id, token)| (*id, visible(token))), limit)
     })
@@ -292,8 +295,12 @@ pub(in crate::api::native) async fn create_token(call: &mut Call) -> Result {
     let user = request.user.map_or_else(|| actor.user.clone(), Name::from);
     must_be_or(call, &user, Right::ManageUsers)?;
     let (label, ttl_ms) = (request.label.into(), request.ttl_ms.unwrap_or(TOKEN_TTL_MS));
-    let token_request = TokenRequest { user, kind: TokenKind::Api, label, ttl_ms };
+    if request.restricted && call.view().state.rules < RULES_8 {
+        return Err(needs_upgrade("a restricted token").into());
+    }
+    let kind = if request.restricted { TokenKind::Restricted } else { TokenKind::Api };
+    let token_request = TokenRequest { user, kind, label, ttl_ms };
     let (token, made) = login::make_token(&call.cx, &call.head, actor, &token_request).await?;
-    let answer = schema::TokenAnswer { token, facts: self::token(&made) };
+    let answer = schema::TokenAnswer { token, facts: self::token(&made, None) };
     Ok(Reply::json(StatusCode::CREATED, &answer).with("cache-control", "no-store"))
 }

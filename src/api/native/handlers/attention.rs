@@ -1,6 +1,6 @@
 //! What needs attention: the cluster's health, messages and the forecast in one list, each with its next step.
 
-use super::{Call, Result, cluster, forecast, source_attention};
+use super::{Call, Result, cluster, forecast, source_attention, token_attention};
 use crate::api::native::as_of;
 use crate::api::native::schema::{Attention, AttentionItem, Severity, Topic};
 use crate::api::reply::Reply;
@@ -42,6 +42,7 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
         items.extend(silent_slaves(state));
     }
     items.extend(source_attention::items(state, has_leader, PER_KIND));
+    items.extend(token_attention::items(state, call.caller(), PER_KIND));
     items.extend(notices(state).iter().take(PER_KIND).map(|notice| {
         item(Severity::Info, Topic::License, "license_notice", notice.as_str()).next("ask the license's issuer", "")
     }));

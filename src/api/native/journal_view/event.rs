@@ -6,7 +6,7 @@ use super::{algorithm, backup, job, members, name_list, pool_name, report_status
 use crate::api::native::handlers::settings::settings;
 use crate::api::native::handlers::source;
 use crate::api::native::schema::{self, Event as Shown, EventTerm};
-use crate::domain::account::user::{Token, User};
+use crate::domain::account::user::{Token, TokenKind, User};
 use crate::domain::cluster::backup::BackupEvent;
 use crate::domain::event::{DayTotals, DayUse, Event, ReportCounted};
 use crate::domain::license::{License, Term};
@@ -79,6 +79,7 @@ pub(super) fn event(event: Event, state: &State) -> Shown {
         Event::RoleDeleted { name } => Shown::RoleDeleted { role: name.into() },
         Event::TokenPut { token } => Shown::TokenPut { token: self::token(token) },
         Event::TokensEnded { ids } => Shown::TokensEnded { ids },
+        Event::TokensUsed { ids } => Shown::TokensUsed { ids },
         Event::LockedOut { user, address, until } => {
             Shown::LockedOut { user: user.into(), address: address.into(), until: until.into() }
         }
@@ -208,6 +209,7 @@ fn token(token: Token) -> schema::EventToken {
         kind: token_kind(token.kind),
         label: token.label.into(),
         expires: token.expires.unless_never(),
+        restricted: token.kind == TokenKind::Restricted,
     }
 }
 

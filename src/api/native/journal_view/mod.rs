@@ -125,7 +125,7 @@ pub(super) fn name_list(names: &Set<crate::domain::name::Name>) -> Vec<String> {
 pub(super) const fn token_kind(kind: TokenKind) -> schema::TokenKind {
     match kind {
         TokenKind::Session => schema::TokenKind::Session,
-        TokenKind::Api => schema::TokenKind::Api,
+        TokenKind::Api | TokenKind::Restricted => schema::TokenKind::Api,
         TokenKind::Seat => schema::TokenKind::Seat,
     }
 }

@@ -111,4 +111,7 @@ pub struct NewToken {
     pub label: String,
     /// How long it is good; default one year.
     pub ttl_ms: Option<u64>,
+    /// Whether it is unable to create tokens, passwords, users and tickets. Needs rules 8.
+    #[serde(default)]
+    pub restricted: bool,
 }

@@ -2,11 +2,14 @@
 //! `user_group`.
 
 mod admin_reset;
+pub mod expired;
 pub mod license;
 pub mod locks;
+pub mod restricted;
 pub mod right;
 pub mod seat_token;
 pub mod state;
+pub mod token_use;
 pub mod tokens;
 pub mod user;
 pub mod user_group;
@@ -21,8 +24,7 @@ use super::event::Event;
 use super::name::{Hash, NAME_CHARS, Name, Set, SlaveId, check_new_name, check_range, check_text, is_name};
 use super::refusal::Refusal;
 use super::slave::spelling::known_as;
-use super::state::RULES_6;
-use super::state::{FIRST_RULES, RULES_7, State};
+use super::state::{FIRST_RULES, RULES_6, RULES_7, RULES_8, State};
 use super::time::Moment;
 use super::{evolve, seat};
 
@@ -68,6 +70,7 @@ fn adds_accounts(command: &UserCommand) -> bool {
         | UserCommand::DeleteRole { .. }
         | UserCommand::CreateToken { .. }
         | UserCommand::RevokeToken { .. }
+        | UserCommand::RecordTokenUse { .. }
         | UserCommand::LockOut { .. }
         | UserCommand::UnlockUser { .. }
         | UserCommand::ResetAdmin { .. } => false,
@@ -90,6 +93,7 @@ fn decide_command(state: &State, intent: &Intent, command: &UserCommand) -> Resu
             create_token(state, intent, &TokenRequest { user, hash: *hash, kind: *kind, label, ttl_ms: *ttl_ms })
         }
         UserCommand::RevokeToken { id } => revoke_token(state, *id),
+        UserCommand::RecordTokenUse { ids } => token_use::record(state, ids),
         UserCommand::LockOut { user, address, for_ms } => lock_out(state, user, address, *for_ms),
         UserCommand::PutUserGroup { name, roles, members } => user_group::put(state, intent, name, roles, members),
         UserCommand::EditUserGroup { name, add, remove } => user_group::edit(state, intent, name, add, remove),
@@ -239,8 +243,7 @@ fn change_password(state: &State, intent: &Intent, name: &Name, password: &Name)
 
 /// Ends a user's tokens but the API tokens and `except`. Seats end with their tokens.
 fn end_logins(state: &State, name: &Name, except: Option<u64>) -> Option<Event> {
-    let logins =
-        state.accounts.tokens.of_user(name).filter(|token| token.kind != TokenKind::Api && Some(token.id) != except);
+    let logins = state.accounts.tokens.of_user(name).filter(|token| !token.kind.is_api() && Some(token.id) != except);
     let ids: Vec<u64> = logins.map(|token| token.id).collect();
     (!ids.is_empty()).then_some(Event::TokensEnded { ids })
 }
@@ -404,7 +407,10 @@ pub(super) fn token_put(state: &mut State, token: Token) {
 
 pub(super) fn tokens_ended(state: &mut State, ids: &[u64]) {
     for id in ids {
-        state.accounts.tokens.remove(*id);
+        let token = state.accounts.tokens.remove(*id);
+        if let Some(token) = token.filter(|token| state.rules >= RULES_8 && token.expires <= state.now) {
+            state.accounts.remember_expired(&token);
+        }
     }
     debug_assert!(state.accounts.tokens.is_consistent(), "nothing is left of a token that ended");
 }

@@ -1,7 +1,7 @@
 //! Authorization: one table from command to the right that it needs. Whatever the table does not allow is refused.
 
 use super::user::{Actor, Credential, Right, Role, User, UserCommand};
-use super::{license, seat_token};
+use super::{license, restricted, seat_token};
 use crate::domain::cluster::node::NodeCommand;
 use crate::domain::command::{Command, Intent};
 use crate::domain::job::{self, JobCommand};
@@ -79,7 +79,9 @@ fn needs_of_user(state: &State, command: &UserCommand) -> Needs {
             Some(token) => Needs::Self_(token.user.clone(), Right::ManageUsers),
             None => Needs::Right(Right::ManageUsers),
         },
-        UserCommand::LockOut { .. } | UserCommand::ResetAdmin { .. } => Needs::System,
+        UserCommand::LockOut { .. } | UserCommand::ResetAdmin { .. } | UserCommand::RecordTokenUse { .. } => {
+            Needs::System
+        }
     }
 }
 
@@ -138,6 +140,7 @@ pub(in crate::domain) fn check(state: &State, intent: &Intent) -> Result<(), Ref
     let actor = &intent.actor;
     let system = actor.credential == Credential::System;
     seat_token::check(state, intent)?;
+    restricted::check(state, intent)?;
     let is_withheld =
         |right| seat_token::WITHHELD.contains(&right) && seat_token::seat_of(state, actor.credential).is_some();
     match needs(state, &intent.command) {

@@ -2,12 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::expired::ExpiredTokens;
 use super::license::AccountLicenses;
 use super::locks::Locks;
 use super::tokens::Tokens;
-use super::user::{Role, User};
+use super::user::{Role, Token, TokenKind, User};
 use super::user_group::UserGroups;
 use crate::domain::name::{Hash, Map, Name, Set};
+use crate::domain::time::Moment;
 
 /// Users, and what belongs to them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,4 +38,26 @@ pub struct Accounts {
     /// How many accounts take a seat of those licenses. Derived from users, roles and groups.
     #[serde(skip)]
     pub seats_taken: u64,
+    /// API tokens that have expired.
+    #[serde(skip)]
+    pub expired_tokens: ExpiredTokens,
+    /// Logins that have expired. They have a list of their own, because they would displace the API tokens.
+    #[serde(skip)]
+    pub expired_logins: ExpiredTokens,
+}
+
+impl Accounts {
+    /// Returns when the token with this hash expired, if that is still known.
+    #[must_use]
+    pub fn expired_at(&self, hash: &Hash) -> Option<Moment> {
+        self.expired_tokens.get(hash).or_else(|| self.expired_logins.get(hash))
+    }
+
+    pub(super) fn remember_expired(&mut self, token: &Token) {
+        match token.kind {
+            TokenKind::Api | TokenKind::Restricted => self.expired_tokens.insert(token.expires, token.hash),
+            TokenKind::Session => self.expired_logins.insert(token.expires, token.hash),
+            TokenKind::Seat => {}
+        }
+    }
 }

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::token_use::NOTICE_MS;
 use super::user::{Token, TokenKind};
 use crate::domain::name::{Hash, Map, Name, Set};
 use crate::domain::time::Moment;
@@ -16,6 +17,12 @@ pub struct Tokens {
     /// For each user that has tokens: how many, without seat tokens.
     #[serde(skip)]
     counts: Map<Name, usize>,
+    /// The deadlines of the API tokens that were issued for longer than [`NOTICE_MS`].
+    #[serde(skip)]
+    long_lived: Set<(Moment, u64)>,
+    /// The last recorded use, by id. A checkpoint holds it in chunks of its own.
+    #[serde(skip)]
+    last_used: Map<u64, Moment>,
 }
 
 impl Tokens {
@@ -72,17 +79,39 @@ impl Tokens {
         self.deadlines.iter().take_while(move |due| due.0 <= to).map(|due| due.1)
     }
 
+    /// Returns the long-lived API tokens that end up to a moment, the earliest first.
+    pub fn long_lived_due(&self, to: Moment) -> impl Iterator<Item = &Token> {
+        self.long_lived.iter().take_while(move |due| due.0 <= to).filter_map(|due| self.get(due.1))
+    }
+
+    /// Returns the last recorded use of each token that has one.
+    #[must_use]
+    pub fn last_used(&self) -> &Map<u64, Moment> {
+        &self.last_used
+    }
+
+    /// Sets the last use of a token, if it exists.
+    pub fn set_last_used(&mut self, id: u64, at: Moment) {
+        if self.by_id.contains_key(&id) {
+            self.last_used.insert(id, at);
+        }
+    }
+
     /// Inserts a token, or replaces the one with its id. A token never changes its owner or kind.
     pub fn insert(&mut self, token: Token) {
         if let Some(before) = self.by_id.get(&token.id) {
             self.by_hash.remove(&before.hash);
             self.deadlines.remove(&(before.expires, before.id));
+            self.long_lived.remove(&(before.expires, before.id));
         } else {
             self.count(&token, true);
         }
         self.by_hash.insert(token.hash, token.id);
         self.by_owner.insert((token.user.clone(), token.id));
         self.deadlines.insert((token.expires, token.id));
+        if token.kind.is_api() && token.expires > token.created.plus_ms(NOTICE_MS) {
+            self.long_lived.insert((token.expires, token.id));
+        }
         self.by_id.insert(token.id, token);
     }
 
@@ -92,6 +121,8 @@ impl Tokens {
         self.by_hash.remove(&token.hash);
         self.by_owner.remove(&(token.user.clone(), id));
         self.deadlines.remove(&(token.expires, id));
+        self.long_lived.remove(&(token.expires, id));
+        self.last_used.remove(&id);
         self.count(&token, false);
         Some(token)
     }

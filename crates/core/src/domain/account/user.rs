@@ -139,6 +139,16 @@ pub enum TokenKind {
     Api,
     /// Issued with a seat, and valid exactly as long as the seat's session.
     Seat,
+    /// An API token that cannot create credentials. Only under rules 8 or newer.
+    Restricted,
+}
+
+impl TokenKind {
+    /// Whether this is an API token, restricted or not.
+    #[must_use]
+    pub const fn is_api(self) -> bool {
+        matches!(self, TokenKind::Api | TokenKind::Restricted)
+    }
 }
 
 /// A bearer credential. Only its hash is stored.
@@ -259,6 +269,11 @@ pub enum UserCommand {
         /// argon2id hash in PHC form.
         password: Name,
     },
+    /// Records that tokens were used. Only nodes ask for this, and only under rules 8 or newer.
+    RecordTokenUse {
+        /// [`Token::id`] of each.
+        ids: Vec<u64>,
+    },
 }
 
 impl UserCommand {
@@ -280,6 +295,7 @@ impl UserCommand {
             UserCommand::DeleteUserGroup { .. } => CommandKind::DeleteUserGroup,
             UserCommand::UnlockUser { .. } => CommandKind::UnlockUser,
             UserCommand::ResetAdmin { .. } => CommandKind::ResetAdmin,
+            UserCommand::RecordTokenUse { .. } => CommandKind::RecordTokenUse,
         }
     }
 }

@@ -164,6 +164,9 @@ fn credentials_back(state: &mut State, back: Back) {
         let expires = back.end(token.created, token.expires);
         state.accounts.tokens.insert(Token { created: back.moment(token.created), expires, ..token });
     }
+    for (id, at) in state.accounts.tokens.last_used().clone() {
+        state.accounts.tokens.set_last_used(id, back.moment(at));
+    }
     // Lock-outs and tickets are short, and keep the time that they have left.
     let locks: Vec<_> = state.accounts.locks.due(NEVER).collect();
     for (user, address) in locks {

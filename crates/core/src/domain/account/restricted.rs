@@ -1,0 +1,30 @@
+//! What a restricted token may not do. It creates no credential, so access ends when it expires or is revoked.
+
+use super::user::{Credential, Token, TokenKind, UserCommand};
+use crate::domain::cluster::node::TicketCommand;
+use crate::domain::command::{Command, Intent};
+use crate::domain::refusal::Refusal;
+use crate::domain::state::State;
+
+/// Returns the token of a credential, if it is a restricted one.
+#[must_use]
+pub fn restricted_token(state: &State, credential: Credential) -> Option<&Token> {
+    let Credential::Token { id, .. } = credential else { return None };
+    state.accounts.tokens.get(id).filter(|token| token.kind == TokenKind::Restricted)
+}
+
+/// A new user comes with a password. The token of a seat does not count: it creates no credential either, and it ends
+/// with its seat.
+fn creates_credential(command: &Command) -> bool {
+    matches!(
+        command,
+        Command::User(
+            UserCommand::CreateToken { .. } | UserCommand::ChangePassword { .. } | UserCommand::CreateUser { .. }
+        ) | Command::Ticket(TicketCommand::Create(_))
+    )
+}
+
+pub(super) fn check(state: &State, intent: &Intent) -> Result<(), Refusal> {
+    let is_refused = creates_credential(&intent.command) && restricted_token(state, intent.actor.credential).is_some();
+    if is_refused { Err(Refusal::RestrictedToken) } else { Ok(()) }
+}

@@ -1,0 +1,52 @@
+//! When tokens were last used, since rules 8. Nodes collect the uses that they see, and record them in batches.
+
+use super::user::Token;
+use crate::domain::event::Event;
+use crate::domain::name::check_range;
+use crate::domain::refusal::Refusal;
+use crate::domain::state::{RULES_8, State};
+use crate::domain::time::Moment;
+
+const DAY_MS: u64 = 24 * 3_600_000;
+/// A use is recorded only if the previous one is at least this old, so a busy token is recorded 24 times a day.
+pub const RESOLUTION_MS: u64 = 3_600_000;
+/// The maximum number of tokens in one command.
+pub const MAX_USES: usize = 1_000;
+/// How long before its expiry a token is announced. One that was issued for no longer than this is meant to end soon.
+pub const NOTICE_MS: u64 = 30 * DAY_MS;
+/// A token is in use for this long after its last use: a little more than a month, so that monthly jobs count.
+const IN_USE_MS: u64 = 35 * DAY_MS;
+
+/// Returns when a token was last used. A login or a seat is the first use of its own token.
+#[must_use]
+pub fn last_used(state: &State, token: &Token) -> Option<Moment> {
+    let first = (state.rules >= RULES_8 && !token.kind.is_api()).then_some(token.created);
+    state.accounts.tokens.last_used().get(&token.id).copied().or(first)
+}
+
+/// Whether a use of this token would be recorded now.
+#[must_use]
+pub fn is_due(state: &State, token: &Token) -> bool {
+    state.rules >= RULES_8 && last_used(state, token).is_none_or(|at| at.plus_ms(RESOLUTION_MS) <= state.now)
+}
+
+/// Returns the long-lived API tokens that are in use and expire soon, the earliest first.
+pub fn expiring(state: &State) -> impl Iterator<Item = &Token> {
+    state.accounts.tokens.long_lived_due(state.now.plus_ms(NOTICE_MS)).filter(|token| {
+        token.expires > state.now && last_used(state, token).is_some_and(|at| at.plus_ms(IN_USE_MS) > state.now)
+    })
+}
+
+/// Leaves out tokens that have ended meanwhile, and those that another node has just recorded.
+pub(super) fn record(state: &State, ids: &[u64]) -> Result<Vec<Event>, Refusal> {
+    check_range("tokens", ids.len() as u64, 0, MAX_USES as u64)?;
+    let is_new = |id: &u64| state.accounts.tokens.get(*id).is_some_and(|token| is_due(state, token));
+    let ids: Vec<u64> = ids.iter().copied().filter(is_new).collect();
+    Ok(if ids.is_empty() { Vec::new() } else { vec![Event::TokensUsed { ids }] })
+}
+
+pub(in crate::domain) fn recorded(state: &mut State, ids: &[u64]) {
+    for id in ids {
+        state.accounts.tokens.set_last_used(*id, state.now);
+    }
+}

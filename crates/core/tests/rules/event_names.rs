@@ -1,0 +1,81 @@
+//! The names of events in the golden files.
+
+use quartermaster_core::domain::cluster::backup::BackupEvent;
+use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::job::JobEvent;
+use quartermaster_core::domain::seat::event::SeatEvent;
+use quartermaster_core::domain::source::SourceEvent;
+
+/// How many variants [`variant_name`] names.
+pub(crate) const EVENTS: usize = 66;
+
+pub(crate) fn variant_name(event: &Event) -> &'static str {
+    match event {
+        Event::ClusterInitialized { .. } => "ClusterInitialized",
+        Event::SettingsChanged { .. } => "SettingsChanged",
+        Event::RulesAdopted { .. } => "RulesAdopted",
+        Event::KeyTrusted { .. } => "KeyTrusted",
+        Event::KeyDistrusted { .. } => "KeyDistrusted",
+        Event::LicenseInstalled { .. } => "LicenseInstalled",
+        Event::LicenseRemoved { .. } => "LicenseRemoved",
+        Event::LicenseStarted { .. } => "LicenseStarted",
+        Event::LicenseExpired { .. } => "LicenseExpired",
+        Event::WarningsReset { .. } => "WarningsReset",
+        Event::GroupActivated { .. } => "GroupActivated",
+        Event::PoolCreated { .. } => "PoolCreated",
+        Event::PoolEdited { .. } => "PoolEdited",
+        Event::PoolDeleted { .. } => "PoolDeleted",
+        Event::ReportCounted(_) => "ReportJudged",
+        Event::DayClosed(_) => "DayClosed",
+        Event::SlaveEdited { .. } => "SlaveEdited",
+        Event::SlaveForgotten { .. } => "SlaveForgotten",
+        Event::UserPut { .. } => "UserPut",
+        Event::UserDeleted { .. } => "UserDeleted",
+        Event::RolePut { .. } => "RolePut",
+        Event::RoleDeleted { .. } => "RoleDeleted",
+        Event::TokenPut { .. } => "TokenPut",
+        Event::TokensEnded { .. } => "TokensEnded",
+        Event::TokensUsed { .. } => "TokensUsed",
+        Event::LockedOut { .. } => "LockedOut",
+        Event::LocksEnded { .. } => "LocksEnded",
+        Event::TicketCreated { .. } => "TicketCreated",
+        Event::TicketsEnded { .. } => "TicketsEnded",
+        Event::NodeJoined { .. } => "NodeJoined",
+        Event::NodeRemoved { .. } => "NodeRemoved",
+        Event::StateMarked => "StateMarked",
+        Event::GapClosed { .. } => "GapClosed",
+        Event::EpochClosed { .. } => "EpochClosed",
+        Event::CalendarChanged { .. } => "CalendarChanged",
+        Event::Seat(SeatEvent::Taken { .. }) => "SeatTaken",
+        Event::Seat(SeatEvent::Queued { .. }) => "SeatQueued",
+        Event::Seat(SeatEvent::Kept { .. }) => "SeatKept",
+        Event::Seat(SeatEvent::Claimed { .. }) => "SeatClaimed",
+        Event::Seat(SeatEvent::Ended { .. }) => "SeatsEnded",
+        Event::Seat(SeatEvent::Borrowed { .. }) => "SeatBorrowed",
+        Event::Seat(SeatEvent::Reserved { .. }) => "SeatsReserved",
+        Event::Seat(SeatEvent::RulesSet { .. }) => "SeatRulesSet",
+        Event::Seat(SeatEvent::OutageEnded { .. }) => "OutageEnded",
+        Event::Seat(SeatEvent::Extended { .. }) => "SeatsExtended",
+        Event::UserGroupPut { .. } => "UserGroupPut",
+        Event::UserGroupMembers { .. } => "UserGroupMembers",
+        Event::UserGroupDeleted { .. } => "UserGroupDeleted",
+        Event::Job(JobEvent::Asked { .. }) => "WorkAsked",
+        Event::Job(JobEvent::Begun { .. }) => "WorkBegun",
+        Event::Job(JobEvent::Ended { .. }) => "WorkEnded",
+        Event::Job(JobEvent::Forgotten { .. }) => "WorkForgotten",
+        Event::Job(JobEvent::Closing { .. }) => "SessionClosing",
+        Event::PolicySet { .. } => "PolicySet",
+        Event::LicenseRevoked { .. } => "LicenseRevoked",
+        Event::UserUnlocked { .. } => "UserUnlocked",
+        Event::AdminReset { .. } => "AdminReset",
+        Event::TimeSet { .. } => "TimeSet",
+        Event::Backup(BackupEvent::Scheduled { .. }) => "BackupsScheduled",
+        Event::Backup(BackupEvent::Began { .. }) => "BackupBegan",
+        Event::Backup(BackupEvent::Ended(_)) => "BackupEnded",
+        Event::ClusterRestored(_) => "ClusterRestored",
+        Event::DaySettled { .. } => "DaySettled",
+        Event::Source(SourceEvent::Described { .. }) => "SourceDescribed",
+        Event::Source(SourceEvent::Read { .. }) => "SourceRead",
+        Event::Source(SourceEvent::Forgotten { .. }) => "SourceForgotten",
+    }
+}
