@@ -370,3 +370,13 @@ groups:
         annotations:
           summary: The {{ $labels.use }} certificate of {{ $labels.instance }} {{ if gt $value 0.0 }}ends in {{ $value | humanizeDuration }}{{ else }}has ended{{ end }}
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#certificateexpiressoon'
+      - alert: TokenExpiresSoon
+        expr: min by (job, cluster, token) (quartermaster_token_expiry_timestamp_seconds and on (job, cluster, instance) quartermaster:nodes:current) - time() < 30 * 86400
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            API token {{ $labels.token }} is in use and
+            expires in {{ if lt $value 172800.0 }}{{ $value | humanizeDuration }}{{ else }}{{ printf "round(vector(%f / 86400))" $value | query | first | value }} days{{ end }}
+          description: Give its program a new token, and then revoke this one.
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#tokenexpiressoon'

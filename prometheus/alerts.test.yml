@@ -782,6 +782,30 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, dialect: native }
             exp_annotations: { summary: 2 failed logins a second on native, runbook_url: docs/monitoring.md#loginguessing }
+  # Time starts at 0. Token 7 is revoked after 30 minutes; only n3, which is cut off, still has token 9.
+  - name: tokens
+    interval: 1m
+    input_series:
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n1"}', values: '1x60' }
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n2"}', values: '1x60' }
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n3"}', values: '0x60' }
+      - { series: 'quartermaster_token_expiry_timestamp_seconds{job="quartermaster",cluster="c1",instance="n1",token="7"}', values: '864000x30 stale' }
+      - { series: 'quartermaster_token_expiry_timestamp_seconds{job="quartermaster",cluster="c1",instance="n2",token="7"}', values: '864000x30 stale' }
+      - { series: 'quartermaster_token_expiry_timestamp_seconds{job="quartermaster",cluster="c1",instance="n1",token="8"}', values: '7200x60' }
+      - { series: 'quartermaster_token_expiry_timestamp_seconds{job="quartermaster",cluster="c1",instance="n3",token="9"}', values: '864000x60' }
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: TokenExpiresSoon
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, token: "7" }
+            exp_annotations: { summary: API token 7 is in use and expires in 10 days, description: "Give its program a new token, and then revoke this one.", runbook_url: docs/monitoring.md#tokenexpiressoon }
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, token: "8" }
+            exp_annotations: { summary: API token 8 is in use and expires in 1h 40m 0s, description: "Give its program a new token, and then revoke this one.", runbook_url: docs/monitoring.md#tokenexpiressoon }
+      - eval_time: 40m
+        alertname: TokenExpiresSoon
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, token: "8" }
+            exp_annotations: { summary: API token 8 is in use and expires in 1h 20m 0s, description: "Give its program a new token, and then revoke this one.", runbook_url: docs/monitoring.md#tokenexpiressoon }
   # Time starts at 0. n1's API certificate ends after an hour, n2's after 20 days.
   - name: certificates
     interval: 1m

@@ -8,7 +8,6 @@ mod network;
 mod node_file;
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -23,7 +22,7 @@ use crate::text;
 /// Default log filter. openraft logs each failed attempt to reach a peer; Quartermaster logs an unreachable peer once.
 const DEFAULT_LOG: &str = "info,openraft=error";
 /// Maximum size of a configuration file, in bytes.
-const FILE_BYTES: u64 = 1 << 20;
+const FILE_BYTES: usize = 1 << 20;
 /// Minimum heartbeat interval, in milliseconds: with a shorter one, a busy machine causes unnecessary elections.
 const HEARTBEAT_LEAST_MS: u64 = 10;
 
@@ -201,7 +200,7 @@ impl Settings {
     }
 
     fn parse(path: &Path, text: &str) -> Result<Settings, ConfigError> {
-        let wrong = |error: toml::de::Error| ConfigError::File { path: path.to_owned(), why: error.to_string() };
+        let wrong = |error| not_toml(path, text, &error);
         let known = Settings::names();
         let table = toml::de::DeTable::parse(text).map_err(wrong)?;
         if let Some(key) = table.get_ref().keys().find(|key| !known.iter().any(|name| name == key.get_ref())) {
@@ -350,12 +349,14 @@ impl NodeConfig {
 }
 
 fn read_bounded(path: &Path) -> Result<String, ConfigError> {
-    let failed = |why: String| ConfigError::File { path: path.to_owned(), why };
-    let bytes = fs::metadata(path).map_err(|error| failed(error.to_string()))?.len();
-    if bytes > FILE_BYTES {
-        return Err(failed(format!("{bytes} bytes, at most {FILE_BYTES}")));
-    }
-    text::read(path).map_err(|error| failed(error.to_string()))
+    text::read_at_most(path, FILE_BYTES)
+        .map_err(|error| ConfigError::File { path: path.to_owned(), why: error.to_string() })
+}
+
+/// The parser's own report would quote the line, which may hold a secret.
+fn not_toml(path: &Path, text: &str, error: &toml::de::Error) -> ConfigError {
+    let why = text::parse_error(text, error.span().map(|span| span.start), error.message());
+    ConfigError::File { path: path.to_owned(), why }
 }
 
 const fn loopback(port: u16) -> SocketAddr {

@@ -6,13 +6,21 @@ use std::path::Path;
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
 
 use super::{Failure, files};
+use crate::auth::token::PREFIX;
 use crate::client::Secret;
 
 /// Largest file that is read as a secret, in bytes, so that a wrong file name does not fill the memory.
 const SECRET_BYTES: usize = 16 << 10;
+/// Every token is longer than this.
+const TOKEN_CHARS: usize = 40;
 
 /// The secret in a file, `-` for standard input.
 pub(super) fn read_secret(path: &Path, what: &str) -> Result<Secret, Failure> {
+    // The usual error would repeat the name.
+    if path.to_str().is_some_and(|name| name.starts_with(PREFIX) && name.len() > TOKEN_CHARS) && !path.exists() {
+        return Err(Failure::usage(format!("the name of the {what} file looks like a token"))
+            .hint("write it to a file, and name that"));
+    }
     let text = files::read_text(path, SECRET_BYTES)?;
     if text.trim().is_empty() {
         return Err(Failure::usage(format!("no {what} from {}: it is empty", path.display())));

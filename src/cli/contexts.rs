@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Failure, files};
+use super::{Failure, files, toml_file};
 use crate::client::types::Timestamp;
 
 #[derive(Default, Serialize, Deserialize)]
@@ -28,6 +28,9 @@ pub(super) struct Stored {
     /// Absent after `logout`.
     pub(super) token: Option<String>,
     pub(super) expires: Option<Timestamp>,
+    /// Whether the token is known to be in this file alone. Older versions do not say.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_private: bool,
     /// In PEM; absent for the system's.
     pub(super) ca: Option<String>,
 }
@@ -60,7 +63,7 @@ impl Contexts {
             return Ok(Contexts::default());
         };
         // The parser's own message would quote the line, which may hold a token.
-        toml::from_str(&files::read_text(&path, files::FILE_BYTES)?).map_err(|_quotes_the_line| {
+        toml::from_str(&toml_file::read(&path)?).map_err(|_quotes_the_line| {
             Failure::usage(format!("{} is damaged", path.display())).hint("delete it, and run quartermaster login")
         })
     }

@@ -62,7 +62,7 @@ pub(super) fn serve(mut settings: Settings, within: Option<PathBuf>) -> Result<(
 
 async fn install_sample(url: &str, password: &str, dir: &Path) -> Result<(), Failure> {
     let client = Client::new(ClientConfig {
-        ca_pem: Some(files::read(&dir.join("ca.pem"), files::FILE_BYTES)?),
+        ca_pem: Some(files::read(&dir.join("ca.pem"), crate::text::MAX_FILE_BYTES)?),
         credential: Credential::Basic { user: ADMIN.to_owned(), password: Secret::new(password) },
         timeout: Some(START),
         unreachable_patience: Some(START),

@@ -84,7 +84,7 @@ fn for_refusal(refusal: &Refusal) -> &'static str {
         R::RoleIsBuiltin { .. } => "role put NAME --right RIGHT",
         R::NoSuchUserGroup { .. } | R::RoleInGroup { .. } => "user-group list",
         R::NoSuchToken { .. } => "token list",
-        R::SeatTokenOnly { .. } | R::CredentialStale { .. } => "login",
+        R::SeatTokenOnly { .. } | R::RestrictedToken { .. } | R::CredentialStale { .. } => "login",
         R::NoSuchTicket { .. } | R::TicketExpired { .. } | R::NodeWasRemoved { .. } => "cluster ticket --help",
         R::NoSuchNode { .. } => "cluster members",
         R::RulesUnknown { .. } => "cluster upgrade",

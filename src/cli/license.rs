@@ -177,7 +177,7 @@ impl LicenseCommand {
                 let document = signing::sign(format, &key, claims, now())?;
                 match out {
                     Some(path) => files::write(&path, document.as_bytes()),
-                    None => context.out.text(&document),
+                    None => context.out.document(&document),
                 }
             }
             LicenseCommand::Inspect { file, key } => inspect(context, file, key),
@@ -223,7 +223,7 @@ impl LicenseCommand {
                 let client = context.client.connect()?;
                 let id = labels::license(&client, id).await?;
                 let request = Request::get(["licenses".to_owned(), id, "text".to_owned()]).accept("text/plain");
-                context.out.text(&client.send(request).await?.text())
+                context.out.document(&client.send(request).await?.text())
             }
         }
     }

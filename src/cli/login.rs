@@ -7,9 +7,12 @@ use serde_json::{Value, json};
 
 use super::contexts::{Contexts, Stored, missing};
 use super::print::{Field, Kind};
-use super::{Context, Failure, now, token};
-use crate::client::types::TokenAnswer;
-use crate::client::{Client, ClientError, Request};
+use super::{Context, Failure, new_credential, now, token};
+use crate::client::{Client, ClientConfig, ClientError, Credential, Request, Secret};
+use crate::health::with_name;
+
+/// The label of a login's token, unless `--label` gives another.
+const LABEL: &str = "login";
 
 const EXAMPLES: &str = "\
 Examples:
@@ -17,7 +20,8 @@ Examples:
   quartermaster login --context test --addr https://test:8089 --ca test-ca.pem
   quartermaster context use test
 
-Addresses, CA and token go to ~/.config/quartermaster/contexts.toml. A pipe also gets the token.";
+Addresses, CA and token go to ~/.config/quartermaster/contexts.toml. A pipe also gets the token.
+The token that is replaced is revoked, unless it was printed or written to a file.";
 
 #[derive(Debug, Args)]
 #[command(before_help = EXAMPLES)]
@@ -54,47 +58,98 @@ const COLUMNS: [Field; 6] = [
 ];
 
 impl Login {
-    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+    pub(super) async fn run(mut self, context: &Context) -> Result<(), Failure> {
         let client = context.client.for_login()?.connect()?;
-        let made = self.token.request(&client).await?;
-        let is_own = self.token.owner.is_none() || client.whoami().await?.username == made.facts.user;
-        if !is_own || context.client.is_dry_run() {
-            return self.token.show(context, made);
+        let user = client.whoami().await?.username;
+        if self.token.owner.as_ref().is_some_and(|owner| *owner != user) || context.client.is_dry_run() {
+            return self.token.hand_over(context, &client, self.token.request(context, &client).await?).await;
         }
-        match store(context, &client, &made).await {
-            Ok(name) => {
-                context.out.say(&format!("signed in as {}; now using context {name}", made.facts.user));
-                if std::io::stdout().is_terminal() && context.out.is_table() && self.token.out.is_none() {
-                    return Ok(());
-                }
+        if self.token.label.is_empty() {
+            LABEL.clone_into(&mut self.token.label);
+        }
+        // Asked first, so that an interrupt cannot come between the new token and its file. A user who only takes seats
+        // may not ask.
+        let cluster = client.cluster().await.ok().map(|cluster| cluster.name);
+        let ca = context.client.ca_text()?;
+        let made = self.token.request(context, &client).await?;
+        let is_private = std::io::stdout().is_terminal() && context.out.is_table() && self.token.out.is_none();
+        let (id, token, expires) = (made.facts.id, Some(made.token.clone()), made.facts.expires);
+        let login = Stored { addr: client.nodes(), user: user.clone(), token, expires, ca, is_private };
+        // It is shown before it is stored, so that a failure leaves the previous login as it was.
+        let (shown, unshown) = if is_private { (Ok(()), Some(made)) } else { (self.token.show(context, made), None) };
+        let is_unread = shown == Err(Failure::broken_pipe());
+        if !is_unread && let Err(failure) = shown {
+            return Err(new_credential::revoke_token(&client, id, failure).await);
+        }
+        match store(context, login, cluster) {
+            Ok((name, replaced)) => {
+                context.out.say(&format!("signed in as {user}; now using context {name}"));
+                revoke_replaced(context, replaced).await;
+                Ok(())
             }
-            Err(failure) => context.out.say(&format!("warning: the login is not stored: {}", failure.message)),
+            Err(failure) if is_unread => Err(new_credential::revoke_token(&client, id, failure).await),
+            Err(failure) => {
+                context.out.say(&format!("warning: the login is not stored: {}", failure.message));
+                let Some(made) = unshown else { return Ok(()) };
+                self.token.hand_over(context, &client, made).await
+            }
         }
-        self.token.show(context, made)
     }
 }
 
-/// Stores a login as the current context, and returns its name.
-async fn store(context: &Context, client: &Client, made: &TokenAnswer) -> Result<String, Failure> {
-    let (addr, ca) = (client.nodes(), context.client.ca_text()?);
-    let host = addr[0].rsplit('/').next().unwrap_or_default().to_owned();
-    // a user who only takes seats may not ask for the name
-    let cluster = client.cluster().await.map_or_else(|_| host.clone(), |cluster| cluster.name);
+/// Stores a login as the current context. Returns its name, and the login that it replaces.
+fn store(context: &Context, mut login: Stored, cluster: Option<String>) -> Result<(String, Option<Stored>), Failure> {
+    let host = login.addr[0].rsplit('/').next().unwrap_or_default().to_owned();
+    let cluster = cluster.unwrap_or_else(|| host.clone());
     Contexts::change(|contexts| {
-        let (asked, known) = (context.client.context_name(), contexts.name_for(&addr).map(String::as_str));
+        let (asked, known) = (context.client.context_name(), contexts.name_for(&login.addr).map(String::as_str));
+        let is_same_cluster = |other: &Stored| login.ca.is_some() && other.ca == login.ca;
         let name = match asked.or(known) {
             Some(name) => name.to_owned(),
-            None if contexts.by_name.get(&cluster).is_none_or(|other| ca.is_some() && other.ca == ca) => cluster,
+            None if contexts.by_name.get(&cluster).is_none_or(is_same_cluster) => cluster,
             None => format!("{cluster}@{host}"),
         };
         // a login at one of its nodes forgets no other
-        let before = contexts.by_name.get(&name).filter(|before| before.has_all(&addr) && before.ca == ca);
-        let addr = before.map_or(addr, |before| before.addr.clone());
-        let (user, token, expires) = (made.facts.user.clone(), Some(made.token.clone()), made.facts.expires);
-        contexts.by_name.insert(name.clone(), Stored { addr, user, token, expires, ca });
+        let before = contexts.by_name.get(&name).filter(|before| before.has_all(&login.addr) && before.ca == login.ca);
+        if let Some(before) = before {
+            login.addr.clone_from(&before.addr);
+        }
+        let replaced = contexts.by_name.insert(name.clone(), login);
         contexts.current = Some(name.clone());
-        Ok(name)
+        Ok((name, replaced))
     })
+}
+
+/// Revokes the token of a replaced login, unless a script may have a copy. It goes only to the addresses that it was
+/// stored with, which may be those of another cluster.
+async fn revoke_replaced(context: &Context, replaced: Option<Stored>) {
+    const SEE: &str = "see quartermaster token list";
+    let Some(Stored { addr, token: Some(token), expires, ca, is_private, .. }) = replaced else { return };
+    if expires.is_some_and(|end| end.millis() <= now().0) {
+        return;
+    }
+    if !is_private {
+        return context.out.say(&format!("the previous token stays valid, because it may be in use elsewhere; {SEE}"));
+    }
+    let config = ClientConfig {
+        nodes: addr,
+        ca_pem: ca.map(String::into_bytes),
+        credential: Credential::Bearer(Secret::new(&token)),
+        timeout: Some(context.client.timeout()),
+        ..ClientConfig::default()
+    };
+    match async { revoke_own(&Client::new(config)?).await }.await {
+        Ok(()) => context.out.say("the previous token is revoked"),
+        Err(error) => context.out.say(&format!("warning: the previous token could not be revoked: {error}; {SEE}")),
+    }
+}
+
+/// Revokes the token that a client signs in with. One that is refused counts as revoked.
+async fn revoke_own(client: &Client) -> Result<(), ClientError> {
+    match client.send(Request::post(["logout"])).await {
+        Ok(_) | Err(ClientError::Refused { status: 401, .. }) => Ok(()),
+        Err(error) => Err(error),
+    }
 }
 
 /// Revokes the stored token, and removes it. Addresses and CA stay for the next login.
@@ -103,14 +158,11 @@ pub(super) async fn logout(context: &Context) -> Result<(), Failure> {
         context.out.say("you are not signed in");
         return Ok(());
     };
-    match client.send(Request::post(["logout"])).await {
-        Ok(_) | Err(ClientError::Refused { status: 401, .. }) => {}
-        Err(error) => {
-            let hint =
-                format!("the token is still valid: try again, or only forget it: quartermaster context delete {name}");
-            return Err(Failure::from(error).hint(hint));
-        }
-    }
+    revoke_own(&client).await.map_err(|error| {
+        let forget = with_name("context delete", &name, "");
+        Failure::from(error)
+            .hint(format!("the token is still valid: try again, or only forget it: quartermaster {forget}"))
+    })?;
     Contexts::change(|contexts| {
         contexts.by_name.entry(name.clone()).and_modify(|stored| (stored.token, stored.expires) = (None, None));
         Ok(())

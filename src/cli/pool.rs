@@ -14,7 +14,7 @@ use super::{Answer, Context, Failure, labels};
 use crate::client::types::{Page, Pool, Slave};
 use crate::client::{Client, Request};
 use crate::fields::pointer;
-use crate::health::quoted;
+use crate::health::option;
 use crate::quantity;
 
 const EXAMPLES: &str = "\
@@ -195,7 +195,7 @@ async fn show(context: &Context, client: &Client, name: &str) -> Result<(), Fail
         context.out.text(&format!("\n{table}"))?;
     }
     if pool.slaves_next.as_ref().is_some_and(Option::is_some) {
-        context.out.say(&format!("more slaves used it: quartermaster usage history --top --pool {}", quoted(name)));
+        context.out.say(&format!("more slaves used it: quartermaster usage history --top {}", option("--pool", name)));
     }
     Ok(())
 }

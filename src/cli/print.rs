@@ -16,6 +16,7 @@ use crate::domain::time::Moment;
 use crate::duration;
 use crate::quantity;
 use crate::signing::native::rfc3339;
+use crate::text::{controls_terminal, escape_controls};
 
 /// How data is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -79,8 +80,17 @@ impl Output {
         Output { format }
     }
 
-    /// Writes text as it is.
+    /// Writes text. Control characters are escaped, because names come from other users.
     pub(super) fn text(self, text: &str) -> Result<(), Failure> {
+        self.write(&escape_controls(text))
+    }
+
+    /// Writes a file's content. It stays as it is, unless it goes to a terminal.
+    pub(super) fn document(self, text: &str) -> Result<(), Failure> {
+        if std::io::stdout().is_terminal() { self.text(&text.replace("\r\n", "\n")) } else { self.write(text) }
+    }
+
+    fn write(self, text: &str) -> Result<(), Failure> {
         let mut out = std::io::stdout().lock();
         match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
             Ok(()) => Ok(()),
@@ -212,9 +222,7 @@ pub(super) fn shown(value: impl serde::Serialize, kind: Kind) -> String {
 
 /// A text without control characters: names come from other users and must not control the terminal.
 pub(super) fn plain(text: &str) -> String {
-    // these turn the rest of the line around
-    let overrides = |c| matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    text.chars().map(|c| if c.is_control() || overrides(c) { '\u{fffd}' } else { c }).collect()
+    text.replace(controls_terminal, "\u{fffd}")
 }
 
 /// Formats a moment, for tables and JSON.
@@ -242,7 +250,7 @@ pub(super) fn spinner(what: impl Into<String>) -> ProgressBar {
     if !is_interactive() {
         return ProgressBar::hidden();
     }
-    let spinner = ProgressBar::new_spinner().with_message(what.into());
+    let spinner = ProgressBar::new_spinner().with_message(plain(&what.into()));
     spinner.enable_steady_tick(Duration::from_millis(120));
     spinner
 }

@@ -308,3 +308,19 @@ fn every_command_in_the_docs_is_accepted() {
     }
     assert!(seen > 20, "{seen} commands");
 }
+
+#[test]
+fn a_hint_works_for_a_name_that_begins_with_a_dash() {
+    use crate::health::{option, with_name};
+    for name in ["web", "--yes", "-x"] {
+        for hint in [
+            with_name("source show", name, ""),
+            with_name("pool edit", name, "--quota 1GB --replay 30d"),
+            with_name("slave move", name, "--to other"),
+            format!("usage history --top {}", option("--pool", name)),
+        ] {
+            let parsed = Cli::try_parse_from(["quartermaster"].into_iter().chain(hint.split(' ')));
+            assert!(format!("{:?}", parsed.expect(&hint).command).contains(&format!("{name:?}")), "{hint}");
+        }
+    }
+}

@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 
 use super::print::{Field, Kind};
-use super::{Answer, Context, Failure, files, labels};
+use super::{Answer, Context, Failure, files, labels, new_credential};
 use crate::client::types::TokenAnswer;
 use crate::client::{Client, Request};
 use crate::duration;
@@ -16,7 +16,7 @@ use crate::fields::pointer;
 
 const EXAMPLES: &str = "\
 Examples:
-  quartermaster token create --label ci --ttl 90d --out ci.token
+  quartermaster token create --restricted --label ci --ttl 90d --out ci.token
   quartermaster token list
   quartermaster token revoke 12";
 
@@ -45,10 +45,13 @@ pub(super) enum TokenCommand {
 pub(super) struct Create {
     /// What it is for
     #[arg(long, default_value = "")]
-    label: String,
+    pub(super) label: String,
     /// How long it is valid, such as 12h or 90d
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     ttl: Option<Duration>,
+    /// Make it unable to create tokens, passwords, users and tickets; it can still take seats
+    #[arg(long)]
+    restricted: bool,
     /// Whose it is [default: yours]
     #[arg(long = "of", value_name = "NAME")]
     pub(super) owner: Option<String>,
@@ -57,13 +60,15 @@ pub(super) struct Create {
     pub(super) out: Option<PathBuf>,
 }
 
-const COLUMNS: [Field; 6] = [
+const COLUMNS: [Field; 8] = [
     ("ID", pointer!(Token.id), Kind::Plain),
     ("USER", pointer!(Token.user), Kind::Plain),
     ("KIND", pointer!(Token.kind), Kind::Plain),
     ("LABEL", pointer!(Token.label), Kind::Plain),
     ("CREATED", pointer!(Token.created), Kind::Plain),
     ("EXPIRES", pointer!(Token.expires), Kind::Plain),
+    ("RESTRICTED", pointer!(Token.restricted), Kind::Plain),
+    ("LAST USED", pointer!(Token.last_used), Kind::Plain),
 ];
 
 impl TokenCommand {
@@ -74,7 +79,9 @@ impl TokenCommand {
                 let request = Request::get(["tokens"]).query("all", true).maybe("user", owner);
                 context.out.list(&client.send(request).await?.json()?, &COLUMNS)
             }
-            TokenCommand::Create(create) => create.show(context, create.request(&client).await?),
+            TokenCommand::Create(create) => {
+                create.hand_over(context, &client, create.request(context, &client).await?).await
+            }
             TokenCommand::Revoke { id } => {
                 let id = labels::token(&client, id).await?;
                 client.send(Request::delete(["tokens", &id])).await?;
@@ -86,9 +93,32 @@ impl TokenCommand {
 }
 
 impl Create {
-    pub(super) async fn request(&self, client: &Client) -> Result<Answer<TokenAnswer>, Failure> {
-        let body = json!({ "label": self.label, "ttl_ms": self.ttl.map(duration::millis), "user": self.owner });
+    pub(super) async fn request(&self, context: &Context, client: &Client) -> Result<Answer<TokenAnswer>, Failure> {
+        self.out.as_deref().filter(|_| !context.client.is_dry_run()).map(new_credential::check_writable).transpose()?;
+        let mut body = json!({ "label": self.label, "ttl_ms": self.ttl.map(duration::millis), "user": self.owner });
+        // older nodes refuse the field
+        if self.restricted {
+            body["restricted"] = true.into();
+        }
         Ok(Answer::to(Request::post(["tokens"]).json(&body), client).await?)
+    }
+
+    /// Shows the token, and revokes it if that fails.
+    pub(super) async fn hand_over(
+        &self,
+        context: &Context,
+        client: &Client,
+        made: Answer<TokenAnswer>,
+    ) -> Result<(), Failure> {
+        let id = made.facts.id;
+        match self.show(context, made) {
+            Err(failure) if !context.client.is_dry_run() => {
+                let is_unread = failure == Failure::broken_pipe();
+                let failure = if is_unread { Failure::failed("standard output is closed") } else { failure };
+                Err(new_credential::revoke_token(client, id, failure).await)
+            }
+            shown => shown,
+        }
     }
 
     /// Prints the token, or writes it to its file.
@@ -96,9 +126,11 @@ impl Create {
         let line = format!("{}\n", made.token);
         context.out.say(&format!("token {}; it is shown only once", made.facts.id));
         let Some(path) = &self.out else { return context.out.either(&made.json, || line) };
-        if !context.client.is_dry_run() {
-            files::write_new(path, line.as_bytes(), true)?;
+        let facts = made.without(name!(TokenAnswer.token));
+        if context.client.is_dry_run() {
+            return context.out.one(&facts, &COLUMNS);
         }
-        context.out.one(&made.without(name!(TokenAnswer.token)), &COLUMNS)
+        files::write_new(path, line.as_bytes(), true)?;
+        new_credential::keep_if_shown(path, context.out.one(&facts, &COLUMNS))
     }
 }

@@ -3,12 +3,11 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use super::print::{self, Field, Kind};
 use super::usage_history::{Changes, History};
-use super::{Answer, Context, Failure, files};
+use super::{Answer, Context, Failure, files, report_file};
 use crate::client::types::UsageHours;
 use crate::client::{Report, Request, Row};
 use crate::fields::pointer;
@@ -110,7 +109,7 @@ impl UsageCommand {
 impl ReportArgs {
     async fn send(self, context: &Context) -> Result<(), Failure> {
         let reports = match &self.file {
-            Some(path) => parse(&files::read_text(path, files::FILE_BYTES)?)
+            Some(path) => report_file::parse(&files::read_text(path, files::FILE_BYTES)?)
                 .map_err(|why| Failure::usage(format!("{}: {why}", path.display())))?,
             None => vec![self.report()],
         };
@@ -126,9 +125,11 @@ impl ReportArgs {
         bar.finish_and_clear();
         let refused = results.iter().filter(|result| !result.is_counted()).count();
         let count = results.len();
-        let output = json!({ "results": results, "next_report_in_ms": next });
-        let rows: Vec<Value> = results.iter().map(|result| json!(result)).collect();
-        context.out.either(&output, || context.out.table(&rows, &RESULT))?;
+        drop(reports);
+        let mut output = json!({ "next_report_in_ms": next });
+        output["results"] = results.into_iter().map(|result| json!(result)).collect::<Value>();
+        let rows = output["results"].as_array().map_or(&[][..], Vec::as_slice);
+        context.out.either(&output, || context.out.table(rows, &RESULT))?;
         if refused > 0 {
             return Err(Failure::refused(format!("{refused} of {count} reports were refused")));
         }
@@ -153,45 +154,5 @@ impl ReportArgs {
             rows: vec![row],
             ..Report::default()
         }
-    }
-}
-
-/// Parses reports in any of the forms that a file may have.
-fn parse(text: &str) -> Result<Vec<Report>, String> {
-    let values = serde_json::Deserializer::from_str(text).into_iter::<Value>();
-    let mut reports = Vec::new();
-    for value in values {
-        let mut value = value.map_err(|error| error.to_string())?;
-        if let Some(list) = value.get_mut("reports") {
-            value = list.take();
-        }
-        let list = if value.is_array() { value } else { Value::Array(vec![value]) };
-        for report in list.as_array().into_iter().flatten() {
-            let wrong = |error: serde_json::Error| {
-                let what = error.to_string().replace("expected u64", "and a whole number is needed");
-                format!("report {}: {what}", reports.len() + 1)
-            };
-            reports.push(Report::deserialize(report).map_err(wrong)?);
-        }
-    }
-    if reports.is_empty() { Err("no reports".to_owned()) } else { Ok(reports) }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn reports_are_read_alone_in_lists_and_one_a_line() {
-        let one = r#"{"slave":"a","sequence":1,"rows":[{"bytes":5}]}"#;
-        for (text, count) in [
-            (one.to_owned(), 1),
-            (format!("[{one},{one}]"), 2),
-            (format!("{{\"reports\":[{one}]}}"), 1),
-            (format!("{one}\n{one}\n\n{one}\n"), 3),
-        ] {
-            assert_eq!(parse(&text).map(|reports| reports.len()), Ok(count), "{text}");
-        }
-        assert!(parse("").is_err() && parse("{").is_err() && parse(r#"{"rows":[]}"#).is_err());
     }
 }

@@ -51,7 +51,7 @@ impl NodeFile {
             return Err(refused(format!("{dir} is no node's data directory: {help}")));
         }
         let text = read_bounded(&path)?;
-        toml::from_str(&text).map_err(|error| ConfigError::File { path, why: error.to_string() })
+        toml::from_str(&text).map_err(|error| super::not_toml(&path, &text, &error))
     }
 
     /// Records which rules version a build must know to start in this data directory. It never goes down: after a crash

@@ -1,8 +1,10 @@
 //! What the API's answer about a cluster says of its health, for the API, `status` and the console alike.
 
 mod attention;
+mod command;
 
 pub(crate) use attention::{Advice, attention, item, problems, quoted, sort};
+pub(crate) use command::{option, with_name};
 use quartermaster_types::api::{Cluster, Member, MemberRole};
 
 use crate::duration;

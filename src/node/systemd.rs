@@ -1,10 +1,12 @@
 //! What systemd is told: that the service has started, and the level of each log line.
 
-use std::io::{self, Write};
+use std::io::{self, IsTerminal as _, Write};
 
 use sd_notify::NotifyState;
 use tracing::{Level, Metadata};
 use tracing_subscriber::fmt::MakeWriter;
+
+use crate::text::escape_controls;
 
 /// Ends `systemctl start`. Without systemd, it does nothing.
 pub fn notify_ready() {
@@ -46,14 +48,39 @@ impl MakeWriter<'_> for Stderr {
     }
 }
 
+/// Escapes control characters, which may come with the names of files and users. The formatter's colors stay.
+fn escaped(line: &str, has_colors: bool) -> String {
+    let is_color = |piece: &str| {
+        let code =
+            piece.strip_prefix('[').map(|code| code.trim_start_matches(|c: char| c.is_ascii_digit() || c == ';'));
+        has_colors && code.is_some_and(|rest| rest.starts_with('m'))
+    };
+    let mut pieces = line.split('\u{1b}');
+    let first = escape_controls(pieces.next().unwrap_or_default()).into_owned();
+    pieces.fold(first, |all, piece| all + if is_color(piece) { "\u{1b}" } else { "\\u001b" } + &escape_controls(piece))
+}
+
 impl Write for Line {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let mut stderr = io::stderr().lock();
         stderr.write_all(std::mem::take(&mut self.0).as_bytes())?;
-        stderr.write_all(bytes).map(|()| bytes.len())
+        let has_colors = stderr.is_terminal();
+        stderr.write_all(escaped(&String::from_utf8_lossy(bytes), has_colors).as_bytes()).map(|()| bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
         io::stderr().flush()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_log_line_keeps_its_colors_but_no_other_control() {
+        let line = "\u{1b}[2mfile\u{1b}[0m=\u{1b}[2J\u{9b}\r\n";
+        assert_eq!(escaped(line, true), "\u{1b}[2mfile\u{1b}[0m=\\u001b[2J\\u009b\\u000d\n");
+        assert!(!escaped(line, false).contains('\u{1b}'));
     }
 }

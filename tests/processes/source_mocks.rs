@@ -49,6 +49,7 @@ fn response(target: &str) -> String {
         "other" => (200, json!({ "entry": SECRET, "expired": SECRET })),
         "empty" => return http(200, ""),
         "cut" => return http(200, &format!("{{\"key\": \"{SECRET}\"}}")).replace("\"}", ""),
+        "dense" => return http(200, &format!("{{\"entry\":[{}0]}}", "{\"a\":0},".repeat(2_000_000))),
         "huge" => return http(200, &" ".repeat(17 << 20)),
         _ => return "HTTP/1.1 302 X\r\nlocation: /redis-7/v1/license\r\ncontent-length: 0\r\n\r\n".to_owned(),
     };

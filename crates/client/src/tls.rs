@@ -41,7 +41,7 @@ fn only_from(pem: &[u8]) -> Result<rustls::ClientConfig, ClientError> {
     let pem = unmarked.as_deref().map_or(pem, str::as_bytes);
     let mut roots = rustls::RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(pem) {
-        let certificate = certificate.map_err(|error| bad(error.to_string()))?;
+        let certificate = certificate.map_err(|_quotes| bad(text::INVALID_PEM.to_owned()))?;
         roots.add(certificate).map_err(|error| bad(error.to_string()))?;
     }
     if roots.is_empty() {

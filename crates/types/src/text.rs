@@ -3,7 +3,8 @@
 //! A byte-order mark is skipped, and UTF-16 with a mark is read. Any other encoding is named, never guessed.
 
 use std::borrow::Cow;
-use std::io;
+use std::fs::File;
+use std::io::{self, Read as _};
 use std::path::Path;
 
 /// Why bytes are not text.
@@ -72,13 +73,83 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, EncodingError
     }
 }
 
-/// The text of a file.
+/// The maximum size of a file with settings, keys or certificates. A system's bundle of authorities has 0.2 to 1 MB.
+pub const MAX_FILE_BYTES: usize = 4 << 20;
+
+/// Returns the bytes of a file. The limit also holds for pipes and devices, which have no size to ask for.
 ///
 /// # Errors
-/// When the file cannot be read, or is not text.
+/// When the file cannot be read, or has more than `max_bytes`.
+pub fn read_bytes(path: &Path, max_bytes: usize) -> io::Result<Vec<u8>> {
+    let too_large = || io::Error::new(io::ErrorKind::FileTooLarge, format!("larger than {max_bytes} bytes"));
+    let file = File::open(path)?;
+    let size = usize::try_from(file.metadata()?.len()).ok().filter(|size| *size <= max_bytes).ok_or_else(too_large)?;
+    let mut bytes = Vec::with_capacity(size);
+    file.take(max_bytes as u64 + 1).read_to_end(&mut bytes)?;
+    if bytes.len() > max_bytes { Err(too_large()) } else { Ok(bytes) }
+}
+
+/// Returns the text of a file of at most [`MAX_FILE_BYTES`].
+///
+/// # Errors
+/// When the file cannot be read, is too large, or is not text.
 pub fn read(path: &Path) -> io::Result<String> {
-    let bytes = std::fs::read(path)?;
+    read_at_most(path, MAX_FILE_BYTES)
+}
+
+/// Like [`read`], with another limit.
+///
+/// # Errors
+/// As [`read`].
+pub fn read_at_most(path: &Path, max_bytes: usize) -> io::Result<String> {
+    let bytes = read_bytes(path, max_bytes)?;
     decode(&bytes).map(Cow::into_owned).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+}
+
+/// Replaces the errors of PEM parsers. They quote the first line, which is the whole key if line breaks were lost.
+pub const INVALID_PEM: &str = "invalid PEM: it needs BEGIN and END lines, with base64 on the lines between them";
+
+/// Removes the offending value from an error message of serde. It may be a secret in the wrong place.
+#[must_use]
+pub fn without_values(message: &str) -> String {
+    let is_quoting =
+        ["invalid type: ", "invalid value: ", "unknown variant "].iter().any(|one| message.starts_with(one));
+    let Some((found, expected)) = message.rsplit_once(", expected ").filter(|_| is_quoting) else {
+        return message.to_owned();
+    };
+    format!("{}, expected {expected}", found.split(['"', '`']).next().unwrap_or_default().trim_end())
+}
+
+/// Returns a parser's error with the line of the byte at `offset`, but without anything that the file has there.
+#[must_use]
+pub fn parse_error(text: &str, offset: Option<usize>, message: &str) -> String {
+    let line = |offset| text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1;
+    let place = offset.map(|offset| format!("line {}: ", line(offset)));
+    place.unwrap_or_default() + &without_values(message)
+}
+
+/// Whether a character can control a terminal, or turn the rest of a line around.
+#[must_use]
+pub fn controls_terminal(c: char) -> bool {
+    c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// Writes such characters as `\u` escapes, except line feeds and tabs. JSON keeps its meaning.
+#[must_use]
+pub fn escape_controls(text: &str) -> Cow<'_, str> {
+    let is_escaped = |c| controls_terminal(c) && c != '\n' && c != '\t';
+    if !text.contains(is_escaped) {
+        return text.into();
+    }
+    let mut escaped = String::with_capacity(text.len());
+    for c in text.chars() {
+        if is_escaped(c) {
+            escaped.extend(format!("\\u{:04x}", u32::from(c)).chars());
+        } else {
+            escaped.push(c);
+        }
+    }
+    escaped.into()
 }
 
 #[cfg(test)]
@@ -104,6 +175,26 @@ mod tests {
         assert_eq!((unmarked(b"a"), unmarked(b"\xff\xfea")), (None, None));
         assert_eq!(decode(b"").as_deref(), Ok(""));
         assert_eq!(decode(b"a\0\0\0").as_deref(), Ok("a\0\0\0"), "zeros after a text are for its reader to judge");
+    }
+
+    #[test]
+    fn an_error_keeps_what_was_expected_but_not_what_was_found() {
+        for (message, expected) in [
+            ("invalid type: string \"a, expected b\", expected u64", "invalid type: string, expected u64"),
+            ("invalid value: integer `-1234`, expected u64", "invalid value: integer, expected u64"),
+            ("unknown variant `abc`, expected `json` or `text`", "unknown variant, expected `json` or `text`"),
+            ("unknown field `password`, expected `user`", "unknown field `password`, expected `user`"),
+        ] {
+            assert_eq!(parse_error("a\nb\nc", Some(2), message), format!("line 2: {expected}"));
+        }
+    }
+
+    #[test]
+    fn escaped_json_has_the_same_value() {
+        let value = serde_json::json!(["\u{9b}2J\u{7f}\u{202e}\\\u{85}\u{e4}\n"]);
+        let escaped = escape_controls(&format!("{value:#}")).into_owned();
+        assert_eq!(escaped, "[\n  \"\\u009b2J\\u007f\\u202e\\\\\\u0085\u{e4}\\n\"\n]");
+        assert_eq!(serde_json::from_str::<serde_json::Value>(&escaped).unwrap(), value);
     }
 
     #[test]

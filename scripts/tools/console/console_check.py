@@ -217,6 +217,23 @@ class Day:
             plain.send({}, "Unlock user")
         assert self.estate.api().post("login", {"username": "reviewer-1", "password": PASSWORD})["token"]
 
+    def create_tokens(self) -> None:
+        """creates a restricted token, and with the password an unrestricted one"""
+        self.open("do/create-token")
+        self.browser.fill({"Label": "nightly job", "Valid for": "1d"})
+        self.browser.press("Create token")
+        self.browser.sees("Your new token")
+        self.open("do/create-token")
+        self.browser.fill({"Label": "nightly rotation", "Valid for": "1d", "Unrestricted": ""})
+        self.browser.press("Create token")
+        self.browser.sees("needs your password")
+        self.inspect("create-token")
+        self.browser.fill({"Your password": self.estate.builder.admin["password"]})
+        self.browser.press("Create token")
+        self.browser.sees("Your new token")
+        tokens = self.estate.api().get("tokens?search=nightly")["items"]
+        assert [token["restricted"] for token in tokens] == [True, False], tokens
+
     def download(self) -> None:
         """downloads files that the command line verifies"""
         builder = self.estate.builder
@@ -322,7 +339,7 @@ class Day:
 
 
 STEPS = [Day.begin, Day.look_around, Day.install, Day.edit_pool, Day.watch, Day.release, Day.unlock, Day.download]
-STEPS += [Day.find_the_cause, Day.renew, Day.edit_at_once, Day.go_back]
+STEPS += [Day.find_the_cause, Day.renew, Day.edit_at_once, Day.go_back, Day.create_tokens]
 STEPS += [Day.odd_names, Day.lose_leader, Day.lose_majority, Day.replace_node, Day.end]
 
 

@@ -22,6 +22,7 @@ use crate::domain::cluster::node::NodeAddress;
 use crate::domain::name::is_name;
 use crate::identity::ClusterCa;
 use crate::node::{self, Member};
+use crate::text::MAX_FILE_BYTES;
 
 /// Marks a data directory that is being filled.
 pub(super) const FORMING: &str = "forming";
@@ -88,7 +89,7 @@ impl Form {
         if make_dir(&setup.0)?.starts_with(make_dir(&own.data_dir)?) {
             return Err(Failure::usage("--form names a directory that all nodes share, outside of --data-dir"));
         }
-        let own_chain = config.tls.as_ref().map(|(chain, _)| files::read_text(chain, files::FILE_BYTES)).transpose()?;
+        let own_chain = config.tls.as_ref().map(|(chain, _)| files::read_text(chain, MAX_FILE_BYTES)).transpose()?;
         Ok(Some(Plan { setup, own, others, place, plain_peers: config.plain_peers, own_chain }))
     }
 }
@@ -295,7 +296,7 @@ impl Plan {
     /// The administrator's client for the other nodes.
     fn client(&self, authority: &ClusterCa) -> Result<Client, Failure> {
         // With --tls-cert, the others are taken to have theirs from the same CA: one in its chain, or in the shared directory.
-        let shared = files::read_text(&self.setup.api_ca(), files::FILE_BYTES).unwrap_or_default();
+        let shared = files::read_text(&self.setup.api_ca(), MAX_FILE_BYTES).unwrap_or_default();
         let trusted = [authority.certificate(), self.own_chain.as_deref().unwrap_or_default(), &shared];
         Ok(Client::new(ClientConfig {
             nodes: self.others.iter().map(|other| other.api.clone()).collect(),

@@ -11,7 +11,7 @@ use super::found::{certify, write_node};
 use super::next_step::NewNode;
 use super::{check_peer, host, with_loopback};
 use crate::cli::print::{self, Field, Kind};
-use crate::cli::{Context, Failure, files};
+use crate::cli::{Context, Failure, files, new_credential};
 use crate::client::{Client, Request, types};
 use crate::config::NodeFile;
 use crate::domain::cluster::node::NodeAddress;
@@ -45,8 +45,9 @@ impl TicketArgs {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let authority = ClusterCa::load(&self.operator_dir)?;
         let hosts = with_loopback(self.hosts);
-        let (ticket, expires) = request(&context.client.connect()?, &authority, self.ttl, &hosts).await?;
-        ticket.write(&self.out)?;
+        new_credential::check_writable(&self.out)?;
+        let client = context.client.connect()?;
+        let (ticket, expires) = request(&client, &authority, self.ttl, &hosts).await?;
         let output = json!({ "node": ticket.node, "expires": expires, "ticket_file": self.out, "hosts": hosts });
         const FIELDS: [Field; 4] = [
             ("Node", "/node", Kind::Plain),
@@ -54,7 +55,11 @@ impl TicketArgs {
             ("Ticket", "/ticket_file", Kind::Plain),
             ("Hosts", "/hosts", Kind::Plain),
         ];
-        context.out.one(&output, &FIELDS)?;
+        let written = ticket.write(&self.out).map_err(Failure::from);
+        let shown = written.and_then(|()| new_credential::keep_if_shown(&self.out, context.out.one(&output, &FIELDS)));
+        if let Err(failure) = shown {
+            return Err(new_credential::revoke_ticket(&client, ticket.node, failure).await);
+        }
         context.out.say(&format!("on the new node: quartermaster cluster join --ticket {} …", self.out.display()));
         Ok(())
     }
@@ -140,19 +145,32 @@ pub(super) async fn request(
         "ttl_ms": duration::millis(ttl),
     });
     let granted: types::Ticket = client.send(Request::post(["cluster", "tickets"]).json(&body)).await?.read()?;
+    let (node, expires) = (granted.node, granted.expires);
+    match complete(granted, secret, authority, hosts) {
+        Ok(ticket) => Ok((ticket, expires)),
+        Err(failure) => Err(new_credential::revoke_ticket(client, node, failure).await),
+    }
+}
+
+/// Adds the secret and the certificates to what the cluster has granted.
+fn complete(
+    granted: types::Ticket,
+    secret: String,
+    authority: &ClusterCa,
+    hosts: &[String],
+) -> Result<Ticket, Failure> {
     if !authority.is_of(granted.authority.as_deref().unwrap_or(&granted.cluster_id)) {
         let cluster = granted.cluster_id;
         return Err(Failure::usage(format!("the CA in --operator-dir is not that of cluster {cluster}")));
     }
     let member = |types::Member { id, name, peer, api, .. }| TicketMember { id, name, peer, api };
-    let ticket = Ticket {
+    Ok(Ticket {
         cluster: granted.cluster_id,
         node: granted.node,
         secret: Secret::new(secret),
         members: granted.members.into_iter().map(member).collect(),
         identity: certify(authority, granted.node, hosts)?,
-    };
-    Ok((ticket, granted.expires))
+    })
 }
 
 /// Fills the data directory of a node that has joined with this ticket.

@@ -10,6 +10,8 @@ use super::step::{Action, Kind, Step, fields};
 use super::values::Names;
 use crate::cli::role::right;
 use crate::client::{Request, Secret};
+use crate::domain::account::user_group::{GROUPS, MEMBERS};
+use crate::domain::account::{ROLES, ROLES_PER_USER, USERS};
 use crate::domain::name::check_new_name;
 use crate::domain::state::NEWEST_RULES;
 
@@ -39,6 +41,7 @@ impl Goal<'_> {
 /// The steps before those of pools and seats, and those after them: deletions, and the caller's own account, which may
 /// lose the rights that the other steps need.
 pub(super) fn steps(goal: Goal<'_>, passwords: &Passwords) -> Result<(Vec<Step>, Vec<Step>), Fault> {
+    check_counts(goal)?;
     check(goal)?;
     let (wanted, found) = (goal.wanted, &goal.found.config);
     let put = |is_new: bool, request: Request| {
@@ -91,6 +94,32 @@ fn user_steps(name: &str, (found, wanted): (Option<&User>, &User), password: Opt
     [create.flatten(), change]
 }
 
+/// What is pruned counts, too, because it is deleted last.
+fn check_counts(goal: Goal<'_>) -> Result<(), Fault> {
+    fn count<T>(wanted: &Objects<T>, found: &Objects<T>) -> usize {
+        all(found).count() + all(wanted).filter(|(name, _)| get(found, name).is_none()).count()
+    }
+    let (wanted, found) = (goal.wanted, &goal.found.config);
+    for (key, what, count, limit) in [
+        (
+            "roles",
+            "roles, with the built-in ones",
+            count(&wanted.roles, &found.roles) + goal.found.builtin_roles.len(),
+            ROLES,
+        ),
+        ("users", "users", count(&wanted.users, &found.users), USERS),
+        ("user_groups", "user groups", count(&wanted.user_groups, &found.user_groups), GROUPS),
+    ] {
+        if count > limit {
+            return Err(fault(&[key], format!("there would be more than {limit} {what}")));
+        }
+    }
+    match all(&wanted.user_groups).find(|(_, group)| group.members.as_ref().is_some_and(|all| all.len() > MEMBERS)) {
+        Some((name, _)) => Err(fault(&["user_groups", name, "members"], format!("more than {MEMBERS} members"))),
+        None => Ok(()),
+    }
+}
+
 fn check(goal: Goal<'_>) -> Result<(), Fault> {
     let (wanted, found) = (goal.wanted, &goal.found.config);
     for (name, role) in all(&wanted.roles) {
@@ -129,6 +158,9 @@ pub(super) fn check_name<T>(key: &str, what: &str, name: &str, found: Option<&T>
 }
 
 fn check_roles(goal: Goal<'_>, [key, name]: [&str; 2], roles: Option<&Names>) -> Result<(), Fault> {
+    if roles.is_some_and(|roles| roles.len() > ROLES_PER_USER) {
+        return Err(fault(&[key, name, "roles"], format!("more than {ROLES_PER_USER} roles")));
+    }
     match roles.into_iter().flatten().find(|role| !goal.keeps_role(role)) {
         Some(role) => {
             Err(fault(&[key, name, "roles", role], format!("there would be no role {role}, which {name} has")))

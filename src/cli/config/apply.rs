@@ -13,7 +13,7 @@ use super::plan::{self, Goal};
 use super::step::{Action, Kind, Step};
 use crate::cli::labels::Slaves;
 use crate::cli::print::{self, Field};
-use crate::cli::{Context, Exit, Failure, ask, files};
+use crate::cli::{Context, Exit, Failure, ask, files, toml_file};
 use crate::client::{Client, ClientError};
 use crate::domain::account::user::Right;
 use crate::domain::time::Moment;
@@ -68,7 +68,7 @@ impl<E: Into<Failure>> From<E> for NoPlan {
 
 impl Apply {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
-        let text = files::read_text(&self.file, files::FILE_BYTES)?;
+        let text = toml_file::read(&self.file)?;
         let bad = |(line, what)| Failure::usage(format!("{}, line {line}: {what}", self.file.display()));
         let located = |fault: Fault| bad((fault.line_in(&text), fault.what));
         let wanted = file::parse(&text).map_err(|fault| bad(fault).hint("nothing was changed"))?;

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use toml::de::{DeTable, DeValue};
 
 use super::values::{Allowed, Bytes, Names, Quota, Span};
+use crate::text::without_values;
 
 /// The objects of one kind by name. `None` if the file does not speak of the kind.
 pub(super) type Objects<T> = Option<BTreeMap<String, T>>;
@@ -116,7 +117,7 @@ pub(super) fn fault(at: &[&str], what: impl ToString) -> Fault {
 /// Reads a file's text. An error has its line.
 pub(super) fn parse(text: &str) -> Result<Config, (usize, String)> {
     toml::from_str(text)
-        .map_err(|error| (line(text, error.span().unwrap_or_default().start), error.message().to_owned()))
+        .map_err(|error| (line(text, error.span().unwrap_or_default().start), without_values(error.message())))
 }
 
 impl Fault {

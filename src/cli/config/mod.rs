@@ -59,5 +59,8 @@ async fn export(context: &Context) -> Result<(), Failure> {
     for license in &found.licenses {
         head += &format!("#   {} {}\n", license.id, plain(&license.label));
     }
-    context.out.either(&serde_json::json!(found.config), || format!("{head}\n{text}"))
+    if context.out.is_json() {
+        return context.out.either(&serde_json::json!(found.config), String::new);
+    }
+    context.out.document(&format!("{head}\n{text}"))
 }

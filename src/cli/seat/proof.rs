@@ -77,7 +77,8 @@ impl Verify {
 
 /// Verifies a proof and returns its content. Fails when the proof has ended.
 fn verdict(authority: &str, text: &str, now: Moment) -> Result<Value, Failure> {
-    let proof: BorrowProof = serde_json::from_str(text).map_err(invalid)?;
+    let proof: BorrowProof =
+        serde_json::from_str(text).map_err(|error| invalid(crate::text::without_values(&error.to_string())))?;
     if proof.format != FORMAT {
         return Err(invalid(format!("its format is not {FORMAT}")));
     }

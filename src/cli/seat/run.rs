@@ -245,7 +245,7 @@ fn cannot_watch(error: impl Into<io::Error>) -> Failure {
 }
 
 fn fail(code: u8, failure: &Failure) -> u8 {
-    drop(write!(io::stderr(), "{failure}"));
+    failure.print();
     code
 }
 

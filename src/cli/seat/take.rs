@@ -1,6 +1,6 @@
 //! `seat take`: takes a seat with a whole lease, or waits in the queue for one. If it fails, it holds nothing.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
@@ -8,6 +8,7 @@ use serde_json::json;
 
 use super::SESSION;
 use super::signals::{ENDING, Signals};
+use crate::cli::new_credential::check_writable;
 use crate::cli::{Context, Failure, files, print};
 use crate::client::types::Refusal;
 use crate::client::{Request, SeatError, SeatRequest};
@@ -64,7 +65,7 @@ impl Take {
         }
         let (request, spinner) = (self.wanted.request(), print::spinner("waiting for a seat"));
         let cancel = async { signal = Some(signals.next().await) };
-        let progress = |text: &str| spinner.set_message(text.to_owned());
+        let progress = |text: &str| spinner.set_message(print::plain(text));
         let response = client.check_out(&request, self.token_out.is_some(), cancel, progress).await;
         spinner.finish_and_clear();
         let response = response.map_err(|error| signal.map_or_else(|| failure(error), ended_by))?;
@@ -76,11 +77,6 @@ impl Take {
         }
         shown
     }
-}
-
-fn check_writable(path: &Path) -> Result<(), Failure> {
-    files::write_new(path, b"", true)?;
-    std::fs::remove_file(path).map_err(|error| files::cannot_write(path, &error))
 }
 
 /// Ends the program as the signal would have. Ctrl-C has an exit code, as with every command.

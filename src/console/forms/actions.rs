@@ -343,7 +343,7 @@ const PEOPLE: &[Action] = &[
         ],
         effect: "A token has the rights of its user. It is shown once.",
         then: Then::Token,
-        ..action("create-token", "Create token", "New token", "createToken")
+        ..action(super::token::ACTION, "Create token", "New token", "createToken")
     },
     Action {
         subject: Subject::Token,

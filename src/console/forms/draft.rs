@@ -6,7 +6,7 @@ use quartermaster_types::api::{Refusal, SignedPosition, TokenAnswer};
 use super::action::{Action, Confirm, Then, fingerprint};
 use super::field::{Field, Kind, REPEATED};
 use super::subject::{Current, Subject};
-use super::{Values, asked_for, edits, preview, slaves};
+use super::{Values, asked_for, edits, preview, slaves, token};
 use crate::api::error::ApiError;
 use crate::api::login::check_password;
 use crate::api::reply::Reply;
@@ -74,7 +74,10 @@ impl<'a> Draft<'a> {
     }
 
     fn call(&self) -> Result<Call> {
-        let call = self.action.call(self.visit.param("name"), &self.values)?;
+        let mut call = self.action.call(self.visit.param("name"), &self.values)?;
+        if self.creates_token() {
+            call.body = token::body(self.visit, &self.values, &call.body);
+        }
         let condition = match self.action.subject {
             _ if !self.action.is_conditional() || self.visit.rules < RULES_7 => None,
             Subject::New(_) => Some(("if-none-match", "*".to_owned())),
@@ -122,7 +125,13 @@ impl<'a> Draft<'a> {
             return Err(Problem::bad_input("the name does not match, so nothing was done"));
         }
         if self.sets_own_password() {
-            self.check_old_password().await?;
+            self.check_own_password(OLD_PASSWORD, "the old password is wrong").await?;
+        }
+        if self.creates_token() && token::needs_password(self.visit, &self.values) {
+            if self.values.get(token::OWN_PASSWORD).is_empty() {
+                return Err(Problem::bad_input("an unrestricted token needs your password"));
+            }
+            self.check_own_password(token::OWN_PASSWORD, "your password is wrong").await?;
         }
         let api = &self.visit.api;
         // before rules 7, nothing but this look keeps a new role or group from replacing an old one
@@ -153,12 +162,16 @@ impl<'a> Draft<'a> {
         self.action.id == "set-password" && self.visit.param("name") == self.visit.identity.username
     }
 
+    fn creates_token(&self) -> bool {
+        self.action.id == token::ACTION
+    }
+
     /// A browser that was left open must not be enough to take the account. A wrong password counts as a failed login.
-    async fn check_old_password(&self) -> Result<()> {
+    async fn check_own_password(&self, field: &str, if_wrong: &str) -> Result<()> {
         let (api, user) = (&self.visit.api, self.visit.identity.username.clone());
-        match check_password(&api.cx, &api.head, user, self.values.get(OLD_PASSWORD).to_owned()).await {
+        match check_password(&api.cx, &api.head, user, self.values.get(field).to_owned()).await {
             Ok(_) => Ok(()),
-            Err(ApiError::AuthError(AuthError::Wrong)) => Err(Problem::bad_input("the old password is wrong")),
+            Err(ApiError::AuthError(AuthError::Wrong)) => Err(Problem::bad_input(if_wrong)),
             Err(error) => Err(Problem::of(&api.head, error)),
         }
     }
@@ -202,6 +215,9 @@ impl<'a> Draft<'a> {
         let title = if label.is_empty() { action.title.to_owned() } else { format!("{}: {label}", action.title) };
         let mut page =
             Page::form(self.screen, &title).lead(format!("{} {}", self.current.details, action.effect).trim());
+        if let Some(notice) = token::notice(self.visit).filter(|_| self.creates_token()) {
+            page = page.notice(notice);
+        }
         let mut preview = match problem.or_else(|| self.read_only()) {
             Some(problem) => Err(problem),
             None => self.preview().await,
@@ -291,6 +307,9 @@ impl<'a> Draft<'a> {
         }
         for field in action.fields {
             inputs.extend(field.inputs(self.visit, &self.values).await);
+        }
+        if self.creates_token() {
+            inputs.extend(token::inputs(self.visit, &self.values));
         }
         // changes of members are Raft's own, and have no record for a reason
         if action.writes() && action.subject != Subject::Member {

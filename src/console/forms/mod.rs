@@ -8,6 +8,7 @@ mod field;
 mod preview;
 mod slaves;
 mod subject;
+mod token;
 mod values;
 
 use action::{Action, Confirm};

@@ -69,7 +69,7 @@ async fn tokens(visit: &Visit, user: &str) -> Section {
         name: "tokens",
         only: &[("user", user)],
         filters: &[SEARCH],
-        heads: &["Token", "User", "Label", "Kind", "Made", "Ends", "Actions"],
+        heads: &["Token", "User", "Label", "Kind", "Made", "Last used", "Ends", "Actions"],
         empty: "No tokens.",
         ..List::default()
     };
@@ -82,8 +82,10 @@ async fn tokens(visit: &Visit, user: &str) -> Section {
             }),
             visit.named("user", &token.user),
             Cell::text(&token.label),
-            Cell::text(if token.kind == TokenKind::Session { "sign-in" } else { token.kind.as_str() }),
+            Cell::text(if token.kind == TokenKind::Session { "sign-in" } else { token.kind.as_str() })
+                .note(if token.restricted { "Restricted" } else { "" }),
             visit.clock.relative(token.created),
+            visit.clock.relative(token.last_used),
             visit.clock.relative(token.expires),
             Cell::links(visit.actions(&["revoke-token"], &token.id.to_string())),
         ]

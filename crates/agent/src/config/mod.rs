@@ -6,12 +6,12 @@ pub(crate) mod source;
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
-use std::fs;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quartermaster_types::LogFormat;
+use quartermaster_types::text;
 use serde::Deserialize;
 
 use crate::config::glob::Glob;
@@ -21,7 +21,7 @@ use crate::error::AgentError;
 use crate::spool::state::Label;
 
 /// Maximum size of a configuration file, in bytes.
-const FILE_BYTES: u64 = 1 << 20;
+const FILE_BYTES: usize = 1 << 20;
 /// Maximum number of watches; each file is compared with all of them.
 const WATCHES: usize = 256;
 /// Default interval between scans, in milliseconds.
@@ -204,12 +204,9 @@ impl AgentSettings {
     /// If the file cannot be read, or has an unknown setting.
     pub fn read(path: &Path) -> Result<AgentSettings, AgentError> {
         let failed = |why: String| AgentError::config(format!("{}: {why}", path.display()));
-        let bytes = fs::metadata(path).map_err(|error| failed(error.to_string()))?.len();
-        if bytes > FILE_BYTES {
-            return Err(failed(format!("{bytes} bytes, at most {FILE_BYTES}")));
-        }
-        let text = quartermaster_types::text::read(path).map_err(|error| failed(error.to_string()))?;
-        toml::from_str(&text).map_err(|error| failed(error.to_string()))
+        let text = text::read_at_most(path, FILE_BYTES).map_err(|error| failed(error.to_string()))?;
+        toml::from_str(&text)
+            .map_err(|error| failed(text::parse_error(&text, error.span().map(|span| span.start), error.message())))
     }
 
     /// Merges two sources: these settings take precedence over those in `under`; the watches of both are kept.

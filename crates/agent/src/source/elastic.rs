@@ -3,12 +3,26 @@
 use quartermaster_types::api::{SourceLicense, SourceProblem, Timestamp};
 
 use super::fields::{meter, number, text};
+use super::shape::Shape;
 use super::{Failed, Found, Reader};
+
+const FIELDS: &[&str] = &[
+    "uid",
+    "type",
+    "issued_to",
+    "max_nodes",
+    "max_resource_units",
+    "start_date_in_millis",
+    "issue_date_in_millis",
+    "expiry_date_in_millis",
+];
+const LICENSE: Shape = Shape::Object(&[], &[("license", Shape::Object(FIELDS, &[]))]);
+const NODES: Shape = Shape::Object(&[], &[("_nodes", Shape::Object(&["total"], &[])), ("nodes", Shape::Count)]);
 
 pub(super) async fn read(reader: &Reader) -> Result<Found, Failed> {
     // Without this parameter, version 7 shows an enterprise license as platinum. Versions before 7.6 refuse it.
-    let response = match reader.get("_license?accept_enterprise=true").await {
-        Err(Failed { problem: SourceProblem::Error, .. }) => reader.get("_license").await,
+    let response = match reader.get("_license?accept_enterprise=true", LICENSE).await {
+        Err(Failed { problem: SourceProblem::Error, .. }) => reader.get("_license", LICENSE).await,
         other => other,
     }?;
     let license = &response["license"];
@@ -38,7 +52,6 @@ pub(super) async fn read(reader: &Reader) -> Result<Found, Failed> {
 }
 
 async fn nodes(reader: &Reader) -> Result<u64, Failed> {
-    let response = reader.get("_nodes/_all/http").await?;
-    let listed = || response["nodes"].as_object().map(|nodes| nodes.len() as u64);
-    number(&response["_nodes"]["total"]).or_else(listed).ok_or_else(|| Failed::missing("nodes"))
+    let response = reader.get("_nodes/_all/http", NODES).await?;
+    number(&response["_nodes"]["total"]).or_else(|| number(&response["nodes"])).ok_or_else(|| Failed::missing("nodes"))
 }

@@ -7,6 +7,7 @@ use reqwest::header::{ACCEPT, AUTHORIZATION};
 use reqwest::{RequestBuilder, StatusCode};
 use serde_json::Value;
 
+use super::shape::Shape;
 use super::{Failed, Reader};
 use crate::config::source::Scheme;
 
@@ -14,8 +15,8 @@ use crate::config::source::Scheme;
 const RESPONSE_BYTES: usize = 16 << 20;
 
 impl Reader {
-    /// The JSON at a path below the source's URL. The path may have a query.
-    pub(super) async fn get(&self, path: &str) -> Result<Value, Failed> {
+    /// Returns what `shape` keeps of the JSON at a path below the source's URL. The path may have a query.
+    pub(super) async fn get(&self, path: &str, shape: Shape) -> Result<Value, Failed> {
         let failed = |problem, why: &str| Failed::new(problem, format!("GET /{path}: {why}"));
         let url = format!("{}/{path}", self.config.url.as_str().trim_end_matches('/'));
         let request = self.authorized(self.http.get(url).header(ACCEPT, "application/json"))?;
@@ -39,7 +40,7 @@ impl Reader {
             }
             body.extend_from_slice(&chunk);
         }
-        serde_json::from_slice(&body).map_err(|_cause| failed(Problem::Unreadable, "the response is no whole JSON"))
+        shape.parse(&body).map_err(|_cause| failed(Problem::Unreadable, "the response is no whole JSON"))
     }
 
     /// The file is read each time, so that a secret can be replaced while the agent runs.

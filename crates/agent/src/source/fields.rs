@@ -4,7 +4,7 @@ use quartermaster_types::api::SourceMeter;
 use serde_json::Value;
 
 /// Longest text that a cluster takes, in characters.
-const TEXT_CHARS: usize = 200;
+pub(super) const TEXT_CHARS: usize = 200;
 
 /// A whole number, also as a float or in quotes. `None` for a negative one, which means unlimited or unknown.
 #[expect(

@@ -6,6 +6,7 @@ mod elastic;
 mod fetch;
 mod fields;
 mod redis;
+mod shape;
 mod splunk;
 mod tls;
 pub(crate) mod watch;

@@ -3,11 +3,26 @@
 use quartermaster_types::api::{SourceLicense, Timestamp};
 
 use super::fields::{meter, number, text};
+use super::shape::Shape;
 use super::tls::hash;
 use super::{Failed, Found, Reader};
 
+const FIELDS: &[&str] = &[
+    "activation_date",
+    "expiration_date",
+    "expired",
+    "cluster_name",
+    "owner",
+    "shards_limit",
+    "ram_shards_limit",
+    "ram_shards_in_use",
+    "flash_shards_limit",
+    "flash_shards_in_use",
+];
+const LICENSE: Shape = Shape::Object(FIELDS, &[("features", Shape::List(&Shape::Scalar))]);
+
 pub(super) async fn read(reader: &Reader) -> Result<Found, Failed> {
-    let response = reader.get("v1/license").await?;
+    let response = reader.get("v1/license", LICENSE).await?;
     let time = |field: &str| response[field].as_str().and_then(|text| text.parse::<Timestamp>().ok());
     let (starts, expires) = (time("activation_date"), time("expiration_date"));
     if !response["expired"].is_boolean() || expires.is_none() && !response["expiration_date"].is_null() {

@@ -1,9 +1,12 @@
 //! A Splunk license manager: its licenses, and today's volume of the active stacks and their pools.
 
+use std::collections::BTreeSet;
+
 use quartermaster_types::api::{SourceLicense, SourceProblem, Timestamp};
 use serde_json::Value;
 
 use super::fields::{is_true, meter, number, text, tidy};
+use super::shape::Shape;
 use super::{Failed, Found, PER_SOURCE, Reader};
 
 /// The expiry of a perpetual license, in seconds since 1970.
@@ -11,11 +14,34 @@ const PERPETUAL: u64 = 2_147_483_647;
 /// Every installation has licenses of these types, also if it does not use them.
 const BUILT_IN: [&str; 2] = ["free", "forwarder"];
 
+/// The fields that are read of groups, licenses, stacks and pools.
+const CONTENT: Shape = Shape::Object(
+    &[
+        "is_active",
+        "stack_id",
+        "type",
+        "label",
+        "creation_time",
+        "expiration_time",
+        "quota",
+        "effective_quota",
+        "is_unlimited",
+        "used_bytes",
+    ],
+    &[
+        ("stack_ids", Shape::List(&Shape::Scalar)),
+        ("peers_usage_bytes", Shape::Sum),
+        ("slaves_usage_bytes", Shape::Sum),
+    ],
+);
+const ENTRY: Shape = Shape::Object(&["name"], &[("content", CONTENT)]);
+const PAGE: Shape = Shape::Object(&[], &[("paging", Shape::Object(&["total"], &[])), ("entry", Shape::List(&ENTRY))]);
+
 pub(super) async fn read(reader: &Reader) -> Result<Found, Failed> {
     let groups = list(reader, "groups").await?;
     let active = groups.iter().filter(|(_, group)| is_true(&group["is_active"]));
     let active = active.filter_map(|(_, group)| group["stack_ids"].as_array()).flatten();
-    let active: Vec<String> = active.filter_map(Value::as_str).map(str::to_lowercase).collect();
+    let active: BTreeSet<String> = active.filter_map(Value::as_str).map(str::to_lowercase).collect();
     let stack_of = |content: &Value| content["stack_id"].as_str().unwrap_or_default().to_lowercase();
     let mut found = Found::default();
     for (hash, license) in list(reader, "licenses").await? {
@@ -56,8 +82,7 @@ fn quota(content: &Value) -> Option<u64> {
 
 /// Version 9 says peers, and leaves the older field null.
 fn used(pool: &Value) -> Option<u64> {
-    let by_indexer = || pool["peers_usage_bytes"].as_object().or_else(|| pool["slaves_usage_bytes"].as_object());
-    number(&pool["used_bytes"]).or_else(|| Some(by_indexer()?.values().filter_map(number).fold(0, u64::saturating_add)))
+    ["used_bytes", "peers_usage_bytes", "slaves_usage_bytes"].into_iter().find_map(|field| number(&pool[field]))
 }
 
 /// Name and content of all entries. `count=0` asks for all, but a proxy or a limit may cut them into pages.
@@ -65,8 +90,9 @@ async fn list(reader: &Reader, collection: &str) -> Result<Vec<(String, Value)>,
     let mut all = Vec::new();
     loop {
         let offset = all.len();
-        let mut page =
-            reader.get(&format!("services/licenser/{collection}?output_mode=json&count=0&offset={offset}")).await?;
+        let mut page = reader
+            .get(&format!("services/licenser/{collection}?output_mode=json&count=0&offset={offset}"), PAGE)
+            .await?;
         let total = number(&page["paging"]["total"]).unwrap_or_default();
         for entry in page.get_mut("entry").and_then(Value::as_array_mut).ok_or_else(|| Failed::missing("entry"))? {
             let name = text(&entry["name"]).ok_or_else(|| Failed::missing("name"))?;

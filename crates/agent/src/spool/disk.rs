@@ -5,6 +5,9 @@ use std::io;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
+/// The maximum size of a file that is read. The largest spool has a little more than twice the limit of `spool_bytes`.
+const MAX_FILE_BYTES: usize = u32::MAX as usize;
+
 /// The agent's state directory.
 #[derive(Debug, Clone)]
 pub(crate) struct Disk {
@@ -28,7 +31,7 @@ impl Disk {
 
     /// The file's bytes; `None` if there is no such file.
     pub(crate) fn read(&self, name: &str) -> io::Result<Option<Vec<u8>>> {
-        match fs::read(self.path(name)) {
+        match quartermaster_types::text::read_bytes(&self.path(name), MAX_FILE_BYTES) {
             Ok(bytes) => Ok(Some(bytes)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use aws_lc_rs::digest::{SHA256, digest};
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
+use quartermaster_types::text::INVALID_PEM;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use x509_parser::extensions::GeneralName;
@@ -168,7 +169,8 @@ pub fn days_left(pem: &str) -> Result<i64, IdentityError> {
 
 /// The first certificate in `pem`.
 pub(super) fn first_certificate(pem: &str) -> Result<CertificateDer<'static>, IdentityError> {
-    CertificateDer::from_pem_slice(pem.as_bytes()).map_err(|error| IdentityError::unusable("certificate", error))
+    CertificateDer::from_pem_slice(pem.as_bytes())
+        .map_err(|_quotes| IdentityError::unusable("certificate", INVALID_PEM))
 }
 
 /// The common name of the subject of the first certificate in `pem`.

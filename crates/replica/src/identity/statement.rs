@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair, UnparsedPublicKey};
+use quartermaster_types::text::INVALID_PEM;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier as _;
 use rustls::crypto::aws_lc_rs as provider;
@@ -36,7 +37,8 @@ impl Signer {
     /// When the key is not the ECDSA P-256 key that identities are made with.
     pub fn new(identity: &NodeIdentity) -> Result<Signer, IdentityError> {
         let unusable = |error: &dyn std::fmt::Display| IdentityError::unusable("node's key", error);
-        let key = PrivateKeyDer::from_pem_slice(identity.node.key.reveal().as_bytes()).map_err(|e| unusable(&e))?;
+        let key = PrivateKeyDer::from_pem_slice(identity.node.key.reveal().as_bytes())
+            .map_err(|_quotes| unusable(&INVALID_PEM))?;
         let key = EcdsaKeyPair::from_private_key_der(&ECDSA_P256_SHA256_ASN1_SIGNING, key.secret_der());
         let certificate = identity.node.certificate.clone();
         Ok(Signer { key: key.map_err(|e| unusable(&e))?, authority: issuer(&certificate, &identity.ca), certificate })

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use quartermaster_types::text::INVALID_PEM;
 use rustls::client::Resumption;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::pem::PemObject as _;
@@ -84,10 +85,10 @@ fn chain(certified: &CertifiedKey) -> Result<Vec<CertificateDer<'static>>, Ident
 pub(super) fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, IdentityError> {
     CertificateDer::pem_slice_iter(pem.as_bytes())
         .collect::<Result<_, _>>()
-        .map_err(|error| IdentityError::unusable("certificate", error))
+        .map_err(|_quotes| IdentityError::unusable("certificate", INVALID_PEM))
 }
 
 fn key(certified: &CertifiedKey) -> Result<PrivateKeyDer<'static>, IdentityError> {
     PrivateKeyDer::from_pem_slice(certified.key.reveal().as_bytes())
-        .map_err(|error| IdentityError::unusable("private key", error))
+        .map_err(|_quotes| IdentityError::unusable("private key", INVALID_PEM))
 }

@@ -9,7 +9,7 @@ use crate::domain::license::{Format, Standing};
 use crate::domain::name::hex;
 use crate::domain::state::State;
 use crate::domain::usage::is_silent;
-use crate::health::{self, Advice as _, item, quoted};
+use crate::health::{self, Advice as _, item, option, with_name};
 use crate::projection::forecast::{Basis, Item, forecast};
 use crate::projection::messages::{self, Category, MessageView};
 use crate::quantity::counted;
@@ -64,8 +64,8 @@ fn no_license(state: &State) -> Option<AttentionItem> {
 }
 
 fn of_message(message: &MessageView) -> AttentionItem {
-    let (pool, id) = (quoted(&message.pool), message.license.map(|id| hex(&id)).unwrap_or_default());
-    let who = format!("usage history --top --pool {pool}");
+    let (pool, id) = (option("--pool", &message.pool), message.license.map(|id| hex(&id)).unwrap_or_default());
+    let who = format!("usage history --top {pool}");
     let (severity, topic, step, command) = match message.category {
         Category::LicenseExpired => {
             (Severity::Error, Topic::License, "install a renewal, or remove the license", "license add FILE".to_owned())
@@ -87,15 +87,12 @@ fn of_message(message: &MessageView) -> AttentionItem {
             (Severity::Warn, Topic::License, "install a renewal", "license add FILE --dry-run".to_owned())
         }
         Category::PoolWarningCount | Category::LicenseWindow => {
-            let command = format!("pool edit {pool} --quota SIZE --replay 30d");
+            let command = with_name("pool edit", &message.pool, "--quota SIZE --replay 30d");
             (Severity::Warn, Topic::Pool, "see who used it on those days, or try a larger quota", command)
         }
-        Category::OrphanSlave => (
-            Severity::Warn,
-            Topic::Slave,
-            "move it into a pool",
-            format!("slave move {} --to POOL", quoted(&message.slave)),
-        ),
+        Category::OrphanSlave => {
+            (Severity::Warn, Topic::Slave, "move it into a pool", with_name("slave move", &message.slave, "--to POOL"))
+        }
     };
     let name = match topic {
         Topic::Pool => &message.pool,
@@ -125,8 +122,8 @@ fn more_messages(one: &MessageView, rest: usize) -> AttentionItem {
 /// Adds what runs out. Licenses have their messages.
 fn add_forecast(items: &mut Vec<AttentionItem>, forecast: Vec<Item<'_>>, state: &State) {
     for found in forecast {
-        let name = quoted(found.name);
-        let (who, queue) = (format!("usage history --top --pool {name}"), format!("seat sessions --type {name}"));
+        let (pool, product) = (option("--pool", found.name), option("--type", found.name));
+        let (who, queue) = (format!("usage history --top {pool}"), format!("seat sessions {product}"));
         let (severity, topic, kind, step, command) = match found.basis {
             Basis::Stack(_) => {
                 (Severity::Warn, Topic::Stack, "stack_runs_out", "see which pool uses most", "usage history --top")

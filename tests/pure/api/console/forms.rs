@@ -77,6 +77,33 @@ async fn a_token_is_shown_once_and_can_be_revoked() {
 }
 
 #[tokio::test]
+async fn a_token_is_restricted_unless_the_password_is_given() {
+    let desk = Desk::new().await;
+    let (form, job) = ("/ui/do/create-token", [("label", "job"), ("ttl_ms", "1d")]);
+    desk.send(&desk.get(form).await, &job).await.is(200, "Your new token");
+    let asked = desk.send(&desk.get(form).await, &[job[0], job[1], ("unrestricted", "true")]).await;
+    asked.is(400, "needs your password");
+    let wrong = desk.send(&asked, &[("_own_password", "not the password")]).await;
+    wrong.is(400, "password is wrong");
+    assert!(!wrong.text.contains("not the password"));
+    desk.send(&wrong, &[("_own_password", super::PASSWORD)]).await.is(200, "Your new token");
+    let tokens = desk.read("tokens?search=job").await;
+    let restricted: Vec<_> = tokens["items"].as_array().unwrap().iter().map(|token| &token["restricted"]).collect();
+    assert_eq!(restricted, [true, false]);
+}
+
+#[tokio::test]
+async fn before_rules_8_the_form_says_that_a_token_is_unrestricted() {
+    let cluster = super::Cluster::new();
+    let mut desk = Desk { console: super::Console::new(cluster.context.clone()), cluster, cookie: String::new() };
+    desk.sign_in("admin").await;
+    let form = desk.get("/ui/do/create-token").await;
+    form.is(200, "This token will be unrestricted");
+    desk.send(&form, &[("label", "job"), ("ttl_ms", "1d")]).await.is(200, "Your new token");
+    assert_eq!(desk.read("tokens?search=job").await["items"][0]["restricted"], false);
+}
+
+#[tokio::test]
 async fn only_what_was_previewed_and_changed_is_saved() {
     let desk = Desk::new().await;
     let first = desk.send(&desk.get("/ui/do/edit-pool?name=web").await, &[("quota", "2GB")]).await;
