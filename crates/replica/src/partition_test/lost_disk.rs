@@ -6,7 +6,7 @@ use tokio::time::{Instant, sleep};
 
 use super::testbed::{POLL_INTERVAL, Testbed};
 use crate::fixture_test::Node;
-use crate::peers::messages::PeerReply;
+use crate::peers::messages::{PeerReply, Rejected};
 use crate::{Phase, Unavailable};
 
 /// How long one node is asked before the next one.
@@ -25,14 +25,16 @@ pub(super) async fn empty(testbed: &Testbed, node: &Node) -> Result<(), String> 
 /// Does what the node does on its empty disk: asks to join with its old ticket. Returns once it is refused.
 pub(super) async fn come_back(testbed: &Testbed, id: u64) -> Result<(), String> {
     let lost = testbed.node(id);
-    let reply = at_any_node(testbed, async |node, deadline| {
-        let reply = testbed.fixture.ask_to_join(&lost, node.id, &node.address, deadline).await;
-        reply.ok().filter(|reply| matches!(reply, PeerReply::Joined { .. } | PeerReply::Refused(_)))
-    });
-    match reply.await {
-        PeerReply::Refused(_) => Ok(()),
-        reply => Err(format!("node {id} has lost its disk, and was taken back: {reply:?}")),
-    }
+    at_any_node(testbed, async |node, deadline| {
+        match testbed.fixture.ask_to_join(&lost, node.id, &node.address, deadline).await {
+            Ok(PeerReply::Joined { .. }) => Some(Err(format!("node {id} has lost its disk, and was taken back"))),
+            Ok(PeerReply::Refused(_)) => Some(Ok(())),
+            // A node that was removed does not even get a connection.
+            Err(error) if error.to_string().ends_with(&Rejected::NoMember.to_string()) => Some(Ok(())),
+            Ok(_) | Err(_) => None,
+        }
+    })
+    .await
 }
 
 /// Removes the node, and makes a new one a voter in its place. Needs a connected majority.
