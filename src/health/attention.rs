@@ -103,8 +103,15 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
     if let Some(text) = time_problem(cluster) {
         add("time_not_set", text, "check the nodes' clocks first");
     }
+    for rejected in &cluster.rejected_nodes {
+        let member = cluster.members.iter().find(|member| member.id == rejected.id);
+        let name = member.map_or_else(|| rejected.id.to_string(), |member| member.name.clone());
+        let step = "stop it and read its log; start it with its own disk and the cluster's version, or replace it";
+        add("node_rejected", format!("node {name} is rejected: {}", rejected.reason), step);
+    }
     let applied = furthest(cluster);
-    for member in &cluster.members {
+    let is_rejected = |member: &Member| cluster.rejected_nodes.iter().any(|rejected| rejected.id == member.id);
+    for member in cluster.members.iter().filter(|member| !is_rejected(member)) {
         let name = &member.name;
         if let Some(since) = member.down_since {
             add("node_down", format!("node {name} is down since {}", time(since)), START);

@@ -41,5 +41,6 @@ mod sources;
 mod splunk;
 mod trio;
 mod tutorial;
+mod twins;
 mod vendor;
 mod wire;

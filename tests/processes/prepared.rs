@@ -9,11 +9,16 @@ use super::trio::{HOSTS, Trio, logs};
 
 /// The directory that `--form` would share is the operator's here: a node is given only its own file.
 fn prepared() -> Trio {
+    prepared_with(&HOSTS)
+}
+
+/// Prepares a new cluster of these hosts. The others wait for a file.
+pub(crate) fn prepared_with(first: &[&str]) -> Trio {
     let mut trio = Trio::new();
     fs::create_dir(trio.setup("")).expect("a directory");
     let password = trio.setup("admin.password").display().to_string();
     fs::write(&password, "a password for the tests\r\n").expect("written");
-    let made = prepare(&trio, &[&HOSTS[..], &["--admin-password-file", &password]].concat());
+    let made = prepare(&trio, &[first, &["--admin-password-file", &password]].concat());
     assert!(made.status.success(), "{made:?}");
     for (index, host) in HOSTS.iter().enumerate() {
         let file = trio.setup(&format!("{host}.node")).display().to_string();
@@ -22,7 +27,7 @@ fn prepared() -> Trio {
     trio
 }
 
-fn prepare(trio: &Trio, words: &[&str]) -> Output {
+pub(crate) fn prepare(trio: &Trio, words: &[&str]) -> Output {
     let [operator, out] = ["operator", ""].map(|name| trio.setup(name).display().to_string());
     let [api, peer] = [trio.nodes[0].api, trio.nodes[0].peer].map(|address| address.port().to_string());
     let flags = ["--operator-dir", &operator, "--out-dir", &out, "--api-port", &api, "--peer-port", &peer];
@@ -33,7 +38,7 @@ fn prepare(trio: &Trio, words: &[&str]) -> Output {
         .map_or_else(|| offline(&words), |node| trio.cli(node, &words))
 }
 
-fn lose_disk(node: &mut Node) {
+pub(crate) fn lose_disk(node: &mut Node) {
     node.kill();
     fs::remove_dir_all(&node.data).expect("removed");
     fs::remove_file(&node.log).expect("removed");
@@ -94,6 +99,15 @@ fn two_empty_disks_found_nothing_beside_a_node_that_is_down() {
     trio.start();
     logs(&trio.nodes[0], "has the cluster's data");
     assert!(trio.nodes[..2].iter().all(|node| !node.data.join("node.toml").exists()));
+}
+
+#[test]
+fn a_file_that_is_over_a_week_old_founds_nothing() {
+    let mut trio = prepared_with(&HOSTS[..1]);
+    trio.nodes[0].days_ahead = 8;
+    trio.nodes[0].start();
+    logs(&trio.nodes[0], "its file is over a week old");
+    assert!(!trio.nodes[0].data.join("node.toml").exists());
 }
 
 #[test]

@@ -124,7 +124,9 @@ pub(crate) async fn begin(shared: &Arc<Shared>, raft: &Raft, first: FirstCommand
     if !shared.phase.borrow().runs() {
         return Ok(());
     }
-    std::fs::remove_file(&file).map_err(|error| failed(format!("{}: {error}", file.display())))
+    // If a power cut brought the file back, a later version would adopt its own rules without asking the other members.
+    let removed = std::fs::remove_file(&file).and_then(|()| durable::sync_dir(&shared.dirs.root));
+    removed.map_err(|error| failed(format!("{}: {error}", file.display())))
 }
 
 /// Leaves nothing of the old cluster on disk, in the log or in a snapshot: a node that joins and is killed would find the

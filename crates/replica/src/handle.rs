@@ -327,6 +327,7 @@ impl Cluster {
             quorum_lost,
             failure,
             is_removed: shared.peers.is_removed(),
+            rejected: shared.peers.history().rejected(|node| members.iter().any(|member| member.id == node)),
             members,
             clocks_ahead_ms,
             must_set_time: clocks_ahead_ms.is_some_and(|ahead| time::must_be_set(ahead, state.rules)),

@@ -186,6 +186,7 @@ impl InMemory {
                 build: None,
                 clock_ahead_ms: Some(0),
             }],
+            rejected: std::collections::BTreeMap::new(),
             clocks_ahead_ms: Some(0),
             problem: None,
             ..Status::default()

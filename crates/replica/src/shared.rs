@@ -95,6 +95,12 @@ impl Dirs {
     pub(crate) fn restore(&self) -> PathBuf {
         self.root.join("restore.bin")
     }
+
+    /// The reason why the peers have rejected this data directory. While the file exists, the node does not start.
+    #[must_use]
+    pub(crate) fn conflict(&self) -> PathBuf {
+        self.root.join("conflict")
+    }
 }
 
 /// The shared parts of one replica.

@@ -23,6 +23,7 @@ use super::apply::upkeep::{self, Upkeep};
 use super::background;
 use super::backup::Turns;
 use super::cluster::clock::Clock;
+use super::cluster::history;
 use super::cluster::outages::Outages;
 use super::cluster::peer_status::PeerStatuses;
 use super::counters::Counters;
@@ -146,6 +147,7 @@ struct Opened {
 /// Opens the databases and replays the journal up to its last flushed position. Blocks.
 fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<Opened, StartError> {
     let dirs = Dirs { root: options.dir.clone() };
+    history::check_no_conflict(&dirs)?;
     let log = LogStore::open(
         &dirs.log(),
         &dirs.wal(),
@@ -238,20 +240,31 @@ pub(crate) async fn start(
     if !restores {
         shared.members_changed(&position.membership);
     }
+    history::announce(&shared, handle.clone());
     Flusher::start(&shared, orders, options.flush_policy).map_err(StartError::other)?;
     ignore(hold.set(Arc::clone(&shared)));
 
     let machine = Machine::new(Arc::clone(&shared), applied_state, position);
-    let showing = tokio::spawn(show_progress(Arc::clone(&shared), last.map_or(0, |last| last.index)));
-    let built = Raft::build(options.node, config, shared.peers.clone(), log, machine).await;
-    showing.abort();
-    let raft =
-        built.map_err(|fatal| StartError::Other(format!("the log and the state do not fit together: {fatal}")))?;
+    let raft = build_raft(&shared, config, log, machine).await?;
     if !restores && let Some(reason) = find_rollback(&shared, vote.as_ref(), last.as_ref()).await {
         shared.flusher.end(Order::Stop);
         return Err(StartError::Other(reason));
     }
     run(shared, raft, handle, listener, first, (queue, readers), options.flush_policy)
+}
+
+/// Builds openraft, which applies the committed log entries after the loaded state.
+async fn build_raft(
+    shared: &Arc<Shared>,
+    config: Arc<openraft::Config>,
+    log: LogStore,
+    machine: Machine,
+) -> Result<Raft, StartError> {
+    let last = log.handle().last().map_or(0, |last| last.index);
+    let showing = tokio::spawn(show_progress(Arc::clone(shared), last));
+    let built = Raft::build(shared.node, config, shared.peers.clone(), log, machine).await;
+    showing.abort();
+    built.map_err(|fatal| StartError::Other(format!("the log and the state do not fit together: {fatal}")))
 }
 
 /// A random number that tells this run of the node from all others.
@@ -334,6 +347,7 @@ fn run(
     tasks.spawn(background::sweep(Arc::clone(&shared)));
     tasks.spawn(upkeep::run(Arc::clone(&shared)));
     tasks.spawn(commits::watch(Arc::clone(&shared), raft.clone(), log.clone()));
+    tasks.spawn(history::stop_on_conflict(Arc::clone(&shared), raft.clone(), log.clone()));
     tasks.spawn(handover::run(Arc::clone(&shared), raft.clone()));
     shared.phase.send_replace(Phase::CatchingUp);
     tasks.spawn(become_ready(Arc::clone(&shared), raft.clone(), first));

@@ -1,5 +1,6 @@
 //! The status of a node and its cluster, as this node knows it.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quartermaster_core::domain::name::Hash;
@@ -7,6 +8,7 @@ use quartermaster_core::domain::time::Moment;
 use quartermaster_types::api::MemberRole;
 
 use super::NodeHealth;
+use super::peers::Conflict;
 use super::peers::messages::Build;
 use super::types::Member;
 use crate::Unavailable;
@@ -32,6 +34,8 @@ pub struct Status {
     pub is_removed: bool,
     /// The members as this node knows them.
     pub members: Vec<MemberStatus>,
+    /// The nodes whose history conflicts with this node's, by id.
+    pub rejected: BTreeMap<u64, Conflict>,
     /// By how much the wall clocks of a majority are ahead of cluster time, in milliseconds; `None` if no majority
     /// agrees.
     pub clocks_ahead_ms: Option<i64>,

@@ -134,6 +134,7 @@ pub(super) fn cluster(live: schema::Cluster, then: &State) -> schema::Cluster {
         members: members.collect(),
         clocks_ahead_ms: None,
         must_set_time: false,
+        rejected_nodes: Vec::new(),
         ..live
     }
 }

@@ -138,7 +138,8 @@ async fn may_found(
             }
         }
     }
-    if prepared.others().next().is_some() && started.elapsed() < LISTEN_FIRST {
+    // Also when the file names no other node: the cluster may have grown since the file was written.
+    if started.elapsed() < LISTEN_FIRST {
         return Err(NotJoined::NoAnswer("it listens for a living cluster".to_owned()));
     }
     if called.load(Ordering::Relaxed) {

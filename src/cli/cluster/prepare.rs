@@ -196,7 +196,23 @@ impl Prepare {
             ticket.members.push(TicketMember { id: ticket.node, ..own });
             rows.push(self.write(Prepared { ticket, founding: None }, purpose)?);
         }
+        if let Some(founder) = cluster.members.iter().find(|member| self.can_found_alone(member)) {
+            let host = super::host(&founder.api)?;
+            context.out.say(&format!(
+                "note: the file of {} can still found a cluster on an empty disk while the other nodes are down; replace \
+                 it with one from `quartermaster cluster prepare {host}`",
+                founder.name
+            ));
+        }
         Ok(rows)
+    }
+
+    /// Returns whether the member's file founds a cluster without asking any other node.
+    fn can_found_alone(&self, member: &Member) -> bool {
+        Prepared::read(&self.file(&member.name)).is_ok_and(|prepared| {
+            let is_valid = |founding: &Founding| founding.until >= wall_clock().timestamp();
+            prepared.founding.as_ref().is_some_and(is_valid) && prepared.others().next().is_none()
+        })
     }
 
     fn certified_hosts(&self, own: &TicketMember, earlier: Vec<String>) -> Result<Vec<String>, Failure> {

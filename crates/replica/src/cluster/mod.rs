@@ -2,6 +2,7 @@
 
 pub(crate) mod calendar;
 pub(crate) mod clock;
+pub(crate) mod history;
 pub(crate) mod members;
 pub(crate) mod outages;
 pub(crate) mod peer_status;

@@ -6,11 +6,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::calls::{Job, as_reply};
-use super::connect::connect;
+use super::connect::{CONNECT_TIMEOUT, connect};
 use super::framing::{Bytecount, Link, LinkError};
+use super::history::HistoryCheck;
 use super::messages::{
     Acknowledged, Build, LeaderId, PeerCall, PeerReply, Purpose, Rejected, RequestBody, ResponseBody,
 };
@@ -136,6 +137,7 @@ struct Inner {
     peers: Mutex<BTreeMap<u64, Arc<Peer>>>,
     /// Changes whenever a heartbeat is due.
     heartbeats: watch::Sender<()>,
+    history: Arc<HistoryCheck>,
 }
 
 /// One peer: its address, what it acknowledged, and the connection for calls.
@@ -153,6 +155,7 @@ pub(crate) struct Peer {
     pub(super) snapshot_error: Mutex<Option<String>>,
     /// What its connections to this node say about it.
     pub(super) presence: watch::Sender<Presence>,
+    history: Arc<HistoryCheck>,
     pause: Mutex<Pause>,
     count: Arc<Bytecount>,
     failures: AtomicU64,
@@ -200,7 +203,13 @@ impl Peers {
     #[must_use]
     pub fn with_addresses(local: Local, addresses: BTreeMap<u64, String>) -> Self {
         Self {
-            inner: Arc::new(Inner { local, addresses, peers: Mutex::default(), heartbeats: watch::Sender::new(()) }),
+            inner: Arc::new(Inner {
+                local,
+                addresses,
+                peers: Mutex::default(),
+                heartbeats: watch::Sender::new(()),
+                history: Arc::default(),
+            }),
         }
     }
 
@@ -208,6 +217,11 @@ impl Peers {
     #[must_use]
     pub fn local(&self) -> &Local {
         &self.inner.local
+    }
+
+    /// Returns the check that every connection to or from a peer must pass.
+    pub(crate) fn history(&self) -> &HistoryCheck {
+        &self.inner.history
     }
 
     /// Sets the members to those that the log has now: updates addresses, and drops everything about nodes that are no
@@ -335,7 +349,7 @@ impl Peers {
 impl Inner {
     fn update_member(&self, peers: &mut BTreeMap<u64, Arc<Peer>>, node: u64, member: &Member) -> Arc<Peer> {
         let other = || self.addresses.get(&node).cloned();
-        let peer = peers.entry(node).or_insert_with(|| Arc::new(Peer::new(node, other())));
+        let peer = peers.entry(node).or_insert_with(|| Arc::new(Peer::new(node, other(), Arc::clone(&self.history))));
         let mut known = lock(&peer.member);
         if *known != *member {
             *known = member.clone();
@@ -346,7 +360,7 @@ impl Inner {
 }
 
 impl Peer {
-    fn new(node: u64, other_address: Option<String>) -> Self {
+    fn new(node: u64, other_address: Option<String>, history: Arc<HistoryCheck>) -> Self {
         Self {
             node,
             member: Mutex::default(),
@@ -355,6 +369,7 @@ impl Peer {
             calls: Mutex::default(),
             snapshot_error: Mutex::default(),
             presence: watch::Sender::default(),
+            history,
             pause: Mutex::default(),
             count: Arc::default(),
             failures: AtomicU64::new(0),
@@ -376,7 +391,7 @@ impl Peer {
         }
         self.check_pause()?;
         let address = self.address();
-        let connected = connect(local, self.node, address.clone(), purpose, Arc::clone(&self.count)).await;
+        let connected = self.open(local, address.clone(), purpose).await;
         let removed = matches!(connected, Err(LinkError::Rejected(Rejected::NoMember)));
         self.says_removed.store(removed, Ordering::Relaxed);
         match &connected {
@@ -389,6 +404,14 @@ impl Peer {
             }
         }
         connected
+    }
+
+    async fn open(&self, local: Local, address: String, purpose: Purpose) -> Result<Link, LinkError> {
+        let (node, before) = (local.node, self.history.own());
+        let mut link = connect(local, self.node, address, purpose, Arc::clone(&self.count)).await?;
+        let checked = timeout(CONNECT_TIMEOUT, self.history.as_client(&mut link, node, self.node, &before)).await;
+        checked.unwrap_or(Err(LinkError::Slow("the greeting")))?;
+        Ok(link)
     }
 
     /// The address for the next connection. If there are two, they take turns until one works.

@@ -16,6 +16,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadHalf, WriteHalf};
 use tokio::time::timeout;
 use tokio_util::codec::{FramedRead, FramedWrite, LengthDelimitedCodec};
 
+use super::history::Conflict;
 use super::messages::{Rejected, WIRE_FORMAT};
 
 /// Largest frame after the greeting, in bytes: several times the largest append that the log reader makes, and less
@@ -57,6 +58,12 @@ pub(crate) enum LinkError {
     /// The peer's log lacks entries that the peer had acknowledged.
     #[error("its log went back: it lacks entries that it acknowledged; remove it, and let it join again with a new id")]
     Reverted,
+    /// The peer cannot be the member that it claims to be.
+    #[error("the peer is rejected: {0}")]
+    Conflict(Conflict),
+    /// The peer has shown that this node cannot be the member that it claims to be.
+    #[error("the peer rejects this node: {0}")]
+    OwnConflict(Conflict),
     /// The peer has newer connections of this kind.
     #[error("the peer has newer connections of this kind")]
     Replaced,

@@ -23,6 +23,7 @@ pub const WIRE_FORMAT: u8 = 1;
 ///
 /// - 2: [`PeerCall::Build`], [`MembersCall::Update`]
 /// - 3: [`PeerCall::Health`], and a [`PeerCall::Join`] that a member forwards
+/// - 4: after the [`Welcome`], both sides send a summary of their history, except on a connection for joining
 pub const NEWEST_MESSAGES: u8 = 4;
 /// The format number of the greeting itself. It never changes, so that any two releases can tell each other why they
 /// refuse.

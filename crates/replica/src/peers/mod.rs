@@ -13,6 +13,7 @@ mod connect;
 mod connection_limit;
 mod framing;
 mod handlers;
+mod history;
 pub mod messages;
 mod presence;
 mod rollback_guard;
@@ -27,6 +28,8 @@ pub(crate) use append::{Appender, STALL_TIMEOUT};
 pub(crate) use client::Peer;
 pub use client::{CallFailed, Current, Local, Peers, Security, Traffic};
 pub(crate) use framing::LinkError;
+pub use history::Conflict;
+pub(crate) use history::History;
 use messages::{
     AppendRequest, AppendResult, LeaderId, PeerCall, PeerReply, Purpose, SnapshotMeta, SnapshotResponse,
     TransferRequest, TransferResponse, Vote, VoteRequest, VoteResponse,

@@ -74,6 +74,8 @@ impl Ends {
             | LinkError::Paused
             | LinkError::OlderBuild
             | LinkError::Reverted
+            | LinkError::Conflict(_)
+            | LinkError::OwnConflict(_)
             | LinkError::Replaced
             | LinkError::NotLoopback(_) => RPCError::Unreachable(Unreachable::new(error)),
         }

@@ -139,7 +139,7 @@ async fn handle_connection<I: RequestHandler>(
         _ = stop.wait_for(|&stop| stop) => {}
         ended = connection => match ended {
             Ok(()) | Err(LinkError::Closed) => {}
-            Err(LinkError::Rejected(_)) if !state.may_log_rejection() => {}
+            Err(LinkError::Rejected(_) | LinkError::Conflict(_) | LinkError::OwnConflict(_)) if !state.may_log_rejection() => {}
             Err(error) => tracing::info!(%from, %error, "a peer's connection ended"),
         },
     }
@@ -196,8 +196,10 @@ async fn greet<I: RequestHandler>(
             return Err(LinkError::Rejected(rejected));
         }
     };
-    link.writer.send(GREETING_FORMAT, &Welcome::Accepted { format: hello.newest.min(NEWEST_MESSAGES) }).await?;
+    link.messages = hello.newest.min(NEWEST_MESSAGES);
+    link.writer.send(GREETING_FORMAT, &Welcome::Accepted { format: link.messages }).await?;
     if hello.purpose != Purpose::Join {
+        state.peers.history().as_server(&mut link, local.node, hello.node).await?;
         link.trust(&state.peers.count(hello.node));
     }
     Ok((link, hello, standing))

@@ -59,6 +59,20 @@ pub struct Cluster {
     /// The clusters that this one was restored from, the newest first; absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restored_from: Vec<Ancestor>,
+    /// The nodes that the answering node rejects because they do not share its history; absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rejected_nodes: Vec<RejectedNode>,
+}
+
+/// A node that has a valid certificate of the cluster, but cannot be the member that it claims to be.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct RejectedNode {
+    /// The id that it claims.
+    pub id: u64,
+    /// Why it is rejected.
+    pub reason: String,
 }
 
 /// One member.

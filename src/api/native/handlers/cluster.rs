@@ -198,6 +198,9 @@ pub(super) fn cluster(call: &Call, state: &State) -> schema::Cluster {
             last_good: state.backups.good.as_ref().map(backup),
         }),
         restored_from: state.ancestors.iter().map(ancestor).collect(),
+        rejected_nodes: (status.rejected.iter())
+            .map(|(&id, conflict)| schema::RejectedNode { id, reason: conflict.to_string() })
+            .collect(),
     }
 }
 
