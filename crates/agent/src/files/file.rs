@@ -66,6 +66,10 @@ impl FileId {
         self.device == NO_DEVICE
     }
 
+    pub(crate) const fn device(self) -> u64 {
+        self.device
+    }
+
     pub(crate) const fn inode(self) -> u64 {
         self.inode
     }

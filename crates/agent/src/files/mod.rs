@@ -3,4 +3,5 @@
 pub(crate) mod file;
 pub(crate) mod holes;
 pub(crate) mod open_files;
+pub(crate) mod syncs;
 pub(crate) mod watched;

@@ -10,10 +10,15 @@ use std::sync::Arc;
 use rustix::fs::{OFlags, SeekFrom};
 
 #[cfg(test)]
-use crate::tests::race::before_operation;
+use crate::tests::{power::sync, race::before_operation};
 
 #[cfg(not(test))]
 const fn before_operation() {}
+
+#[cfg(not(test))]
+fn sync(file: &fs::File, file_system: bool) -> io::Result<()> {
+    if file_system { Ok(rustix::fs::syncfs(file)?) } else { file.sync_data() }
+}
 
 /// A watched file that is open. Its clones share one descriptor.
 #[derive(Debug, Clone)]
@@ -34,6 +39,16 @@ impl File {
     pub(crate) fn seek(&self, to: SeekFrom) -> rustix::io::Result<u64> {
         before_operation();
         rustix::fs::seek(&*self.0, to)
+    }
+
+    /// Returns when the file's content is on disk, whoever wrote it.
+    pub(crate) fn sync(&self) -> io::Result<()> {
+        sync(&self.0, false)
+    }
+
+    /// The same for all files of its file system.
+    pub(crate) fn sync_file_system(&self) -> io::Result<()> {
+        sync(&self.0, true)
     }
 
     /// Reads from `offset` until the buffer is full or the file ends, and returns how much was read.

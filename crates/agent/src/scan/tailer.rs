@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use crate::config::{Existing, Watch};
 use crate::files::file::{Comparison, FileId, Growth, Mark, Stamp, compare, growth};
 use crate::files::open_files::OpenFiles;
+use crate::files::syncs::Syncs;
 use crate::files::watched::File;
 use crate::scan::contents::{Contents, Known, Lookup, is_rotated};
 use crate::scan::listings::Listings;
@@ -57,6 +58,7 @@ pub(crate) struct Tailer {
     others: Vec<Watch>,
     observations: Observations,
     open_files: OpenFiles,
+    syncs: Syncs,
     notices: Notices,
     /// Whether a file that is to be skipped changed too fast to be read.
     restless: bool,
@@ -69,6 +71,7 @@ impl Tailer {
             others,
             observations: Observations::default(),
             open_files: OpenFiles::default(),
+            syncs: Syncs::default(),
             notices: Notices::default(),
             restless: false,
         }
@@ -180,6 +183,7 @@ impl Tailer {
     }
 
     fn finish_scan(&mut self, mut scan: ScanResult<'_>) -> ScanOutcome {
+        self.syncs.finish();
         let more = scan.is_full();
         let all = !more && !self.restless;
         scan.forget_oldest_missing();
@@ -399,7 +403,7 @@ impl Tailer {
         }
         scan.count(label, if skipped { 0 } else { grown.bytes });
         contents.add(found.id, &tracked);
-        self.track(scan, found.id, tracked, &grown);
+        self.track(scan, found.id, tracked, &file, &grown);
         Ok(Added::Done)
     }
 
@@ -426,13 +430,16 @@ impl Tailer {
             if !tracked.mark.is_uncertain() || mark.offset > tracked.mark.offset {
                 tracked.mark = mark;
             }
-            self.track(scan, id, tracked, &grown);
+            self.track(scan, id, tracked, file, &grown);
         }
         Ok(grown.is_stable)
     }
 
     /// Stores the mark of a file whose bytes are counted.
-    fn track(&mut self, scan: &mut ScanResult<'_>, id: FileId, tracked: Tracked, grown: &Growth) {
+    fn track(&mut self, scan: &mut ScanResult<'_>, id: FileId, tracked: Tracked, file: &File, grown: &Growth) {
+        if scan.file(id).is_none_or(|before| before.mark != tracked.mark) {
+            self.syncs.add(id, file);
+        }
         if let Some(long) = grown.long {
             scan.put_long(long, tracked.path());
         }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use quartermaster_client::ClientError;
 use serde::{Deserialize, Serialize};
 
+use crate::files::watched;
 use crate::spool::disk::Disk;
 
 /// The file in the state directory.
@@ -81,9 +82,17 @@ impl Login {
         self.files.iter().map(stamp).collect()
     }
 
-    /// Call this before the credential is read.
+    /// Call this before the credential is read. Syncs files that are new, so that a power cut does not leave them empty.
     pub(crate) fn will_read(&mut self) {
-        self.read = self.stamps();
+        let stamps = self.stamps();
+        if stamps != self.read {
+            for path in self.files.iter().filter(|path| path.is_file()) {
+                if let Err(error) = watched::open(path).and_then(|file| file.sync()) {
+                    tracing::debug!(path = %path.display(), %error, "cannot sync the file with a credential");
+                }
+            }
+        }
+        self.read = stamps;
     }
 
     /// Whether the files have changed since the credential was read.

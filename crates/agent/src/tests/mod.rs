@@ -5,6 +5,7 @@ mod crash;
 mod files;
 pub(crate) mod fixture;
 mod people;
+pub(crate) mod power;
 pub(crate) mod race;
 mod restore;
 mod run;

@@ -1,0 +1,64 @@
+//! Writes measured files to disk before their offsets are saved.
+//!
+//! Few programs sync their logs, so a power cut takes the last lines. If the saved offset lay among them, the file would
+//! look rewritten after the boot, and count again from its beginning.
+
+use std::collections::BTreeMap;
+use std::io::{self, ErrorKind};
+
+use crate::files::file::FileId;
+use crate::files::watched::File;
+
+/// Maximum number of files of one file system that a scan syncs one by one. Each sync waits for the disk, so for more
+/// files one sync of the whole file system is faster.
+const MAX_FILE_SYNCS: usize = 32;
+
+/// The files whose offsets have changed in a scan.
+#[derive(Debug, Default)]
+pub(crate) struct Syncs {
+    by_device: BTreeMap<u64, Unsynced>,
+    /// Whether the last attempt failed, so that a lasting failure is logged once.
+    has_failed: bool,
+}
+
+#[derive(Debug)]
+enum Unsynced {
+    Files(Vec<File>),
+    /// The whole file system that this file is on.
+    FileSystem(File),
+}
+
+impl Syncs {
+    pub(crate) fn add(&mut self, id: FileId, file: &File) {
+        let unsynced = self.by_device.entry(id.device()).or_insert(Unsynced::Files(Vec::new()));
+        match unsynced {
+            Unsynced::Files(files) if files.len() < MAX_FILE_SYNCS => files.push(file.clone()),
+            Unsynced::Files(_) => *unsynced = Unsynced::FileSystem(file.clone()),
+            Unsynced::FileSystem(_) => {}
+        }
+    }
+
+    /// Returns when the added files are on disk. A failure does not stop the counting: it matters only after a power cut.
+    pub(crate) fn finish(&mut self) {
+        if self.by_device.is_empty() {
+            return;
+        }
+        let mut results = Vec::new();
+        for unsynced in std::mem::take(&mut self.by_device).into_values() {
+            match unsynced {
+                Unsynced::Files(files) => results.extend(files.iter().map(File::sync)),
+                Unsynced::FileSystem(file) => results.push(file.sync_file_system()),
+            }
+        }
+        let error = results.into_iter().filter_map(Result::err).find(|error| !is_unsupported(error));
+        if let Some(error) = error.as_ref().filter(|_| !self.has_failed) {
+            tracing::warn!(%error, "cannot sync a watched file: after a power cut it may count again");
+        }
+        self.has_failed = error.is_some();
+    }
+}
+
+/// Whether the file system has nothing to sync, as one that is read-only.
+fn is_unsupported(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::ReadOnlyFilesystem | ErrorKind::Unsupported)
+}
