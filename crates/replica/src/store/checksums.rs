@@ -1,10 +1,17 @@
 //! Verifies the checksums of the `state` database's tables and checkpoints, and remembers which files are damaged.
 //! RocksDB verifies only the blocks that it happens to read.
+//!
+//! The caches of the open database would hide later damage, so its tables are read through a copy that consists of hard
+//! links. RocksDB calls a read-only instance beside a writing one undefined. A secondary instance is allowed, but when it
+//! meets a damaged table it silently goes back to a state without that table.
 
 use std::collections::BTreeMap;
+use std::fs;
+use std::io::ErrorKind::NotFound;
 use std::path::Path;
 use std::sync::{MutexGuard, PoisonError};
 
+use rocksdb::checkpoint::Checkpoint as Links;
 use rocksdb::{DB, ErrorKind, ReadOptions};
 
 use super::checkpoint::Checkpoint;
@@ -15,6 +22,11 @@ use super::tuning;
 
 /// What the system says of a sector that cannot be read.
 const UNREADABLE: &str = "Input/output error";
+
+/// The copy whose tables are read lies beside the database, with this added to its name.
+const COPY_EXTENSION: &str = "check";
+/// Keeps RocksDB from flushing for the copy: each flush would add tables to merge.
+const NEVER_FLUSH: u64 = u64::MAX;
 
 /// What is wrong with each damaged file, by its name.
 pub type Damage = BTreeMap<String, String>;
@@ -28,7 +40,7 @@ pub struct Scrubbed {
     pub next: Option<u64>,
 }
 
-/// The database, opened a second time to read its files. The caches of the first would hide later damage.
+/// A database that nobody writes to, opened to read its tables.
 pub(super) struct Checksums(DB);
 
 /// Something to verify.
@@ -48,9 +60,8 @@ impl Checksums {
         db.map(Checksums).map_err(|error| StoreError::rocks(WHAT, dir, "check", &error))
     }
 
-    /// Everything but the named values, with the sequence number at which it ends, in that order.
-    fn parts(&self) -> Result<Vec<(u64, Part)>, StoreError> {
-        let dir = self.0.path();
+    /// The tables of rows, and the checkpoints in `dir`, each with the sequence number at which it ends, in that order.
+    fn parts(&self, dir: &Path) -> Result<Vec<(u64, Part)>, StoreError> {
         let runs = runs(&self.0).map_err(|error| StoreError::rocks(WHAT, dir, "check", &error))?;
         let tables = runs.into_iter().flatten().map(|run| (run.last, Part::Tables(run)));
         let checkpoints = Checkpoint::all(dir)?.into_iter().map(|one| (one.seq(), Part::Checkpoint(one)));
@@ -88,7 +99,7 @@ impl StateDb {
         let checksums = Checksums::open(dir)?;
         let failed = |error| StoreError::rocks(WHAT, dir, "check", &error);
         checksums.read(VALUES_FAMILY, ReadOptions::default()).map_err(failed)?;
-        checksums.parts()?.iter().try_for_each(|(_, part)| match part {
+        checksums.parts(dir)?.iter().try_for_each(|(_, part)| match part {
             Part::Tables(run) => checksums.read_tables(run).map_err(failed),
             Part::Checkpoint(checkpoint) => checkpoint.verify(),
         })
@@ -102,7 +113,7 @@ impl StateDb {
     pub fn scrub(&self, from: u64, most_bytes: u64) -> Result<Scrubbed, StoreError> {
         self.with_checksums(|checksums| {
             let (mut bytes, mut done) = (0, None);
-            for (end, part) in checksums.parts()?.into_iter().filter(|(end, _)| *end >= from) {
+            for (end, part) in checksums.parts(self.dir())?.into_iter().filter(|(end, _)| *end >= from) {
                 if bytes >= most_bytes && done.is_some_and(|done| done < end) {
                     return Ok(Scrubbed { bytes, next: Some(end) });
                 }
@@ -133,10 +144,19 @@ impl StateDb {
         &self,
         work: impl FnOnce(&Checksums) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
-        self.db.disable_file_deletions().map_err(|error| self.error("check", &error))?;
-        let done = Checksums::open(self.dir()).and_then(|checksums| work(&checksums));
-        self.db.enable_file_deletions().map_err(|error| self.error("check", &error))?;
-        done
+        let _checking = self.checking.lock().unwrap_or_else(PoisonError::into_inner);
+        let copy = self.dir().with_added_extension(COPY_EXTENSION);
+        let remove_copy = || match fs::remove_dir_all(&copy) {
+            Err(error) if error.kind() != NotFound => Err(StoreError::system(WHAT, &copy, "check", &error)),
+            Ok(()) | Err(_) => Ok(()),
+        };
+        // A crash may have left one.
+        remove_copy()?;
+        Links::new(&self.db)
+            .and_then(|links| links.create_checkpoint_with_log_size(&copy, NEVER_FLUSH))
+            .map_err(|error| self.error("check", &error))?;
+        let done = Checksums::open(&copy).and_then(|checksums| work(&checksums));
+        remove_copy().and(done)
     }
 
     /// Whether these tables can be read. The damage may also be in a later table that RocksDB looks at on the way.

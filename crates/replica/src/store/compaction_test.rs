@@ -188,3 +188,33 @@ fn damage_that_a_read_meets_is_remembered() {
     assert!(db.range(0, usize::MAX, usize::MAX).is_err());
     assert_eq!(db.damage().into_keys().collect::<Vec<_>>(), [name(&table)]);
 }
+
+#[test]
+fn a_scrub_finds_a_shortened_table_and_flushes_nothing_and_leaves_nothing() {
+    let (dir, db) = made();
+    flushes(&db, 1..=5, 100, || {});
+    db.append([Row { seq: 11, retention: Retention::Audit, parts: [&content(11, 100), b""] }], &[]).unwrap();
+    // As after a crash during a scrub.
+    for left in ["state.check", "state.check.tmp"] {
+        fs::create_dir(dir.path().join(left)).unwrap();
+        fs::write(dir.path().join(left).join("CURRENT"), "").unwrap();
+    }
+    let (table, at) = find(db.dir(), 6);
+    fs::write(&table, &fs::read(&table).unwrap()[..at]).unwrap();
+    assert_eq!(scrub(&db), [name(&table)]);
+    let has_last_row = |table: &PathBuf| memchr::memmem::find(&fs::read(table).unwrap(), &content(11, 32)).is_some();
+    assert!(!tables(db.dir()).iter().any(has_last_row));
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
+}
+
+#[test]
+fn scrubs_beside_flushes_and_merges_find_no_damage() {
+    let (_dir, db) = made();
+    std::thread::scope(|scope| {
+        let writer = scope.spawn(|| flushes(&db, 1..=70, 100, || compact(&db)));
+        while !writer.is_finished() {
+            assert_eq!(scrub(&db), [""; 0]);
+        }
+    });
+    assert!(seqs(&db, 100).into_iter().eq(1..=140));
+}

@@ -95,6 +95,8 @@ pub struct StateDb {
     pub(super) compacting: Mutex<()>,
     /// Held while rows are appended.
     pub(super) appending: Mutex<()>,
+    /// Held while the copy exists whose checksums are verified.
+    pub(super) checking: Mutex<()>,
     pub(super) damaged_files: Mutex<Damage>,
 }
 
@@ -166,6 +168,7 @@ impl StateDb {
             checkpoint_names: Mutex::default(),
             compacting: Mutex::default(),
             appending: Mutex::default(),
+            checking: Mutex::default(),
             damaged_files: Mutex::default(),
         })
     }
