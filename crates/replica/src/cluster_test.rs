@@ -213,3 +213,24 @@ async fn without_a_quorum_a_queued_write_fails_with_no_leader() {
     }
     one.replica.stop().await;
 }
+
+/// `election` ends openraft's lease early, so another leader may be elected while a lease seems to last. That is safe only
+/// as long as no read relies on one.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_read_relies_on_a_lease() {
+    for leader_stays in [true, false] {
+        let fixture = Fixture::new();
+        let mut nodes = fixture.three().await;
+        nodes[0].insist(usage("s1", 1, 1)).await.expect("an answer");
+        let leader = nodes[0].replica.status().leader;
+        nodes.sort_by_key(|node| (Some(node.id) == leader) != leader_stays);
+        let [last, second, third] = nodes;
+        // It has just heard from a quorum, and a lease lasts two seconds. Nothing is handed over.
+        assert_eq!(last.used("s1").await, 1);
+        tokio::join!(second.cluster.abandon(), third.cluster.abandon());
+        let deadline = tokio::time::Instant::now() + Duration::from_millis(500);
+        let read = last.replica.view(Consistency::Linearizable, deadline).await;
+        assert!(read.is_err(), "a node that is alone has answered; it leads: {leader_stays}");
+        last.cluster.abandon().await;
+    }
+}
