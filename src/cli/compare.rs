@@ -1,5 +1,8 @@
 //! `journal verify` on a running cluster: compares the members' journals, and has each verify its files.
 
+use std::time::Duration;
+
+use futures_util::future::join_all;
 use serde::Serialize;
 use serde_json::json;
 
@@ -8,6 +11,9 @@ use super::{Context, Failure, csv};
 use crate::client::types::{Checksums, Digest, Member};
 use crate::client::{Client, ClientError, Request};
 use crate::health::is_up;
+
+/// How long a member may take to respond if the cluster's last poll did not reach it.
+const DOWN_TIMEOUT: Duration = Duration::from_secs(3);
 
 const NODES: [Field; 5] = [
     ("ID", "/node", Kind::Plain),
@@ -33,14 +39,14 @@ struct Finding {
 pub(super) async fn run(context: &Context, client: &Client) -> Result<(), Failure> {
     let cluster = super::status::cluster(client).await?;
     let members = &cluster.members;
-    let positions = members.iter().filter(|member| is_up(member)).filter_map(|member| member.applied_seq);
-    let seq = positions.min().unwrap_or_default();
+    let positions = join_all(members.iter().map(|member| position(client, member))).await;
+    let seq = positions.iter().filter_map(|position| position.as_ref().ok()).min().copied().unwrap_or_default();
     let (mut nodes, mut problems) = (Vec::new(), Vec::new());
-    for member in members {
+    for (member, position) in members.iter().zip(positions) {
         let name = &member.name;
         let mut node = Finding { node: member.id, name: name.clone(), ..Finding::default() };
-        if !is_up(member) {
-            problems.push(format!("node {name} does not respond"));
+        if let Err(problem) = position {
+            problems.push(format!("node {name} {problem}"));
         } else if let Err(error) = examine(client, member, seq, &mut node).await {
             problems.push(format!("node {name} could not be checked: {error}"));
         } else if node.damaged_files.as_ref().is_some_and(|files| !files.is_empty()) {
@@ -70,14 +76,32 @@ pub(super) async fn run(context: &Context, client: &Client) -> Result<(), Failur
     }
 }
 
+/// Asks a member for the number of its newest record. The error says what is wrong with the member.
+async fn position(client: &Client, member: &Member) -> Result<u64, String> {
+    let asked = async { client.only(&member.api)?.send(get("digest")).await?.read::<Digest>() };
+    // The last poll may be out of date, so it only decides how long to wait.
+    let answer = if is_up(member) { Ok(asked.await) } else { tokio::time::timeout(DOWN_TIMEOUT, asked).await };
+    match answer {
+        Ok(Ok(digest)) => Ok(digest.seq),
+        Ok(Err(ClientError::NoNode { .. })) | Err(_) => Err("does not respond".to_owned()),
+        Ok(Err(error)) => Err(format!("could not be checked: {error}")),
+    }
+}
+
+fn get(what: &str) -> Request {
+    Request::get(["journal", what]).query("consistency", "stale")
+}
+
 /// Adds to `node` what a member finds in its files, and its digest at `seq`.
 async fn examine(client: &Client, member: &Member, seq: u64, node: &mut Finding) -> Result<(), ClientError> {
     let client = client.only(&member.api)?;
-    let get = |what: &str| Request::get(["journal", what]).query("consistency", "stale");
-    // Versions 0.1 and 0.2 tell no health, and do not verify their files.
-    let mut request = member.takes_writes.map(|_| get("checksums"));
+    let mut request = Some(get("checksums"));
     while let Some(next) = request {
-        let found: Checksums = client.send(next).await?.read()?;
+        let found: Checksums = match client.send(next).await {
+            // Versions 0.1 and 0.2 do not verify their files. They take the word for the number of a record.
+            Err(ClientError::Refused { status: 400 | 404, .. }) if node.checked_bytes.is_none() => break,
+            response => response?.read()?,
+        };
         *node.checked_bytes.get_or_insert(0) += found.bytes;
         node.damaged_files = Some(found.damaged_files.into_keys().collect());
         request = found.next.map(|after| get("checksums").query("after", after));

@@ -46,3 +46,26 @@ fn journal_verify_finds_a_damaged_table_and_compares_the_nodes_that_respond() {
         "2 of 3 nodes were compared, and have the same journal",
     );
 }
+
+#[test]
+fn journal_verify_asks_a_node_that_the_last_poll_did_not_reach() {
+    let mut cluster = Cluster::start(3);
+    let (leader, hidden) = (cluster.leader(), cluster.follower());
+    let asked = (0..3).find(|index| ![leader, hidden].contains(index)).expect("a third node");
+    // Its peers do not find it at another port, but it reads and serves through its own connections.
+    let peer = cluster.new_node("elsewhere").peer;
+    let node = &mut cluster.nodes[hidden];
+    node.kill();
+    node.peer = peer;
+    node.start();
+    wait_for("the cluster takes it for down, though it responds", || {
+        let own = cluster.ask(hidden, "GET", "/api/v1/journal/digest?consistency=stale", b"")?;
+        let members = cluster.view(asked)["members"].clone();
+        let is_down = members[hidden]["down_since"].is_string();
+        if own.status == 200 && is_down { Ok(()) } else { Err(format!("{own:?} {members}")) }
+    });
+    let verified = cluster.cli(&["journal", "verify", "-o", "json"]);
+    assert!(verified.status.success(), "{verified:?}");
+    let found: serde_json::Value = serde_json::from_slice(&verified.stdout).expect("JSON");
+    assert!(found["nodes"][hidden]["checked_bytes"].is_u64(), "{found}");
+}
