@@ -13,6 +13,7 @@ use quartermaster_core::domain::cluster::node::{JoinNode, NodeAddress, NodeComma
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::sha256;
 use quartermaster_core::domain::record::Outcome;
+use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::state::RULES_7;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -345,11 +346,18 @@ pub(crate) async fn join_as_leader(shared: &Arc<Shared>, node: u64, secret: &str
         return PeerReply::Refused(format!("node {node} votes already, and an id is never used again"));
     }
     let address = address_of(&member);
-    let command = Command::Node(NodeCommand::Join(JoinNode { node, hash: sha256(&[secret.as_bytes()]), address }));
+    let join = JoinNode { node, hash: sha256(&[secret.as_bytes()]), address };
+    let command = Command::Node(NodeCommand::Join(join.clone()));
     let deadline = Instant::now() + CHANGE;
     let answer = submit::submit(shared, &system(), None, &command, deadline, SubmitWhen::CatchingUpOrServing).await;
     match answer.map(|answer| answer.outcome) {
         Ok(Outcome::Done(_) | Outcome::Counted(_) | Outcome::Repeated { .. }) => {}
+        // The rules know only how long ago it joined, and a boot takes longer than they allow.
+        Ok(Outcome::Refused(Refusal::NoSuchTicket { .. })) if was_interrupted(shared, raft, &join) => {
+            if !member_roles(raft).learners.contains(&node) && !all_voters_know_the_members(raft) {
+                return PeerReply::Busy;
+            }
+        }
         Ok(Outcome::Refused(refusal)) => return PeerReply::Refused(format!("the ticket is not valid: {refusal:?}")),
         Err(_not_now) => return PeerReply::NotLeader { leader: shared.leadership.borrow().leader },
     }
@@ -370,6 +378,27 @@ pub(crate) async fn join_as_leader(shared: &Arc<Shared>, node: u64, secret: &str
         }
         Err(_another_change_came_first) => PeerReply::Busy,
     }
+}
+
+/// Whether a node repeats a join that the cluster has accepted, and has neither voted nor stored anything for this leader.
+/// Then it has made no promise that an empty disk could break.
+fn was_interrupted(shared: &Shared, raft: &Raft, join: &JoinNode) -> bool {
+    let published = shared.published.newest();
+    let nodes = &published.state.nodes;
+    nodes.tickets.get(&join.node).is_some_and(|ticket| ticket.hash == join.hash)
+        && nodes.by_id.get(&join.node).is_some_and(|known| known.removed.is_none() && known.address == join.address)
+        && !member_roles(raft).voters.contains(&join.node)
+        && shared.peers.acknowledged(join.node).is_none()
+}
+
+/// Whether every voter has stored the newest list of members. A node that has joined but is not on that list may also be
+/// a voter whose removal was interrupted, and a voter with an older list would count its vote.
+fn all_voters_know_the_members(raft: &Raft) -> bool {
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let members = &metrics.membership_config;
+    let stored = |voter| metrics.replication.as_ref().and_then(|matched| *matched.get(&voter)?);
+    members.membership().voter_ids().all(|voter| stored(voter) >= *members.log_id())
 }
 
 /// Adds a new learner, or updates the address of a node that joins again.
