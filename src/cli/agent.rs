@@ -92,8 +92,10 @@ impl Run {
         let mut config = AgentSettings { watch, ..self.settings }.over(file).decide()?;
         config.credential_files = options.credential_files();
         node::start_logging(&config.log, config.log_format).map_err(|error| Failure::usage(error.to_string()))?;
+        self.config.as_deref().into_iter().for_each(crate::durable::sync_foreign);
         // files are read again after a refused login, so that a credential can be replaced while the agent runs
         let connect = move || -> Result<Client, ClientError> {
+            options.ca.as_deref().into_iter().for_each(crate::durable::sync_foreign);
             options.connect().map_err(|failure| ClientError::Config(failure.to_string().trim().to_owned()))
         };
         let agent = Agent::open(config, connect)?;

@@ -25,7 +25,7 @@ pub(super) struct ClientOptions {
     addr: Vec<String>,
     /// CA certificates in PEM to verify the nodes' certificates with [default: the system's]
     #[arg(long, global = true, env = "QUARTERMASTER_CA", value_name = "FILE")]
-    ca: Option<PathBuf>,
+    pub(super) ca: Option<PathBuf>,
     /// The user to sign in as
     #[arg(long, global = true, env = "QUARTERMASTER_USER", value_name = "NAME")]
     user: Option<String>,

@@ -8,7 +8,7 @@ use super::cluster::bootstrap;
 use super::cluster::form::Form;
 use super::{Failure, dev};
 use crate::config::{NodeFile, Settings};
-use crate::node;
+use crate::{durable, node};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -43,6 +43,7 @@ pub(super) struct Serve {
 
 impl Serve {
     pub(super) fn run(self) -> Result<(), Failure> {
+        self.config.as_deref().into_iter().for_each(durable::sync_foreign);
         let file = self.config.as_deref().map(Settings::read).transpose();
         let data_dir = match self.data_dir {
             Some(data_dir) if !self.dev => data_dir,
@@ -59,6 +60,9 @@ impl Serve {
                 None => error.into(),
             })?;
         }
+        prepared.as_deref().into_iter().for_each(durable::sync_foreign);
+        // It may just have been moved from another disk, and the node is about to acknowledge writes on top of it.
+        durable::sync_foreign_dir(&data_dir);
         let config = settings.decide(data_dir)?;
         match (self.form.plan(&config)?, prepared) {
             (Some(plan), _) => node::run_forming(&config, Some(plan.form())),

@@ -68,6 +68,9 @@ fn config(certificate: &Path, key: &Path) -> Result<Arc<rustls::ServerConfig>, T
     let chain = CertificateDer::pem_slice_iter(&read(certificate)?)
         .collect::<Result<Vec<_>, _>>()
         .map_err(|error| problem(certificate, error.to_string()))?;
+    if chain.is_empty() {
+        return Err(problem(certificate, "there is no certificate in it".to_owned()));
+    }
     let secret = PrivateKeyDer::from_pem_slice(&read(key)?).map_err(|error| problem(key, error.to_string()))?;
     if let Some(expires) = chain.first().and_then(expiry) {
         gauge!(metrics::TLS_EXPIRY, "use" => "server").set(metrics::value(expires));

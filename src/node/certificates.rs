@@ -54,6 +54,7 @@ impl Certificates {
     pub(super) fn load(config: &NodeConfig, node: u64) -> Result<Certificates, NodeError> {
         let dir = config.data_dir.join("identity");
         let prepared = config.prepared.clone();
+        sync(&dir, config.tls.as_ref(), prepared.as_deref());
         adopt(prepared.as_deref(), &dir, node);
         let identity = NodeIdentity::load(&dir).map_err(NodeError::new)?;
         let peers = if config.plain_peers {
@@ -79,6 +80,7 @@ impl Certificates {
 
     /// Takes the certificates that are in the files now, for new connections. What is not usable changes nothing.
     pub(super) fn reload(&self) {
+        sync(&self.dir, self.own_api.as_ref(), self.prepared.as_deref());
         adopt(self.prepared.as_deref(), &self.dir, self.node);
         match self.reload_peers() {
             Ok(()) => tracing::info!("reloaded the certificate for other nodes"),
@@ -146,7 +148,10 @@ impl Certificates {
             tokio::time::sleep(WATCH_INTERVAL).await;
             let now = look().await;
             if std::mem::replace(&mut last, now) == now && std::mem::replace(&mut loaded, now) != now {
-                self.reload();
+                let own = Arc::clone(&self);
+                if let Err(error) = tokio::task::spawn_blocking(move || own.reload()).await {
+                    tracing::error!(%error, "cannot reload the certificates");
+                }
             }
         }
     }
@@ -176,6 +181,13 @@ impl Certificates {
             }
         }
     }
+}
+
+/// Syncs the files that the operator may have copied. Without them, the node would not start after a power cut.
+fn sync(dir: &Path, own_api: Option<&(PathBuf, PathBuf)>, prepared: Option<&Path>) {
+    durable::sync_foreign_dir(dir);
+    let own_api = own_api.into_iter().flat_map(|(certificate, key)| [certificate.as_path(), key.as_path()]);
+    own_api.chain(prepared).for_each(durable::sync_foreign);
 }
 
 /// Copies new certificates from the prepared file into the identity. Each is taken once, so that an old file does not undo

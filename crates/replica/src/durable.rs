@@ -1,4 +1,5 @@
-//! Writes and renames files so that a crash leaves the old one or the new one, whole.
+//! Writes and renames files so that a crash leaves the old one or the new one, whole. Also syncs the files of other
+//! programs.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Write as _};
@@ -10,11 +11,17 @@ pub const PRIVATE: u32 = 0o600;
 /// The mode of a file that everybody can read.
 pub const PUBLIC: u32 = 0o644;
 
-/// Writes a file that must not exist yet. It has its mode from the first byte on.
+/// Writes a file that must not exist yet, and syncs its name. It has its mode from the first byte on.
 ///
 /// # Errors
 /// When it exists, or on an I/O error.
 pub fn create(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
+    write_new(path, bytes, mode)?;
+    sync_name(path);
+    Ok(())
+}
+
+fn write_new(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path)?;
     file.write_all(bytes)?;
     file.sync_all()
@@ -27,7 +34,7 @@ pub fn create(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
 pub fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     let new = path.with_added_extension("new");
     fs::remove_file(&new).or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })?;
-    create(&new, bytes, mode)?;
+    write_new(&new, bytes, mode)?;
     rename(&new, path)
 }
 
@@ -37,7 +44,11 @@ pub fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
 /// On an I/O error.
 pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
     fs::rename(from, to)?;
-    sync_dir(to.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new(".")))
+    sync_dir(parent(to))
+}
+
+fn parent(path: &Path) -> &Path {
+    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
 /// Syncs the names in a directory.
@@ -46,6 +57,54 @@ pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
 /// On an I/O error.
 pub fn sync_dir(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
+}
+
+/// Syncs a file that another program wrote, and its name. `cp`, `install` and most editors do not sync, so a power cut
+/// in the next half minute would leave the file empty.
+///
+/// A failure is only logged, because the file is usable all the same. Pipes and devices are left alone.
+pub fn sync_foreign(path: &Path) {
+    if path.is_file() {
+        try_sync(path);
+        sync_name(path);
+    }
+}
+
+/// Like [`sync_foreign`] for a directory that may have been copied: syncs its files, and those of its subdirectories.
+pub fn sync_foreign_dir(dir: &Path) {
+    fn sync_all(dir: &Path, levels: u8) {
+        for path in fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()) {
+            if path.is_file() {
+                try_sync(&path);
+            } else if levels > 0 && path.is_dir() {
+                sync_all(&path, levels - 1);
+            }
+        }
+        try_sync(dir);
+    }
+    sync_all(dir, 1);
+    sync_name(dir);
+}
+
+/// Syncs the directory that has this name in it, if this user may read that.
+fn sync_name(path: &Path) {
+    try_sync(parent(path));
+}
+
+fn try_sync(path: &Path) {
+    use ErrorKind::{InvalidInput, NotFound, PermissionDenied, ReadOnlyFilesystem, Unsupported};
+    match File::open(path).and_then(|file| file.sync_all()) {
+        // Whoever reads the file reports the first two. The others mean that the file system has nothing to sync.
+        Err(error)
+            if !matches!(
+                error.kind(),
+                NotFound | PermissionDenied | InvalidInput | ReadOnlyFilesystem | Unsupported
+            ) =>
+        {
+            tracing::warn!(path = %path.display(), %error, "cannot sync this file: a power cut may damage it");
+        }
+        Ok(()) | Err(_) => {}
+    }
 }
 
 #[cfg(test)]

@@ -4,13 +4,14 @@ use std::path::Path;
 
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
 use chrono::{DateTime, Datelike as _, TimeDelta, Utc};
+use quartermaster_core::codec::sha256::sha256;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, SigningKey as _, date_time_ymd,
 };
 
 use super::certificate::{PeerName, SUFFIX, common_name, public_key};
-use super::files::{make_private_dir, read, replace, write_new};
+use super::files::{make_private_dir, read, read_pem, remove, replace, write_new};
 use super::tls::certificates;
 use super::{IdentityError, Secret};
 
@@ -72,6 +73,35 @@ impl ClusterCa {
         write_new(&operator_dir.join(CA_FILE), &self.certificate)
     }
 
+    /// Whether the operator's directory has an authority, or a part of one.
+    #[must_use]
+    pub fn is_in(operator_dir: &Path) -> bool {
+        [CA_KEY_FILE, CA_FILE].iter().any(|file| operator_dir.join(file).exists())
+    }
+
+    /// Identifies the key without revealing it.
+    #[must_use]
+    pub fn key_hash(&self) -> String {
+        hash_of(self.issuer.key().serialize_pem().as_bytes())
+    }
+
+    /// Removes what [`ClusterCa::write`] has left of the authority with this [`ClusterCa::key_hash`], which no cluster
+    /// uses. Any other authority stays.
+    ///
+    /// # Errors
+    /// When a file cannot be removed.
+    pub fn remove_unused(operator_dir: &Path, key_hash: &str) -> Result<(), IdentityError> {
+        let (certificate, key) = (operator_dir.join(CA_FILE), operator_dir.join(CA_KEY_FILE));
+        let Ok(bytes) = std::fs::read(&key) else { return Ok(()) };
+        // The key is written first. A power cut may leave its file without its content.
+        let is_blank = !certificate.exists() && bytes.iter().all(|byte| *byte == 0);
+        if is_blank || hash_of(&bytes) == key_hash {
+            remove(&certificate)?;
+            remove(&key)?;
+        }
+        Ok(())
+    }
+
     fn write_restored(&self, operator_dir: &Path) -> Result<(), IdentityError> {
         if self.restored.is_empty() {
             return Ok(());
@@ -93,8 +123,8 @@ impl ClusterCa {
     /// # Errors
     /// When the files cannot be read or are not what they should be.
     pub fn load(operator_dir: &Path) -> Result<Self, IdentityError> {
-        let certificate = read(&operator_dir.join(CA_FILE))?;
-        let key = KeyPair::from_pem(&read(&operator_dir.join(CA_KEY_FILE))?)
+        let certificate = read_pem(&operator_dir.join(CA_FILE))?;
+        let key = KeyPair::from_pem(&read_pem(&operator_dir.join(CA_KEY_FILE))?)
             .map_err(|error| IdentityError::unusable("authority's key", error))?;
         let name = common_name(&certificate)?;
         let cluster = name
@@ -225,6 +255,10 @@ pub(super) fn verify_by_authority(authorities: &str, statement: &[u8], signature
 fn is_reserved(host: &str) -> bool {
     let host = host.trim_end_matches('.').to_ascii_lowercase();
     host.is_empty() || host == SUFFIX || host.ends_with(&format!(".{SUFFIX}"))
+}
+
+fn hash_of(key: &[u8]) -> String {
+    sha256(&[key]).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// ECDSA on P-256, which every client of the API supports.

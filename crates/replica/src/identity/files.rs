@@ -51,14 +51,14 @@ impl NodeIdentity {
     /// Loads the files in `dir`.
     ///
     /// # Errors
-    /// When a file is missing.
+    /// When a file is missing or empty.
     pub fn load(dir: &Path) -> Result<Self, IdentityError> {
         let pair = |certificate: &str, key: &str| {
-            let certificate = read(&dir.join(certificate))?;
-            Ok::<_, IdentityError>(CertifiedKey { certificate, key: Secret::new(read(&dir.join(key))?) })
+            let certificate = read_pem(&dir.join(certificate))?;
+            Ok::<_, IdentityError>(CertifiedKey { certificate, key: Secret::new(read_pem(&dir.join(key))?) })
         };
         Ok(Self {
-            ca: read(&dir.join(CA_FILE))?,
+            ca: read_pem(&dir.join(CA_FILE))?,
             node: pair(NODE_FILE, NODE_KEY_FILE)?,
             api: pair(API_FILE, API_KEY_FILE)?,
         })
@@ -86,6 +86,16 @@ pub(super) fn read(path: &Path) -> Result<String, IdentityError> {
     quartermaster_types::text::read(path).map_err(file_error("read", path))
 }
 
+/// Reads a certificate or a key. Parsers of PEM would report an empty file without its name.
+pub(super) fn read_pem(path: &Path) -> Result<String, IdentityError> {
+    let text = read(path)?;
+    if text.contains("-----BEGIN ") {
+        return Ok(text);
+    }
+    let why = if text.is_empty() { "it is empty" } else { "it has no certificate or key in PEM format" };
+    Err(file_error("read", path)(std::io::Error::other(format!("{why}; copy it again"))))
+}
+
 /// Writes a private file that must not exist yet.
 pub(super) fn write_new(path: &Path, text: &str) -> Result<(), IdentityError> {
     durable::create(path, text.as_bytes(), PRIVATE).map_err(file_error("write", path))
@@ -94,6 +104,14 @@ pub(super) fn write_new(path: &Path, text: &str) -> Result<(), IdentityError> {
 /// Replaces a private file atomically.
 pub(super) fn replace(path: &Path, text: &str) -> Result<(), IdentityError> {
     durable::replace(path, text.as_bytes(), PRIVATE).map_err(file_error("write", path))
+}
+
+/// Removes a file durably, if it is there.
+pub(super) fn remove(path: &Path) -> Result<(), IdentityError> {
+    if path.exists() {
+        std::fs::remove_file(path).map_err(file_error("remove", path))?;
+    }
+    path.parent().map_or(Ok(()), sync_dir)
 }
 
 fn sync_dir(dir: &Path) -> Result<(), IdentityError> {
