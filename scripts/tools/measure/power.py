@@ -1,0 +1,444 @@
+"""Cuts the power of real nodes and an agent, whose files are on ext4 and xfs in loop devices. Needs root.
+
+A cut shuts the file system down without a flush of its journal. Afterwards everything must start without a repair, and the
+totals must be exact. The case `no-syncs` shows that a loss would be seen.
+"""
+
+import argparse
+import contextlib
+import itertools
+import json
+import os
+import random
+import shutil
+import signal
+import sys
+import tempfile
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+
+from author import PASSWORD
+from nodes import Daemon, Problem, ask, ended, local, run, say
+
+from measure.disks import ALL_SYNCS, KINDS, NO_SYNCS, Disk, Mains, reaches_its_sync, system
+from measure.faults import START_SECONDS, Cluster, Member, done
+
+# Longer than the minute in which any node may repeat its join.
+BOOT_SECONDS = 90
+# About so many syncs a node takes to start.
+START_SYNCS = 80
+# A command is cut at one of so many syncs.
+SYNC_STEP = 5
+HOSTS = ["127.0.0.1", "127.0.0.2", "127.0.0.3"]
+
+
+class Site:
+    """What one case has made; all of it ends with the case."""
+
+    def __init__(self, mains: Mains, home: Path, cleanup: contextlib.ExitStack, count: int) -> None:
+        self.mains, self.lot, self.home, self.cleanup, self.count = mains, mains.lot, home, cleanup, count
+        self.disks: dict[str, Disk] = {}
+        self.cluster = Cluster(mains.binary, mains.shim, home)
+        home.mkdir()
+
+    def disk(self, name: str, kind: str | None = None) -> Disk:
+        disk = self.disks[name] = Disk(self.home / name, kind or [*KINDS][len(self.disks) % len(KINDS)])
+        self.cleanup.callback(disk.close)
+        return disk
+
+    def start(self, name: str, arguments: Sequence[object], stops_at: int = ALL_SYNCS) -> Daemon:
+        daemon = self.mains.start(arguments, self.home / f"{name}.log", stops_at)
+        self.cleanup.callback(daemon.kill)
+        return daemon
+
+    def form(self, size: int) -> list[Member]:
+        for number in range(1, size + 1):
+            self.disk(f"n{number}")
+        self.cleanup.callback(self.cluster.close)
+        self.cluster.form(size)
+        return self.cluster.members
+
+    def cut(self, members: Sequence[Member], at_random: bool = True) -> None:
+        daemons = [member.daemon for member in members if member.daemon]
+        self.mains.cut(daemons, [self.disks[member.name] for member in members], at_random)
+
+    def boot(self, members: Sequence[Member]) -> None:
+        for member in members:
+            member.start()
+        for member in self.cluster.members:
+            member.wait_until_ready()
+
+    def counted(self, member: Member) -> int:
+        """The bytes of all days, by a linearizable read."""
+
+        def days() -> tuple[list[int] | None, str]:
+            answer = member.ask("GET", "usage/days?by=slave")
+            if answer.status != 200:
+                return None, answer.text
+            return [sum(row["used_bytes"] for day in answer.json()["days"] for row in day["rows"])], ""
+
+        return int(local.wait_for(f"{member.name} answers", START_SECONDS, days)[0])
+
+    def expect(self, total: int) -> None:
+        """Every node must have counted these bytes, and have the same, intact journal."""
+        for member in self.cluster.members:
+            if (counted := self.counted(member)) != total:
+                raise Problem(f"{member.name} has counted {counted:,} bytes instead of {total:,}")
+        done(self.cluster.members[0].command("journal", "verify"))
+
+
+class Load:
+    """A slave for each node. It repeats a report until that is acknowledged, and never afterwards."""
+
+    def __init__(self, members: Sequence[Member], lot: random.Random) -> None:
+        self.acknowledged: list[int] = []
+        self.is_ending, self.is_aborted = threading.Event(), threading.Event()
+        self.threads = [threading.Thread(target=self.report, args=(one, random.Random(lot.random()))) for one in members]
+        for thread in self.threads:
+            thread.start()
+
+    def report(self, member: Member, lot: random.Random) -> None:
+        for sequence in itertools.takewhile(lambda _: not self.is_ending.is_set(), itertools.count(1)):
+            sizes = [lot.randrange(1, 100) for _ in range(lot.randrange(1, 20))]
+            rows = [{"bytes": size, "source": f"source {lot.randrange(100)}"} for size in sizes]
+            while not self.is_aborted.wait(0.01):
+                with contextlib.suppress(Problem):
+                    answer = member.ask("POST", "usage", {"slave": member.name, "sequence": sequence, "rows": rows})
+                    if answer.status == 200 and answer.json()["results"][0]["status"] in ("accepted", "duplicate"):
+                        self.acknowledged.append(sum(sizes))
+                        break
+
+    def wait_for_more(self, reports: int) -> None:
+        wanted = len(self.acknowledged) + reports
+        local.wait_for("reports are acknowledged", START_SECONDS, lambda: (len(self.acknowledged) >= wanted, "they are not"))
+
+    def finish(self, seconds: float = START_SECONDS) -> int:
+        """Ends when the reports under way are acknowledged, or after this time; the acknowledged bytes."""
+        self.is_ending.set()
+        end = time.monotonic() + seconds
+        for thread in self.threads:
+            thread.join(max(0, end - time.monotonic()))
+        self.is_aborted.set()
+        for thread in self.threads:
+            thread.join()
+        return sum(self.acknowledged)
+
+
+# A case yields when its machines are to stay off for minutes, and ends by yielding its result.
+Case = Iterator[str | None]
+
+
+def nodes(site: Site) -> Case:
+    """Under load: the leader, a follower, two nodes or all three, and sometimes again while they start."""
+    members, lot = site.form(3), site.lot
+    load = Load(members, lot)
+    site.cleanup.callback(load.finish, 0)
+    for number in range(site.count):
+        load.wait_for_more(lot.randrange(5, 100))
+        ranked = site.cluster.by_rank()
+        victims = [ranked, ranked[:1], ranked, ranked[-1:], ranked[:2]][number % 5]
+        site.cut(victims)
+        if number % 3 == 0:
+            starting = lot.choice(victims)
+            starting.sync_file.write_text(f"{lot.randrange(1, START_SYNCS)}\n", encoding="utf-8")
+            for member in victims:
+                member.start()
+            assert starting.daemon
+            reaches_its_sync(starting.daemon)
+            starting.sync_file.unlink()
+            site.cut([starting])
+            victims = [starting]
+        site.boot(victims)
+    total = load.finish()
+    site.expect(total)
+    yield f"{len(load.acknowledged):,} reports with {total:,} bytes acknowledged, and counted once on every node"
+
+
+def copied_files(site: Site) -> Case:
+    """Right after the nodes have taken copied certificates, and after one has started in a copied data directory."""
+    members = site.form(3)
+    for member in members:
+        new, log = site.home / f"{member.name}.certs", site.home / f"{member.name}.log"
+        renewal = ["--operator-dir", site.home / "operator", "--node", member.id, "--out-dir", new, "--host", "127.0.0.1"]
+        done(run(site.mains.binary, ["cluster", "cert", *renewal]))
+        system("install", "-m", "600", *new.iterdir(), member.data / "identity")
+        local.wait_for("it reloads", START_SECONDS, lambda log=log: ("reloaded" in log.read_text(encoding="utf-8"), "not yet"))
+        site.disks[member.name].commit_journal()
+        site.cut([member], at_random=False)
+        site.boot([member])
+        if (member.data / "identity/node.pem").read_bytes() != (new / "node.pem").read_bytes():
+            raise Problem(f"{member.name} has its old certificate again")
+    load = Load(members, site.lot)
+    site.cleanup.callback(load.finish, 0)
+    for member in members:
+        load.wait_for_more(20)
+        member.kill()
+        copy = site.home / f"{member.name}.copy"
+        copy.mkdir()
+        for source, target in [(member.data, copy), (copy, member.data)]:
+            for path in [*source.iterdir()]:
+                shutil.move(path, target)
+        site.boot([member])
+        site.cut([member], at_random=False)
+        site.boot([member])
+    site.expect(load.finish())
+    yield "every node started with its new certificates, and from its moved data"
+
+
+class Logs:
+    """A long log that is rotated, a short one, and many that grow at once. Nothing syncs them."""
+
+    def __init__(self, folder: Path, lot: random.Random) -> None:
+        self.folder, self.lot, self.written, self.rotations = folder, lot, 0, itertools.count(1)
+        folder.mkdir()
+        self.append("long.log", 2_000_000)
+        # Only its beginning is old enough to be on disk.
+        system("sync", "--file-system", folder)
+
+    def append(self, name: str, size: int) -> None:
+        with open(self.folder / name, "ab") as log:
+            self.written += log.write(self.lot.randbytes(size // 2).hex("\n", 40).encode() + b"\n")
+
+    def grow(self, seconds: float, many: bool = False) -> None:
+        end = time.monotonic() + seconds
+        while time.monotonic() < end:
+            self.append("long.log", self.lot.randrange(100, 20_000))
+            self.append("short.log", self.lot.randrange(20, 100))
+            for number in range(50 if many else 0):
+                self.append(f"{number}.log", 100)
+            if self.lot.random() < 0.005:
+                (self.folder / "long.log").rename(self.folder / f"long.log.{next(self.rotations)}")
+            time.sleep(0.02)
+
+    def kept(self) -> int:
+        return sum(path.stat().st_size for path in self.folder.iterdir())
+
+
+def cut_agent(site: Site, kind: str, cuts: int, syncs: int = ALL_SYNCS) -> Logs:
+    """Runs an agent on a disk of its own, cuts it again and again, and lets it report the rest."""
+    member, disk = site.cluster.members[0], site.disk(f"agent-{kind}", kind)
+    done(member.command("settings", "set", "--report-interval", "1s"))
+    logs, state = Logs(disk.path / "logs", site.lot), disk.path / "state"
+    agent = ["agent", "--slave", kind, "--state-dir", state, "--watch", logs.folder, "--scan-interval-ms", 100]
+    agent += ["--addr", member.api, "--token-file", site.home / "token"]
+    for number in range(cuts):
+        before, daemon = site.counted(member), site.start(f"agent-{kind}", agent, syncs)
+        end = time.monotonic() + START_SECONDS
+        while site.counted(member) == before:
+            if time.monotonic() > end or daemon.process.poll() is not None:
+                raise Problem(f"the agent reports nothing:\n{daemon.last_words()}")
+            logs.grow(0.2)
+        logs.grow(site.lot.uniform(0.1, 1.2), many=number % 3 == 2)
+        site.mains.cut([daemon], [disk], at_random=syncs == ALL_SYNCS)
+        # After a boot, programs may write before the agent looks.
+        logs.grow(site.lot.choice([0, 0.2]))
+    done(run(site.mains.binary, [*agent, "--once"]))
+    return logs
+
+
+def agent(site: Site) -> Case:
+    """While it measures growing logs, on the disk that also has its state."""
+    site.form(1)
+    all_logs = [cut_agent(site, kind, max(1, site.count // 3)) for kind in ("ext4", "xfs")]
+    written, kept = sum(logs.written for logs in all_logs), sum(logs.kept() for logs in all_logs)
+    site.expect(kept)
+    yield f"{written:,} bytes written, {written - kept:,} lost in the cuts, exactly the other {kept:,} counted"
+
+
+def no_syncs(site: Site) -> Case:
+    """The same for an agent and a node whose syncs do nothing: their totals must be wrong."""
+    (member,) = site.form(1)
+    kept = cut_agent(site, "ext4", 2, NO_SYNCS).kept()
+    by_agent = site.counted(member)
+    if by_agent == kept:
+        raise Problem("an agent that never syncs was exact: the cuts lose nothing")
+    member.kill()
+    member.sync_file.write_text(f"{NO_SYNCS}\n", encoding="utf-8")
+    site.boot([member])
+    load = Load([member], site.lot)
+    site.cleanup.callback(load.finish, 0)
+    load.wait_for_more(50)
+    total = load.finish()
+    site.cut([member], at_random=False)
+    member.sync_file.unlink()
+    try:
+        site.boot([member])
+    except Problem:
+        if not member.daemon or member.daemon.process.poll() is None:
+            raise
+        found = "refuses to start"
+    else:
+        lost = by_agent + total - site.counted(member)
+        if lost <= 0:
+            raise Problem("a node that never syncs lost nothing: the cuts lose nothing")
+        found = f"lost {lost:,} of {total:,} bytes"
+    yield f"the agent counted {by_agent:,} bytes instead of {kept:,}; the node {found}"
+
+
+def interrupt(site: Site, disk: Disk, data: Path, command: Sequence[object]) -> Iterator[Daemon]:
+    """Starts a command again and again, each time to be cut at a later sync, until the data directory is complete."""
+    for sync in itertools.count(site.lot.randint(1, SYNC_STEP), SYNC_STEP):
+        if (data / "node.toml").exists():
+            return
+        daemon = site.start(disk.path.name, command, sync)
+        if reaches_its_sync(daemon):
+            yield daemon
+
+
+def has_begun(data: Path) -> bool:
+    """Whether a joining node writes its data directory, so that the cluster has accepted it."""
+    return (data / "state").exists()
+
+
+def commands(site: Site) -> Case:
+    """During `cluster init` and `cluster join`, which are then repeated."""
+    cluster, password = site.cluster, site.home / "password"
+    first, second = site.disk("n1"), site.disk("n2")
+    site.cleanup.callback(cluster.close)
+    one, two = Member(cluster, 1), Member(cluster, 2)
+    one.data, two.data = first.path / "data", second.path / "data"
+    operator = ["--operator-dir", first.path / "operator", "--host", "127.0.0.1"]
+    password.write_text(PASSWORD, encoding="utf-8")
+
+    def where(member: Member) -> list[object]:
+        return ["--data-dir", member.data, "--peer", member.peer, "--api", member.api, "--node-name", member.name]
+
+    init = ["cluster", "init", *where(one), *operator, "--name", "power", "--admin-password-file", password]
+    for daemon in interrupt(site, first, one.data, init):
+        site.mains.cut([daemon], [first])
+    cluster.members.append(one)
+    site.boot([one])
+    local.write_secret(site.home / "token", local.wait_for("there is a token", START_SECONDS, one.new_token))
+    done(one.command("cluster", "ticket", *operator, "--out", site.home / "ticket"))
+    # Copied as an operator would, without a sync.
+    ticket = shutil.copy(site.home / "ticket", second.path)
+    has_waited = False
+    for daemon in interrupt(site, second, two.data, ["cluster", "join", *where(two), "--ticket", ticket]):
+        waits = has_begun(two.data) and not has_waited
+        site.mains.cut([daemon], [second])
+        if waits:
+            site.cut([one])
+            has_waited = True
+            yield None
+            site.boot([one])
+        elif not has_waited:
+            # The cut may have come before the command had synced it.
+            shutil.copy(site.home / "ticket", ticket)
+    cluster.members.append(two)
+    site.boot([two])
+    done(one.command("cluster", "promote", two.id))
+    site.expect(0)
+    yield f"both went on, the join also after {BOOT_SECONDS} s, and made a cluster of two voters"
+
+
+def prepared(site: Site) -> Case:
+    """During the first start of each of three prepared nodes."""
+    api, peer, metrics = local.free_ports(3)
+    operator, disks = site.home / "operator", [site.disk(f"n{number}") for number in (1, 2, 3)]
+    ports = ["--api-port", api, "--peer-port", peer]
+    done(run(site.mains.binary, ["cluster", "prepare", *HOSTS, "--operator-dir", operator, "--out-dir", site.home, *ports]))
+    listen = {"--listen": api, "--peer-listen": peer, "--metrics-listen": metrics}
+    serve = [
+        ["serve", "--data-dir", disk.path, "--prepared", site.home / f"{host}.node"]
+        + [f"{flag}={host}:{port}" for flag, port in listen.items()]
+        for host, disk in zip(HOSTS, disks, strict=True)
+    ]
+
+    def start(indexes: Sequence[int]) -> list[Daemon]:
+        return [site.start(disks[index].path.name, serve[index]) for index in indexes]
+
+    # The first founds the cluster only while the others say that they are empty.
+    running, has_waited = start([1, 2]), False
+    for index, disk in enumerate(disks):
+        for daemon in interrupt(site, disk, disk.path, serve[index]):
+            waits = index == 2 and has_begun(disk.path) and not has_waited
+            site.mains.cut([daemon], [disk])
+            if waits:
+                site.mains.cut(running, disks[:2])
+                has_waited = True
+                yield None
+                running = start([0, 1])
+        if index == 0:
+            site.mains.cut(running, disks[1:])
+            running = []
+        running += start([index])
+    login = ["--ca", operator / "ca.pem", "--user", "admin", "--password-file", operator / "admin.password"]
+    login += ["--addr", f"https://{HOSTS[0]}:{api}"]
+
+    def all_vote() -> tuple[bool, str]:
+        try:
+            if any(ask(f"http://{host}:{metrics}", "GET", "/readyz").status != 200 for host in HOSTS):
+                return False, running[-1].last_words()
+        except Problem as problem:
+            return False, str(problem)
+        status = run(site.mains.binary, ["cluster", "status", "-o", "json", *login])
+        members = json.loads(status.stdout or "{}").get("members", [])
+        return [member["id"] for member in members if member["role"] != "learner"] == [1, 2, 3], status.stdout + status.stderr
+
+    local.wait_for("the nodes 1, 2 and 3 vote", START_SECONDS, all_vote)
+    done(run(site.mains.binary, ["journal", "verify", *login]))
+    yield f"all went on, the last also after {BOOT_SECONDS} s, and made a cluster of three voters"
+
+
+# Those that wait come first: the others run meanwhile.
+CASES: dict[str, Callable[[Site], Case]] = {
+    "commands": commands,
+    "prepared": prepared,
+    "nodes": nodes,
+    "agent": agent,
+    "copied-files": copied_files,
+    "no-syncs": no_syncs,
+}
+
+
+def run_cases(names: Sequence[str], mains: Mains, home: Path, count: int) -> list[str]:
+    """The names of those that have failed."""
+    failed, cuts = [], dict.fromkeys(names, 0)
+    with contextlib.ExitStack() as everything:
+        queue = []
+        for name in names:
+            cleanup = everything.enter_context(contextlib.ExitStack())
+            queue.append((name, CASES[name](Site(mains, home / name, cleanup, count)), cleanup, 0.0))
+        while queue:
+            name, case, cleanup, due = queue.pop(0)
+            say(f"{name}: {'the power is back' if due else CASES[name].__doc__}")
+            time.sleep(max(0, due - time.monotonic()))
+            before, begun = mains.cuts, time.monotonic()
+            try:
+                result = next(case)
+            except (Problem, local.Problem) as problem:
+                result = f"FAILED: {problem}"
+                failed.append(name)
+            cuts[name] += mains.cuts - before
+            print(f"    {cuts[name]} cuts, {time.monotonic() - begun:.0f} s: {result or 'the power stays off'}", flush=True)
+            if result is None:
+                queue.append((name, case, cleanup, time.monotonic() + BOOT_SECONDS))
+            else:
+                cleanup.close()
+    return failed
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="scripts/campaign power", description=__doc__)
+    parser.add_argument("kind", choices=["power"], help=argparse.SUPPRESS)
+    parser.add_argument("--case", action="append", choices=CASES, help="run only this case; may be given several times")
+    parser.add_argument("--count", type=int, default=30, help="rounds of `nodes`; `agent` has two thirds of them (default: 30)")
+    parser.add_argument("--seed", type=int, default=int(time.time()), help="of what is random (default: the time)")
+    parser.add_argument("--keep", type=Path, metavar="DIR", help="a new directory that keeps the disks' images and the logs")
+    arguments, binary = parser.parse_args(), Path(os.environ["QUARTERMASTER_BIN"]).resolve()
+    signal.signal(signal.SIGTERM, ended)
+    begun = time.monotonic()
+    with tempfile.TemporaryDirectory() as folder:
+        home = (arguments.keep or Path(folder)).resolve()
+        home.mkdir(exist_ok=not arguments.keep)
+        mains = Mains(binary, Path(folder), random.Random(arguments.seed))
+        failed = run_cases([name for name in CASES if name in (arguments.case or CASES)], mains, home, arguments.count)
+    if failed:
+        sys.exit(f"failed with seed {arguments.seed}: {', '.join(failed)}")
+    say(f"{mains.cuts} cuts in {time.monotonic() - begun:.0f} s, and every case passed; seed {arguments.seed}")
+
+
+if __name__ == "__main__":
+    main()
