@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::cluster::bootstrap;
 use super::cluster::form::Form;
+use super::cluster::{begun, bootstrap};
 use super::{Failure, dev};
 use crate::config::{NodeFile, Settings};
 use crate::{durable, node};
@@ -60,7 +60,7 @@ impl Serve {
                 None => error.into(),
             })?;
         }
-        prepared.as_deref().into_iter().for_each(durable::sync_foreign);
+        begun::remove_stale_marker(&data_dir)?;
         // It may just have been moved from another disk, and the node is about to acknowledge writes on top of it.
         durable::sync_foreign_dir(&data_dir);
         let config = settings.decide(data_dir)?;

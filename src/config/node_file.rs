@@ -30,8 +30,18 @@ pub struct NodeFile {
 impl NodeFile {
     /// The file's name within a data directory.
     pub const NAME: &str = "node.toml";
-    /// Marks a data directory whose restore has begun. Without [`NodeFile::NAME`] beside it, the next one begins anew.
+    /// Marks a data directory that `cluster init` is filling.
+    pub const INIT_BEGUN: &str = "init-begun";
+    /// The same for `cluster join`.
+    pub const JOIN_BEGUN: &str = "join-begun";
+    /// The same for `cluster restore`.
     pub const RESTORE_BEGUN: &str = "restore-begun";
+    /// These markers, and what has begun. Without [`NodeFile::NAME`] beside one, the next attempt begins anew.
+    pub const BEGUN: [(&str, &str); 3] = [
+        (NodeFile::INIT_BEGUN, "`cluster init`"),
+        (NodeFile::JOIN_BEGUN, "`cluster join`"),
+        (NodeFile::RESTORE_BEGUN, "a restore"),
+    ];
 
     /// Reads the file of a data directory.
     ///
@@ -43,8 +53,8 @@ impl NodeFile {
         let there =
             path.try_exists().map_err(|error| refused(format!("{dir} cannot be read by this user: {error}")))?;
         if !there {
-            if data_dir.join(NodeFile::RESTORE_BEGUN).exists() {
-                return Err(refused(format!("a restore into {dir} was not finished: repeat it")));
+            if let Some((_, what)) = NodeFile::BEGUN.iter().find(|(marker, _)| data_dir.join(marker).exists()) {
+                return Err(refused(format!("{what} into {dir} was not finished: repeat it")));
             }
             let help =
                 "create one with `quartermaster cluster init`, or join a cluster with `quartermaster cluster join`";

@@ -245,3 +245,19 @@ fn two_processes_do_not_share_a_directory() {
     assert!(twin.log_text().contains("another node uses"), "{}", twin.log_text());
     cluster.report("STILL-THERE", 1);
 }
+
+#[test]
+fn an_empty_certificate_is_named() {
+    let mut cluster = Cluster::start(1);
+    let node = &mut cluster.nodes[0];
+    node.kill();
+    for name in ["ca.pem", "node.pem", "node-key.pem", "api.pem", "api-key.pem"] {
+        let file = node.data.join("identity").join(name);
+        let content = fs::read(&file).expect("read");
+        fs::write(&file, "").expect("emptied");
+        node.start();
+        assert!(!node.wait_for_exit().success());
+        assert!(node.log_text().contains(&format!("{}: it is empty", file.display())), "{}", node.log_text());
+        fs::write(&file, content).expect("written");
+    }
+}

@@ -1,11 +1,15 @@
 //! Joining, promoting, removing, handing over, by the commands that an operator types.
 
-use std::process::Output;
+use std::fs;
+use std::path::Path;
+use std::process::{Command, Output, Stdio};
 
 use serde_json::Value;
 
-use super::harness::Cluster;
-use super::node::wait_for;
+use super::audit::says;
+use super::clocks::restart;
+use super::harness::{Cluster, offline};
+use super::node::{Node, binary, wait_for};
 
 fn output_text(output: &Output) -> String {
     format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
@@ -123,11 +127,11 @@ fn a_join_into_a_directory_that_holds_something_is_refused() {
     let ticket = cluster.path("n2.ticket");
     cluster.ticket(&ticket);
     let node = cluster.new_node("taken");
-    std::fs::create_dir(&node.data).expect("made");
-    std::fs::write(node.data.join("photo.jpg"), "not ours").expect("written");
+    fs::create_dir(&node.data).expect("made");
+    fs::write(node.data.join("photo.jpg"), "not ours").expect("written");
     let output = cluster.join_with(&ticket, &node);
     assert!(!output.status.success(), "{}", output_text(&output));
-    assert_eq!(std::fs::read(node.data.join("photo.jpg")).expect("still there"), b"not ours");
+    assert_eq!(fs::read(node.data.join("photo.jpg")).expect("still there"), b"not ours");
 }
 
 #[test]
@@ -138,4 +142,79 @@ fn the_last_voters_cannot_be_removed_below_a_quorum() {
     let promote = cluster.cli(&["cluster", "promote", "77"]);
     assert!(!promote.status.success(), "{}", output_text(&promote));
     cluster.report("STILL", 1);
+}
+
+/// Runs a command that the system ends when it writes more than so many blocks of 512 bytes to a file.
+fn interrupt(blocks: u32, arguments: &[&str]) {
+    let script = format!(r#"ulimit -c 0 && ulimit -f {blocks} && exec "$0" "$@""#);
+    let output = Command::new("sh").args(["-c", &script, binary()]).args(arguments).stdin(Stdio::null()).output();
+    let output = output.expect("the binary under test runs");
+    assert_eq!(output.status.code(), None, "{output:?}");
+}
+
+fn text(path: &Path) -> String {
+    path.display().to_string()
+}
+
+fn serve(node: &Node) -> Output {
+    offline(&["serve", "--data-dir", &text(&node.data)])
+}
+
+#[test]
+fn an_interrupted_init_is_repeated_and_removes_no_other_ca() {
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    let mut node = Node::new(folder.path(), "n1");
+    let [operator, password, other] = ["operator", "password", "other"].map(|name| text(&folder.path().join(name)));
+    fs::write(&password, "a password for the tests").expect("written");
+    let (data, peer, api) = (text(&node.data), node.peer.to_string(), node.url());
+    let flags = ["--name", "a", "--operator-dir", &operator, "--admin-password-file", &password];
+    let init = |data| [&["cluster", "init", "--data-dir", data, "--peer", &peer, "--api", &api][..], &flags].concat();
+    // In the marker, in the CA's certificate, and in a database.
+    for blocks in [0, 1, 4] {
+        interrupt(blocks, &init(&data));
+        says(&serve(&node), 2, "was not finished: repeat it");
+    }
+
+    fs::remove_dir_all(&operator).expect("removed");
+    assert!(offline(&init(&other)).status.success());
+    let key = || fs::read(folder.path().join("operator/ca-key.pem")).expect("a key");
+    let before = key();
+    says(&offline(&init(&data)), 2, "has a CA already");
+    assert_eq!(key(), before);
+
+    fs::remove_dir_all(&operator).expect("removed");
+    interrupt(4, &init(&data));
+    assert!(offline(&init(&data)).status.success());
+    says(&offline(&init(&data)), 2, "it is a node's data directory");
+    // As after a power cut at the very end.
+    fs::write(node.data.join("init-begun"), "").expect("written");
+    node.start();
+    wait_for("it serves", || node.ready());
+    assert!(!node.data.join("init-begun").exists());
+}
+
+#[test]
+fn an_interrupted_join_is_repeated_later_but_a_node_that_has_run_never_joins_again() {
+    let mut cluster = Cluster::start(1);
+    let (ticket, mut node) = (cluster.path("n2.ticket"), cluster.new_node("n2"));
+    let operator = text(&cluster.path("operator"));
+    let made = cluster.cli(&["cluster", "ticket", "--operator-dir", &operator, "--out", &text(&ticket), "--ttl", "3d"]);
+    assert!(made.status.success(), "{made:?}");
+    let (data, peer, api) = (text(&node.data), node.peer.to_string(), node.url());
+    let place = ["--data-dir", &data, "--node-name", "n2", "--peer", &peer, "--api", &api];
+    interrupt(4, &[&["cluster", "join", "--ticket", &text(&ticket)][..], &place].concat());
+    says(&serve(&node), 2, "was not finished: repeat it");
+
+    restart(&mut cluster, 1);
+    says(&cluster.join_with(&ticket, &cluster.new_node("elsewhere")), 1, "the cluster refuses this node");
+    let joined = cluster.join_with(&ticket, &node);
+    assert!(joined.status.success(), "{joined:?}");
+    node.days_ahead = 1;
+    node.start();
+    wait_for("it has caught up", || node.ready());
+    cluster.report("S1", 1);
+
+    node.kill();
+    fs::remove_dir_all(&node.data).expect("removed");
+    says(&cluster.join_with(&ticket, &node), 1, "the cluster refuses this node");
 }

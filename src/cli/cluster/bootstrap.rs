@@ -43,6 +43,7 @@ async fn fill(config: &NodeConfig, file: &Path) -> Result<(), Failure> {
             ));
         }
         leftovers(dir)?.iter().try_for_each(|path| remove(path))?;
+        crate::durable::sync_foreign(file);
         let (prepared, called) = (Prepared::read(file)?, AtomicBool::new(false));
         // A port that is taken or forbidden shows now, and not when the others have come.
         let (peers, _api) = (node::bind_async(config.peer_listen)?, node::bind_async(config.listen)?.local_addr());

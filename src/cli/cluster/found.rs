@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde_json::json;
 
+use super::begun::EmptyDir;
 use super::next_step::NewNode;
 use super::{check_admin, check_peer, hosts};
 use crate::auth::password;
@@ -99,9 +100,12 @@ impl Init {
 
     /// Writes the operator's directory, then the node's.
     pub(crate) fn write(&self, hosts: &[String], password: Name) -> Result<NodeFile, Failure> {
-        let cluster = uuid::Uuid::new_v4().to_string();
-        let authority = ClusterCa::create(&cluster)?;
-        let identity = certify(&authority, FIRST, hosts)?;
+        self.write_with(&new_authority()?, hosts, password)
+    }
+
+    fn write_with(&self, authority: &ClusterCa, hosts: &[String], password: Name) -> Result<NodeFile, Failure> {
+        let cluster = authority.cluster().to_owned();
+        let identity = certify(authority, FIRST, hosts)?;
         authority.write(&self.operator_dir)?;
         let address = NodeAddress {
             name: self.node_name.as_str().into(),
@@ -135,8 +139,15 @@ impl Init {
         let hosts = self.certified_hosts()?;
         let password = ask::new_secret(self.admin_password_file.as_deref(), "password", "--admin-password-file FILE")?;
         let password = hash(password.expose())?;
-        files::make_empty_dir(&self.data_dir)?;
-        let file = self.write(&hosts, password)?;
+        let remove_ca = |key: &str| Ok(ClusterCa::remove_unused(&self.operator_dir, key)?);
+        let dir = EmptyDir::make_undoing(&self.data_dir, remove_ca)?;
+        if ClusterCa::is_in(&self.operator_dir) {
+            return Err(Failure::usage(format!("{} has a CA already", self.operator_dir.display()))
+                .hint("name a new directory for a new cluster"));
+        }
+        let authority = new_authority()?;
+        let file =
+            dir.fill(NodeFile::INIT_BEGUN, &authority.key_hash(), || self.write_with(&authority, &hosts, password))?;
 
         let output = json!({
             "cluster_id": file.cluster,
@@ -160,6 +171,11 @@ impl Init {
         context.out.say(&NewNode { data_dir, peer: &file.peer, api: &file.api, plain_peers: false }.next_step());
         Ok(())
     }
+}
+
+/// The authority of a new cluster, which also names it.
+fn new_authority() -> Result<ClusterCa, Failure> {
+    Ok(ClusterCa::create(&uuid::Uuid::new_v4().to_string())?)
 }
 
 /// Certificates for a node: one for its peers, one for clients.

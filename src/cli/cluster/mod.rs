@@ -1,5 +1,6 @@
 //! `cluster`: creates a cluster, joins it and changes its members.
 
+pub(super) mod begun;
 pub(super) mod bootstrap;
 mod cert;
 pub(super) mod form;

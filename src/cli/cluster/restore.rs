@@ -1,12 +1,13 @@
 //! Begins a cluster from a backup: one voter, a new cluster id, the same CA. Runs offline.
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::fs::File;
+use std::path::PathBuf;
 
 use clap::Args;
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
 
+use super::begun::EmptyDir;
 use super::found::{certify, write_node};
 use super::next_step::NewNode;
 use super::{check_peer, hosts};
@@ -72,7 +73,11 @@ impl Restore {
         let trusted = authority.certificate().to_owned() + &context.client.ca_text()?.unwrap_or_default();
         let (end_tokens, data_dir) = (self.end_tokens, self.data_dir.clone());
         let (peer, api) = (self.peer.clone(), self.api.clone());
-        let output = blocking(move || self.restore(authority, &trusted, &hosts)).await?;
+        let output = blocking(move || {
+            let (file, dir) = (files::open(&self.file)?, EmptyDir::make(&self.data_dir)?);
+            dir.fill(NodeFile::RESTORE_BEGUN, "", || self.restore(file, authority, &trusted, &hosts))
+        })
+        .await?;
         context.out.one(&output, &FIELDS)?;
         let node = NewNode { data_dir: &data_dir, peer: &peer, api: &api, plain_peers: false };
         context
@@ -95,10 +100,9 @@ impl Restore {
         Ok(())
     }
 
-    fn restore(self, mut authority: ClusterCa, trusted: &str, hosts: &[String]) -> Result<serde_json::Value, Failure> {
+    fn restore(self, file: File, mut authority: ClusterCa, trusted: &str, hosts: &[String]) -> Result<Value, Failure> {
         let dir = &self.data_dir;
-        let (file, invalid) = (files::open(&self.file)?, |error| backup::invalid(&self.file, error));
-        make_dir(dir)?;
+        let invalid = |error| backup::invalid(&self.file, error);
         let state_dir = dir.join("state");
         let Contents { head, signer, is_exact } = backup::unpack(file, &state_dir, Some(trusted)).map_err(invalid)?;
         if signer.is_none_or(|node| !authority.is_of(&node.cluster)) {
@@ -146,7 +150,6 @@ impl Restore {
             needs_a_quartermaster_that_knows_rules: None,
         };
         write_node(dir, &identity, &file)?;
-        remove(&dir.join(NodeFile::RESTORE_BEGUN))?;
         Ok(json!({
             "cluster_id": file.cluster, "restored_from": head.cluster_id, "seq": head.seq, "digest": head.digest,
             "time": head.time, "days_old": crate::cli::now().seconds().saturating_sub(head.made) / 86_400, "node": id,
@@ -163,33 +166,4 @@ pub(super) fn warn_of_lost_usage(context: &Context, days_old: u64) {
              days before: whatever else was counted since then is lost"
         ));
     }
-}
-
-/// Makes the data directory, or clears what an interrupted restore left there.
-fn make_dir(dir: &Path) -> Result<(), Failure> {
-    let begun = dir.join(NodeFile::RESTORE_BEGUN);
-    if begun.exists() && !dir.join(NodeFile::NAME).exists() {
-        for entry in fs::read_dir(dir).map_err(|error| cannot("read", dir, &error))?.flatten() {
-            let path = entry.path();
-            if path == begun || path.ends_with(files::LOST_AND_FOUND) {
-                continue;
-            }
-            if path.is_dir() {
-                fs::remove_dir_all(&path).map_err(|error| cannot("remove", &path, &error))?;
-            } else {
-                remove(&path)?;
-            }
-        }
-        return Ok(());
-    }
-    files::make_empty_dir(dir)?;
-    files::write_new(&begun, b"", true)
-}
-
-fn remove(path: &Path) -> Result<(), Failure> {
-    fs::remove_file(path).map_err(|error| cannot("remove", path, &error))
-}
-
-fn cannot(what: &str, path: &Path, error: &std::io::Error) -> Failure {
-    Failure::failed(format!("cannot {what} {}: {error}", path.display()))
 }

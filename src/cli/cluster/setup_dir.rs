@@ -92,6 +92,7 @@ impl SetupDir {
         if !self.password_file().exists() {
             files::write_whole(&self.password_file(), format!("{}\n", random_hex(PASSWORD_BYTES)?).as_bytes())?;
         }
+        crate::durable::sync_foreign(&self.password_file());
         files::sync_dir(&self.0)
     }
 

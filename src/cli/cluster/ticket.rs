@@ -7,11 +7,12 @@ use clap::Args;
 use serde_json::json;
 use tokio::time::Instant;
 
+use super::begun::EmptyDir;
 use super::found::{certify, write_node};
 use super::next_step::NewNode;
 use super::{check_peer, host, with_loopback};
 use crate::cli::print::{self, Field, Kind};
-use crate::cli::{Context, Failure, files, new_credential};
+use crate::cli::{Context, Failure, new_credential};
 use crate::client::{Client, Request, types};
 use crate::config::NodeFile;
 use crate::domain::cluster::node::NodeAddress;
@@ -97,7 +98,9 @@ impl Join {
         check_peer(&self.peer)?;
         host(&self.api)?;
         let ticket = Ticket::read(&self.ticket)?;
-        files::make_empty_dir(&self.data_dir)?;
+        // An interrupted join needs it again.
+        crate::durable::sync_foreign(&self.ticket);
+        let dir = EmptyDir::make(&self.data_dir)?;
         let address = NodeAddress {
             name: self.node_name.as_str().into(),
             peer: self.peer.as_str().into(),
@@ -110,7 +113,7 @@ impl Join {
             let hint = "is a member reachable from here, and is the ticket still valid? quartermaster cluster status";
             Failure::failed(error.to_string()).hint(hint)
         })?;
-        let file = write_joined(&self.data_dir, &ticket, &address)?;
+        let file = dir.fill(NodeFile::JOIN_BEGUN, "", || write_joined(&self.data_dir, &ticket, &address))?;
         let output = json!({ "node": file.node, "cluster_id": file.cluster, "data_dir": self.data_dir });
         const FIELDS: [Field; 3] = [
             ("Node", "/node", Kind::Plain),
