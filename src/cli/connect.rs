@@ -12,6 +12,7 @@ use super::{Failure, ask, print};
 use crate::agent::AgentSettings;
 use crate::client::{AsOf, Client, ClientConfig, Credential, Secret, url_of};
 use crate::duration;
+use crate::text::MAX_FILE_BYTES;
 
 /// The default of `--addr`: a node on this machine.
 const DEFAULT_ADDR: &str = "https://127.0.0.1:8089";
@@ -106,6 +107,23 @@ impl ClientOptions {
         Ok(Some((name.clone(), self.client(Credential::Bearer(token))?)))
     }
 
+    /// Says that the stored login has expired, if that is why it was refused. A node may no longer know the token.
+    pub(super) fn explain(&self, failure: Failure) -> Failure {
+        let Some((name, Stored { user, expires: Some(expires), .. })) = &self.stored else { return failure };
+        let is_used = self.credential_is_stored(user) && failure.hint.as_deref() == Some(super::hint::LOGIN);
+        if !is_used || expires.millis() > super::now().0 {
+            return failure;
+        }
+        Failure::new(failure.exit, format!("the login of context {name} expired at {expires}"))
+            .hint("sign in again: quartermaster login")
+    }
+
+    fn credential_is_stored(&self, user: &str) -> bool {
+        self.token_file.is_none()
+            && self.password_file.is_none()
+            && self.user.as_ref().is_none_or(|given| given == user)
+    }
+
     /// A client that signs in.
     pub(super) fn connect(&self) -> Result<Client, Failure> {
         let client = self.client(self.credential()?)?;
@@ -138,7 +156,7 @@ impl ClientOptions {
     /// The CA certificates as PEM, if any are given.
     pub(super) fn ca_text(&self) -> Result<Option<String>, Failure> {
         match &self.ca {
-            Some(path) => super::files::read_text(path, super::files::FILE_BYTES).map(Some),
+            Some(path) => super::files::read_text(path, MAX_FILE_BYTES).map(Some),
             None => Ok(self.stored().and_then(|stored| stored.ca.clone())),
         }
     }
@@ -223,9 +241,7 @@ impl ClientOptions {
 
     /// The CA certificates to verify the nodes' certificates with, in PEM.
     pub(super) fn ca_pem(&self) -> Result<Option<Vec<u8>>, Failure> {
-        let read = |path: &PathBuf| {
-            std::fs::read(path).map_err(|error| Failure::usage(format!("{}: {error}", path.display())))
-        };
+        let read = |path: &PathBuf| super::files::read(path, MAX_FILE_BYTES);
         let stored = self.stored().and_then(|stored| stored.ca.clone()).map(String::into_bytes);
         Ok(self.ca.as_ref().map(read).transpose()?.or(stored))
     }

@@ -62,16 +62,17 @@ impl Tls {
 fn config(certificate: &Path, key: &Path) -> Result<Arc<rustls::ServerConfig>, TlsError> {
     let problem = |path: &Path, what: String| TlsError::File { file: path.display().to_string(), what };
     let read = |path: &Path| {
-        let bytes = std::fs::read(path).map_err(|error| problem(path, error.to_string()))?;
+        let bytes = text::read_bytes(path, text::MAX_FILE_BYTES).map_err(|error| problem(path, error.to_string()))?;
         Ok::<_, TlsError>(text::unmarked(&bytes).map_or(bytes, String::into_bytes))
     };
     let chain = CertificateDer::pem_slice_iter(&read(certificate)?)
         .collect::<Result<Vec<_>, _>>()
-        .map_err(|error| problem(certificate, error.to_string()))?;
+        .map_err(|_quotes| problem(certificate, text::INVALID_PEM.to_owned()))?;
     if chain.is_empty() {
         return Err(problem(certificate, "there is no certificate in it".to_owned()));
     }
-    let secret = PrivateKeyDer::from_pem_slice(&read(key)?).map_err(|error| problem(key, error.to_string()))?;
+    let secret =
+        PrivateKeyDer::from_pem_slice(&read(key)?).map_err(|_quotes| problem(key, text::INVALID_PEM.to_owned()))?;
     if let Some(expires) = chain.first().and_then(expiry) {
         gauge!(metrics::TLS_EXPIRY, "use" => "server").set(metrics::value(expires));
     }

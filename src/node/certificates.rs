@@ -160,7 +160,9 @@ impl Certificates {
         let own = ["ca.pem", "node.pem", "node-key.pem"].map(|name| self.dir.join(name));
         let (certificate, key) = api_files(&self.dir, self.own_api.as_ref());
         let files = own.into_iter().chain([certificate, key]).chain(self.prepared.clone());
-        sha256(&[&files.flat_map(|file| std::fs::read(file).unwrap_or_default()).collect::<Vec<u8>>()])
+        sha256(&[&files
+            .flat_map(|file| crate::text::read_bytes(&file, crate::text::MAX_FILE_BYTES).unwrap_or_default())
+            .collect::<Vec<u8>>()])
     }
 
     /// Warns of certificates that end soon, at once and then every day.
@@ -196,7 +198,7 @@ fn adopt(prepared: Option<&Path>, dir: &Path, node: u64) {
     let copy = |path| -> Result<(), NodeError> {
         let new = Prepared::read(path).map_err(NodeError::new)?.ticket.identity;
         let hash = hex(&sha256(&[new.ca.as_bytes(), new.node.certificate.as_bytes(), new.api.certificate.as_bytes()]));
-        if std::fs::read_to_string(dir.join(ADOPTED)).is_ok_and(|adopted| adopted == hash) {
+        if crate::text::read(&dir.join(ADOPTED)).is_ok_and(|adopted| adopted == hash) {
             return Ok(());
         }
         let (name, old) = (new.name().map_err(NodeError::new)?, NodeIdentity::load(dir).ok());

@@ -34,7 +34,7 @@ impl EmptyDir {
                 .hint("start that node with quartermaster serve, or name a new directory"));
         }
         if let Some(marker) = markers(dir).next() {
-            undo(&fs::read_to_string(&marker).unwrap_or_default())?;
+            undo(&crate::text::read(&marker).unwrap_or_default())?;
             let mut left = entries(dir)?;
             left.retain(|path| *path != marker && !path.ends_with(files::LOST_AND_FOUND));
             left.iter().chain([&marker]).try_for_each(|path| remove(path))?;

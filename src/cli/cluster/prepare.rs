@@ -11,6 +11,7 @@ use super::found::{certify, hash};
 use super::setup_dir::make_dir;
 use super::ticket::{self, SECRET_BYTES, random_hex};
 use super::with_loopback;
+use crate::cli::new_credential::revoke_ticket;
 use crate::cli::print::{Field, Kind};
 use crate::cli::{Context, Failure, ask, files, status};
 use crate::client::types::Member;
@@ -194,7 +195,12 @@ impl Prepare {
             };
             ticket.members.retain(|other| other.name != own.name);
             ticket.members.push(TicketMember { id: ticket.node, ..own });
-            rows.push(self.write(Prepared { ticket, founding: None }, purpose)?);
+            let (node, is_new) = (ticket.node, !ticket.secret.reveal().is_empty());
+            match self.write(Prepared { ticket, founding: None }, purpose) {
+                Ok(row) => rows.push(row),
+                Err(failure) if is_new => return Err(revoke_ticket(&client, node, failure).await),
+                Err(failure) => return Err(failure),
+            }
         }
         if let Some(founder) = cluster.members.iter().find(|member| self.can_found_alone(member)) {
             let host = super::host(&founder.api)?;

@@ -91,7 +91,7 @@ pub(crate) async fn stop_on_conflict(shared: Arc<Shared>, raft: Raft, log: LogHa
 /// Returns an error if [`stop_on_conflict`] has stopped a node in this data directory.
 pub(crate) fn check_no_conflict(dirs: &Dirs) -> Result<(), StartError> {
     let path = dirs.conflict();
-    match std::fs::read_to_string(&path) {
+    match quartermaster_types::text::read(&path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         Err(error) => Err(StartError::Other(format!("cannot read {}: {error}", path.display()))),
         Ok(reason) => Err(StartError::Other(format!(

@@ -92,7 +92,9 @@ impl ClusterCa {
     /// When a file cannot be removed.
     pub fn remove_unused(operator_dir: &Path, key_hash: &str) -> Result<(), IdentityError> {
         let (certificate, key) = (operator_dir.join(CA_FILE), operator_dir.join(CA_KEY_FILE));
-        let Ok(bytes) = std::fs::read(&key) else { return Ok(()) };
+        let Ok(bytes) = quartermaster_types::text::read_bytes(&key, quartermaster_types::text::MAX_FILE_BYTES) else {
+            return Ok(());
+        };
         // The key is written first. A power cut may leave its file without its content.
         let is_blank = !certificate.exists() && bytes.iter().all(|byte| *byte == 0);
         if is_blank || hash_of(&bytes) == key_hash {

@@ -11,6 +11,9 @@ use crate::durable::{self, PRIVATE};
 /// Only the owner can list or change the directory.
 const PRIVATE_DIR: u32 = 0o700;
 
+/// The maximum size of a key, a certificate, a ticket or a prepared file. These have a few kilobytes.
+const MAX_FILE_BYTES: usize = 1 << 20;
+
 /// The cluster's authority, without its key.
 const CA_FILE: &str = "ca.pem";
 const NODE_FILE: &str = "node.pem";
@@ -83,7 +86,7 @@ pub(super) fn make_private_dir(dir: &Path) -> Result<(), IdentityError> {
 }
 
 pub(super) fn read(path: &Path) -> Result<String, IdentityError> {
-    quartermaster_types::text::read(path).map_err(file_error("read", path))
+    quartermaster_types::text::read_at_most(path, MAX_FILE_BYTES).map_err(file_error("read", path))
 }
 
 /// Reads a certificate or a key. Parsers of PEM would report an empty file without its name.
