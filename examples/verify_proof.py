@@ -77,6 +77,13 @@ class License:
         self.workers = sum(typed(seat["workers"], int) for seat in seats)
 
 
+def is_short(licenses: Sequence[License], at: float, workers: int, features: set[str]) -> bool:
+    """Return whether the licenses that are valid at a moment lack these workers or one of these features."""
+    valid = [lic for lic in licenses if lic.starts <= at < lic.ends]
+    granted = {feature for lic in valid for feature in lic.features}
+    return workers > max(sum(lic.workers for lic in valid), 1) or not features <= granted
+
+
 def signed_by(signer: x509.Certificate, signature: bytes, data: bytes) -> bool:
     try:
         key = signer.public_key()
@@ -132,6 +139,7 @@ def verify(
         time_ms, ends_ms, count = (typed(seat[name], int) for name in ("time_ms", "ends_ms", "count"))
         held, held_workers, workers = (typed(seat[name], int) for name in ("held", "held_workers", "workers"))
         number, borrowed, ids = typed(seat["seat"], int), typed(seat["borrowed"], bool), strings(seat["licenses"])
+        until_ms = typed(seat["until_ms"], int) if "until_ms" in seat else math.inf
         node, ca = (x509.load_pem_x509_certificate(parts[name].encode()) for name in ("certificate", "authority"))
         ca_key = ca.public_key().public_bytes(serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo)
         licenses = [License(entry, keys, seat_type) for entry in typed(parts["licenses"], list)]
@@ -156,17 +164,22 @@ def verify(
             named.append(lic)
         require(sum(lic.count for lic in named) >= count, "malformed")  # 11
         most_workers = max(sum(lic.workers for lic in named), held)
-        require(renewal or (held <= count and max(held_workers, workers) <= most_workers), "overused")  # 12
+        kept = renewal and ends_ms > time_ms
+        require(kept or (held <= count and max(held_workers, workers) <= most_workers), "overused")  # 12
 
+        features = set.intersection(*(lic.features for lic in named))
+        usable = [lic for lic in ours.values() if site in lic.sites and lic.releases_until >= released_ms and lic.count > 0]
         licensed_until = max(lic.ends for lic in named)
-        for lic in sorted(ours.values(), key=lambda lic: lic.starts):  # by start, so that renewals form a chain
-            if site in lic.sites and lic.releases_until >= released_ms and lic.count > 0 and lic.starts <= licensed_until:
+        for lic in sorted(usable, key=lambda lic: lic.starts):  # by start, so that renewals form a chain
+            if lic.starts <= licensed_until:
                 licensed_until = max(licensed_until, lic.ends)
+        shortages = [lic.ends for lic in usable if saved and lic.ends > time_ms and is_short(usable, lic.ends, workers, features)]
+        licensed_until = min(licensed_until, until_ms, *shortages)
         require(licensed_until > now, "expired")  # 13
 
         borrow_for = min(lic.borrow_for for lic in named)
         require(not saved or (borrowed and borrow_for > 0), "not_borrowed")  # 14
-        require((time_ms - clock if saved else clock - time_ms) <= DAY_MS, "wrong_clock")  # 15
+        require((time_ms - clock if saved else abs(clock - time_ms)) <= DAY_MS, "wrong_clock")  # 15
         lease = min(ends_ms, time_ms + borrow_for) - now if saved else min(ends_ms - time_ms, MAX_LEASE_MS)
         require(lease > 0, "seat_ended")  # 16
     except Refused as refusal:
@@ -174,7 +187,6 @@ def verify(
 
     grace = 0 if saved else min(lic.grace for lic in named)
     end = min(now + lease + grace, licensed_until)
-    features = set.intersection(*(lic.features for lic in named))
     times = {"valid_for_ms": end - now, "next_proof_in_ms": lease // 3}
     return {"verdict": "valid", "seat": number, "features": sorted(features), **times}
 

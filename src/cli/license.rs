@@ -1,5 +1,6 @@
 //! `license`: the issuer, offline, and the licenses of a cluster.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::{Subcommand, ValueEnum};
@@ -7,10 +8,9 @@ use serde_json::{Value, json};
 
 use super::license_help::{ADD_EXAMPLES, REVOKE_EXAMPLES, SIGN_EXAMPLES};
 use super::license_summary::{say_other_terms, summary, table};
-use super::license_vendor;
 use super::print::{self, Field, Kind};
 use super::replay::Replay;
-use super::{Answer, Context, Exit, Failure, files, key, labels, now};
+use super::{Answer, Context, Exit, Failure, files, key, labels, license_mix, license_vendor, now};
 use crate::api::native::term;
 use crate::client::{Client, Request, types};
 use crate::domain::license::issuer_key::Algorithm;
@@ -381,6 +381,12 @@ async fn add(context: &Context, files: Vec<PathBuf>) -> Result<(), Failure> {
     for license in &added {
         let verb = if dry_run { "would add" } else { "added" };
         context.out.say(&format!("{verb} {}", summary(license)));
+    }
+    if added.iter().flat_map(|license| &license.terms).any(|term| matches!(term, types::Term::Seats { .. })) {
+        // The licenses are added, also if this user may not list the others.
+        let installed = client.licenses().await.unwrap_or_default();
+        let warnings: BTreeSet<String> = added.iter().flat_map(|new| license_mix::warnings(new, &installed)).collect();
+        warnings.iter().for_each(|warning| print::say(warning));
     }
     let several = failed.len() > 1;
     match failed.pop() {

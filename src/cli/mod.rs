@@ -27,6 +27,7 @@ mod labels;
 mod layout;
 mod license;
 mod license_help;
+mod license_mix;
 mod license_summary;
 mod license_vendor;
 mod list;

@@ -263,3 +263,26 @@ fn seat_run_verifies_and_stops_its_job_after_the_grace_of_a_revoked_license() {
     let said = String::from_utf8_lossy(&stopped.stderr);
     assert_eq!(said.matches("no valid license has seats of this type").count(), 2, "a warning, then the loss: {said}");
 }
+
+#[test]
+fn adding_a_license_names_those_of_its_seat_type_that_allow_less() {
+    let cluster = customer(1);
+    let add = |claims: Value| {
+        let output = cluster.cli(&["license", "add", &of_vendor(&cluster, &claims).display().to_string()]);
+        assert!(output.status.success(), "{output:?}");
+        let said = String::from_utf8_lossy(&output.stderr);
+        said.lines().filter(|line| line.starts_with("warning")).collect::<Vec<_>>().join("\n")
+    };
+    assert_eq!(add(json!({"label": "old", "features": [], "borrow_for": 0, "releases_until": "2025-12-31"})), "");
+    assert_eq!(add(json!({"seats": [{"type": "mesher", "count": 1}]})), "");
+    let warning = add(json!({"label": "paid"}));
+    assert!(warning.contains("license `old`"), "{warning}");
+    assert!(warning.contains("does not cover the feature gpu or releases after 2025-12-31 or borrowing"), "{warning}");
+    assert_eq!(stdout(run(&mut command(&cluster))), "solving with a GPU");
+    let fix = warning.rsplit("`quartermaster ").next().expect("a command").replace('`', " --yes");
+    stdout(cluster.cli(&Vec::from_iter(fix.split(' '))));
+    assert_eq!(add(json!({"label": "more"})), "");
+
+    cluster.install(&cluster.signed(&json!({"label": "own", "seats": [{"type": "solver", "count": 1}]})));
+    assert!(add(json!({"label": "last"})).contains("is not bound to a site, so programs refuse all seats of solver"));
+}

@@ -58,7 +58,8 @@ fn verdict(cluster: &Cluster, proof: &Value, expected: &Expected, released: &str
     ours
 }
 
-/// A cluster with two licenses of `solver`, of which the longer one expires in 40 days, and a proof of its only seat.
+/// A cluster with two licenses of `solver`, of which the longer one expires in 40 days, and a proof of its only seat,
+/// which needs the workers of both.
 fn proved() -> (Cluster, Value, u64) {
     let cluster = customer(1);
     let now: Timestamp = serde_json::from_value(cluster.view(0)["time"].clone()).expect("a time");
@@ -67,7 +68,7 @@ fn proved() -> (Cluster, Value, u64) {
     license(&cluster, &json!({"expires": last, "features": ["gpu", "mesh"], "grace": "2h"}));
     license(&cluster, &json!({"expires": first, "releases_until": "2027-06-30"}));
     license(&cluster, &json!({"seats": [{"type": "mesher", "count": 1}]}));
-    cluster.write("POST", "/api/v1/sessions", &json!({"type": "solver", "client": "me"}));
+    cluster.write("POST", "/api/v1/sessions", &json!({"type": "solver", "client": "me", "workers": 15}));
     let proof = cluster.get(0, &format!("/api/v1/sessions/1/proof?nonce={NONCE}"));
     (cluster, proof, ends_ms)
 }
@@ -89,7 +90,11 @@ fn both_verifiers_follow_the_manual() {
     let swapped = with(&proof["licenses"][0], &json!({"signature": proof["licenses"][1]["signature"]}));
     let cases = [
         (saying(json!({"ends_ms": time + MINUTE})), &fresh, time, ("valid", 61 * MINUTE)),
-        (saying(json!({"ends_ms": time + 9 * DAY})), &fresh, time - 9 * DAY, ("valid", 75 * MINUTE)),
+        (saying(json!({"ends_ms": time + 9 * DAY})), &fresh, time - DAY, ("valid", 75 * MINUTE)),
+        (proof.clone(), &fresh, time - DAY - 1, ("wrong_clock", 0)),
+        (saying(json!({"until_ms": time + MINUTE})), &fresh, time, ("valid", MINUTE)),
+        (saying(json!({"until_ms": 0})), &fresh, time, ("expired", 0)),
+        (saying(json!({"held": 11, "ends_ms": time})), &renewal, time, ("overused", 0)),
         (json!([]), &fresh, time, ("malformed", 0)),
         (with(&proof, &json!({"certificate": "none"})), &fresh, time, ("malformed", 0)),
         (with(&proof, &json!({"signature": foreign["signature"]})), &fresh, time, ("bad_signature", 0)),

@@ -93,7 +93,7 @@ impl Cluster {
     }
 
     /// Answers a request and reads the whole reply.
-    pub(super) async fn ask(&self, method: &str, target: &str, headers: HeaderMap, body: &str) -> (Reply, String) {
+    pub(crate) async fn ask(&self, method: &str, target: &str, headers: HeaderMap, body: &str) -> (Reply, String) {
         self.ask_from(IpAddr::V4(Ipv4Addr::LOCALHOST), method, target, (headers, body)).await
     }
 

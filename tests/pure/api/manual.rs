@@ -157,8 +157,11 @@ fn the_list_of_routes_is_that_of_the_route_table() {
                     that each needs. \"Login\"\nis any valid credential.\n\n| route | right | what it does |\n|---|---|---|\n"
         .to_owned();
     for route in ROUTES {
+        let is_about_seats = ["/api/v1/seats", "/api/v1/sessions"].iter().any(|path| route.path.starts_with(path));
         let right = match route.needs {
             Needs::Public => "none",
+            // These handlers accept either right, which the table cannot express.
+            Needs::Authenticated if route.method == "GET" && is_about_seats => "view or take_seats",
             Needs::Authenticated | Needs::Job => "login",
             Needs::Right(right) => right.name(),
         };

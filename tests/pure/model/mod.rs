@@ -1,7 +1,7 @@
 //! Every view of the product against a model of the manual, over long histories.
 
 mod cases;
-mod history;
+pub(crate) mod history;
 mod pair;
 mod reference;
 pub(crate) mod true_up;

@@ -319,7 +319,7 @@ impl Model {
         }
     }
 
-    /// A borrow goes on after today's licenses only while renewals have a seat that nobody else has borrowed.
+    /// A borrow goes on after an expiry only while the licenses have a seat that nobody else has borrowed.
     pub(crate) fn borrow(&mut self, session: usize, ms: u64) {
         let is_borrowed = |id: &u64| self.sessions.iter().any(|it| it.id == *id && it.borrowed);
         let borrowed = self.proofs.iter().filter(|(id, until)| **until > self.now || is_borrowed(id)).count();
@@ -328,10 +328,9 @@ impl Model {
             return;
         }
         let licenses = self.installed(SEATS);
-        let last = licenses.iter().filter(|it| it.covers(self.now)).map(|it| it.until()).max();
         let others = self.sessions.iter().filter(|it| it.borrowed && it.id != self.sessions[session].id);
         let is_full = |at: u64| sum(&licenses, at) <= others.clone().filter(|it| it.ends > at).count() as u64;
-        let gaps = licenses.iter().map(|it| it.until()).filter(|at| Some(*at) >= last && is_full(*at));
+        let gaps = licenses.iter().map(|it| it.until()).filter(|at| *at > self.now && is_full(*at));
         self.sessions[session].ends = gaps.fold(self.now + ms, u64::min);
         self.sessions[session].borrowed = true;
         let proof = self.proofs.entry(self.sessions[session].id).or_default();

@@ -108,7 +108,11 @@ impl fmt::Display for ProofError {
             }
             ProofError::Expired { at } => write!(f, "the license expired at {at}"),
             ProofError::NewerRelease { license, releases_until } => {
-                write!(f, "license {license} covers versions released until {releases_until}, and this one is newer")
+                write!(
+                    f,
+                    "license {license} covers versions released until {releases_until}, and this one is newer: wait \
+                     for a seat of a newer license if there is one, or ask the vendor to extend this license"
+                )
             }
             ProofError::Overused { held, licensed } => {
                 write!(f, "{held} seats or workers are held or borrowed, and the licenses grant {licensed}")

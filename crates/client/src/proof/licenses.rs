@@ -42,7 +42,7 @@ struct Seats {
     workers: u64,
 }
 
-/// What the licenses of a seat type grant together.
+/// What the licenses of a seat grant together.
 pub(super) struct Grant {
     pub(super) owner: String,
     pub(super) seats: u64,
@@ -101,6 +101,7 @@ pub(super) fn verify(
     licenses: &[SignedClaims],
     statement: &SeatStatement,
     site: &str,
+    is_saved: bool,
 ) -> Result<Grant, ProofError> {
     let (mut others, mut counting) = (of_vendor(program, licenses)?, Vec::new());
     for id in &statement.licenses {
@@ -126,15 +127,34 @@ pub(super) fn verify(
     let mut renewals: Vec<Claims> = others.into_iter().filter(is_renewal).map(|(_, claims)| claims).collect();
     renewals.sort_by_key(|claims| claims.starts);
     let extend = |ends: u64, next: &Claims| if next.starts.millis() <= ends { ends.max(next.ends_ms()) } else { ends };
+    let features: BTreeSet<String> = first.features.iter().filter(is_common).cloned().collect();
+    let mut ends_ms = renewals.iter().fold(counting.iter().map(Claims::ends_ms).fold(0, u64::max), extend);
+    ends_ms = ends_ms.min(statement.until_ms.unwrap_or(u64::MAX));
+    if is_saved {
+        ends_ms = ends_ms.min(first_shortage(&Vec::from_iter(counting.iter().chain(&renewals)), statement, &features));
+    }
     Ok(Grant {
         owner: first.owner.clone(),
         seats: seats().map(|seats| seats.count).fold(0, u64::saturating_add),
         workers: seats().map(|seats| seats.workers).fold(0, u64::saturating_add),
-        features: first.features.iter().filter(is_common).cloned().collect(),
+        features,
         grace_ms: least_ms(|claims| claims.grace),
         borrow_ms: least_ms(|claims| claims.borrow_for),
-        ends_ms: renewals.iter().fold(counting.iter().map(Claims::ends_ms).fold(0, u64::max), extend),
+        ends_ms,
     })
+}
+
+/// Returns the first end of a license after which the others lack the seat's own workers or one of its features.
+/// Servers of version 0.3 let a borrow run beyond that.
+fn first_shortage(licenses: &[&Claims], statement: &SeatStatement, features: &BTreeSet<String>) -> u64 {
+    let is_short = |at: &u64| {
+        let valid = || licenses.iter().filter(|claims| (claims.starts.millis()..claims.ends_ms()).contains(at));
+        let workers = valid().flat_map(|claims| claims.seats_of(&statement.product)).map(|seats| seats.workers);
+        statement.workers > workers.fold(0, u64::saturating_add).max(1)
+            || !features.iter().all(|feature| valid().any(|claims| claims.features.contains(feature)))
+    };
+    let ends = licenses.iter().map(|claims| claims.ends_ms());
+    ends.filter(|at| *at > statement.time_ms).filter(is_short).min().unwrap_or(u64::MAX)
 }
 
 /// What is an id in a text that anybody may have written.

@@ -44,7 +44,8 @@ pub struct Expected {
     pub client: String,
     /// The nonce that was sent with the request; `None` for the saved proof of a borrowed seat.
     pub nonce: Option<String>,
-    /// Whether an earlier proof of this seat was verified. A holder keeps its seat when licenses shrink.
+    /// Whether an earlier proof of this seat was verified. It then stays valid for as long as the cluster
+    /// finds room for it, whatever other seats are held.
     pub is_renewal: bool,
 }
 
@@ -127,9 +128,9 @@ impl Program {
         if said.product != expected.product || said.client != expected.client {
             return Err(ProofError::OtherHolder);
         }
-        let grant = licenses::verify(self, &proof.licenses, &said, &site)?;
+        let grant = licenses::verify(self, &proof.licenses, &said, &site, expected.nonce.is_none())?;
         check_amounts(&said, &grant, expected.is_renewal)?;
-        let expires = (grant.ends_ms != u64::MAX).then(|| Timestamp::from_millis(grant.ends_ms - 1_000));
+        let expires = (grant.ends_ms != u64::MAX).then(|| Timestamp::from_millis(grant.ends_ms.saturating_sub(1_000)));
         let latest_ms = now.millis().max(said.time_ms);
         if let Some(at) = expires.filter(|_| grant.ends_ms <= latest_ms) {
             return Err(ProofError::Expired { at });
@@ -159,15 +160,17 @@ fn check_amounts(said: &SeatStatement, grant: &Grant, is_renewal: bool) -> Resul
     }
     // An even share of the workers is at least one.
     let amounts = [(said.held, said.count), (said.held_workers.max(said.workers), grant.workers.max(said.held))];
+    // The cluster ends the proof of a running program that no license has room for. This gives the reason.
+    let is_kept = is_renewal && said.ends_ms > said.time_ms;
     match amounts.into_iter().find(|(held, licensed)| held > licensed) {
-        Some((held, licensed)) if !is_renewal => Err(ProofError::Overused { held, licensed }),
+        Some((held, licensed)) if !is_kept => Err(ProofError::Overused { held, licensed }),
         _ => Ok(()),
     }
 }
 
 /// How long a fresh proof shows that the seat is held.
 fn lease_ms(said: &SeatStatement, now_ms: u64) -> Result<u64, ProofError> {
-    if now_ms > said.time_ms.saturating_add(CLOCKS_APART_MS) {
+    if now_ms.abs_diff(said.time_ms) > CLOCKS_APART_MS {
         return Err(ProofError::WrongClock { cluster: Timestamp::from_millis(said.time_ms) });
     }
     Ok(left_ms(said.time_ms, said.ends_ms)?.min(LONGEST_LEASE_MS))

@@ -18,7 +18,7 @@ pub struct SeatProof {
     pub certificate: String,
     /// The certificate of the CA that issued it, as PEM.
     pub authority: String,
-    /// The licenses of the seat's type that are bound to a site: those that count, and their next renewals.
+    /// The site-bound licenses that the seat counts against, and the renewals that have room for it.
     pub licenses: Vec<SignedClaims>,
 }
 
@@ -56,12 +56,15 @@ pub struct SeatStatement {
     pub ends_ms: u64,
     /// Whether it is borrowed.
     pub borrowed: bool,
-    /// The seats of its type.
+    /// The seats that `licenses` grant.
     pub count: u64,
     /// How many of them are held. A borrowed seat counts to its end, also after it was returned.
     pub held: u64,
-    /// The workers that all holders have.
+    /// The workers of `licenses` that are held.
     pub held_workers: u64,
-    /// The ids of all licenses that add to `count`.
+    /// The ids of the licenses that the seat counts against.
     pub licenses: Vec<String>,
+    /// When the licenses no longer have room for the seat, if that is before the last of them ends.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until_ms: Option<u64>,
 }

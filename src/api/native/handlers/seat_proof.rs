@@ -9,10 +9,10 @@ use crate::api::error::{ApiError, BadRequest};
 use crate::api::native::schema::{SEAT_PROOF_TITLE, SeatProof, SeatStatement, SignedClaims};
 use crate::api::pipeline::consistency;
 use crate::api::reply::Reply;
-use crate::domain::license::program::of_type;
-use crate::domain::license::{License, Standing};
+use crate::domain::license::License;
 use crate::domain::name::hex;
-use crate::domain::seat::{self, Session, proofs};
+use crate::domain::seat::cover::{self, Basis};
+use crate::domain::seat::{self, Session};
 use crate::domain::state::State;
 use crate::replica::Consistency;
 use crate::signing::native::Envelope;
@@ -33,39 +33,35 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
     let state = &call.view().state;
     let session = seat::own_session(state, &call.caller().actor, id).map_err(ApiError::Refused)?;
     let signer = signer(&call.cx, state.now.seconds())?;
-    let counting: Vec<&License> = of_type(state, &session.product, Standing::Valid).collect();
-    let statement = serde_json::to_string(&statement(state, session, nonce, &counting)).map_err(failed)?;
+    let basis = cover::basis(state, session);
+    let statement = serde_json::to_string(&statement(state, session, nonce, &basis)).map_err(failed)?;
     let statement = format!("{SEAT_PROOF_TITLE}{statement}");
-    // With the renewals that start before this proof ends, a program runs on through a license's last moment.
-    let grace_ms = counting.iter().filter_map(|license| Some(license.program()?.grace_ms)).min().unwrap_or(0);
-    let renewals = of_type(state, &session.product, Standing::NotYetValid)
-        .filter(|license| license.is_trusted(state) && license.starts <= session.ends.plus_ms(grace_ms));
     let proof = SeatProof {
         signature: STANDARD.encode(signer.sign(statement.as_bytes()).map_err(failed)?),
         statement,
         certificate: signer.certificate().to_owned(),
         authority: signer.authority().ok_or_else(|| failed("ca.pem lacks the issuer of node.pem"))?.to_owned(),
-        licenses: counting.iter().copied().chain(renewals).filter_map(signed_claims).collect(),
+        licenses: basis.licenses.into_iter().chain(basis.renewals).filter_map(signed_claims).collect(),
     };
     Ok(Reply::ok(&proof).with("cache-control", "no-store"))
 }
 
-fn statement(state: &State, session: &Session, nonce: &str, counting: &[&License]) -> SeatStatement {
-    let (product, tally) = (&session.product, state.seats.tally(&session.product));
+fn statement(state: &State, session: &Session, nonce: &str, basis: &Basis<'_>) -> SeatStatement {
     SeatStatement {
         nonce: nonce.to_owned(),
         cluster: state.cluster_id.to_string(),
         seat: session.id,
-        product: product.to_string(),
+        product: session.product.to_string(),
         client: session.client.to_string(),
         workers: session.workers,
         time_ms: state.now.0,
-        ends_ms: session.ends.0,
+        ends_ms: basis.ends.0,
         borrowed: session.borrowed,
-        count: state.seats.types.get(product).map_or(0, |kind| kind.count),
-        held: tally.held + proofs::without_seat(state, product),
-        held_workers: tally.workers,
-        licenses: counting.iter().map(|license| hex(&license.id)).collect(),
+        count: basis.count,
+        held: basis.held.seats,
+        held_workers: basis.held.workers,
+        licenses: basis.licenses.iter().map(|license| hex(&license.id)).collect(),
+        until_ms: basis.until.map(|until| until.0),
     }
 }
 

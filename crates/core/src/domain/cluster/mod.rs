@@ -18,8 +18,8 @@ use super::event::Event;
 use super::license::{self, BuiltinGrant};
 use super::name::{Name, Set, check_name};
 use super::refusal::Refusal;
-use super::seat::history;
-use super::state::{FIRST_RULES, NEWEST_RULES, RULES_7, State};
+use super::seat::{cover, history};
+use super::state::{FIRST_RULES, NEWEST_RULES, RULES_7, RULES_8, State};
 use super::time::{Calendar, Stamp};
 use super::usage::day;
 
@@ -145,10 +145,14 @@ const fn brings_rules_7(state: &State, rules: u32) -> bool {
 
 pub(super) fn upgraded(state: &mut State, rules: u32) {
     let brings_rules_7 = brings_rules_7(state, rules);
+    let brings_rules_8 = state.rules < RULES_8 && rules >= RULES_8;
     state.rules = rules;
     if brings_rules_7 {
         license::cover_last_days(state);
         history::carry_over(state);
+    }
+    if brings_rules_8 {
+        cover::adopt(state);
     }
 }
 

@@ -15,7 +15,7 @@ use crate::domain::license::stack::DayCounter;
 use crate::domain::license::{self, Format, License};
 use crate::domain::name::{Map, check_range};
 use crate::domain::refusal::Refusal;
-use crate::domain::seat::{QueueEntry, Session, history, outage};
+use crate::domain::seat::{QueueEntry, Session, cover, history, outage};
 use crate::domain::slave::REPORT_ID_MEMORY_MS;
 use crate::domain::source;
 use crate::domain::state::{RULES_7, State};
@@ -87,6 +87,7 @@ pub(in crate::domain) fn was_set(state: &mut State, to: Moment, calendar: &Calen
     // An id is kept under a moment that is an hour ahead.
     state.report_ids.redate(to.plus_ms(REPORT_ID_MEMORY_MS), |at| at.minus_ms(back.ms));
     licenses_back(state, back);
+    cover::time_back(state);
     if state.rules >= RULES_7 {
         Arc::make_mut(&mut state.licensing.removed_today).retain(|license| license.expires <= to);
         license::stack::refresh_quotas(state);

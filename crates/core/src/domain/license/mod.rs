@@ -371,6 +371,7 @@ pub(super) fn installed(state: &mut State, license: &License) {
     state.licensing.licenses.insert(license.id, Arc::new(license.clone()));
     license::added(state, license);
     refresh(state, license);
+    seat::cover::license_changed(state, license);
 }
 
 /// Adds the deadlines that a license still has.
@@ -474,6 +475,7 @@ pub(super) fn started(state: &mut State, id: &LicenseId) {
     let license = state.licensing.licenses.get(id).expect("a started license was installed before").clone();
     state.licensing.deadlines.remove(&(license.starts, *id));
     refresh(state, &license);
+    seat::cover::license_changed(state, &license);
 }
 
 pub(super) fn expired(state: &mut State, id: &LicenseId) {
@@ -483,4 +485,5 @@ pub(super) fn expired(state: &mut State, id: &LicenseId) {
     state.licensing.deadlines.remove(&(license.starts, *id));
     state.licensing.deadlines.remove(&(license.ends(state), *id));
     refresh(state, &license);
+    seat::cover::license_changed(state, &license);
 }

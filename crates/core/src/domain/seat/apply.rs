@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::event::{EndCause, SeatEvent};
 use super::rules::Principal;
 use super::state::Seats;
-use super::{QueueEntry, Session, history, outage, proofs, queue};
+use super::{QueueEntry, Session, cover, history, outage, proofs, queue};
 use crate::domain::account::user::{Token, TokenKind};
 use crate::domain::name::{Hash, Map, Name};
 use crate::domain::state::{RULES_7, State};
@@ -19,6 +19,7 @@ const PACE: u64 = 8;
 pub(in crate::domain) fn evolve(state: &mut State, event: &SeatEvent) {
     if let SeatEvent::Ended { ids, .. } = event {
         job::sessions_gone(state, ids);
+        cover::sessions_ending(state, ids);
     }
     proofs::remember(state, event);
     match event {
@@ -60,6 +61,7 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &SeatEvent) {
     } else {
         fold(seats, event, now, today);
     }
+    cover::session_changed(state, event);
 }
 
 fn put_token(state: &mut State, session: &Session, version: u32, hash: Option<Hash>) {

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use super::event::{EndCause, SeatEvent};
-use super::{QueueEntry, Session, outage, proofs};
+use super::{QueueEntry, Session, cover, outage, proofs};
 use crate::domain::account::seat_token;
 use crate::domain::account::user::Actor;
-use crate::domain::license::program;
 use crate::domain::license::validity::{Grant, end_of, sum_at};
+use crate::domain::license::{SeatGrant, program};
 use crate::domain::name::Hash;
 use crate::domain::refusal::Refusal;
-use crate::domain::state::{RULES_7, State};
+use crate::domain::state::{RULES_7, RULES_8, State};
 use crate::domain::time::{Moment, Stamp};
 
 /// The session or queue entry of an id. An overdue one counts as ended, even before its end is recorded.
@@ -127,6 +127,10 @@ pub(super) fn borrow(state: &State, stamp: &Stamp, actor: &Actor, id: u64, for_m
         return Err(Refusal::BorrowBeyondLimit { product: product.clone(), borrowed, limit: rules.borrow_seats });
     }
     crate::domain::name::check_range("for_ms", for_ms, 1_000, rules.borrow_ms)?;
+    let wanted = stamp.at.plus_ms(for_ms);
+    if cover::decides_borrows(state, product) {
+        return Ok(SeatEvent::Borrowed { id, until: cover::borrow_until(state, session, wanted)? });
+    }
     if let Some(longest_ms) = program::longest_borrow_ms(state, product).filter(|longest_ms| for_ms > *longest_ms) {
         return Err(Refusal::BorrowBeyondLicense { product: product.clone(), longest_ms });
     }
@@ -135,32 +139,45 @@ pub(super) fn borrow(state: &State, stamp: &Stamp, actor: &Actor, id: u64, for_m
         let expired = state.seats.types.get(product).map_or(stamp.at, |kind| kind.expires);
         return Err(Refusal::SeatTypeExpired { product: product.clone(), expired });
     };
-    let wanted = stamp.at.plus_ms(for_ms);
-    let licensed =
-        if state.rules >= RULES_7 { renewed_until(state, session, end_of(kind.expires), wanted) } else { kind.expires };
+    let licensed = match state.rules {
+        RULES_8.. => licensed_until(state, session, state.now.plus_ms(1), wanted),
+        RULES_7 => licensed_until(state, session, end_of(kind.expires), wanted),
+        _ => kind.expires,
+    };
     Ok(SeatEvent::Borrowed { id, until: wanted.min(licensed) })
 }
 
-/// For how long after `ends`, up to `wanted`, renewals have a seat for this session besides those that others borrowed.
-fn renewed_until(state: &State, session: &Session, ends: Moment, wanted: Moment) -> Moment {
-    if wanted <= ends {
+/// Returns the first expiry from `from` on after which the licenses have no room for this session besides the other
+/// borrowed ones, or `wanted` if that is earlier. Workers count since rules 8.
+fn licensed_until(state: &State, session: &Session, from: Moment, wanted: Moment) -> Moment {
+    if wanted <= from {
         return wanted;
     }
-    let mut grants: Vec<Grant> = Vec::new();
-    for license in state.licensing.licenses.values().filter(|license| license.is_trusted(state)) {
-        let of_type = license.seat_grants().filter(|seats| seats.product == session.product);
-        grants.extend(of_type.map(|seats| license.grant(seats.count)));
-    }
+    let grants = |amount: fn(&SeatGrant) -> u64| {
+        let mut grants: Vec<Grant> = Vec::new();
+        for license in state.licensing.licenses.values().filter(|license| license.is_trusted(state)) {
+            let of_type = license.seat_grants().filter(|seats| seats.product == session.product);
+            grants.extend(of_type.map(|seats| license.grant(amount(seats))));
+        }
+        grants
+    };
+    let (seat_grants, worker_grants) = (grants(|grant| grant.count), grants(|grant| grant.workers));
+    let tally = state.seats.tally(&session.product);
     let is_rival = |other: &Session| other.borrowed && other.product == session.product && other.id != session.id;
-    let has_seat = |at: Moment| {
+    let has_room = |at: Moment| {
+        let seats = sum_at(&seat_grants, at);
+        let workers = if state.rules >= RULES_8 && session.workers > 0 { sum_at(&worker_grants, at) } else { u64::MAX };
+        if seats > tally.borrowed && workers >= tally.workers {
+            return true;
+        }
         let later =
             state.seats.deadlines.range((at.plus_ms(1), 0)..).filter_map(|(_, id)| state.seats.sessions.get(id));
-        let seats = sum_at(&grants, at);
-        seats > state.seats.tally(&session.product).borrowed
-            || seats > later.filter(|other| is_rival(other)).count() as u64
+        let rivals = later.filter(|other| is_rival(other));
+        let needed = rivals.fold((1, session.workers), |sum, other| (sum.0 + 1, sum.1 + other.workers));
+        seats >= needed.0 && workers >= needed.1
     };
-    let expiries: BTreeSet<Moment> = grants.iter().map(|grant| end_of(grant.expires)).collect();
-    expiries.range(ends..wanted).copied().find(|at| !has_seat(*at)).unwrap_or(wanted)
+    let expiries: BTreeSet<Moment> = seat_grants.iter().map(|grant| end_of(grant.expires)).collect();
+    expiries.range(from..wanted).copied().find(|at| !has_room(*at)).unwrap_or(wanted)
 }
 
 /// Ends sessions and queue entries whose time has passed, at most `budget`.

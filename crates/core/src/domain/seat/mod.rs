@@ -6,6 +6,7 @@
 
 mod apply;
 mod checkout;
+pub mod cover;
 pub mod event;
 pub mod history;
 mod lease;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::cover::Covers;
 use super::history::SeatDay;
 use super::outage::Outages;
 use super::rules::{Principal, SeatRules};
@@ -69,6 +70,8 @@ pub struct Seats {
     pub days: Map<(Day, Name), SeatDay>,
     /// Until when the proof of a session is valid, by type and session, where that is after the session's end.
     pub proofs: Map<(Name, u64), Moment>,
+    /// Which licenses cover which sessions.
+    pub covers: Covers,
     pub outages: Outages,
 
     /// The order of all queues: type, rank, id of the queue entry. This field and those below are derived from the ones

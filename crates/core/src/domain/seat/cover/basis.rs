@@ -1,0 +1,86 @@
+//! What the proof of a seat says about its licenses.
+
+use super::held_by_others;
+use super::holds::Amount;
+use super::plan::{Offers, Planner, Stage};
+use crate::domain::license::program::of_type;
+use crate::domain::license::{License, Standing};
+use crate::domain::seat::{Session, proofs};
+use crate::domain::state::{RULES_8, State};
+use crate::domain::time::{Moment, NEVER};
+
+/// The licenses and the numbers of a proof.
+#[derive(Debug)]
+pub struct Basis<'a> {
+    /// The licenses that the seat counts against now.
+    pub licenses: Vec<&'a License>,
+    /// The licenses that take over from them.
+    pub renewals: Vec<&'a License>,
+    /// The seats that `licenses` grant.
+    pub count: u64,
+    /// How much of them is held.
+    pub held: Amount,
+    /// When the seat ends.
+    pub ends: Moment,
+    /// When the cover ends, if that is before the last of these licenses does.
+    pub until: Option<Moment>,
+}
+
+/// Returns what a proof of this session says now.
+#[must_use]
+pub fn basis<'a>(state: &'a State, session: &'a Session) -> Basis<'a> {
+    let (covers, product) = (&state.seats.covers, &session.product);
+    let whole = of_whole_type(state, session);
+    if state.rules < RULES_8 || whole.licenses.iter().all(|license| license.program().is_none()) {
+        return whole;
+    }
+    let offers = Offers::new(state, product);
+    let stages = Planner::new(&offers, &covers.holds, session).keep(covers.stages_of(session.id));
+    let Some((first, later)) = stages.split_first() else {
+        // Verifiers accept any numbers in a seat's later proofs. Only a seat that has ended stops a running program.
+        let held = held_by_others(state, &covers.holds, session).plus(Amount { seats: 1, workers: session.workers });
+        return Basis { renewals: Vec::new(), held, ends: state.now, ..whole };
+    };
+    let of_stage = |stage: &Stage| -> Vec<&'a License> {
+        stage.iter().filter_map(|(id, _)| state.licensing.licenses.get(id).map(AsRef::as_ref)).collect()
+    };
+    let mut licenses = of_stage(first);
+    let mut renewals: Vec<&License> = later.iter().flat_map(of_stage).collect();
+    renewals.sort_by_key(|license| license.id);
+    renewals.dedup_by_key(|license| license.id);
+    renewals.retain(|license| !first.iter().any(|(id, _)| *id == license.id));
+    let cover_ends = of_stage(later.last().unwrap_or(first)).into_iter().map(verified_until).min();
+    let until = cover_ends.filter(|at| licenses.iter().chain(&renewals).any(|license| verified_until(license) > *at));
+    // A license without sites is always named, so that the program tells its user to remove it.
+    licenses.extend(whole.licenses.into_iter().filter(|license| license.program().is_none()));
+    Basis {
+        licenses,
+        renewals,
+        count: first.iter().map(|(id, _)| offers.by_id[id].amount.seats).sum(),
+        held: first.iter().map(|(id, _)| covers.holds.used(product, *id)).fold(Amount::default(), Amount::plus),
+        ends: session.ends.min(until.unwrap_or(NEVER)),
+        until,
+    }
+}
+
+/// Returns the basis of a seat that counts against all valid licenses of its type together, as before rules 8.
+fn of_whole_type<'a>(state: &'a State, session: &'a Session) -> Basis<'a> {
+    let (product, tally) = (&session.product, state.seats.tally(&session.product));
+    let licenses: Vec<&License> = of_type(state, product, Standing::Valid).collect();
+    let grace_ms = licenses.iter().filter_map(|license| Some(license.program()?.grace_ms)).min().unwrap_or(0);
+    let renewals = of_type(state, product, Standing::NotYetValid)
+        .filter(|license| license.is_trusted(state) && license.starts <= session.ends.plus_ms(grace_ms));
+    Basis {
+        licenses,
+        renewals: renewals.collect(),
+        count: state.seats.types.get(product).map_or(0, |kind| kind.count),
+        held: Amount { seats: tally.held + proofs::without_seat(state, product), workers: tally.workers },
+        ends: session.ends,
+        until: None,
+    }
+}
+
+/// Returns when verifiers take a license to end: after the whole second of its expiry.
+const fn verified_until(license: &License) -> Moment {
+    license.expires.minus_ms(license.expires.0 % 1_000).plus_ms(1_000)
+}

@@ -1,0 +1,153 @@
+//! How much of each license is set aside for proofs.
+
+use serde::{Deserialize, Serialize};
+
+use crate::domain::license::LicenseId;
+use crate::domain::name::{Map, Name, Set};
+use crate::domain::time::Moment;
+
+/// Most holds that are remembered after their saved proofs have ended, in case cluster time is set back.
+pub const MAX_ENDED_HOLDS: usize = 50_000;
+
+/// A number of seats and workers.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Amount {
+    pub seats: u64,
+    pub workers: u64,
+}
+
+impl Amount {
+    pub(super) const fn plus(self, other: Amount) -> Amount {
+        Amount { seats: self.seats + other.seats, workers: self.workers + other.workers }
+    }
+
+    pub(super) const fn minus(self, other: Amount) -> Amount {
+        Amount { seats: self.seats.saturating_sub(other.seats), workers: self.workers.saturating_sub(other.workers) }
+    }
+}
+
+/// A seat type, a session, and a license.
+pub type HoldKey = (Name, u64, LicenseId);
+
+/// What the proofs of one session take from one license.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hold {
+    pub(super) amount: Amount,
+    /// The license's series. A higher issue of it inherits the hold.
+    pub(super) series: Name,
+    /// The longest grace of any of these proofs.
+    pub(super) grace_ms: u64,
+    /// When the last live proof ends; `NEVER` while the session still gets proofs from this license.
+    pub(super) live_until: Moment,
+    /// When the last saved proof ends; zero if the seat was never borrowed.
+    pub(super) saved_until: Moment,
+}
+
+impl Hold {
+    fn until(&self) -> Moment {
+        self.live_until.max(self.saved_until)
+    }
+}
+
+/// All holds, with their indexes.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Holds {
+    pub(super) active: Map<HoldKey, Hold>,
+    /// Holds of saved proofs that have ended by cluster time, in the order of their ends.
+    pub(super) ended: Map<(Moment, HoldKey), Hold>,
+    /// The sums of `active`, by seat type and license.
+    used: Map<(Name, LicenseId), Amount>,
+    /// When the holds of `active` end.
+    deadlines: Set<(Moment, HoldKey)>,
+}
+
+impl Holds {
+    /// Returns how much of a license is held.
+    pub(super) fn used(&self, product: &Name, license: LicenseId) -> Amount {
+        self.used.get(&(product.clone(), license)).copied().unwrap_or_default()
+    }
+
+    /// Returns the active holds of a session.
+    pub(super) fn of_session(&self, product: &Name, id: u64) -> Vec<(HoldKey, Hold)> {
+        let own = self.active.range((product.clone(), id, [0; 32])..=(product.clone(), id, [u8::MAX; 32]));
+        own.map(|(key, hold)| (key.clone(), hold.clone())).collect()
+    }
+
+    /// Adds a hold, or widens the one that has this key so that it covers both.
+    pub(super) fn add(&mut self, key: HoldKey, hold: Hold) {
+        let old = self.active.get(&key).cloned().unwrap_or_default();
+        let (seats, workers) = (old.amount.seats.max(hold.amount.seats), old.amount.workers.max(hold.amount.workers));
+        let hold = Hold {
+            amount: Amount { seats, workers },
+            series: hold.series,
+            grace_ms: old.grace_ms.max(hold.grace_ms),
+            live_until: old.live_until.max(hold.live_until),
+            saved_until: old.saved_until.max(hold.saved_until),
+        };
+        if hold == old {
+            return;
+        }
+        self.remove(&key);
+        self.used.insert((key.0.clone(), key.2), self.used(&key.0, key.2).plus(hold.amount));
+        self.deadlines.insert((hold.until(), key.clone()));
+        self.active.insert(key, hold);
+    }
+
+    pub(super) fn remove(&mut self, key: &HoldKey) -> Option<Hold> {
+        let hold = self.active.remove(key)?;
+        self.deadlines.remove(&(hold.until(), key.clone()));
+        let (used, license) = (self.used(&key.0, key.2).minus(hold.amount), (key.0.clone(), key.2));
+        if used == Amount::default() {
+            self.used.remove(&license);
+        } else {
+            self.used.insert(license, used);
+        }
+        Some(hold)
+    }
+
+    /// Sets when the last live proof of a hold ends.
+    pub(super) fn end_live(&mut self, key: HoldKey, live_until: Moment) {
+        if let Some(hold) = self.remove(&key) {
+            self.add(key, Hold { live_until, ..hold });
+        }
+    }
+
+    /// Frees the holds whose proofs have all ended.
+    pub(super) fn expire(&mut self, now: Moment) {
+        while let Some((_, key)) = self.deadlines.get_min().filter(|(until, _)| *until <= now).cloned() {
+            if let Some(hold) = self.remove(&key).filter(|hold| hold.saved_until > Moment(0)) {
+                self.ended.insert((hold.saved_until, key), Hold { live_until: Moment(0), ..hold });
+            }
+            if let Some((oldest, _)) = self.ended.get_min().filter(|_| self.ended.len() > MAX_ENDED_HOLDS).cloned() {
+                self.ended.remove(&oldest);
+            }
+        }
+    }
+
+    /// Makes the holds active again whose saved proofs have not ended at `now`, after time was set back.
+    pub(super) fn revive(&mut self, now: Moment) {
+        while let Some((key, hold)) = self.ended.get_max().filter(|((until, _), _)| *until > now).cloned() {
+            self.ended.remove(&key);
+            self.add(key.1, hold);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_latest_ended_holds_are_remembered() {
+        let (mut holds, product, limit) = (Holds::default(), Name::from("solver"), MAX_ENDED_HOLDS as u64);
+        for id in 1..=limit + 1 {
+            let hold = Hold { amount: Amount { seats: 1, workers: 2 }, saved_until: Moment(id), ..Hold::default() };
+            holds.add((product.clone(), id, [1; 32]), hold);
+            holds.expire(Moment(id));
+        }
+        assert_eq!(holds.used(&product, [1; 32]), Amount::default());
+        holds.revive(Moment(0));
+        assert_eq!(holds.used(&product, [1; 32]), Amount { seats: limit, workers: 2 * limit });
+        assert!(holds.of_session(&product, 1).is_empty());
+    }
+}

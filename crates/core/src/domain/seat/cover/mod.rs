@@ -1,0 +1,282 @@
+//! Which licenses cover which sessions of a vendor's program, since rules 8.
+//!
+//! A proof cannot be recalled, and its verifier sees no other proof. So the cluster sets a seat and workers of
+//! particular licenses aside for each session (*holds*), for as long as any of its proofs can be valid, and a proof
+//! shows only those licenses. A license is never held beyond what it grants. Therefore the valid proofs never add up to
+//! more seats, workers, features or releases than were signed.
+//!
+//! Covers follow from the events of seats and licenses, and have no events of their own.
+
+mod basis;
+mod holds;
+mod plan;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+pub use basis::{Basis, basis};
+use holds::Holds;
+pub use holds::{Amount, Hold, HoldKey, MAX_ENDED_HOLDS};
+use plan::{Offers, Planner, Stage};
+use serde::{Deserialize, Serialize};
+
+use super::Session;
+use super::event::SeatEvent;
+use crate::domain::license::program::of_type;
+use crate::domain::license::{License, LicenseId, Standing};
+use crate::domain::name::{Map, Name};
+use crate::domain::refusal::Refusal;
+use crate::domain::state::{RULES_8, State};
+use crate::domain::time::{Moment, NEVER};
+
+/// The longest lease that verifiers trust a live proof for.
+const MAX_PROOF_LEASE_MS: u64 = 15 * 60_000;
+
+/// The covers of all sessions whose type has a site-bound license.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Covers {
+    /// The stages of each session, in order. There are none while no license has room for it.
+    stages: Map<u64, Vec<Stage>>,
+    holds: Holds,
+}
+
+/// A part of [`Covers`] in a checkpoint. New variants go at the end.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Entry {
+    Stages(u64, Vec<Stage>),
+    Active(HoldKey, Hold),
+    Ended(HoldKey, Hold),
+}
+
+impl Covers {
+    pub fn entries(&self) -> impl Iterator<Item = Entry> + '_ {
+        let stages = self.stages.iter().map(|(id, stages)| Entry::Stages(*id, stages.clone()));
+        let active = self.holds.active.iter().map(|(key, hold)| Entry::Active(key.clone(), hold.clone()));
+        let ended = self.holds.ended.iter().map(|((_, key), hold)| Entry::Ended(key.clone(), hold.clone()));
+        stages.chain(active).chain(ended)
+    }
+
+    pub fn load(&mut self, entries: Vec<Entry>) {
+        for entry in entries {
+            match entry {
+                Entry::Stages(id, stages) => drop(self.stages.insert(id, stages)),
+                Entry::Active(key, hold) => self.holds.add(key, hold),
+                Entry::Ended(key, hold) => drop(self.holds.ended.insert((hold.saved_until, key), hold)),
+            }
+        }
+    }
+
+    fn stages_of(&self, id: u64) -> &[Stage] {
+        self.stages.get(&id).map_or(&[], Vec::as_slice)
+    }
+
+    fn replan(&mut self, offers: &Offers, session: &Session) {
+        let stages = Planner::new(offers, &self.holds, session).plan(self.stages_of(session.id));
+        self.assign(offers, session, stages);
+    }
+
+    /// Gives a session these stages. The licenses that it leaves stay held until its proofs for them have ended.
+    fn assign(&mut self, offers: &Offers, session: &Session, stages: Vec<Stage>) {
+        for (key, hold) in self.holds.of_session(&session.product, session.id) {
+            if stages.iter().flatten().any(|(license, _)| *license == key.2) {
+                continue;
+            }
+            // If the license is exceeded, keeping the hold would only cost another session its cover, too.
+            let rest_ms = if offers.is_exceeded(&self.holds, key.2) { 0 } else { MAX_PROOF_LEASE_MS + hold.grace_ms };
+            self.holds.end_live(key, hold.live_until.min(offers.now.plus_ms(rest_ms)));
+        }
+        let grace_ms = stages.first().and_then(|stage| offers.terms(stage)).map_or(0, |terms| terms.grace_ms);
+        let saved_until = if session.borrowed { session.ends } else { Moment(0) };
+        for &(license, amount) in stages.iter().flatten() {
+            let series = offers.by_id[&license].series.clone();
+            let hold = Hold { amount, series, grace_ms, live_until: NEVER, saved_until };
+            self.holds.add((session.product.clone(), session.id, license), hold);
+        }
+        self.holds.expire(offers.now);
+        if self.stages.get(&session.id) != Some(&stages) {
+            self.stages.insert(session.id, stages);
+        }
+    }
+}
+
+fn covers_mut(state: &mut State) -> &mut Covers {
+    let covers = &mut Arc::make_mut(&mut state.seats).covers;
+    covers.holds.expire(state.now);
+    covers
+}
+
+fn bound_licenses(state: &State) -> impl Iterator<Item = &License> {
+    state.licensing.licenses.values().map(AsRef::as_ref).filter(|license: &&License| license.program().is_some())
+}
+
+/// Frees the holds of sessions that end, except for their saved proofs. Call it before the sessions are removed.
+pub(super) fn sessions_ending(state: &mut State, ids: &[u64]) {
+    for id in ids {
+        let session = state.seats.sessions.get(id).filter(|_| state.seats.covers.stages.contains_key(id));
+        let Some(product) = session.map(|session| session.product.clone()) else { continue };
+        let covers = covers_mut(state);
+        covers.stages.remove(id);
+        for (key, _) in covers.holds.of_session(&product, *id) {
+            covers.holds.end_live(key, Moment(0));
+        }
+    }
+}
+
+/// Covers a session that an event has begun, renewed or borrowed. Call it after the event is applied.
+#[expect(clippy::wildcard_enum_match_arm, reason = "other events change no lease")]
+pub(super) fn session_changed(state: &mut State, event: &SeatEvent) {
+    let has_type = |license: &License, product: &Name| license.seat_grants().any(|grant| grant.product == *product);
+    let id = match event {
+        SeatEvent::Taken { session, .. }
+            if state.rules >= RULES_8 && bound_licenses(state).any(|license| has_type(license, &session.product)) =>
+        {
+            session.id
+        }
+        SeatEvent::Kept { id, .. } | SeatEvent::Claimed { id, .. } | SeatEvent::Borrowed { id, .. }
+            if state.seats.covers.stages.contains_key(id) =>
+        {
+            *id
+        }
+        _other => return,
+    };
+    let Some(session) = state.seats.sessions.get(&id).cloned() else { return };
+    let offers = Offers::new(state, &session.product);
+    covers_mut(state).replan(&offers, &session);
+}
+
+/// Covers the sessions anew after a license was installed, has started or has expired.
+pub(in crate::domain) fn license_changed(state: &mut State, license: &License) {
+    if state.rules >= RULES_8 && license.program().is_some() {
+        replan_types(state, &license.seat_grants().map(|grant| grant.product.clone()).collect());
+    }
+}
+
+/// Covers the sessions and the saved proofs that exist when rules 8 are adopted.
+pub(in crate::domain) fn adopt(state: &mut State) {
+    let (now, seats, products) = (state.now, Arc::clone(&state.seats), bound_types(state));
+    for product in &products {
+        let offers = Offers::new(state, product);
+        let holds = &mut covers_mut(state).holds;
+        let proofs = seats.proofs.range((product.clone(), 0)..=(product.clone(), u64::MAX));
+        for (&(_, id), &ends) in proofs.filter(|(_, ends)| **ends > now) {
+            // Older rules did not remember the workers of a seat that has ended.
+            let workers = seats.sessions.get(&id).map_or(0, |session| session.workers);
+            let stages = Planner { offers: &offers, holds, id, workers, ends, borrowed: true }.plan(&[]);
+            for (license, amount) in stages.into_iter().flatten() {
+                let series = offers.by_id[&license].series.clone();
+                holds
+                    .add((product.clone(), id, license), Hold { amount, series, saved_until: ends, ..Hold::default() });
+            }
+        }
+    }
+    replan_types(state, &products);
+}
+
+/// Counts saved proofs again that had ended only by a wrong clock. They keep their dates, because their verifiers go by
+/// those. Call it after sessions and licenses have been dated back.
+pub fn time_back(state: &mut State) {
+    if state.rules < RULES_8 {
+        return;
+    }
+    let now = state.now;
+    let holds = &mut covers_mut(state).holds;
+    holds.revive(now);
+    for (key, hold) in holds.active.clone().into_iter().filter(|(_, hold)| hold.live_until != NEVER) {
+        holds.end_live(key, hold.live_until.min(now.plus_ms(MAX_PROOF_LEASE_MS + hold.grace_ms)));
+    }
+    let products = bound_types(state);
+    replan_types(state, &products);
+}
+
+fn bound_types(state: &State) -> BTreeSet<Name> {
+    bound_licenses(state).flat_map(License::seat_grants).map(|grant| grant.product.clone()).collect()
+}
+
+/// Covers all sessions of these types. Borrowed seats come first, and then the oldest.
+fn replan_types(state: &mut State, products: &BTreeSet<Name>) {
+    follow_issues(state);
+    let offers: BTreeMap<&Name, Offers> = products.iter().map(|name| (name, Offers::new(state, name))).collect();
+    let mut sessions: Vec<Arc<Session>> =
+        state.seats.sessions.values().filter(|session| products.contains(&session.product)).cloned().collect();
+    sessions.sort_by_key(|session| !session.borrowed);
+    let covers = covers_mut(state);
+    let is_exceeded = |offers: &Offers| offers.by_id.keys().any(|id| offers.is_exceeded(&covers.holds, *id));
+    let is_exceeded = offers.values().any(is_exceeded);
+    // The last ones give way until the others fit.
+    for session in sessions.iter().rev().filter(|_| is_exceeded) {
+        let offers = &offers[&session.product];
+        let kept = Planner::new(offers, &covers.holds, session).keep(covers.stages_of(session.id));
+        covers.assign(offers, session, kept);
+    }
+    for session in &sessions {
+        covers.replan(&offers[&session.product], session);
+    }
+}
+
+/// Moves the holds on replaced issues to the issues that replaced them.
+fn follow_issues(state: &mut State) {
+    let numbered = bound_licenses(state).filter(|license| license.is_numbered());
+    let newest: BTreeMap<Name, LicenseId> =
+        numbered.filter_map(|license| Some((license.series()?, license.id))).collect();
+    let covers = covers_mut(state);
+    for (key, hold) in &covers.holds.active.clone() {
+        let (product, id, old) = key.clone();
+        let Some(&new) = newest.get(&hold.series).filter(|new| **new != old) else { continue };
+        covers.holds.remove(key);
+        covers.holds.add((product, id, new), hold.clone());
+        let Some(stages) = covers.stages.get_mut(&id) else { continue };
+        // One issue may replace several licenses of a stage. Such a session is covered anew.
+        if stages.iter().flatten().any(|(license, _)| *license == new) {
+            stages.clear();
+        }
+        stages.iter_mut().flatten().filter(|(license, _)| *license == old).for_each(|share| share.0 = new);
+    }
+}
+
+/// Returns whether covers decide how long a seat of this type can be borrowed: all its valid licenses are site-bound.
+pub(super) fn decides_borrows(state: &State, product: &Name) -> bool {
+    let mut valid = of_type(state, product, Standing::Valid).peekable();
+    state.rules >= RULES_8 && valid.peek().is_some() && valid.all(|license| license.program().is_some())
+}
+
+/// Returns until when licenses can cover a borrow, at most until `wanted`.
+pub(super) fn borrow_until(state: &State, session: &Session, wanted: Moment) -> Result<Moment, Refusal> {
+    let (covers, product) = (&state.seats.covers, &session.product);
+    let (offers, mut holds, mut ends) = (Offers::new(state, product), covers.holds.clone(), wanted);
+    holds.expire(state.now);
+    // A shorter borrow may be planned differently, and the event has to lead to the plan that was checked here.
+    loop {
+        let planner = Planner { ends, borrowed: true, ..Planner::new(&offers, &holds, session) };
+        let stages = planner.plan(covers.stages_of(session.id));
+        let [Some(first), Some(last)] = [stages.first(), stages.last()].map(|stage| offers.terms(stage?)) else {
+            return Err(no_room(state, &holds, session));
+        };
+        if state.now.plus_ms(first.borrow_ms) < ends {
+            return Err(Refusal::BorrowBeyondLicense { product: product.clone(), longest_ms: first.borrow_ms });
+        }
+        if last.ends >= ends {
+            return Ok(ends);
+        }
+        ends = last.ends;
+    }
+}
+
+/// Returns how much of a type's valid licenses is held for the proofs of other sessions.
+fn held_by_others(state: &State, holds: &Holds, session: &Session) -> Amount {
+    let of_license = |license: &License| {
+        let own = holds.active.get(&(session.product.clone(), session.id, license.id));
+        holds.used(&session.product, license.id).minus(own.map(|hold| hold.amount).unwrap_or_default())
+    };
+    of_type(state, &session.product, Standing::Valid).map(of_license).fold(Amount::default(), Amount::plus)
+}
+
+fn no_room(state: &State, holds: &Holds, session: &Session) -> Refusal {
+    let (product, held) = (session.product.clone(), held_by_others(state, holds, session));
+    let (count, workers) = state.seats.types.get(&product).map_or((0, 0), |kind| (kind.count, kind.workers));
+    let free = workers.saturating_sub(held.workers);
+    if held.seats < count && free < session.workers {
+        return Refusal::NoWorkersLeft { product, asked: session.workers, free, workers };
+    }
+    let waiting = state.seats.tally(&product).waiting;
+    Refusal::NoSeatLeft { product, count, held: held.seats, kept: 0, waiting }
+}

@@ -1,0 +1,244 @@
+//! Chooses the licenses that cover a session, now and after they expire.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::MAX_PROOF_LEASE_MS;
+use super::holds::{Amount, Holds};
+use crate::domain::license::{License, LicenseId};
+use crate::domain::name::Name;
+use crate::domain::seat::Session;
+use crate::domain::state::State;
+use crate::domain::time::Moment;
+
+/// The licenses that cover a session for some time, and what it takes from each. The first one gives the seat. Others
+/// follow only if that one has too few workers.
+pub(super) type Stage = Vec<(LicenseId, Amount)>;
+
+/// What a license allows, or what several licenses all allow.
+#[derive(Debug, Clone)]
+pub(super) struct Terms {
+    starts: Moment,
+    pub(super) ends: Moment,
+    features: BTreeSet<Name>,
+    releases_until: Moment,
+    pub(super) grace_ms: u64,
+    pub(super) borrow_ms: u64,
+}
+
+impl Terms {
+    fn and(self, other: &Terms) -> Terms {
+        Terms {
+            starts: self.starts.max(other.starts),
+            ends: self.ends.min(other.ends),
+            features: &self.features & &other.features,
+            releases_until: self.releases_until.min(other.releases_until),
+            grace_ms: self.grace_ms.min(other.grace_ms),
+            borrow_ms: self.borrow_ms.min(other.borrow_ms),
+        }
+    }
+
+    fn is_valid_at(&self, at: Moment) -> bool {
+        (self.starts..self.ends).contains(&at)
+    }
+
+    /// Returns whether these terms have all features of `other`, and all its releases that exist at `now`.
+    fn includes(&self, other: &Terms, now: Moment) -> bool {
+        self.features.is_superset(&other.features) && self.releases_until >= other.releases_until.min(now)
+    }
+}
+
+/// What one license grants of a seat type.
+pub(super) struct Offer {
+    pub(super) series: Name,
+    pub(super) amount: Amount,
+    terms: Terms,
+}
+
+impl Offer {
+    fn new(state: &State, license: &License, product: &Name) -> Option<Offer> {
+        let program = license.program()?;
+        let grants = license.seat_grants().filter(|grant| grant.product == *product);
+        let amount = grants.map(|grant| Amount { seats: grant.count, workers: grant.workers }).reduce(Amount::plus)?;
+        let terms = Terms {
+            starts: license.starts,
+            ends: license.ends(state),
+            features: license.features().chain(license.meters().flat_map(|meter| &meter.features)).cloned().collect(),
+            releases_until: program.releases_until,
+            grace_ms: program.grace_ms,
+            borrow_ms: program.borrow_ms,
+        };
+        let is_usable = terms.ends > state.now && license.is_trusted(state);
+        is_usable.then(|| Offer { series: license.series().unwrap_or_default(), amount, terms })
+    }
+}
+
+/// The site-bound licenses of a seat type that are valid, or will be.
+pub(super) struct Offers {
+    product: Name,
+    pub(super) now: Moment,
+    pub(super) by_id: BTreeMap<LicenseId, Offer>,
+    /// A checkout does not say what its program needs, so it gets the license that allows the most.
+    best_first: Vec<LicenseId>,
+}
+
+impl Offers {
+    pub(super) fn new(state: &State, product: &Name) -> Offers {
+        let licenses = state.licensing.licenses.values();
+        let by_id: BTreeMap<LicenseId, Offer> =
+            licenses.filter_map(|license| Some((license.id, Offer::new(state, license, product)?))).collect();
+        let mut best_first: Vec<LicenseId> = by_id.keys().copied().collect();
+        best_first.sort_by_key(|id| {
+            let Terms { ends, features, releases_until, borrow_ms, .. } = &by_id[id].terms;
+            Reverse((state.now.min(*releases_until), features.len(), *ends, *borrow_ms, *releases_until))
+        });
+        Offers { product: product.clone(), now: state.now, by_id, best_first }
+    }
+
+    /// Returns the terms of a stage, or `None` if one of its licenses has expired or is gone.
+    pub(super) fn terms(&self, stage: &Stage) -> Option<Terms> {
+        let mut all = stage.iter().map(|(id, _)| Some(&self.by_id.get(id)?.terms));
+        let first = all.next()??.clone();
+        all.try_fold(first, |terms, other| Some(terms.and(other?)))
+    }
+
+    /// Returns whether more of a license is held than it grants. That happens when a smaller issue replaces it, or
+    /// when time is set back.
+    pub(super) fn is_exceeded(&self, holds: &Holds, id: LicenseId) -> bool {
+        let excess = |offer: &Offer| holds.used(&self.product, id).minus(offer.amount);
+        self.by_id.get(&id).is_some_and(|offer| excess(offer) != Amount::default())
+    }
+}
+
+/// Plans the cover of one session.
+#[derive(Clone, Copy)]
+pub(super) struct Planner<'a> {
+    pub(super) offers: &'a Offers,
+    pub(super) holds: &'a Holds,
+    pub(super) id: u64,
+    pub(super) workers: u64,
+    /// When the session ends.
+    pub(super) ends: Moment,
+    pub(super) borrowed: bool,
+}
+
+impl<'a> Planner<'a> {
+    pub(super) const fn new(offers: &'a Offers, holds: &'a Holds, session: &Session) -> Planner<'a> {
+        let (id, workers, ends, borrowed) = (session.id, session.workers, session.ends, session.borrowed);
+        Planner { offers, holds, id, workers, ends, borrowed }
+    }
+
+    /// Returns the part of a cover that still holds, beginning with the stage for now.
+    pub(super) fn keep(&self, stages: &[Stage]) -> Vec<Stage> {
+        let fits = |stage: &Stage| !stage.iter().any(|(id, _)| self.offers.is_exceeded(self.holds, *id));
+        let mut rest = stages.iter().skip_while(|stage| !(self.is_current(stage) && fits(stage)));
+        let mut kept = Vec::from_iter(rest.next().cloned());
+        for next in rest {
+            if !(fits(next) && self.can_follow(&kept, next)) {
+                break;
+            }
+            self.append(&mut kept, next.clone());
+        }
+        kept
+    }
+
+    /// Returns a cover that lasts as long as the session's proofs can, or as long as licenses have room. It is empty if
+    /// none has room now. A session keeps its licenses while they last, so that its features do not change.
+    pub(super) fn plan(&self, stages: &[Stage]) -> Vec<Stage> {
+        let (now, mut stages) = (self.offers.now, self.keep(stages));
+        if stages.is_empty() {
+            stages.extend(self.fill(|terms| terms.is_valid_at(now)));
+        }
+        let Some(first) = stages.first().and_then(|stage| self.offers.terms(stage)) else { return stages };
+        // A trial that cannot be borrowed must not stand in the way of a license that can, even one with fewer features.
+        let lends = |terms: &Terms| terms.is_valid_at(now) && self.allows_borrow(terms);
+        if !self.allows_borrow(&first)
+            && let Some(stage) = self
+                .fill(|terms| lends(terms) && terms.includes(&first, now))
+                .or_else(|| self.fill(|terms| lends(terms) && terms.releases_until >= first.releases_until.min(now)))
+        {
+            stages = vec![stage];
+        }
+        let needed_until = if self.borrowed { self.ends } else { self.ends.plus_ms(first.grace_ms) };
+        while let Some(last) = stages.last().and_then(|stage| self.offers.terms(stage))
+            && last.ends < needed_until
+            && let Some(next) = self.successor(&stages, &last)
+        {
+            self.append(&mut stages, next);
+        }
+        stages
+    }
+
+    /// Takes a seat and the session's workers from the best licenses that have room and such terms.
+    pub(super) fn fill(&self, is_suitable: impl Fn(&Terms) -> bool) -> Option<Stage> {
+        let suitable = self.offers.best_first.iter().filter(|id| is_suitable(&self.offers.by_id[*id].terms));
+        let mut rooms: Vec<(LicenseId, Amount)> = suitable.map(|id| (*id, self.room(*id))).collect();
+        let with_seat = rooms.iter().position(|(_, room)| room.seats > 0)?;
+        rooms[..=with_seat].rotate_right(1);
+        let (mut missing, mut stage) = (Amount { seats: 1, workers: self.workers }, Stage::new());
+        for (id, room) in rooms {
+            let taken = Amount { seats: missing.seats, workers: missing.workers.min(room.workers) };
+            if taken != Amount::default() {
+                stage.push((id, taken));
+                missing = missing.minus(taken);
+            }
+        }
+        (missing == Amount::default()).then_some(stage)
+    }
+
+    /// Returns what other sessions leave of a license.
+    fn room(&self, license: LicenseId) -> Amount {
+        if self.offers.is_exceeded(self.holds, license) {
+            return Amount::default();
+        }
+        let product = &self.offers.product;
+        let own = self.holds.active.get(&(product.clone(), self.id, license)).map(|hold| hold.amount);
+        self.offers.by_id[&license].amount.plus(own.unwrap_or_default()).minus(self.holds.used(product, license))
+    }
+
+    /// Returns the stage that takes over when the last one ends.
+    fn successor(&self, stages: &[Stage], last: &Terms) -> Option<Stage> {
+        let now = self.offers.now;
+        // While a session holds two licenses that are both valid, it blocks two seats. So it does that only briefly.
+        let is_due = |from: Moment| from.max(now).plus_ms(MAX_PROOF_LEASE_MS) >= last.ends;
+        let continues = |terms: &Terms| {
+            let is_equal = terms.includes(last, now) && self.allows_borrow(terms);
+            terms.is_valid_at(last.ends) && is_equal && (self.borrowed || is_due(terms.starts))
+        };
+        if let Some(next) = self.fill(continues).filter(|next| self.can_follow(stages, next)) {
+            return Some(next);
+        }
+        // A program that would have to stop goes on under lesser terms, which its next proof shows.
+        self.fill(|terms| !self.borrowed && is_due(now) && terms.starts <= now && terms.ends > last.ends)
+    }
+
+    /// Returns whether a proof for these stages may run on into the next one. A proof has the features of its first
+    /// stage throughout, so no stage may take any away.
+    fn can_follow(&self, stages: &[Stage], next: &Stage) -> bool {
+        let last = stages.last().and_then(|stage| self.offers.terms(stage));
+        let Some((last, terms)) = last.zip(self.offers.terms(next)) else { return false };
+        // Verifiers skip each renewal that does not cover their release. They must not skip only a part of a stage.
+        let is_split = stages.iter().chain([next]).any(|stage| stage.len() > 1);
+        let mut earlier = stages.iter().filter_map(|stage| self.offers.terms(stage));
+        terms.is_valid_at(last.ends)
+            && terms.includes(&last, self.offers.now)
+            && self.allows_borrow(&terms)
+            && (!is_split || earlier.all(|earlier| earlier.releases_until <= terms.releases_until))
+    }
+
+    /// Adds a stage. One that is valid already replaces those before it.
+    fn append(&self, stages: &mut Vec<Stage>, next: Stage) {
+        if self.is_current(&next) {
+            stages.clear();
+        }
+        stages.push(next);
+    }
+
+    fn is_current(&self, stage: &Stage) -> bool {
+        self.offers.terms(stage).is_some_and(|terms| terms.is_valid_at(self.offers.now))
+    }
+
+    const fn allows_borrow(&self, terms: &Terms) -> bool {
+        !self.borrowed || self.offers.now.plus_ms(terms.borrow_ms).0 >= self.ends.0
+    }
+}

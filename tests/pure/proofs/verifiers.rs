@@ -1,0 +1,77 @@
+//! The client crate, the example in Python, and the example as version 0.3 released it.
+
+use std::collections::BTreeMap;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::process::{Child, ChildStdout, Command, Stdio};
+
+use quartermaster::client::types::Timestamp;
+use quartermaster::client::{Expected, Program, ProofError, Verified};
+use quartermaster::duration::millis;
+use serde_json::{Value, json};
+
+const ISSUER: &str = "examples/example-issuer.pem.pub";
+
+pub(super) struct Verifiers {
+    python: Child,
+    output: BufReader<ChildStdout>,
+    /// How often each verdict was given.
+    pub(super) verdicts: BTreeMap<&'static str, u64>,
+    /// The result of the released example for the last proof.
+    pub(super) released: Value,
+}
+
+impl Verifiers {
+    pub(super) fn start() -> Verifiers {
+        let libraries = std::env::var("QUARTERMASTER_CLIENTS").expect("run scripts/test or scripts/cargo test");
+        let mut python = Command::new("python3")
+            .args(["-B", "scripts/tools/verify_proofs.py", ISSUER])
+            .args(["examples/verify_proof.py", "tests/released/7a7d9ae/verify_proof.py"])
+            .env("PYTHONPATH", libraries + "/cryptography-51.0.1")
+            .current_dir(env!("CARGO_MANIFEST_DIR"))
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .expect("Python starts");
+        let output = BufReader::new(python.stdout.take().expect("piped"));
+        Verifiers { python, output, verdicts: BTreeMap::new(), released: Value::Null }
+    }
+
+    /// Returns the crate's verdict. The example has to agree, and the released one has to accept what they accept.
+    pub(super) fn verify(
+        &mut self,
+        proof: &str,
+        expected: &Expected,
+        released: &str,
+        now_ms: u64,
+    ) -> Result<Verified, ProofError> {
+        let program = Program::new(include_str!("../../../examples/example-issuer.pem.pub"), released);
+        let ours = program.expect("a program").verify_at(proof.as_bytes(), expected, Timestamp::from_millis(now_ms));
+        let question = json!({
+            "proof": proof, "released": released, "seat_type": expected.product, "client": expected.client,
+            "nonce": expected.nonce, "renewal": expected.is_renewal, "now_ms": now_ms,
+        });
+        let (input, mut line) = (self.python.stdin.as_mut().expect("piped"), String::new());
+        input.write_all(format!("{question}\n").as_bytes()).expect("Python reads");
+        self.output.read_line(&mut line).expect("Python answers");
+        let [example, of_release]: [Value; 2] = serde_json::from_str(&line).expect("two results");
+
+        let code = ours.as_ref().map_or_else(ProofError::code, |_| "valid");
+        assert_eq!(example["verdict"], code, "{question}");
+        if let Ok(verified) = &ours {
+            let (valid_for_ms, features) = (millis(verified.valid_for), json!(verified.features));
+            assert_eq!((example["valid_for_ms"].as_u64(), &example["features"]), (Some(valid_for_ms), &features));
+            assert_eq!(of_release["features"], features, "{of_release} for {question}");
+            assert!(of_release["valid_for_ms"].as_u64() >= Some(valid_for_ms), "{of_release} for {question}");
+        }
+        *self.verdicts.entry(code).or_default() += 1;
+        self.released = of_release;
+        ours
+    }
+}
+
+impl Drop for Verifiers {
+    fn drop(&mut self) {
+        // Waiting closes its input, which ends it.
+        drop(self.python.wait());
+    }
+}
