@@ -4,15 +4,22 @@
 mod first;
 #[path = "../released/35f2d7e/client.rs"]
 mod second;
+#[path = "../released/7a7d9ae/client.rs"]
+mod third;
 
-use super::harness::{ADMIN, Cluster, PASSWORD};
+use super::harness::{ADMIN, PASSWORD};
+use super::licensed::{customer, example, license};
 
 #[test]
-fn the_programs_of_both_releases_run() {
-    let cluster = Cluster::licensed(1);
+fn the_programs_of_all_releases_run() {
+    let cluster = customer(1);
+    cluster.install(&cluster.signed_license("10TB"));
+    license(&cluster, &serde_json::json!({}));
     let nodes = || cluster.nodes.iter().map(super::node::Node::url).collect();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let read = runtime.block_on(first::run(nodes(), ADMIN, PASSWORD)).expect("it works as it did");
     assert!(read > 0);
     runtime.block_on(second::run(nodes(), ADMIN, PASSWORD)).expect("it works as it did");
+    let issuer = std::fs::read_to_string(example("example-issuer.pem.pub")).expect("the example's key");
+    runtime.block_on(third::run(nodes(), ADMIN, PASSWORD, &issuer)).expect("it works as it did");
 }

@@ -10,8 +10,7 @@ use openraft::{EntryPayload, RaftLogReader as _};
 use quartermaster_core::domain::ledger::open_batch;
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::record::Stored;
-use quartermaster_core::domain::state::FIRST_RULES;
-use quartermaster_core::domain::state::RULES_6;
+use quartermaster_core::domain::state::{FIRST_RULES, RULES_6, RULES_7};
 
 use super::apply::journal::stored;
 use super::apply::state::{self, AppliedState};
@@ -60,7 +59,12 @@ async fn the_second_releases_log_is_decided_again_record_by_record() {
     decide_again("35f2d7e", RULES_6, "899b61884fa2ac330ccd226493a307a3f00d42ba73186885e7d3faebdd0d88d2").await;
 }
 
-/// `digest` is that of the state as version 0.2 encodes it: nodes compare theirs during an upgrade.
+#[tokio::test]
+async fn the_third_releases_log_is_decided_again_record_by_record() {
+    decide_again("7a7d9ae", RULES_7, "e3d40ca3bcc2f4ce21b42588e0809debc5cdb4c3a2e539a6e3f120d086e175b1").await;
+}
+
+/// `digest` is that of the state as the released versions encode it: nodes compare theirs during an upgrade.
 async fn decide_again(release: &str, rules: u32, digest: &str) {
     let folder = tempfile::tempdir().expect("a folder");
     let dirs = unpack(release, folder.path());
