@@ -1,6 +1,6 @@
 //! Checks the folders that a node reads from or writes to besides its data directory.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::{ConfigError, NodeConfig, refused};
 
@@ -12,15 +12,18 @@ pub(super) fn check(config: &NodeConfig) -> Result<(), ConfigError> {
         }
     }
     let Some(folder) = &config.backup_folder else { return Ok(()) };
-    if !folder.is_dir() {
-        return Err(refused(format!("backup_folder {} is no directory that this user can see", folder.display())));
-    }
-    let real = |path: &Path| path.canonicalize().unwrap_or_else(|_missing| path.to_owned());
+    // It need not exist: a share that is mounted late fails the backups until then, and must not keep the node down.
     if real(folder).starts_with(real(&config.data_dir)) {
         let folder = folder.display();
         return Err(refused(format!("backup_folder {folder} is inside the data directory, and would be lost with it")));
     }
     Ok(())
+}
+
+/// The path without links and `..`, as far as it exists.
+fn real(path: &Path) -> PathBuf {
+    let resolved = |part: &Path| Some(part.canonicalize().ok()?.join(path.strip_prefix(part).ok()?));
+    path.ancestors().find_map(resolved).unwrap_or_else(|| path.to_owned())
 }
 
 #[cfg(test)]
@@ -38,9 +41,9 @@ mod tests {
         let refusal = |folder: &std::path::Path| decide(folder).expect_err("refused").to_string();
         assert!(refusal(&data.join("backups")).contains("inside the data directory"));
         assert!(refusal(&data.join("../n1/backups")).contains("inside the data directory"));
-        assert!(refusal(&backups).contains("no directory"));
+        std::os::unix::fs::symlink(&data, dir.path().join("link")).expect("linked");
+        assert!(refusal(&dir.path().join("link/missing")).contains("inside the data directory"));
         assert!(refusal("backups".as_ref()).contains("absolute"));
-        std::fs::create_dir(&backups).expect("made");
-        assert_eq!(decide(&backups).expect("fine").backup_folder, Some(backups.clone()));
+        assert_eq!(decide(&backups).expect("it may be mounted later").backup_folder, Some(backups.clone()));
     }
 }

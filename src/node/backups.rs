@@ -53,6 +53,7 @@ impl Backups {
             return;
         }
         let this = Arc::new(self);
+        this.warn_if_missing().await;
         this.end_interrupted().await;
         loop {
             sleep(LOOK).await;
@@ -64,6 +65,15 @@ impl Backups {
             if is_due && this.begin().await {
                 this.make().await;
             }
+        }
+    }
+
+    /// The folder is never created: below a share that is not mounted, it would be on the node's own disk.
+    async fn warn_if_missing(&self) {
+        let folder = self.folder.clone();
+        if !tokio::task::spawn_blocking(move || folder.is_dir()).await.unwrap_or(true) {
+            let folder = self.folder.display();
+            tracing::warn!(%folder, "backup_folder is no directory that this user can see: backups fail until it is");
         }
     }
 

@@ -267,6 +267,30 @@ fn a_backup_needs_every_right_that_its_content_needs() {
 }
 
 #[test]
+fn a_missing_backup_folder_fails_the_backup_and_not_the_node() {
+    let mut cluster = Cluster::licensed(1);
+    let folder = cluster.path("share/backups");
+    cluster.nodes[0].kill();
+    cluster.nodes[0].backup_folder = Some(folder.clone());
+    cluster.nodes[0].start();
+    cluster.wait_ready(0);
+    cluster.write("PATCH", "/api/v1/settings", &json!({"backup_every_ms": 60_000}));
+    let ended = |field: &str| {
+        wait_for("a backup ends", || {
+            let backups = cluster.view(0)["backups"].clone();
+            if backups[field].is_object() { Ok(()) } else { Err(backups.to_string()) }
+        });
+    };
+    ended("last");
+    let status = succeeded(cluster.cli(&["status"]));
+    assert!(status.contains(&format!("the last backup failed: {}: No such file", folder.display())), "{status}");
+    assert!(cluster.nodes[0].log_text().contains("backup_folder is no directory") && !cluster.path("share").exists());
+
+    fs::create_dir_all(&folder).expect("made");
+    ended("last_good");
+}
+
+#[test]
 fn scheduled_backups_are_made_and_failures_are_known() {
     let mut cluster = Cluster::licensed(1);
     let folder = cluster.path("backups");
