@@ -245,7 +245,7 @@ fn recompute(context: &Context, data_dir: &Path) -> Result<(), Failure> {
     });
     const FIELDS: [Field; 4] = [
         ("Checked", "/records", Kind::Plain),
-        ("Dropped by age", "/dropped", Kind::Plain),
+        ("Usage records dropped", "/dropped", Kind::Plain),
         ("Last record", "/seq", Kind::Plain),
         ("Digest", "/digest", Kind::Plain),
     ];

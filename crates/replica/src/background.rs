@@ -10,6 +10,7 @@ use quartermaster_core::domain::deadline::next_deadline;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::SubmitWhen;
+use super::apply::room::Watch;
 use super::cluster::clock::TimeStatus;
 use super::cluster::members::{is_live, system};
 use super::log::LogHandle;
@@ -43,6 +44,8 @@ const DIGEST_INTERVAL: Duration = Duration::from_secs(3_600);
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often expired bulk records are looked for.
 const SWEEP: Duration = Duration::from_secs(60);
+/// How often the disk's free space is looked at: under full load, the reserve lasts only some seconds.
+const DISK_CHECK: Duration = Duration::from_secs(2);
 /// The most log entries that a purge leaves. Those of an idle cluster are so small that their bytes would fill months.
 const KEEP_ENTRIES: u64 = 500_000;
 /// How long a snapshot may take before the purge that depends on it is postponed.
@@ -288,18 +291,30 @@ async fn wait_until_snapshot_known(raft: &Raft, shared: &Shared) -> bool {
 }
 
 /// Drops bulk records, whole days at a time, when they are too old or take too much space. Frees past states and the
-/// newest snapshot, too.
+/// newest snapshot, too. In between it watches the disk; one task does both, so that two drops never overlap.
 pub(crate) async fn sweep(shared: Arc<Shared>) {
+    let (mut watch, mut swept) = (Watch::new(false), Instant::now());
     loop {
-        sleep(SWEEP).await;
-        let swept = Arc::clone(&shared);
+        sleep(DISK_CHECK).await;
+        let is_due = swept.elapsed() >= SWEEP;
+        if is_due {
+            swept = Instant::now();
+        }
+        let (shared, mut next) = (Arc::clone(&shared), watch.clone());
         let done = tokio::task::spawn_blocking(move || {
-            swept.past.free_unused();
-            swept.snapshots.release();
-            super::apply::retention::sweep(&swept)
+            let expired = if is_due {
+                shared.past.free_unused();
+                shared.snapshots.release();
+                super::apply::retention::sweep(&shared)
+            } else {
+                Ok(())
+            };
+            (expired.and(next.look(&shared)), next)
         });
-        if let Ok(Err(error)) = done.await {
-            tracing::warn!(%error, "expired bulk records could not be dropped; will retry");
+        let Ok((done, next)) = done.await else { continue };
+        watch = next;
+        if let (Err(error), true) = (done, is_due) {
+            tracing::warn!(%error, "bulk records could not be dropped, or the disk not be measured; will retry");
         }
     }
 }

@@ -22,9 +22,9 @@ const SHARE: u64 = 4;
 
 /// A checkpoint's position and size.
 #[derive(Debug, Clone, Copy)]
-struct Kept {
-    seq: u64,
-    bytes: u64,
+pub(super) struct Kept {
+    pub seq: u64,
+    pub bytes: u64,
 }
 
 /// Removes the checkpoints that are not needed. `days` has the positions at which days were closed.
@@ -44,7 +44,7 @@ pub(super) fn bytes(db: &StateDb) -> Result<u64, StoreError> {
 }
 
 /// The checkpoints that a restart does not need, the oldest first. Another thread may remove some meanwhile.
-fn older(db: &StateDb) -> Result<Vec<Kept>, StoreError> {
+pub(super) fn older(db: &StateDb) -> Result<Vec<Kept>, StoreError> {
     let older = db.checkpoints()?.into_iter().skip(FOR_RESTART).rev();
     Ok(older.filter_map(|found| Some(Kept { seq: found.seq(), bytes: found.bytes().ok()? })).collect())
 }

@@ -13,6 +13,17 @@ use crate::store::{Retention, StateDb, StoreError};
 
 /// The meta row with the position up to which bulk rows were dropped.
 const DROPPED_KEY: &str = "dropped";
+/// The meta row with the position of the last drop for lack of room. It is only written under rules 8.
+const DROPPED_FOR_ROOM_KEY: &str = "dropped_for_room";
+
+/// Why bulk rows are dropped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Cause {
+    /// They exceed the retention settings.
+    Expired,
+    /// The disk is nearly full.
+    NoRoom,
+}
 
 /// Drops the bulk records that exceed the retention settings, in whole days.
 ///
@@ -26,26 +37,56 @@ pub(crate) fn sweep(shared: &Shared) -> Result<(), Unreadable> {
         // the next sweep finds it
         shared.flusher.order(Order::Checkpoint);
     }
-    let (dropped, audit_bytes) = shared.journal.with_db(|db| Ok((dropped(db)?, db.bytes_of(Retention::Audit))))?;
-    let short_past = days_if_short(&position, settings, today, dropped).map(|days| ShortPast { days, audit_bytes });
-    shared.upkeep.findings().short_past = short_past;
+    note_short_past(shared, &position, settings, today)
+}
+
+/// Notes for the node's health whether fewer days are kept than is set, and whether a full disk is the reason.
+pub(super) fn note_short_past(
+    shared: &Shared,
+    position: &Position,
+    settings: &Settings,
+    today: Day,
+) -> Result<(), Unreadable> {
+    let (dropped, for_room, audit_bytes) = shared
+        .journal
+        .with_db(|db| Ok((dropped(db)?, position_in(db, DROPPED_FOR_ROOM_KEY)?, db.bytes_of(Retention::Audit))))?;
+    let mut findings = shared.upkeep.findings();
+    findings.short_past = days_if_short(position, settings, today, dropped).map(|days| ShortPast { days, audit_bytes });
+    findings.room.dropped_for_room = findings.short_past.is_some() && for_room == dropped;
     Ok(())
 }
 
-/// Drops what is due. Returns whether that has to wait for a checkpoint: a restart replays the rows after the newest one,
-/// so only rows before it may be dropped.
+/// Drops what is due. Returns whether that has to wait for a checkpoint.
 pub(crate) fn sweep_db(db: &StateDb, position: &Position, settings: &Settings, today: Day) -> Result<bool, StoreError> {
     let dropped = dropped(db)?;
     let bytes = db.sizes().tables + kept_checkpoints::bytes(db)?;
     let Some(upto) = due(position, settings, today, dropped, bytes) else { return Ok(false) };
-    if db.newest_checkpoint()?.is_none_or(|checkpoint| checkpoint.seq() < upto) {
-        return Ok(true);
+    let is_dropped = drop_upto(db, upto, position, settings, Cause::Expired)?;
+    if is_dropped {
+        tracing::info!(first = dropped + 1, last = upto, "dropped expired bulk records; their days' chain heads stay");
     }
-    tracing::info!(first = dropped + 1, last = upto, "dropping expired bulk records; their days' chain heads stay");
+    Ok(!is_dropped)
+}
+
+/// Drops the bulk rows and the checkpoints up to the end of a day. Returns `false` if no checkpoint has passed it yet: a
+/// restart replays the rows after the newest one, so only rows before it may be dropped.
+pub(super) fn drop_upto(
+    db: &StateDb,
+    upto: u64,
+    position: &Position,
+    settings: &Settings,
+    cause: Cause,
+) -> Result<bool, StoreError> {
+    if db.newest_checkpoint()?.is_none_or(|checkpoint| checkpoint.seq() < upto) {
+        return Ok(false);
+    }
+    let end = upto.to_be_bytes();
+    let mut meta = vec![(DROPPED_KEY, &end[..])];
+    meta.extend((cause == Cause::NoRoom).then_some((DROPPED_FOR_ROOM_KEY, &end[..])));
     // From the start, so that a table which an earlier day shared with these goes, too.
-    db.drop_range(Retention::Bulk, 0, upto, &[(DROPPED_KEY, &upto.to_be_bytes())])?;
+    db.drop_range(Retention::Bulk, 0, upto, &meta)?;
     kept_checkpoints::thin_out(db, &position.days, settings)?;
-    Ok(false)
+    Ok(true)
 }
 
 /// The position up to which bulk rows were dropped.
@@ -53,7 +94,11 @@ pub(crate) fn sweep_db(db: &StateDb, position: &Position, settings: &Settings, t
 /// # Errors
 /// On an I/O error.
 pub(crate) fn dropped(db: &StateDb) -> Result<u64, StoreError> {
-    Ok(db.meta(DROPPED_KEY)?.and_then(|bytes| bytes.try_into().ok()).map_or(0, u64::from_be_bytes))
+    position_in(db, DROPPED_KEY)
+}
+
+fn position_in(db: &StateDb, key: &str) -> Result<u64, StoreError> {
+    Ok(db.meta(key)?.and_then(|bytes| bytes.try_into().ok()).map_or(0, u64::from_be_bytes))
 }
 
 /// The position up to which bulk rows should be dropped now: the end of the newest day that is too old, or else of the

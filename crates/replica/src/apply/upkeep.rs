@@ -9,7 +9,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
 use super::journal::Unreadable;
-use crate::health::ShortPast;
+use crate::health::{Room, ShortPast};
 use crate::shared::Shared;
 use crate::store::{Damage, Scrubbed, StateDb, StoreError};
 
@@ -29,6 +29,8 @@ pub(crate) struct Findings {
     pub damage: Damage,
     /// Whether fewer days are kept than is set.
     pub short_past: Option<ShortPast>,
+    /// Whether the disk has room for the journal.
+    pub room: Room,
 }
 
 /// What the upkeep shares with others.
@@ -74,8 +76,14 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             while on_db(&shared, StateDb::compact).await? {}
             Ok(())
         };
-        match round.await {
+        let done = round.await;
+        let lacks_room = matches!(done, Err(Unreadable::Store(StoreError::NoRoom { .. })));
+        let lacked_room = std::mem::replace(&mut shared.upkeep.findings().room.skips_merges, lacks_room);
+        match done {
             Ok(()) | Err(Unreadable::Closed) => {}
+            // No pause: smaller merges go on, and so does the one that frees dropped rows.
+            Err(_) if lacks_room && lacked_room => {}
+            Err(error) if lacks_room => tracing::warn!(%error, "a merge of the journal's files waits for room"),
             Err(error) => {
                 tracing::warn!(%error, "the journal's files could not be checked or merged; will retry");
                 sleep(RETRY).await;

@@ -33,6 +33,31 @@ pub struct NodeHealth {
     pub snapshot_errors: BTreeMap<u64, String>,
     /// Whether it keeps fewer days than is set.
     pub short_past: Option<ShortPast>,
+    /// Whether its disk has room for the journal. Peers ask for that with a call of its own, which is newer.
+    #[serde(skip)]
+    pub room: Room,
+}
+
+/// Whether a node's disk has room for its journal. It is a message between peers, so it cannot change.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Room {
+    /// Present if the retention does not fit the disk.
+    pub fills_up: Option<FillsUp>,
+    /// Whether a merge of tables waits for room.
+    pub skips_merges: bool,
+    /// Whether its [`ShortPast`] is the result of a full disk.
+    pub dropped_for_room: bool,
+}
+
+/// When a disk is full, at the journal's recent growth.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FillsUp {
+    /// The whole days until then.
+    pub days_left: u32,
+    /// That growth.
+    pub bytes_per_day: u64,
+    /// Whether the node then drops its oldest usage records and goes on. Otherwise it stops.
+    pub drops_records: bool,
 }
 
 /// A node has dropped days that its retention would still keep.
@@ -56,6 +81,7 @@ impl NodeHealth {
             damaged_files: findings.damage.into_keys().take(NAMED_FILES).collect(),
             snapshot_errors: shared.peers.snapshot_errors(),
             short_past: findings.short_past,
+            room: findings.room,
         }
     }
 

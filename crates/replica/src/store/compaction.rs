@@ -2,13 +2,16 @@
 //!
 //! Left to itself, RocksDB never merges the tables of rows, because their keys do not overlap. And when a compaction
 //! meets a damaged table, it refuses all further writes. So it compacts rows only when it is asked to here, after the
-//! checksums of the tables were verified.
+//! checksums of the tables were verified. A compaction that fills the disk has the same effect, so one without room to
+//! spare is skipped.
 
+use std::collections::VecDeque;
 use std::sync::PoisonError;
 
 use rocksdb::{BottommostLevelCompaction, CompactOptions};
 
 use super::error::StoreError;
+use super::room::Space;
 use super::state_db::{StateDb, row_key};
 use super::tables::{Run, runs};
 
@@ -26,13 +29,27 @@ impl StateDb {
     /// in [`StateDb::damage`]. Reads and writes go on meanwhile.
     ///
     /// # Errors
-    /// On an I/O error.
+    /// On an I/O error, and [`StoreError::NoRoom`] if the only merges that are due lack room.
     pub fn compact(&self) -> Result<bool, StoreError> {
+        self.compact_within(self.space()?)
+    }
+
+    pub(super) fn compact_within(&self, space: Space) -> Result<bool, StoreError> {
         let _no_rows_are_dropped = self.compacting.lock().unwrap_or_else(PoisonError::into_inner);
         let damage = self.damage();
         let is_damaged = |run: &Run| run.files.iter().any(|file| damage.contains_key(file));
         let runs = runs(&self.db).map_err(|error| self.error("list the tables of", &error))?;
-        for merge in runs.iter().flat_map(|runs| due(runs, is_damaged)) {
+        let mut merges: VecDeque<Run> = runs.iter().flat_map(|runs| due(runs, is_damaged)).collect();
+        let mut skipped = None;
+        while let Some(merge) = merges.pop_front() {
+            let needed = self.room_to_merge(&merge, space);
+            if needed > space.free {
+                if skipped.is_none() {
+                    skipped = Some(StoreError::NoRoom { path: self.dir().to_owned(), needed, free: space.free });
+                    merges.extend(runs.iter().flat_map(|runs| smaller(runs)).filter(|merge| !is_damaged(merge)));
+                }
+                continue;
+            }
             if self.with_checksums(|checksums| self.is_intact(checksums, &merge))? {
                 return self.merge(&merge).map(|()| true);
             }
@@ -40,7 +57,7 @@ impl StateDb {
                 return Ok(true);
             }
         }
-        Ok(false)
+        skipped.map_or(Ok(false), Err)
     }
 
     fn merge(&self, tables: &Run) -> Result<(), StoreError> {
@@ -87,6 +104,13 @@ fn due(runs: &[Run], is_damaged: impl Fn(&Run) -> bool) -> Vec<Run> {
     }
     merges.extend(joined(newest));
     merges
+}
+
+/// The merges to try when one that is due lacks room. Both kinds free some: tables overlap where rows were dropped, and
+/// each of the newest takes a block of the disk, however little was flushed.
+fn smaller(runs: &[Run]) -> impl Iterator<Item = Run> {
+    let newest = runs.last_chunk::<NEWEST_TABLES>().filter(|newest| newest.iter().all(|run| run.is_new));
+    runs.iter().filter(|run| run.files.len() > 1).cloned().chain(newest.and_then(|newest| joined(newest)))
 }
 
 fn joined(runs: &[Run]) -> Option<Run> {

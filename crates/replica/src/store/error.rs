@@ -102,6 +102,16 @@ pub enum StoreError {
         /// The error text.
         detail: String,
     },
+    /// A merge of tables was skipped, and nothing has changed.
+    #[error("it needs {needed} bytes free at {}, and there are {free}", path.display())]
+    NoRoom {
+        /// Where the tables are.
+        path: PathBuf,
+        /// The bytes that have to be free.
+        needed: u64,
+        /// The bytes that are.
+        free: u64,
+    },
     /// An earlier write failed; all further writes are refused until a restart.
     #[error("the {what} refuses all writes since an earlier failure: {detail}; restart the node")]
     Stopped {

@@ -95,7 +95,9 @@ pub(super) fn state(create: bool) -> Options {
     options.create_missing_column_families(true);
     // With compression, a report takes 22 bytes instead of 67, for 2 % of the CPU.
     options.set_compression_type(DBCompressionType::Lz4);
-    options
+    // RocksDB would reserve as much as a merge reads, also if most of that is dropped, and so could fill the disk for a
+    // moment. The crate has no method for this option.
+    options.get_options_from_string("allow_fallocate=false").expect("RocksDB knows this option")
 }
 
 /// Options of the column families of rows, which only [`super::StateDb::compact`] compacts.

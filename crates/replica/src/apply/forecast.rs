@@ -1,0 +1,96 @@
+//! When the journal fills its disk, if it goes on growing as it did and retention drops what is due.
+
+use std::collections::VecDeque;
+
+/// The forecast covers the retention, and at least so many days: audit records grow beyond any retention.
+const MIN_DAYS: u32 = 30;
+
+/// What the journal and its older checkpoints take and how they grow, in bytes.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Growth {
+    /// The usage records and checkpoints of each closed day that is kept, the oldest first.
+    pub closed: VecDeque<u64>,
+    /// Those of the open day.
+    pub open: u64,
+    /// All audit records.
+    pub audit: u64,
+    pub usage_per_day: u64,
+    pub audit_per_day: u64,
+    /// The hours until the open day closes.
+    pub open_hours: u32,
+}
+
+impl Growth {
+    /// In how many hours the journal has grown by more than `room`, if at most so many closed days and bytes are kept.
+    /// `None` if it does not. With a negative `room`, it has to shrink by that much at once.
+    pub(super) fn hours_until_full(&self, room: i128, days: u32, bytes: u64) -> Option<u32> {
+        let (mut closed, mut open) = (self.closed.clone(), self.open);
+        let before = closed.iter().sum::<u64>() + open + self.audit;
+        let mut size = before;
+        for hour in 0..=(days.max(MIN_DAYS) + 1) * 24 {
+            while (closed.len() > days as usize || size > bytes)
+                && let Some(oldest) = closed.pop_front()
+            {
+                size -= oldest;
+            }
+            let grown = if hour == 0 { 0 } else { self.usage_per_day / 24 };
+            open += grown;
+            size += grown + if hour == 0 { 0 } else { self.audit_per_day / 24 };
+            if i128::from(size) - i128::from(before) > room {
+                return Some(hour.saturating_sub(1));
+            }
+            if hour >= self.open_hours && (hour - self.open_hours).is_multiple_of(24) {
+                closed.push_back(std::mem::take(&mut open));
+            }
+        }
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MB: u64 = 1 << 20;
+    const GB: u64 = 1 << 30;
+
+    /// At midnight, after so many days of 768 MB each: about what 10,000 slaves report.
+    fn after(days: usize) -> Growth {
+        Growth { closed: vec![768 * MB; days].into(), usage_per_day: 768 * MB, open_hours: 24, ..Growth::default() }
+    }
+
+    fn days_left(growth: &Growth, room: u64, days: u32, bytes: u64) -> Option<u32> {
+        growth.hours_until_full(room.into(), days, bytes).map(|hours| hours / 24)
+    }
+
+    #[test]
+    fn ten_gigabytes_last_thirteen_days_unless_less_is_kept() {
+        assert_eq!(days_left(&after(0), 10 * GB, 35, 64 * GB), Some(13));
+        assert_eq!(days_left(&after(12), GB, 35, 64 * GB), Some(1));
+        assert_eq!(days_left(&after(0), 10 * GB, 13, 64 * GB), Some(13), "the open day needs room, too");
+        assert_eq!(days_left(&after(0), 10 * GB, 12, 64 * GB), None);
+        assert_eq!(days_left(&after(0), 10 * GB, 35, 9 * GB), None);
+        assert_eq!(days_left(&after(0), 70 * GB, 35, 64 * GB), None);
+    }
+
+    #[test]
+    fn a_journal_at_its_retention_needs_room_for_one_day() {
+        assert_eq!(days_left(&after(35), 768 * MB, 35, 64 * GB), None);
+        assert_eq!(after(35).hours_until_full((384 * MB).into(), 35, 64 * GB), Some(12));
+    }
+
+    #[test]
+    fn audit_records_grow_beyond_the_retention() {
+        let growth = Growth { audit_per_day: 96 * MB, ..Growth::default() };
+        assert_eq!(days_left(&growth, 1_000 * MB, 4, 64 * MB), Some(10));
+        assert_eq!(days_left(&Growth::default(), 0, 400, 64 * GB), None, "nothing grows");
+    }
+
+    #[test]
+    fn days_that_are_dropped_at_once_make_room() {
+        let lacking = -i128::from(GB);
+        assert_eq!(after(10).hours_until_full(lacking, 35, 64 * GB), Some(0));
+        assert_eq!(after(10).hours_until_full(lacking, 4, 64 * GB), None);
+        assert_eq!(after(6).hours_until_full(lacking, 4, 64 * GB), Some(16));
+    }
+}

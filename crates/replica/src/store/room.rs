@@ -1,0 +1,161 @@
+//! Room on the disk of the `state` database: what is free, what a merge needs, and what dropping rows would free.
+
+use rocksdb::{Range, ReadOptions};
+
+use super::error::StoreError;
+use super::state_db::{Retention, StateDb, WHAT, row_key};
+use super::tables::{Run, runs};
+
+/// A merge leaves this much free for the log and for flushes, or a sixteenth of a small disk.
+const SPARE_BYTES: u64 = 64 << 20;
+
+/// The size of a file system, in bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Space {
+    /// What this process can still write.
+    pub free: u64,
+    /// All of it.
+    pub total: u64,
+}
+
+impl StateDb {
+    /// Measures the file system of the database.
+    ///
+    /// # Errors
+    /// When the system does not tell.
+    pub fn space(&self) -> Result<Space, StoreError> {
+        let disk = rustix::fs::statvfs(self.dir())
+            .map_err(|error| StoreError::system(WHAT, self.dir(), "measure the disk of", &error.into()))?;
+        let [free, total] = [disk.f_bavail, disk.f_blocks].map(|blocks| blocks.saturating_mul(disk.f_frsize));
+        // Some network and FUSE file systems report no size at all. They must not look full.
+        Ok(if total == 0 { Space { free: u64::MAX, total: u64::MAX } } else { Space { free, total } })
+    }
+
+    /// About how many bytes the flushed rows of one retention take, from `from` to before `to`. Dropped rows count until
+    /// their table is merged. No row is read.
+    #[must_use]
+    pub fn bytes_within(&self, retention: Retention, from: u64, to: u64) -> u64 {
+        let (from, to) = (row_key(retention, from), row_key(retention, to.max(from)));
+        self.db.get_approximate_sizes_cf(self.family(retention), &[Range::new(&from, &to)]).into_iter().sum()
+    }
+
+    /// How many bytes must be free to merge these tables: they stay until their rows are written again.
+    pub(super) fn room_to_merge(&self, tables: &Run, space: Space) -> u64 {
+        let whole = with_spare(tables.bytes, space);
+        if whole <= space.free || tables.retention == Retention::Audit {
+            return whole;
+        }
+        // Dropped rows are not written again, and this merge is what frees their room.
+        let first = self.items(Retention::Bulk, tables.first, ReadOptions::default()).next();
+        let first = first.map_or(u64::MAX, |item| item.ok().and_then(|(key, _)| self.seq_of(&key).ok()).unwrap_or(0));
+        with_spare(self.bytes_within(Retention::Bulk, first.max(tables.first), tables.last.saturating_add(1)), space)
+    }
+
+    /// For each of these positions, about how many bytes become free if the bulk rows up to it are dropped. Rows that
+    /// share a table with later ones count only if there is room for the merge that frees them.
+    ///
+    /// # Errors
+    /// When the tables cannot be listed.
+    pub fn freed_by_dropping(&self, positions: &[u64], space: Space) -> Result<Vec<u64>, StoreError> {
+        let [_audit, bulk] = runs(&self.db).map_err(|error| self.error("list the tables of", &error))?;
+        let freed = |&upto: &u64| {
+            let (whole, rest) = bulk.split_at(bulk.partition_point(|run| run.last <= upto));
+            let at_once: u64 = whole.iter().filter(|run| !run.is_new).map(|run| run.bytes).sum();
+            let shared = rest.first().filter(|run| run.first <= upto.saturating_add(1));
+            let stays =
+                shared.map_or(0, |run| self.bytes_within(Retention::Bulk, upto + 1, run.last.saturating_add(1)));
+            if with_spare(stays, space) > space.free.saturating_add(at_once) {
+                return at_once;
+            }
+            whole.iter().chain(shared).map(|run| run.bytes).sum::<u64>().saturating_sub(stays)
+        };
+        Ok(positions.iter().map(freed).collect())
+    }
+}
+
+/// The room for writing a table with rows of about this size. A tenth is added, because the size is an estimate.
+fn with_spare(bytes: u64, space: Space) -> u64 {
+    bytes + bytes / 10 + SPARE_BYTES.min(space.total / 16)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::Row;
+
+    const MB: u64 = 1 << 20;
+
+    /// A database with so many flushes of a megabyte that cannot be compressed, in 16 rows each.
+    fn flushed(dir: &std::path::Path, flushes: u64) -> StateDb {
+        let db = StateDb::create(&dir.join("state")).unwrap();
+        let mut random = fastrand::Rng::with_seed(1);
+        for seq in 1..=flushes * 16 {
+            let mut bytes = vec![0; 1 << 16];
+            random.fill(&mut bytes);
+            db.append([Row { seq, retention: Retention::Bulk, parts: [&bytes, b""] }], &[]).unwrap();
+            if seq % 16 == 0 {
+                db.flush().unwrap();
+            }
+        }
+        db
+    }
+
+    /// A disk on which a merge leaves 4 MB free.
+    fn disk(free_mb: u64) -> Space {
+        Space { free: free_mb * MB, total: 64 * MB }
+    }
+
+    fn merge_all(db: &StateDb, space: Space) -> Result<(), StoreError> {
+        while db.compact_within(space)? {}
+        Ok(())
+    }
+
+    #[test]
+    fn a_merge_waits_for_room() {
+        let dir = tempfile::tempdir().unwrap();
+        let db = flushed(dir.path(), 32);
+        assert!(matches!(merge_all(&db, disk(38)), Err(StoreError::NoRoom { .. })));
+        assert_eq!(db.sizes().files, 32);
+        assert_eq!(merge_all(&db, disk(40)), Ok(()));
+        assert_eq!((db.sizes().files, db.range(0, usize::MAX, usize::MAX).unwrap().len()), (1, 512));
+    }
+
+    #[test]
+    fn small_tables_are_merged_while_a_large_merge_waits() {
+        let dir = tempfile::tempdir().unwrap();
+        let db = flushed(dir.path(), 20);
+        for seq in 1_000..1_100 {
+            db.append([Row { seq, retention: Retention::Bulk, parts: [b"small", b""] }], &[]).unwrap();
+            db.flush().unwrap();
+            assert!(matches!(merge_all(&db, disk(10)), Ok(()) | Err(StoreError::NoRoom { .. })));
+        }
+        assert_eq!(db.sizes().files, 20 + 100 / 32 + 100 % 32);
+    }
+
+    #[test]
+    fn a_drop_frees_what_was_estimated_and_its_merge_needs_room_only_for_the_rows_that_stay() {
+        let dir = tempfile::tempdir().unwrap();
+        let db = flushed(dir.path(), 32);
+        merge_all(&db, disk(60)).unwrap();
+        let freed = |free_mb| {
+            let freed = db.freed_by_dropping(&[0, 8 * 16, 24 * 16, 32 * 16], disk(free_mb)).unwrap();
+            freed.into_iter().map(|bytes| (bytes + MB / 2) / MB).collect::<Vec<_>>()
+        };
+        assert_eq!(freed(60), [0, 8, 24, 32]);
+        assert_eq!(freed(14), [0, 0, 24, 32], "24 MB cannot be written again");
+        assert_eq!(freed(0), [0, 0, 0, 32], "a whole table is just deleted");
+        db.drop_range(Retention::Bulk, 0, 24 * 16, &[]).unwrap();
+        assert!(matches!(merge_all(&db, disk(12)), Err(StoreError::NoRoom { .. })));
+        assert_eq!(merge_all(&db, disk(14)), Ok(()));
+        assert_eq!(db.bytes_of(Retention::Bulk) / MB, 8);
+    }
+
+    #[test]
+    fn dropped_rows_are_freed_although_a_larger_merge_with_their_tables_lacks_room() {
+        let dir = tempfile::tempdir().unwrap();
+        let db = flushed(dir.path(), 40);
+        db.drop_range(Retention::Bulk, 0, 8 * 16, &[]).unwrap();
+        assert!(matches!(merge_all(&db, disk(10)), Err(StoreError::NoRoom { .. })));
+        assert_eq!(db.bytes_of(Retention::Bulk) / MB, 32);
+    }
+}
