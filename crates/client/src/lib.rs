@@ -20,6 +20,8 @@
 //!   does not respond within `ClientConfig::attempt_timeout`, the next node is tried, until `ClientConfig::timeout`.
 //! * Every write carries an `Idempotency-Key`, the same on each attempt, so that a write whose response was lost is
 //!   applied only once.
+//! * A host name is looked up by the operating system, which may take as long as `ClientConfig::timeout`. After that, the
+//!   process uses the last address whenever a lookup fails or is slow.
 //! * If the nodes ask for a delay (`Retry-After`), the client waits that long before it tries them again.
 //! * `ClientError::may_have_been_done` distinguishes "certainly not applied" from "unknown".
 //!
@@ -66,6 +68,7 @@ mod cluster;
 mod download;
 mod error;
 mod journal;
+mod names;
 mod pace;
 mod past;
 mod proof;
@@ -89,6 +92,8 @@ pub use cluster::{AnsweringCluster, CLUSTERS, LeftClusters};
 pub use download::Download;
 pub use error::{ApiError, Attempt, ClientError};
 pub use journal::{Journal, Newest};
+#[doc(hidden)]
+pub use names::CachingResolver;
 pub use pace::Pace;
 pub use past::AsOf;
 pub use proof::{Expected, PROOF_BYTES, Program, ProofError, Verified};
@@ -107,9 +112,9 @@ pub const TIMEOUT: Duration = Duration::from_secs(15);
 /// Default timeout of one attempt; after it, the next node is tried.
 pub const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Default time after which the client gives up if it cannot connect to any node, so that a wrong address fails
-/// quickly.
+/// quickly. It keeps trying while it waits for a name server.
 pub const UNREACHABLE_PATIENCE: Duration = Duration::from_millis(1_500);
-/// Timeout for establishing a connection.
+/// Timeout for establishing a connection, after the first lookup of the node's name.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of nodes in a list: more are a mistake, and each costs an attempt.
 pub const NODES: usize = 32;

@@ -1,5 +1,6 @@
 //! Sends requests: selects nodes, retries, and decides when to give up.
 
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -33,6 +34,8 @@ enum AttemptResult {
     Settled(Result<Delivered, ClientError>),
     /// No connection was established; nothing was sent.
     NotConnected(String),
+    /// The lookup of the node's name goes on; nothing was sent.
+    Resolving(String),
     /// The request was sent, but there was no response.
     Lost(String),
     /// The node was asked about the past, and answered with the present.
@@ -93,23 +96,31 @@ impl Client {
         let mut pause = PAUSE_FIRST;
         loop {
             tries.retry_after = None;
-            let (mut outdated, mut may_serve) = (false, false);
+            let (mut outdated, mut may_serve, mut is_resolving) = (false, false, false);
             for (turn, node) in self.node_order().enumerate() {
                 let is_last = turn + 1 == self.inner.nodes.len();
-                let asked = self.try_node(node, &request, self.attempt_deadline(&request, deadline, is_last)).await;
+                let until = || self.attempt_deadline(&request, deadline, is_last);
+                let asked = match self.look_up(node, (until() - Instant::now()).min(ATTEMPT_TIMEOUT)).await {
+                    Ok(()) => self.try_node(node, &request, until()).await,
+                    Err(error) if error.kind() == ErrorKind::TimedOut => AttemptResult::Resolving(error.to_string()),
+                    Err(error) => AttemptResult::NotConnected(error.to_string()),
+                };
                 if let AttemptResult::Settled(result) = asked {
                     self.prefer(node);
                     let repeated = tries.maybe_done;
                     return result.map(|delivered| Delivered { repeated, ..delivered });
                 }
                 outdated |= matches!(asked, AttemptResult::Outdated);
+                is_resolving |= matches!(asked, AttemptResult::Resolving(_));
                 may_serve |= matches!(asked, AttemptResult::Lost(_) | AttemptResult::Unserved { .. });
                 tries.note(display_url(&self.inner.nodes[node]), asked, &request);
                 if Instant::now() + TRY_LEAST >= deadline {
                     return Err(tries.give_up(&request));
                 }
             }
-            if (outdated && !may_serve) || (!tries.connected && begin.elapsed() >= self.inner.unreachable_patience) {
+            let is_unreachable =
+                !tries.connected && !is_resolving && begin.elapsed() >= self.inner.unreachable_patience;
+            if (outdated && !may_serve) || is_unreachable {
                 return Err(tries.give_up(&request));
             }
             let wait = jittered(pause).max(tries.retry_after.unwrap_or_default());
@@ -224,7 +235,7 @@ impl Tries {
     fn note(&mut self, node: String, asked: AttemptResult, request: &Request) {
         let why = match asked {
             AttemptResult::Settled(_) => return,
-            AttemptResult::NotConnected(why) => why,
+            AttemptResult::NotConnected(why) | AttemptResult::Resolving(why) => why,
             AttemptResult::Outdated => {
                 self.connected = true;
                 super::past::OUTDATED.to_owned()

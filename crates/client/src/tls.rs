@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quartermaster_types::text;
 
-use super::{CONNECT_TIMEOUT, ClientError};
+use super::{CONNECT_TIMEOUT, CachingResolver, ClientError};
 
 /// A connection pool that trusts the system's CA certificates, or only those in `ca_pem`.
 pub(crate) fn http_client(ca_pem: Option<&[u8]>, needs_tls: bool) -> Result<reqwest::Client, ClientError> {
@@ -15,6 +15,7 @@ pub(crate) fn http_client(ca_pem: Option<&[u8]>, needs_tls: bool) -> Result<reqw
     let builder = || {
         reqwest::Client::builder()
             .connect_timeout(CONNECT_TIMEOUT)
+            .dns_resolver(CachingResolver)
             .no_proxy()
             .redirect(reqwest::redirect::Policy::none())
             .tcp_nodelay(true)

@@ -92,7 +92,7 @@ fn forbidden_imports(file: &File, table: &Table) -> Vec<Breach> {
     let own_crate = file.in_crate().map_or("", |(name, _)| name);
     let within = imports(&code, "crate").into_iter().chain(imports_through_super(file, &code, table));
     let mut targets: Vec<_> = within.map(|(at, item)| (at, row(own_crate, &item).to_owned())).collect();
-    for other in ["types", "client", "core", "replica", "agent"] {
+    for other in ["types", "client", "core", "dns", "replica", "agent"] {
         let items = imports(&code, &format!("quartermaster_{other}"));
         targets.extend(items.into_iter().map(|(at, item)| (at, row(other, &item).to_owned())));
     }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use quartermaster_client::CachingResolver;
 use quartermaster_core::codec::sha256::sha256;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{self, CryptoProvider};
@@ -14,6 +15,7 @@ pub(super) fn client(trust: &Trust) -> Result<reqwest::Client, String> {
     // The provider is global: an error means that it is there already.
     drop(crypto::aws_lc_rs::default_provider().install_default());
     let builder = reqwest::Client::builder()
+        .dns_resolver(CachingResolver)
         .no_proxy()
         .redirect(reqwest::redirect::Policy::none())
         // A thousand idle connections would take all descriptors.

@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quartermaster_dns::resolver;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -89,7 +90,8 @@ impl Peers {
 
 async fn refuses(peer: &Peer) -> bool {
     for _ in 0..PROBES {
-        match timeout(CONNECT_TIMEOUT, TcpStream::connect(peer.address())).await {
+        let Ok(addresses) = resolver().resolve_address(&peer.address(), CONNECT_TIMEOUT).await else { return false };
+        match timeout(CONNECT_TIMEOUT, TcpStream::connect(&*addresses)).await {
             Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => return true,
             Ok(_) => sleep(BETWEEN_PROBES).await,
             Err(_) => return false,
