@@ -71,6 +71,7 @@ pub(crate) fn attention(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -
     for member in &cluster.members {
         items.extend([disk(member), certificates(member, cluster.time), short_past(member)].into_iter().flatten());
     }
+    items.extend(cluster.members.iter().filter_map(lookups));
     items.extend(backup(cluster));
     items.extend(
         next_upgrade_step(cluster)
@@ -85,6 +86,7 @@ fn warning(kind: &str, text: impl Into<String>) -> AttentionItem {
 
 fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<AttentionItem> {
     const START: &str = "start it, or repair its network; replace it only if its disk is lost";
+    const BUSY: &str = "check its disk and the leader's; if it lasts, let another node lead with cluster transfer";
     const MAJORITY: &str = "start the nodes that are down, or repair the network between them";
     let mut items = Vec::new();
     let mut add = |kind, text: String, step| {
@@ -125,7 +127,8 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
         let is_said =
             member.takes_writes == Some(false) && cluster.quorum_lost_ms.is_some() && member.disk_hangs_ms.is_none();
         if let Some(text) = why_not_working(member).filter(|_| !is_said) {
-            add("node_not_working", text, "read its log, and check its disk and its network");
+            let step = if member.busy { BUSY } else { "read its log, and check its disk and its network" };
+            add("node_not_working", text, step);
         }
         match member.applied_seq.map(|seq| applied - seq) {
             None => add("node_down", format!("node {name} does not respond"), START),
@@ -145,6 +148,19 @@ fn disk(member: &Member) -> Option<AttentionItem> {
         warning("disk_nearly_full", format!("node {} has {} of {} free", member.name, human(free), human(total)))
             .next("enlarge its disk, or keep fewer usage records", "settings set --retention-bytes SIZE")
     })
+}
+
+/// Returns a warning if a member's lookups of its peers fail or are slow.
+fn lookups(member: &Member) -> Option<AttentionItem> {
+    // A name without an address matters most.
+    let worst = member.lookup_problems.iter().min_by_key(|problem| problem.has_address)?;
+    let more = match member.lookup_problems.len() {
+        1 => String::new(),
+        count => format!(" and {} more", count - 1),
+    };
+    let effect = if worst.has_address { "it uses the last known address" } else { "it has no address for that node" };
+    let text = format!("node {} has trouble looking up {}{more} ({}): {effect}", member.name, worst.host, worst.error);
+    Some(warning("name_lookup", text).next("check the name, and the name servers in its /etc/resolv.conf", ""))
 }
 
 fn certificates(member: &Member, now: Timestamp) -> Option<AttentionItem> {

@@ -49,6 +49,9 @@ fn why_not_working(member: &Member) -> Option<String> {
     if let Some(error) = &member.snapshot_error {
         return Some(format!("node {name} needs a snapshot and does not get it: {error}"));
     }
+    if member.busy {
+        return Some(format!("node {name} is busy: the leader or its own disk has no room for its writes"));
+    }
     (member.takes_writes == Some(false))
         .then(|| format!("node {name} takes no writes: it is cut off from the leader, or behind"))
 }
@@ -123,6 +126,7 @@ mod tests {
         for (third, can_lose, words) in [
             (Member { disk_hangs_ms: Some(2_500), ..member(3) }, 0, "the disk of node n3 has been hanging"),
             (Member { takes_writes: Some(false), ..member(3) }, 0, "node n3 takes no writes"),
+            (Member { takes_writes: Some(false), busy: true, ..member(3) }, 0, "node n3 is busy"),
             (
                 Member { snapshot_error: Some("too many files".into()), ..member(3) },
                 0,

@@ -96,10 +96,11 @@ fn leader(status: &Status) -> Check {
     let detail = match (status.quorum_lost, status.leader) {
         (Some(_), _) if status.is_removed => "this node was removed from the cluster".to_owned(),
         (Some(lost), _) => format!("no majority has confirmed a leader for {} s", lost.as_secs()),
+        (None, _) if status.is_busy => "busy: this node gets no writes through".to_owned(),
         (None, Some(leader)) => format!("node {leader}"),
         (None, None) => "an election is under way".to_owned(),
     };
-    Check { name: "raft_leader", ok: status.quorum_lost.is_none(), detail }
+    Check { name: "raft_leader", ok: status.quorum_lost.is_none() && !status.is_busy, detail }
 }
 
 #[derive(Serialize)]
@@ -152,4 +153,16 @@ fn lines(checks: &[Check], probe: Probe, ok: bool) -> String {
         .collect();
     text.push_str(&format!("{} check {}\n", probe.name(), if ok { "passed" } else { "failed" }));
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_busy_node_is_not_ready_and_says_so() {
+        let check = |is_busy| leader(&Status { leader: Some(2), is_busy, ..Status::default() });
+        assert!(check(false).ok);
+        assert!(!check(true).ok && check(true).detail.starts_with("busy"));
+    }
 }

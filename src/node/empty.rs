@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use quartermaster_dns::resolver;
 use rustls::pki_types::ServerName;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
@@ -43,8 +44,9 @@ pub(crate) async fn ask(identity: &NodeIdentity, other: &TicketMember) -> Result
     config.alpn_protocols = vec![EMPTY.to_vec()];
     let name = PeerName { node: other.id, ..identity.name().map_err(NodeError::new)? };
     let name = ServerName::try_from(name.dns()).map_err(NodeError::new)?;
+    let resolved = resolver().resolve_address(&other.peer, TIMEOUT).await.map_err(NodeError::new)?;
     let handshake =
-        async { TlsConnector::from(Arc::new(config)).connect(name, TcpStream::connect(&other.peer).await?).await };
+        async { TlsConnector::from(Arc::new(config)).connect(name, TcpStream::connect(&*resolved).await?).await };
     let stream = tokio::time::timeout(TIMEOUT, handshake).await.map_err(NodeError::new)?.map_err(NodeError::new)?;
     Ok(stream.get_ref().1.alpn_protocol() == Some(EMPTY))
 }

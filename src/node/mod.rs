@@ -44,9 +44,9 @@ use crate::http::{ServerState, Serves};
 use crate::identity::Prepared;
 use crate::metrics::{self, Recorder};
 use crate::replica::apply::verify::Verified;
-pub use crate::replica::is_zone;
 pub use crate::replica::types::Member;
 use crate::replica::{Cluster, FlushPolicy, Options, Phase, Readers, Replica, Timing};
+pub use crate::replica::{is_zone, recall_addresses};
 
 /// The file that a node locks while it uses the data directory.
 pub(crate) const LOCK_FILE: &str = "lock";

@@ -25,6 +25,7 @@ mod licenses;
 mod locks;
 mod logins;
 mod membership;
+mod names;
 mod node;
 mod outages;
 mod overview;

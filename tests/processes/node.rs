@@ -91,6 +91,8 @@ pub(crate) struct Node {
     pub(crate) backup_folder: Option<PathBuf>,
     /// More arguments of `serve`.
     pub(crate) arguments: Vec<String>,
+    /// More variables in its environment.
+    pub(crate) environment: Vec<(&'static str, String)>,
     child: Option<Child>,
 }
 
@@ -111,6 +113,7 @@ impl Node {
             peer_addresses: String::new(),
             backup_folder: None,
             arguments: Vec::new(),
+            environment: Vec::new(),
             child: None,
         }
     }
@@ -146,6 +149,7 @@ impl Node {
             .args(["--metrics-listen", &self.metrics.to_string()])
             .args(&self.arguments)
             .envs(SETTINGS)
+            .envs(self.environment.clone())
             .stdin(Stdio::null())
             .stdout(log.try_clone().expect("a second handle"))
             .stderr(log)

@@ -325,6 +325,7 @@ impl Cluster {
             applied_seq: state.heads.seq,
             digest: state.journal_digest(),
             quorum_lost,
+            is_busy: shared.busy.get(),
             failure,
             is_removed: shared.peers.is_removed(),
             rejected: shared.peers.history().rejected(|node| members.iter().any(|member| member.id == node)),
@@ -403,6 +404,7 @@ fn roles(shared: &Shared, leader: Option<u64>, applied_seq: u64) -> Vec<MemberSt
                 .filter(|_| shared.peer_statuses.is_live(id))
                 .map(Duration::from_micros),
             health: if own { Some(NodeHealth::own(shared)) } else { shared.peer_statuses.health(id) },
+            obstacles: crate::Obstacles::of(shared, id),
             build: if own { Some(shared.build()) } else { last_status.and_then(|heard| heard.build) },
         }
     };

@@ -176,6 +176,7 @@ impl InMemory {
             members: vec![MemberStatus {
                 round_trip: None,
                 health: None,
+                obstacles: crate::Obstacles::default(),
                 id: 1,
                 member,
                 role: MemberRole::Leader,

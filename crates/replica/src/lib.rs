@@ -18,6 +18,7 @@ pub mod in_memory;
 mod joint;
 pub mod log;
 pub mod metrics;
+mod obstacles;
 pub mod offline;
 pub mod past;
 mod peer_requests;
@@ -60,6 +61,8 @@ pub use cluster::zone::{Zone, is_zone};
 use futures_util::future::Either;
 pub use handle::Cluster;
 pub use health::{NodeHealth, ShortPast};
+pub use obstacles::Obstacles;
+pub use obstacles::addresses::recall_addresses;
 pub use peers::messages::Build;
 use peers::messages::MembersCall;
 pub use phase::Phase;
@@ -192,7 +195,7 @@ pub enum Unavailable {
     #[error("no answer before the deadline; the write may or may not have happened")]
     Unknown,
     /// This node accepts no more requests for now; nothing was proposed.
-    #[error("too many requests wait on this node")]
+    #[error("this node is busy: too many requests wait here or at the leader")]
     Busy,
     /// The request is larger than a log entry may be; nothing was proposed.
     #[error("the request is too large: {bytes} bytes, at most {most}")]

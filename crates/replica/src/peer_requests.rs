@@ -13,6 +13,7 @@ use super::cluster::{members, settle};
 use super::election::Elections;
 use super::health::NodeHealth;
 use super::log::LogHandle;
+use super::obstacles::Obstacles;
 use super::peers::messages::{
     AppendRequest, AppendResult, LeaderId, PeerCall, PeerReply, PeerStatus, Purpose, SnapshotMeta, SnapshotResponse,
     TransferRequest, TransferResponse, Vote, VoteRequest, VoteResponse,
@@ -73,7 +74,9 @@ impl PeerRequests {
         if !self.shared.leads() {
             return self.not_leader();
         }
-        self.shared.counters.forwarded();
+        if !intents.is_empty() {
+            self.shared.counters.forwarded();
+        }
         match self.shared.proposals.forwarded(intents).await {
             Some(Attempt::Committed) => PeerReply::Proposed,
             Some(Attempt::NotProposed) => self.not_leader(),
@@ -192,6 +195,7 @@ impl RequestHandler for PeerRequests {
             }
             PeerCall::Build => PeerReply::Build(self.shared.build()),
             PeerCall::Health => PeerReply::Health(NodeHealth::own(&self.shared)),
+            PeerCall::Obstacles => PeerReply::Obstacles(Obstacles::of(&self.shared, self.shared.node)),
             PeerCall::Members(change) => {
                 change_reply(members::change_as_leader(&self.shared, change).await, &self.shared)
             }

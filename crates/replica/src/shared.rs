@@ -21,6 +21,8 @@ use super::cluster::peer_status::PeerStatuses;
 use super::counters::Counters;
 use super::health::commits::Commits;
 use super::log::SyncTimes;
+use super::obstacles::PeerObstacles;
+use super::obstacles::busy::Busy;
 use super::past::Past;
 use super::peers::Peers;
 use super::peers::messages::Build;
@@ -147,6 +149,10 @@ pub(crate) struct Shared {
     pub sync_times: Arc<SyncTimes>,
     /// Whether this node waits for a commit.
     pub commits: Commits,
+    /// Whether this node gets no writes through.
+    pub busy: Busy,
+    /// What hinders the other nodes.
+    pub peer_obstacles: PeerObstacles,
     pub outages: Outages,
     /// Counters and histograms.
     pub counters: Counters,

@@ -32,6 +32,7 @@ use super::health::commits::{self, Commits};
 use super::health::handover;
 use super::ignore;
 use super::log::{LogHandle, LogOptions, LogStore, SyncObserver};
+use super::obstacles::{self, PeerObstacles, addresses, busy};
 use super::past::Past;
 use super::peer_requests::PeerRequests;
 use super::peers::messages::{PeerCall, PeerReply};
@@ -148,6 +149,7 @@ struct Opened {
 fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<Opened, StartError> {
     let dirs = Dirs { root: options.dir.clone() };
     history::check_no_conflict(&dirs)?;
+    addresses::recall_addresses(&options.dir);
     let log = LogStore::open(
         &dirs.log(),
         &dirs.wal(),
@@ -227,6 +229,8 @@ pub(crate) async fn start(
         upkeep: Upkeep::default(),
         sync_times: handle.sync_times(),
         commits: Commits::default(),
+        busy: busy::Busy::default(),
+        peer_obstacles: PeerObstacles::default(),
         outages: Outages::new(),
         counters: Counters::after_replay(replayed),
         leadership: watch::Sender::new(Leadership::default()),
@@ -348,6 +352,7 @@ fn run(
     tasks.spawn(upkeep::run(Arc::clone(&shared)));
     tasks.spawn(commits::watch(Arc::clone(&shared), raft.clone(), log.clone()));
     tasks.spawn(history::stop_on_conflict(Arc::clone(&shared), raft.clone(), log.clone()));
+    tasks.spawn(obstacles::run(Arc::clone(&shared)));
     tasks.spawn(handover::run(Arc::clone(&shared), raft.clone()));
     shared.phase.send_replace(Phase::CatchingUp);
     tasks.spawn(become_ready(Arc::clone(&shared), raft.clone(), first));

@@ -28,6 +28,8 @@ pub struct Status {
     pub digest: Hash,
     /// How long no majority has confirmed the leader; `None` while one does, and this node takes writes.
     pub quorum_lost: Option<Duration>,
+    /// Whether this node has a leader, but gets no writes through.
+    pub is_busy: bool,
     /// Why this node has failed for good; `None` while it starts, runs or stops.
     pub failure: Option<String>,
     /// Whether the other members say that this node was removed.
@@ -98,6 +100,8 @@ pub struct MemberStatus {
     pub round_trip: Option<Duration>,
     /// Its health; `None` if it was not heard of lately, or its build does not tell.
     pub health: Option<NodeHealth>,
+    /// What else hinders it, as far as it has told lately.
+    pub obstacles: crate::Obstacles,
 }
 
 impl MemberStatus {

@@ -73,6 +73,7 @@ impl Rescue {
         let others = survivor.members.into_iter().filter(|(id, member)| {
             *id != file.node && !self.gone.iter().any(|gone| *gone == member.name || *gone == id.to_string())
         });
+        node::recall_addresses(&self.data_dir);
         if let Some(alive) = node::answering(others.map(|(_, member)| member)).await.first() {
             let (name, peer) = (&alive.name, &alive.peer);
             return Err(Failure::refused(format!("node {name} responds at {peer}")).hint(format!(

@@ -264,7 +264,7 @@ async fn takes_write(node: &Node) -> bool {
 /// What `/readyz` says.
 fn is_ready(node: &Node) -> bool {
     let status = node.replica.status();
-    status.quorum_lost.is_none() && status.problem.is_none()
+    status.quorum_lost.is_none() && !status.is_busy && status.problem.is_none()
 }
 
 /// Writes until the node's status fits the result: it is ready after a write that was taken, or was not ready at some

@@ -25,6 +25,7 @@ const SILENCE: Duration = Duration::from_secs(4);
 /// The first set of messages that contains a request.
 const fn messages_needed(request: &RequestBody) -> u8 {
     match request {
+        RequestBody::Call(PeerCall::Obstacles) => 4,
         RequestBody::Call(PeerCall::Health | PeerCall::Join { .. }) => 3,
         RequestBody::Call(PeerCall::Build | PeerCall::Members(MembersCall::Update { .. })) => 2,
         _ => 1,

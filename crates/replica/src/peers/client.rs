@@ -306,6 +306,12 @@ impl Peers {
         lock(&self.inner.peers).values().map(|peer| (peer.node, peer.traffic())).collect()
     }
 
+    /// Returns every address at which a peer may be tried.
+    pub(crate) fn addresses(&self) -> Vec<String> {
+        let of_peer = |peer: Arc<Peer>| [Some(lock(&peer.member).peer.clone()), peer.other_address.clone()];
+        self.all().into_iter().flat_map(of_peer).flatten().collect()
+    }
+
     /// All peers.
     pub(super) fn all(&self) -> Vec<Arc<Peer>> {
         lock(&self.inner.peers).values().cloned().collect()

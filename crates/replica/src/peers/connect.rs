@@ -1,8 +1,10 @@
-//! Making a connection: address, TLS, greeting, all within one deadline.
+//! Making a connection: the lookup of the name, and then TCP, TLS and the greeting within one deadline.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quartermaster_dns::resolver;
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -24,8 +26,10 @@ pub(super) async fn connect(
     purpose: Purpose,
     count: Arc<Bytecount>,
 ) -> Result<Link, LinkError> {
+    // A lookup that takes longer goes on, and a later attempt gets its answer.
+    let resolved = resolver().resolve_address(&address, CONNECT_TIMEOUT).await?;
     let connecting = async {
-        let mut link = Link::new(open(&local, node, &address).await?);
+        let mut link = Link::new(open(&local, node, &address, &resolved).await?);
         greet(&mut link, &local, node, purpose).await?;
         link.trust(&count);
         Ok(link)
@@ -33,8 +37,8 @@ pub(super) async fn connect(
     timeout(CONNECT_TIMEOUT, connecting).await.unwrap_or(Err(LinkError::Slow("connecting")))
 }
 
-async fn open(local: &Local, node: u64, address: &str) -> Result<Box<dyn Channel>, LinkError> {
-    let stream = TcpStream::connect(address).await?;
+async fn open(local: &Local, node: u64, address: &str, resolved: &[SocketAddr]) -> Result<Box<dyn Channel>, LinkError> {
+    let stream = TcpStream::connect(resolved).await?;
     stream.set_nodelay(true)?;
     match &local.security {
         Security::Tls { client, authority, .. } => {

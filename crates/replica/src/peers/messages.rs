@@ -11,9 +11,9 @@ use quartermaster_core::domain::name::Hash;
 use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use serde::{Deserialize, Serialize};
 
-use crate::NodeHealth;
 use crate::encoding;
 use crate::types::{Member, TypeConfig};
+use crate::{NodeHealth, Obstacles};
 
 /// The format number of everything after the greeting.
 pub const WIRE_FORMAT: u8 = 1;
@@ -23,7 +23,7 @@ pub const WIRE_FORMAT: u8 = 1;
 ///
 /// - 2: [`PeerCall::Build`], [`MembersCall::Update`]
 /// - 3: [`PeerCall::Health`], and a [`PeerCall::Join`] that a member forwards
-/// - 4: after the [`Welcome`], both sides send a summary of their history, except on a connection for joining
+/// - 4: [`PeerCall::Obstacles`]; and after the [`Welcome`], both sides send a summary of their history, except on a connection for joining
 pub const NEWEST_MESSAGES: u8 = 4;
 /// The format number of the greeting itself. It never changes, so that any two releases can tell each other why they
 /// refuse.
@@ -158,6 +158,8 @@ pub enum PeerCall {
     Build,
     /// The receiver's health. Answer: [`PeerReply::Health`]. Only for peers that know this call ([`NEWEST_MESSAGES`]).
     Health,
+    /// What hinders the receiver. Answer: [`PeerReply::Obstacles`]. Only for peers that know this call ([`NEWEST_MESSAGES`]).
+    Obstacles,
 }
 
 /// A change of the members, as an operator asked for it on any node. Grows only at the end.
@@ -190,6 +192,7 @@ impl fmt::Debug for PeerCall {
             PeerCall::Status => f.write_str("Status"),
             PeerCall::Members(call) => write!(f, "{call:?}"),
             PeerCall::Build => f.write_str("Build"),
+            PeerCall::Obstacles => f.write_str("Obstacles"),
             PeerCall::Health => f.write_str("Health"),
         }
     }
@@ -231,6 +234,8 @@ pub enum PeerReply {
     Build(Build),
     /// The peer's health.
     Health(NodeHealth),
+    /// What hinders the peer.
+    Obstacles(Obstacles),
 }
 
 /// Which build a node runs, and when its certificates end.

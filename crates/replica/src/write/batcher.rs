@@ -103,9 +103,23 @@ impl Proposals {
     /// Proposes a batch that another node forwarded; `None` when too many wait.
     pub(crate) async fn forwarded(&self, intents: Vec<Bytes>) -> Option<Attempt> {
         let permit = Arc::clone(&self.forwarded).try_acquire_owned().ok()?;
+        if intents.is_empty() {
+            // A follower only asks whether there is room.
+            return Some(Attempt::NotProposed);
+        }
         let (answer, answered) = oneshot::channel();
         let sent = self.items.send(Item::Forwarded(intents, Forwarder { answer, _permit: permit })).is_ok();
         Some(if sent { answered.await.unwrap_or(Attempt::Unclear) } else { Attempt::NotProposed })
+    }
+
+    /// Leaves no room for forwarded batches until the result is dropped.
+    #[cfg(test)]
+    pub(crate) fn take_all_places(&self) -> Vec<OwnedSemaphorePermit> {
+        // A probe may hold one for a moment.
+        std::iter::repeat_with(|| Arc::clone(&self.forwarded).try_acquire_owned().ok())
+            .flatten()
+            .take(MAX_FORWARDED)
+            .collect()
     }
 
     /// Returns the number of forwarded batches that are queued or under way.

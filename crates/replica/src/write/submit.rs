@@ -95,7 +95,7 @@ fn propose<'a>(
     if intent.len() > INTENT_BYTES {
         return Err(Unavailable::TooLarge { bytes: intent.len(), most: INTENT_BYTES });
     }
-    if shared.journal.tail_bytes() > FULL_TAIL_BYTES {
+    if shared.journal.tail_bytes() > FULL_TAIL_BYTES || (when == SubmitWhen::Serving && shared.busy.get()) {
         return Err(Unavailable::Busy);
     }
     let (begun, applied) = (Instant::now(), shared.counters.log_bytes());
@@ -114,6 +114,7 @@ impl Proposed<'_> {
             // All waiters are dropped when the node stops.
             Ok(Err(_)) => return Err(Unavailable::Unknown),
             Err(_) => match waiting.give_up() {
+                Some(ProposalProgress::NotProposed) if shared.busy.get() => return Err(Unavailable::Busy),
                 Some(reached) => return Err(timeout_error(reached, shared.counters.log_bytes() > applied)),
                 None => answered.try_recv().map_err(|_gone| Unavailable::Unknown)?,
             },

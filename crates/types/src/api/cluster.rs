@@ -127,6 +127,12 @@ pub struct Member {
     /// Whether it says that it takes writes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub takes_writes: Option<bool>,
+    /// Whether it has a leader, but gets no writes through; absent if not. Versions up to 0.3 do not tell.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub busy: bool,
+    /// The names of its peers whose lookups fail or are slow; absent if there are none. Versions up to 0.3 do not tell.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lookup_problems: Vec<LookupProblem>,
     /// How long its disk has been hanging; absent while it does not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk_hangs_ms: Option<u64>,
@@ -139,6 +145,19 @@ pub struct Member {
     /// Present if it has dropped days that `retention_days` would still keep.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub short_past: Option<ShortPast>,
+}
+
+/// A host name whose lookup fails or is slow.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct LookupProblem {
+    /// The name.
+    pub host: String,
+    /// What is wrong, for people.
+    pub error: String,
+    /// Whether the node has an address for it nevertheless.
+    pub has_address: bool,
 }
 
 /// A node keeps fewer days than is set.

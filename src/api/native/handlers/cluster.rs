@@ -232,6 +232,14 @@ fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Memb
         round_trip_us: member.round_trip.map(micros),
         sync_us: health.and_then(|health| health.sync).map(micros),
         takes_writes: health.map(|health| health.takes_writes),
+        busy: member.obstacles.is_busy,
+        lookup_problems: (member.obstacles.lookups.iter().cloned())
+            .map(|lookup| schema::LookupProblem {
+                host: lookup.host,
+                error: lookup.error,
+                has_address: lookup.has_address,
+            })
+            .collect(),
         disk_hangs_ms: health.and_then(NodeHealth::disk_hangs).map(|time| micros(time) / 1_000),
         damaged_files: health.map(|health| health.damaged_files.clone()).unwrap_or_default(),
         snapshot_error: all_health.find_map(|sender| sender.snapshot_errors.get(&member.id).cloned()),

@@ -181,6 +181,7 @@ impl RequestHandler for Double {
             PeerCall::Members(_) => PeerReply::Done,
             PeerCall::Join { .. } => PeerReply::Joined { members: [].into() },
             PeerCall::Acknowledged => PeerReply::Acknowledged(None),
+            PeerCall::Obstacles => PeerReply::Obstacles(crate::Obstacles::default()),
             PeerCall::Health => PeerReply::Health(crate::NodeHealth::default()),
             PeerCall::Build => PeerReply::Build(Build::own()),
             PeerCall::Status => PeerReply::Status(PeerStatus { applied_seq: 1, ..PeerStatus::default() }),

@@ -1,0 +1,69 @@
+//! What hinders a node that has a working disk and a leader: writes that do not get through, and failing name lookups.
+
+pub(crate) mod addresses;
+pub(crate) mod busy;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use addresses::LookupProblem;
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
+
+use crate::peers::messages::{PeerCall, PeerReply};
+use crate::shared::Shared;
+
+/// How often peers are asked for their obstacles; also the timeout of such a request.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// What hinders a node. It is a message between peers, so it cannot change.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Obstacles {
+    /// Whether it has a leader, but gets no writes through.
+    pub is_busy: bool,
+    /// The names of peers whose lookups fail or are slow.
+    pub lookups: Vec<LookupProblem>,
+}
+
+impl Obstacles {
+    /// Returns the obstacles of this node, or those that a peer has told lately.
+    pub(crate) fn of(shared: &Shared, node: u64) -> Obstacles {
+        if node == shared.node {
+            return Obstacles { is_busy: shared.busy.get(), lookups: addresses::problems(shared) };
+        }
+        shared.peer_obstacles.lock().get(&node).cloned().unwrap_or_default()
+    }
+}
+
+/// The last obstacles of the peers that are up.
+#[derive(Default)]
+pub(crate) struct PeerObstacles(Mutex<BTreeMap<u64, Obstacles>>);
+
+impl PeerObstacles {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Obstacles>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Watches this node and asks its peers, until the task is aborted.
+pub(crate) async fn run(shared: Arc<Shared>) {
+    tokio::join!(busy::watch(&shared), addresses::watch(&shared), poll_peers(&shared));
+}
+
+async fn poll_peers(shared: &Shared) {
+    let ask = |node: u64| async move {
+        if let Ok(PeerReply::Obstacles(told)) =
+            shared.peers.call(node, PeerCall::Obstacles, Instant::now() + POLL_INTERVAL).await
+        {
+            shared.peer_obstacles.lock().insert(node, told);
+        }
+    };
+    loop {
+        sleep(POLL_INTERVAL).await;
+        let live = shared.peer_statuses.live();
+        shared.peer_obstacles.lock().retain(|node, _| live.contains(node));
+        join_all(live.into_iter().map(ask)).await;
+    }
+}

@@ -1,0 +1,112 @@
+//! Nodes and commands whose name lookups are slow or fail. A preloaded library stands in for the name servers.
+
+use std::fs;
+use std::process::Command;
+
+use serde_json::json;
+
+use super::harness::Cluster;
+use super::node::{Node, binary, wait_for};
+use super::trio::logs;
+
+/// Resolves names that end in `.test` to 127.0.0.1. The file `$NAMES_MODE` says whether that is slow or fails.
+const LIBRARY: &str = r#"
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <netdb.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+int getaddrinfo(const char *host, const char *service, const struct addrinfo *hints, struct addrinfo **found) {
+    __typeof__(getaddrinfo) *real = dlsym(RTLD_NEXT, "getaddrinfo");
+    if (!host || !strstr(host, ".test")) return real(host, service, hints, found);
+    FILE *file = fopen(getenv("NAMES_MODE"), "r");
+    int mode = fgetc(file);
+    fclose(file);
+    if (mode == 's') sleep(5);
+    return mode == 'f' ? EAI_AGAIN : real("127.0.0.1", service, hints, found);
+}
+"#;
+
+/// Compiles the library, and returns the variables that load it.
+fn name_servers(cluster: &Cluster) -> Vec<(&'static str, String)> {
+    let [source, library, mode] = ["names.c", "names.so", "names.mode"].map(|name| cluster.path(name));
+    fs::write(&source, LIBRARY).expect("written");
+    let compiled = Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([&library, &source]).arg("-ldl").output();
+    assert!(compiled.as_ref().is_ok_and(|output| output.status.success()), "{compiled:?}");
+    set_lookups(cluster, "working");
+    vec![("LD_PRELOAD", library.display().to_string()), ("NAMES_MODE", mode.display().to_string())]
+}
+
+fn set_lookups(cluster: &Cluster, mode: &str) {
+    fs::write(cluster.path("names.mode"), mode).expect("written");
+}
+
+fn restart_and_write(cluster: &mut Cluster) {
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    cluster.nodes.iter_mut().for_each(Node::start);
+    (0..cluster.nodes.len()).for_each(|index| cluster.wait_ready(index));
+    cluster.write("PUT", "/api/v1/roles/reader", &json!({"rights": ["view"]}));
+}
+
+/// Waits until `status` is healthy and has these words so many times.
+fn status_says(cluster: &Cluster, words: &str, times: usize) {
+    wait_for(words, || {
+        let output = cluster.cli(&["status"]);
+        let fits = output.status.success() && String::from_utf8_lossy(&output.stdout).matches(words).count() == times;
+        if fits { Ok(()) } else { Err(format!("{output:?}")) }
+    });
+}
+
+#[test]
+fn a_cluster_restarts_and_serves_while_lookups_are_slow_or_fail() {
+    let mut cluster = Cluster::start(3);
+    let environment = name_servers(&cluster);
+    cluster.nodes.iter_mut().for_each(|node| node.environment.clone_from(&environment));
+    restart_and_write(&mut cluster);
+    for node in &cluster.nodes {
+        let (id, peer) = (node.id.to_string(), format!("peer{}.test:{}", node.id, node.peer.port()));
+        let updated = cluster.cli(&["cluster", "update", &id, "--peer", &peer]);
+        assert!(updated.status.success(), "{updated:?}");
+    }
+
+    // As with one dead name server out of two, and before any address is saved.
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    cluster.nodes.iter().for_each(|node| drop(fs::remove_file(node.data.join("addresses.toml"))));
+    set_lookups(&cluster, "slow");
+    restart_and_write(&mut cluster);
+    status_says(&cluster, "takes more than 2 s", 3);
+    for node in &cluster.nodes {
+        wait_for("the addresses are saved", || {
+            let saved = fs::read_to_string(node.data.join("addresses.toml")).unwrap_or_default();
+            if saved.matches(r#".test" = ["127.0.0.1"]"#).count() == 2 { Ok(()) } else { Err(saved) }
+        });
+    }
+
+    set_lookups(&cluster, "failing");
+    restart_and_write(&mut cluster);
+    status_says(&cluster, "Temporary failure in name resolution", 3);
+    logs(&cluster.nodes[0], "Temporary failure in name resolution");
+
+    set_lookups(&cluster, "working");
+    status_says(&cluster, "name servers", 0);
+    logs(&cluster.nodes[0], "the lookup of a peer's name works again");
+}
+
+#[test]
+fn a_command_waits_for_a_slow_lookup_and_names_one_that_fails() {
+    let cluster = Cluster::start(1);
+    let environment = name_servers(&cluster);
+    let address = format!("http://node.test:{}", cluster.nodes[0].metrics.port());
+    let probe = |mode| {
+        set_lookups(&cluster, mode);
+        let mut command = Command::new(binary());
+        command.args(["health", "livez", "--addr", &address]).envs(environment.clone()).output().expect("it runs")
+    };
+    let (slow, failing) = (probe("slow"), probe("failing"));
+    assert!(slow.status.success(), "{slow:?}");
+    let said = String::from_utf8_lossy(&failing.stderr);
+    assert!(!failing.status.success() && said.contains("cannot resolve node.test: Temporary failure"), "{failing:?}");
+}
