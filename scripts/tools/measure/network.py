@@ -1,9 +1,10 @@
-"""Runs real nodes on slow, cut and throttled links, and on slow and hanging disks.
+"""Runs real nodes on slow, cut and throttled links, on slow and hanging disks, and with dead name servers.
 
 Each case checks that /readyz and `status` agree within 5 s with what a write gets, and that the cluster heals.
 """
 
 import argparse
+import contextlib
 import json
 import os
 import secrets
@@ -16,9 +17,10 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from nodes import Problem, local, say
+from nodes import Problem, local, run, say
 
 from measure.faults import HANGS, Cluster, Member, build_shim
+from measure.names import NamedCluster, SlowlyNamedCluster
 
 AGREES_SECONDS = 5.0
 SERVES_SECONDS = 4.0
@@ -32,8 +34,14 @@ AT_ONCE_SECONDS = 1.0
 BACKLOG_BYTES = 4_000_000
 THROTTLED_BITS_PER_SECOND = 1_000_000
 WRITERS_PER_NODE = 6
+KILLS = 25
+FORWARDED_WRITES = 80
 POLL_SECONDS = 0.1
 UNHEALTHY = 5
+# How long a node takes to start, and to find its peers.
+RESTART_SECONDS = 6.0
+# How long the system's resolver waits for a dead name server.
+RESOLVER_SECONDS = 5.0
 
 
 class Word(NamedTuple):
@@ -154,6 +162,29 @@ def busy_slow_disks(trial: Trial) -> None:
     trial.expect(count == 0, f"{count} writes were not taken")
 
 
+def cancelled_writes(trial: Trial) -> None:
+    """The leader must not keep the places of writes whose follower has gone."""
+    _leader, follower, _other = trial.cluster.by_rank()
+    trial.begin(f"syncs of 500 ms, and {follower.name} is killed {KILLS} times while it forwards writes")
+
+    def write(number: int) -> None:
+        # Spread out, so that they are forwarded in many batches.
+        time.sleep(number * 0.025)
+        with contextlib.suppress(Problem):
+            follower.write()
+
+    for _ in range(KILLS):
+        trial.cluster.slow_down(0, 500)
+        with ThreadPoolExecutor(FORWARDED_WRITES) as pool:
+            pool.map(write, range(FORWARDED_WRITES))
+            time.sleep(FORWARDED_WRITES * 0.025)
+            follower.kill()
+        trial.cluster.heal()
+        follower.wait_until_ready()
+    trial.begin("the disks are fast again")
+    trial.agree(healthy=True, writes=True)
+
+
 def hanging_followers(trial: Trial) -> None:
     _leader, *followers = trial.cluster.by_rank()
     for follower in followers:
@@ -252,6 +283,106 @@ def one_link(trial: Trial) -> None:
     trial.expect(has_compared and far.name in said, f"journal verify {'compares the rest and ' * has_compared}says: {said}")
 
 
+def named(trial: Trial) -> NamedCluster:
+    assert isinstance(trial.cluster, NamedCluster)
+    return trial.cluster
+
+
+def expect_lookup_warning(trial: Trial, words: str) -> None:
+    """Each node's log and `status` must name the lookup of a peer's name, while the cluster stays healthy."""
+    if trial.misses:
+        return
+    cluster = named(trial)
+
+    def is_said() -> tuple[bool, str]:
+        items = cluster.members[0].ask("GET", "attention?consistency=stale").json().get("items", [])
+        texts = [item["text"] for item in items if item["kind"] == "name_lookup" and words in item["text"]]
+        logs = [member.log.read_text(encoding="utf-8") for member in cluster.named]
+        return len(texts) == len(logs) and all(words in log for log in logs), str(items)
+
+    local.wait_for(f"status and all logs say `{words}`", 2 * NEVER_SECONDS, is_said)
+    # The command is a new process, which needs one name server.
+    cluster.servers[1].is_dead = False
+    status = cluster.members[0].command("status")
+    trial.expect(status.returncode == 0 and "name server" in status.stdout, f"status warns, and exits with {status.returncode}")
+
+
+def dns_failover(trial: Trial) -> None:
+    leader, *followers = trial.cluster.by_rank()
+    named(trial).servers[0].is_dead = True
+    leader.kill()
+    trial.begin(f"the first name server is dead, and the leader {leader.name} is killed")
+    trial.serve(followers)
+    leader.start()
+    trial.begin(f"{leader.name} starts again")
+    trial.serve(trial.cluster.members, RESTART_SECONDS)
+    expect_lookup_warning(trial, "takes more than")
+
+
+def dns_restart(trial: Trial) -> None:
+    trial.begin("a quiet spell")
+    trial.agree(healthy=True, writes=True)
+    for server in named(trial).servers:
+        server.is_dead = True
+    for member in trial.cluster.members:
+        member.kill()
+    for member in trial.cluster.members:
+        member.start()
+    trial.begin("both name servers are dead, and all nodes start again")
+    trial.serve(trial.cluster.members, RESTART_SECONDS)
+    expect_lookup_warning(trial, "Temporary failure in name resolution")
+
+
+def dns_moved(trial: Trial) -> None:
+    cluster = named(trial)
+    cluster.servers[0].is_dead = True
+    for member in cluster.named:
+        member.kill()
+    for member in cluster.named:
+        member.move_to(100 + member.id)
+    for member in cluster.named:
+        member.start()
+    trial.begin("the first name server is dead, and all nodes start at new addresses")
+    trial.serve(cluster.members, RESTART_SECONDS + RESOLVER_SECONDS)
+
+
+def dns_forming(trial: Trial) -> None:
+    trial.begin("the cluster was formed while the first name server was dead")
+    trial.serve(trial.cluster.members)
+
+
+def dns_clients(trial: Trial) -> None:
+    cluster = named(trial)
+    down, *rest = cluster.named
+    local.write_secret(cluster.home / "agent.password", secrets.token_hex(16))
+    user = ["--role", "reporter", "--role", "viewer", "--new-password-file", cluster.home / "agent.password"]
+    trial.expect(down.command("user", "create", "agent", *user).returncode == 0, "the agent has a user")
+    down.kill()
+    trial.begin(f"{down.name} is killed")
+    trial.serve(rest)
+    cluster.servers[0].is_dead = True
+    trial.begin("the first name server is dead")
+    listed = down.command("pool", "list", then=rest)
+    trial.expect(listed.returncode == 0, f"pool list exits with {listed.returncode} after {trial.elapsed():.1f} s")
+    login = f'ca = "{cluster.ca}"\nuser = "agent"\npassword_file = "{cluster.home}/agent.password"\n'
+    settings = cluster.home / "agent.toml"
+    settings.write_text(
+        f'state_dir = "{cluster.home}/agent"\naddr = ["{rest[0].api}"]\n{login}'
+        f'[[source]]\nname = "other"\nkind = "splunk"\nzone = "UTC"\nurl = "{rest[1].api}"\n{login}',
+        encoding="utf-8",
+    )
+    watched = cluster.home / "watched.log"
+    for text in ("", "a line\n"):
+        watched.write_text(text, encoding="utf-8")
+        trial.begin(f"an agent measures {len(text)} bytes, and reads a source")
+        agent = run(cluster.binary, ["agent", "--config", settings, "--watch", watched, "--sourcetype", "log", "--once"])
+        trial.expect(agent.returncode == 0, f"it exits with {agent.returncode} after {trial.elapsed():.1f} s")
+    states = [source["state"] for source in rest[0].ask("GET", "sources").json()["items"]]
+    trial.expect(states == ["ok"], f"the cluster knows sources that are {states}")
+    slaves = [slave["used_bytes"] for slave in rest[0].ask("GET", "slaves").json()["items"]]
+    trial.expect(len("a line\n") in slaves, f"its slaves have used {slaves} bytes")
+
+
 CASES: dict[str, tuple[int, Callable[[Trial], None]]] = {
     "distance-70": (3, partial(slow, round_trip_ms=70, sync_ms=0)),
     "distance-300": (3, partial(slow, round_trip_ms=300, sync_ms=0)),
@@ -259,6 +390,7 @@ CASES: dict[str, tuple[int, Callable[[Trial], None]]] = {
     "syncs-500": (3, partial(slow, round_trip_ms=0, sync_ms=500)),
     "syncs-busy": (3, busy_slow_disks),
     "distance-and-syncs": (3, partial(slow, round_trip_ms=300, sync_ms=500)),
+    "cancelled-writes": (3, cancelled_writes),
     "hanging-followers": (3, hanging_followers),
     "hanging-leader": (3, hanging_leader),
     "hanging-leader-cut": (3, hanging_leader_cut),
@@ -266,6 +398,11 @@ CASES: dict[str, tuple[int, Callable[[Trial], None]]] = {
     "reaches-one": (5, leader_reaches_one),
     "cut-off": (3, cut_off),
     "one-link": (3, one_link),
+    "dns-failover": (3, dns_failover),
+    "dns-restart": (3, dns_restart),
+    "dns-moved": (3, dns_moved),
+    "dns-forming": (3, dns_forming),
+    "dns-clients": (3, dns_clients),
 }
 
 
@@ -273,7 +410,12 @@ def passes(name: str, binary: Path, shim: Path, home: Path) -> bool:
     say(name)
     home.mkdir()
     size, case = CASES[name]
-    trial = Trial(Cluster(binary, shim, home))
+    kind = SlowlyNamedCluster if name == "dns-forming" else NamedCluster if name.startswith("dns-") else Cluster
+    try:
+        trial = Trial(kind(binary, shim, home))
+    except Problem as problem:
+        say(str(problem))
+        return False
     try:
         trial.cluster.form(size)
         case(trial)
