@@ -38,12 +38,16 @@ pub(crate) struct Upkeep {
     findings: Mutex<Findings>,
     is_scrub_asked: AtomicBool,
     /// One request at a time reads the disk.
-    requests: Semaphore,
+    requests: Arc<Semaphore>,
 }
 
 impl Default for Upkeep {
     fn default() -> Upkeep {
-        Upkeep { findings: Mutex::default(), is_scrub_asked: AtomicBool::new(false), requests: Semaphore::new(1) }
+        Upkeep {
+            findings: Mutex::default(),
+            is_scrub_asked: AtomicBool::new(false),
+            requests: Arc::new(Semaphore::new(1)),
+        }
     }
 }
 
@@ -97,8 +101,9 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 /// # Errors
 /// On an I/O error that is no damage.
 pub(crate) async fn scrub(shared: &Arc<Shared>, from: u64) -> Result<(Scrubbed, Damage), Unreadable> {
-    let _turn = shared.upkeep.requests.acquire().await;
-    let scrubbed = on_db(shared, move |db| db.scrub(from, REQUEST_BYTES)).await?;
+    // The turn goes with the work, which continues if the request is cancelled.
+    let turn = Arc::clone(&shared.upkeep.requests).acquire_owned().await;
+    let (scrubbed, _turn) = on_db(shared, move |db| Ok((db.scrub(from, REQUEST_BYTES)?, turn))).await?;
     Ok((scrubbed, shared.upkeep.findings().damage.clone()))
 }
 

@@ -19,7 +19,7 @@ const NAMED_FILES: usize = 10;
 /// What a node says about itself. It is a message between peers, so it cannot change.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeHealth {
-    /// Whether a majority confirms its leader and commits.
+    /// Whether a majority confirms its leader and commits, and it is not busy.
     pub takes_writes: bool,
     /// The peers that answer it.
     pub reaches: BTreeSet<u64>,
@@ -74,7 +74,7 @@ impl NodeHealth {
     pub(crate) fn own(shared: &Shared) -> NodeHealth {
         let findings = shared.upkeep.findings().clone();
         NodeHealth {
-            takes_writes: stats::quorum_lost(shared).is_none(),
+            takes_writes: stats::quorum_lost(shared).is_none() && !shared.busy.get(),
             reaches: shared.peer_statuses.live(),
             sync: shared.sync_times.average(),
             pending_sync: shared.sync_times.pending(),

@@ -58,7 +58,7 @@ async fn would_be_refused(shared: &Shared) -> bool {
 mod tests {
     use crate::Unavailable;
     use crate::fixture_test::{Fixture, usage};
-    use crate::health_test::until;
+    use crate::health_test::{health, until};
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn followers_whose_leader_has_no_room_say_busy_and_recover_without_writes() {
@@ -71,7 +71,7 @@ mod tests {
         };
 
         let taken = leader.cluster.parts().proposals.take_all_places();
-        until("the leader hears of it", || seen_as_busy(2) && seen_as_busy(3)).await;
+        until("the leader hears of it", || seen_as_busy(2) && seen_as_busy(3) && !health(leader, 2).takes_writes).await;
         assert!(follower.replica.status().is_busy && !leader.replica.status().is_busy);
         assert_eq!(follower.report("s1", 1, 10).await.err(), Some(Unavailable::Busy));
         leader.insist(usage("s1", 1, 7)).await.unwrap();
