@@ -98,6 +98,11 @@ pub struct Settings {
     /// Directory for the backups that `settings set --backup-every` schedules [default: this node creates none]
     #[arg(long, env = "QUARTERMASTER_BACKUP_FOLDER", value_name = "DIR")]
     pub backup_folder: Option<PathBuf>,
+    /// When the disk is nearly full, drop the oldest usage records before their retention ends; otherwise a full disk
+    /// stops the node [default: true]
+    #[arg(long, env = "QUARTERMASTER_DROP_WHEN_FULL", num_args = 0..=1, default_missing_value = "true", require_equals = true,
+          value_parser = clap::builder::BoolishValueParser::new(), value_name = "BOOL")]
+    pub drop_when_full: Option<bool>,
     /// Maximum number of API connections [default: 4096]
     #[arg(long, env = "QUARTERMASTER_CONNECTIONS", value_name = "N")]
     pub connections: Option<usize>,
@@ -166,6 +171,8 @@ pub struct NodeConfig {
     pub license_folder: Option<PathBuf>,
     /// Directory for scheduled backups; `None` if this node creates none.
     pub backup_folder: Option<PathBuf>,
+    /// Whether the oldest usage records are dropped early when the disk is nearly full.
+    pub drop_when_full: bool,
     /// Maximum number of API connections.
     pub connections: usize,
     /// Maximum number of API connections from one address.
@@ -240,6 +247,7 @@ impl Settings {
             prepared: self.prepared.or(under.prepared),
             license_folder: self.license_folder.or(under.license_folder),
             backup_folder: self.backup_folder.or(under.backup_folder),
+            drop_when_full: self.drop_when_full.or(under.drop_when_full),
             connections: self.connections.or(under.connections),
             connections_per_address: self.connections_per_address.or(under.connections_per_address),
             trusted_proxy: self.trusted_proxy.or(under.trusted_proxy),
@@ -278,6 +286,7 @@ impl Settings {
             prepared: self.prepared,
             license_folder: self.license_folder,
             backup_folder: self.backup_folder,
+            drop_when_full: self.drop_when_full.unwrap_or(true),
             connections: self.connections.unwrap_or(4_096),
             connections_per_address: self.connections_per_address.unwrap_or(1_024),
             trusted_proxy: self.trusted_proxy.unwrap_or_default(),

@@ -2,9 +2,8 @@
 
 use quartermaster_types::api::{AttentionItem, Cluster, Member, Severity, Timestamp, Topic};
 
-use super::{backup_error, furthest, next_upgrade_step, time_problem, why_not_working};
+use super::{backup_error, disk, furthest, next_upgrade_step, time_problem, why_not_working};
 use crate::duration;
-use crate::quantity::human;
 
 /// A member that is behind by more records than this is reported as a problem. Under load, some hundred records are
 /// always in flight.
@@ -15,8 +14,6 @@ const DAY_MS: u64 = 86_400_000;
 const CERTIFICATE_DAYS: u64 = 30;
 /// After how many days the last verified backup is too old.
 const BACKUP_DAYS: u64 = 7;
-/// A disk is nearly full with less than this free, or less than a tenth.
-const FREE_BYTES: u64 = 1 << 30;
 
 /// An item without its next step.
 pub(crate) fn item(severity: Severity, topic: Topic, kind: &str, text: impl Into<String>) -> AttentionItem {
@@ -69,7 +66,7 @@ pub(crate) fn problems(cluster: &Cluster, time: impl Fn(Timestamp) -> String) ->
 pub(crate) fn attention(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<AttentionItem> {
     let mut items = errors(cluster, time);
     for member in &cluster.members {
-        items.extend([disk(member), certificates(member, cluster.time), short_past(member)].into_iter().flatten());
+        items.extend(disk::items(member).chain(certificates(member, cluster.time)));
     }
     items.extend(cluster.members.iter().filter_map(lookups));
     items.extend(backup(cluster));
@@ -80,7 +77,7 @@ pub(crate) fn attention(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -
     items
 }
 
-fn warning(kind: &str, text: impl Into<String>) -> AttentionItem {
+pub(super) fn warning(kind: &str, text: impl Into<String>) -> AttentionItem {
     item(Severity::Warn, Topic::Cluster, kind, text)
 }
 
@@ -142,14 +139,6 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
     items
 }
 
-fn disk(member: &Member) -> Option<AttentionItem> {
-    let (free, total) = member.disk_free_bytes.zip(member.disk_total_bytes)?;
-    (free < FREE_BYTES.max(total / 10)).then(|| {
-        warning("disk_nearly_full", format!("node {} has {} of {} free", member.name, human(free), human(total)))
-            .next("enlarge its disk, or keep fewer usage records", "settings set --retention-bytes SIZE")
-    })
-}
-
 /// Returns a warning if a member's lookups of its peers fail or are slow.
 fn lookups(member: &Member) -> Option<AttentionItem> {
     // A name without an address matters most.
@@ -177,18 +166,6 @@ fn certificates(member: &Member, now: Timestamp) -> Option<AttentionItem> {
     })
 }
 
-/// That a member keeps fewer days than is set, and what takes the room.
-fn short_past(member: &Member) -> Option<AttentionItem> {
-    let past = member.short_past.as_ref()?;
-    let [audit, limit] = [past.audit_bytes, past.retention_bytes].map(human);
-    let text = format!(
-        "{} keeps only {} of {} days; audit records take {audit} of the {limit} for records",
-        member.name, past.days, past.retention_days
-    );
-    let item = item(Severity::Info, Topic::Cluster, "short_past", text);
-    Some(item.next("give records more room", "settings set --retention-bytes SIZE"))
-}
-
 fn backup(cluster: &Cluster) -> Option<AttentionItem> {
     let good = cluster.backups.as_ref()?.last_good.as_ref();
     let age = good.map(|good| cluster.time.millis().saturating_sub(good.ended.millis()));
@@ -205,7 +182,7 @@ fn backup(cluster: &Cluster) -> Option<AttentionItem> {
 
 #[cfg(test)]
 mod tests {
-    use quartermaster_types::api::{Backup, Backups, ShortPast};
+    use quartermaster_types::api::{Backup, Backups};
 
     use super::*;
 
@@ -222,26 +199,6 @@ mod tests {
         assert!(soon.text.contains("n2 expire in 9d"), "{soon:?}");
         assert!(soon.command.expect("a command").ends_with("--node 2 --out-dir n2.certs --host n2.example"));
         assert!(certificates(&member, day(102)).expect("an item").text.contains("have expired"));
-    }
-
-    #[test]
-    fn a_past_that_is_shorter_than_set_is_listed() {
-        let past = ShortPast { days: 0, retention_days: 35, audit_bytes: 89 << 20, retention_bytes: 64 << 20 };
-        let item = short_past(&Member { name: "n1".into(), short_past: Some(past), ..Member::default() });
-        assert!(
-            item.expect("an item")
-                .text
-                .starts_with("n1 keeps only 0 of 35 days; audit records take 89 MB of the 64 MB")
-        );
-        assert_eq!(short_past(&Member::default()), None);
-    }
-
-    #[test]
-    fn a_disk_is_nearly_full_below_a_tenth_or_a_gigabyte() {
-        for (free_mb, total_mb, is_listed) in [(9_000, 100_000, true), (11_000, 100_000, false), (900, 2_000, true)] {
-            let (disk_free_bytes, disk_total_bytes) = (Some(free_mb << 20), Some(total_mb << 20));
-            assert_eq!(disk(&Member { disk_free_bytes, disk_total_bytes, ..Member::default() }).is_some(), is_listed);
-        }
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 mod attention;
 mod command;
+mod disk;
 
 pub(crate) use attention::{Advice, attention, item, problems, quoted, sort};
 pub(crate) use command::{option, with_name};

@@ -286,7 +286,7 @@ fn options(config: &NodeConfig, file: &NodeFile, certificates: &Certificates, re
             election_min_ms: ms(config.election.0),
             election_max_ms: ms(config.election.1),
         },
-        flush_policy: FlushPolicy::default(),
+        flush_policy: FlushPolicy { drop_when_full: config.drop_when_full, ..FlushPolicy::default() },
         readers,
         is_upgraded: file.needs_a_quartermaster_that_knows_rules.is_some_and(|rules| rules > FIRST_RULES),
         on_sync: Some(Arc::new(move |took: Duration| synced.record(took))),

@@ -13,6 +13,7 @@ mod curl;
 mod damage;
 mod days;
 mod dev;
+mod disk;
 mod failover;
 mod files;
 mod form;

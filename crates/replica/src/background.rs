@@ -292,8 +292,8 @@ async fn wait_until_snapshot_known(raft: &Raft, shared: &Shared) -> bool {
 
 /// Drops bulk records, whole days at a time, when they are too old or take too much space. Frees past states and the
 /// newest snapshot, too. In between it watches the disk; one task does both, so that two drops never overlap.
-pub(crate) async fn sweep(shared: Arc<Shared>) {
-    let (mut watch, mut swept) = (Watch::new(false), Instant::now());
+pub(crate) async fn sweep(shared: Arc<Shared>, drop_when_full: bool) {
+    let (mut watch, mut swept) = (Watch::new(drop_when_full), Instant::now());
     loop {
         sleep(DISK_CHECK).await;
         let is_due = swept.elapsed() >= SWEEP;

@@ -14,7 +14,14 @@ use super::{FlushPolicy, Unavailable};
 /// The flusher writes only on request, so the disk has exactly what the test asked for.
 pub(crate) fn manual_flush() -> FlushPolicy {
     let never = Duration::from_secs(1_000_000);
-    FlushPolicy { write: never, flush: never, checkpoint: never, checkpoint_bytes: u64::MAX, keep_log_bytes: u64::MAX }
+    FlushPolicy {
+        write: never,
+        flush: never,
+        checkpoint: never,
+        checkpoint_bytes: u64::MAX,
+        keep_log_bytes: u64::MAX,
+        ..FlushPolicy::default()
+    }
 }
 
 pub(crate) async fn reports(node: &Node, sequences: std::ops::RangeInclusive<u64>) {

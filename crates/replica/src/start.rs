@@ -348,7 +348,7 @@ fn run(
     tasks.spawn(background::give_up_unreachable_leadership(Arc::clone(&shared), raft.clone()));
     tasks.spawn(background::purge(Arc::clone(&shared), raft.clone(), log.clone(), flush_policy.keep_log_bytes));
     tasks.spawn(super::joint::finish(Arc::clone(&shared), raft.clone()));
-    tasks.spawn(background::sweep(Arc::clone(&shared)));
+    tasks.spawn(background::sweep(Arc::clone(&shared), flush_policy.drop_when_full));
     tasks.spawn(upkeep::run(Arc::clone(&shared)));
     tasks.spawn(commits::watch(Arc::clone(&shared), raft.clone(), log.clone()));
     tasks.spawn(history::stop_on_conflict(Arc::clone(&shared), raft.clone(), log.clone()));

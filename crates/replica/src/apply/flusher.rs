@@ -31,7 +31,7 @@ const EXTRA_TIMES: u64 = 32;
 /// And so much time passes: each checkpoint syncs the disk, which the log needs under full load.
 const EXTRA_PAUSE: Duration = Duration::from_secs(20);
 
-/// How often data is written, flushed and checkpointed, and how much of the log is kept.
+/// How often data is written, flushed and checkpointed, and how much of the log and the journal is kept.
 #[derive(Debug, Clone, Copy)]
 pub struct FlushPolicy {
     /// The interval between two writes of the journal's tail. It is short so that the memory of written records is
@@ -47,6 +47,8 @@ pub struct FlushPolicy {
     /// How many bytes of the newest log entries are kept for lagging followers; those that lag more get a snapshot. The
     /// log is purged when it has twice as many.
     pub keep_log_bytes: u64,
+    /// Whether the oldest bulk records are dropped before their retention ends when the disk is nearly full.
+    pub drop_when_full: bool,
 }
 
 impl Default for FlushPolicy {
@@ -57,6 +59,7 @@ impl Default for FlushPolicy {
             checkpoint_bytes: 256 << 20,
             checkpoint: Duration::from_secs(600),
             keep_log_bytes: 64 << 20,
+            drop_when_full: true,
         }
     }
 }

@@ -33,9 +33,6 @@ pub struct NodeHealth {
     pub snapshot_errors: BTreeMap<u64, String>,
     /// Whether it keeps fewer days than is set.
     pub short_past: Option<ShortPast>,
-    /// Whether its disk has room for the journal. Peers ask for that with a call of its own, which is newer.
-    #[serde(skip)]
-    pub room: Room,
 }
 
 /// Whether a node's disk has room for its journal. It is a message between peers, so it cannot change.
@@ -81,7 +78,6 @@ impl NodeHealth {
             damaged_files: findings.damage.into_keys().take(NAMED_FILES).collect(),
             snapshot_errors: shared.peers.snapshot_errors(),
             short_past: findings.short_past,
-            room: findings.room,
         }
     }
 

@@ -1,4 +1,5 @@
-//! What hinders a node that has a working disk and a leader: writes that do not get through, and failing name lookups.
+//! What hinders a node that has a working disk and a leader: writes that do not get through, failing name lookups, and
+//! a disk that is too small.
 
 pub(crate) mod addresses;
 pub(crate) mod busy;
@@ -12,6 +13,7 @@ use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
+use crate::health::Room;
 use crate::peers::messages::{PeerCall, PeerReply};
 use crate::shared::Shared;
 
@@ -25,13 +27,16 @@ pub struct Obstacles {
     pub is_busy: bool,
     /// The names of peers whose lookups fail or are slow.
     pub lookups: Vec<LookupProblem>,
+    /// Whether its disk has room for the journal.
+    pub room: Room,
 }
 
 impl Obstacles {
     /// Returns the obstacles of this node, or those that a peer has told lately.
     pub(crate) fn of(shared: &Shared, node: u64) -> Obstacles {
         if node == shared.node {
-            return Obstacles { is_busy: shared.busy.get(), lookups: addresses::problems(shared) };
+            let room = shared.upkeep.findings().room;
+            return Obstacles { is_busy: shared.busy.get(), lookups: addresses::problems(shared), room };
         }
         shared.peer_obstacles.lock().get(&node).cloned().unwrap_or_default()
     }

@@ -145,6 +145,12 @@ pub struct Member {
     /// Present if it has dropped days that `retention_days` would still keep.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub short_past: Option<ShortPast>,
+    /// Present if the retention does not fit its disk. Versions before 0.4 do not tell.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disk_forecast: Option<DiskForecast>,
+    /// Whether a merge of its journal's files waits for room on the disk; absent if none does.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skips_merges: bool,
 }
 
 /// A host name whose lookup fails or is slow.
@@ -160,6 +166,19 @@ pub struct LookupProblem {
     pub has_address: bool,
 }
 
+/// When a node's disk is full, at the journal's recent growth.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct DiskForecast {
+    /// The whole days until then.
+    pub days_left: u32,
+    /// That growth.
+    pub bytes_per_day: u64,
+    /// Whether the node then drops its oldest usage records and goes on. Otherwise it stops.
+    pub drops_records: bool,
+}
+
 /// A node keeps fewer days than is set.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
@@ -173,6 +192,9 @@ pub struct ShortPast {
     pub audit_bytes: u64,
     /// The limit for all records.
     pub retention_bytes: u64,
+    /// Whether the days were dropped because a disk was nearly full, and not by that limit.
+    #[serde(default)]
+    pub dropped_for_room: bool,
 }
 
 /// An unused ticket.

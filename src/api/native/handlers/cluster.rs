@@ -208,6 +208,7 @@ fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Memb
     let health = member.health.as_ref();
     let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
     let mut all_health = status.members.iter().filter_map(|member| member.health.as_ref());
+    let room = member.obstacles.room;
     let disk = member.build.as_ref().and_then(|build| build.disk);
     schema::Member {
         id: member.id,
@@ -248,7 +249,14 @@ fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Memb
             retention_days: state.settings.retention_days,
             audit_bytes: past.audit_bytes,
             retention_bytes: state.settings.retention_bytes,
+            dropped_for_room: room.dropped_for_room,
         }),
+        disk_forecast: room.fills_up.map(|full| schema::DiskForecast {
+            days_left: full.days_left,
+            bytes_per_day: full.bytes_per_day,
+            drops_records: full.drops_records,
+        }),
+        skips_merges: room.skips_merges,
     }
 }
 

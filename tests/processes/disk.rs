@@ -1,0 +1,240 @@
+//! Nodes on a file system that is really small: the warning, merges without room, and days that are dropped for room.
+
+use std::fs::{self, File};
+use std::io::{BufRead as _, BufReader};
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+
+use serde_json::{Value, json};
+
+use super::audit::says;
+use super::harness::{Cluster, offline};
+use super::node::{Node, tail, wait_for};
+
+const MB: u64 = 1 << 20;
+/// A node keeps an eighth of this free, and a merge leaves a sixteenth.
+const DISK_MB: u64 = 256;
+/// The rows of a report, which takes about 80 KB that cannot be compressed.
+const ROWS: u64 = 400;
+
+/// A tmpfs in the mount namespace of a process that only waits. It is gone when that process and its users are.
+struct SmallDisk {
+    holder: Child,
+    /// Where other processes find it.
+    root: PathBuf,
+}
+
+impl SmallDisk {
+    /// Moves a node's data onto a new one, and leaves the node stopped. `None` where the system allows no such mount.
+    fn under(node: &mut Node) -> Option<SmallDisk> {
+        let place = node.data.with_extension("disk");
+        fs::create_dir(&place).expect("made");
+        let script = format!(r#"mount -t tmpfs -o size={DISK_MB}m tmpfs "$0" && echo mounted && exec cat"#);
+        let mut command = Command::new("unshare");
+        command.args(["--map-root-user", "--mount", "sh", "-c", &script]).arg(&place);
+        let holder = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("unshare is installed");
+        let root = format!("/proc/{}/root{}", holder.id(), place.display()).into();
+        let mut disk = SmallDisk { holder, root };
+        if BufReader::new(disk.holder.stdout.take().expect("a pipe")).lines().next().is_none() {
+            eprintln!("skipped: this system allows no mount in a user namespace");
+            return None;
+        }
+        node.stop();
+        assert!(Command::new("cp").arg("-a").arg(&node.data).arg(&disk.root).status().expect("cp runs").success());
+        node.data = disk.root.join(&node.name);
+        Some(disk)
+    }
+
+    fn free(&self) -> u64 {
+        let disk = rustix::fs::statvfs(&self.root).expect("a file system");
+        disk.f_bavail * disk.f_frsize
+    }
+
+    /// Lets another file take all but so many megabytes.
+    fn leave(&self, mb: u64) {
+        let file = File::options().create(true).append(true).open(self.root.join("other")).expect("a file");
+        let length = file.metadata().expect("a size").len() + self.free() - mb * MB;
+        file.set_len(length).expect("resized");
+        rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), 0, length).expect("allocated");
+    }
+}
+
+impl Drop for SmallDisk {
+    fn drop(&mut self) {
+        self.holder.kill().expect("a child can be killed");
+        self.holder.wait().expect("a child that ended");
+    }
+}
+
+/// Reports with these sequences, each of [`ROWS`] bytes.
+fn report(cluster: &Cluster, sequences: std::ops::Range<u64>) {
+    let mut random = 1_u64;
+    let mut letter = |_| {
+        random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        char::from(b'a' + random.to_be_bytes()[0] % 26)
+    };
+    let mut name = || (0..100).map(&mut letter).collect::<String>();
+    let rows: Vec<Value> = (0..ROWS).map(|_| json!({"bytes": 1, "source": name(), "host": name()})).collect();
+    for sequence in sequences {
+        let answer = cluster.write("POST", "/api/v1/usage", &json!({"slave": "s", "sequence": sequence, "rows": rows}));
+        assert!(matches!(answer["results"][0]["status"].as_str(), Some("accepted" | "duplicate")), "{answer}");
+    }
+}
+
+fn wait_for_log(node: &Node, words: &str) {
+    wait_for(words, || {
+        let log = node.log_text();
+        if log.contains(words) { Ok(()) } else { Err(tail(&log)) }
+    });
+}
+
+/// Waits until the first node lists an item of this kind whose text has these words, or, without words, none.
+fn wait_for_item(cluster: &Cluster, kind: &str, words: Option<&str>) {
+    wait_for(kind, || {
+        let listed = cluster.get(0, "/api/v1/attention");
+        let item = listed["items"].as_array().expect("items").iter().find(|item| item["kind"] == kind);
+        let is_as_wanted = match (item.and_then(|item| item["text"].as_str()), words) {
+            (Some(text), Some(words)) => text.contains(words),
+            (text, words) => text == words,
+        };
+        if is_as_wanted { Ok(()) } else { Err(listed.to_string()) }
+    });
+}
+
+fn restart(cluster: &mut Cluster, index: usize, arguments: &[&str]) {
+    let node = &mut cluster.nodes[index];
+    node.kill();
+    node.arguments = arguments.iter().map(|argument| (*argument).to_owned()).collect();
+    node.start();
+    cluster.wait_ready(index);
+}
+
+#[test]
+fn a_merge_without_room_waits_and_the_node_goes_on() {
+    let mut cluster = Cluster::licensed(1);
+    let Some(disk) = SmallDisk::under(&mut cluster.nodes[0]) else { return };
+    restart(&mut cluster, 0, &[]);
+    // Tables are merged when they have 32 MB.
+    report(&cluster, 1..351);
+    restart(&mut cluster, 0, &[]);
+    disk.leave(40);
+    report(&cluster, 351..451);
+    wait_for_log(&cluster.nodes[0], "a merge of the journal's files waits for room");
+    wait_for_item(&cluster, "merges_skipped", Some("n1"));
+    restart(&mut cluster, 0, &[]);
+    wait_for_item(&cluster, "merges_skipped", Some("n1"));
+    report(&cluster, 451..452);
+
+    disk.leave(60);
+    wait_for_item(&cluster, "merges_skipped", None);
+    assert_eq!(cluster.get(0, "/api/v1/slaves/s")["used_bytes"], 451 * ROWS);
+    says(&cluster.cli(&["journal", "verify"]), 0, "");
+}
+
+/// Lets two nodes live through ten days of 2 MB each, and a late report. Returns the first record of each day and of the
+/// open one.
+fn ten_days(cluster: &mut Cluster) -> Vec<u64> {
+    let (offset, next) = (cluster.path("offset"), cluster.path("offset.next"));
+    // Noon, so that no day ends by itself.
+    let time: quartermaster::client::types::Timestamp =
+        serde_json::from_value(cluster.view(0)["time"].clone()).expect("a time");
+    let noon = 129_600 - time.millis() / 1_000 % 86_400;
+    fs::write(&offset, "+0").expect("written");
+    for node in &mut cluster.nodes {
+        node.kill();
+        node.offset_file = Some(offset.clone());
+    }
+    cluster.nodes[0].start();
+    restart(cluster, 1, &["--drop-when-full=false"]);
+    let (mut firsts, mut yesterday) = (Vec::new(), Value::Null);
+    for day in 0..=10 {
+        let before = cluster.view(0)["day"].clone();
+        fs::write(&next, format!("+{}", noon + day * 86_400)).expect("written");
+        fs::rename(&next, &offset).expect("renamed");
+        let today = wait_for("the next day", || {
+            let view = cluster.view(0);
+            if view["day"] == before { Err(view.to_string()) } else { Ok(view) }
+        });
+        firsts.push(today["applied_seq"].as_u64().expect("a number") + 1);
+        if day == 1 {
+            let late = json!({"slave": "late", "sequence": 1, "time": yesterday, "rows": [{"bytes": 7}]});
+            assert_eq!(cluster.write("POST", "/api/v1/usage", &late)["results"][0]["status"], "late");
+        }
+        report(cluster, day * 25 + 1..day * 25 + if day < 10 { 26 } else { 2 });
+        yesterday = today["time"].clone();
+    }
+    firsts
+}
+
+#[test]
+fn a_full_disk_is_announced_and_then_costs_only_the_oldest_usage_records() {
+    let mut cluster = Cluster::licensed(2);
+    let Some(disk) = SmallDisk::under(&mut cluster.nodes[1]) else { return };
+    // A token that outlives the ten days.
+    let token = cluster.write("POST", "/api/v1/tokens", &json!({"label": "test", "ttl_ms": 100 * 86_400_000_u64}));
+    cluster.token = token["token"].as_str().expect("a token").to_owned();
+    let firsts = ten_days(&mut cluster);
+    let status =
+        |cluster: &Cluster, index, path: String| cluster.ask(index, "GET", &path, b"").expect("an answer").status;
+    let has_day =
+        |cluster: &Cluster, day: usize| status(cluster, 1, format!("/api/v1/journal/{}", firsts[day] + 1)) == 200;
+    let audit = |cluster: &Cluster, index| {
+        cluster.get(index, "/api/v1/journal?after=0&limit=1000&audit=true")["records"]
+            .as_array()
+            .expect("records")
+            .clone()
+    };
+
+    // 25 more days of 2 MB and their checkpoints do not fit. The first node tells what the second one has found.
+    disk.leave(45);
+    wait_for_item(&cluster, "disk_fills_up", Some("and the node stops"));
+    let forecast = cluster.view(0)["members"][1]["disk_forecast"].clone();
+    assert!(forecast["days_left"].as_u64().is_some_and(|days| (10..=22).contains(&days)), "{forecast}");
+    says(&cluster.cli(&["status"]), 0, "the disk of n2 cannot hold");
+    wait_for_log(&cluster.nodes[1], "the retention does not fit the disk");
+
+    disk.leave(28);
+    wait_for_log(&cluster.nodes[1], "drop_when_full is off");
+    disk.leave(10);
+    restart(&mut cluster, 1, &[]);
+    wait_for_log(&cluster.nodes[1], "would not free enough");
+    assert!(has_day(&cluster, 0));
+
+    disk.leave(28);
+    wait_for_log(&cluster.nodes[1], "the oldest usage records were dropped early");
+    wait_for("the room is free", || if disk.free() > 36 * MB { Ok(()) } else { Err(disk.free().to_string()) });
+    restart(&mut cluster, 1, &[]);
+    wait_for_item(&cluster, "dropped_for_room", Some("n2 keeps only 4 of 35 days"));
+    assert_eq!([0, 5, 6, 9].map(|day| has_day(&cluster, day)), [false, false, true, true]);
+    let (on_first, on_second) = (audit(&cluster, 0), audit(&cluster, 1));
+    assert!(on_first.len() > 20 && on_second.starts_with(&on_first));
+    let past = |index, day: usize| status(&cluster, index, format!("/api/v1/pools?at={}", firsts[day] + 20));
+    assert_eq!([past(0, 2), past(1, 2), past(1, 7)], [200, 410, 200]);
+    says(&cluster.cli(&["journal", "verify"]), 0, "");
+    what_the_node_signs_is_complete(&mut cluster);
+}
+
+/// The second node's true-up report has the same days as that of the first, with the late report, and its backup and its
+/// chains are valid.
+fn what_the_node_signs_is_complete(cluster: &mut Cluster) {
+    let [ca, password, backup] =
+        ["operator/ca.pem", "password", "backup"].map(|name| cluster.path(name).display().to_string());
+    let on = |index: usize, arguments: &[&str]| {
+        let url = cluster.nodes[index].url();
+        offline(&[arguments, &["--addr", &url, "--user", "admin", "--password-file", &password, "--ca", &ca]].concat())
+    };
+    let first_day = cluster.get(0, "/api/v1/journal/1")["time"].as_str().expect("a time")[..10].to_owned();
+    let [whole, short] = [0, 1].map(|index| {
+        let report = cluster.path(&format!("report{index}.tar")).display().to_string();
+        says(&on(index, &["report", "make", "--from", &first_day, "--out", &report]), 0, "");
+        let days = Command::new("tar").args(["-xOf", &report, "days.csv"]).output().expect("tar runs");
+        String::from_utf8(days.stdout).expect("text")
+    });
+    assert!(short == whole && short.contains(&format!(",{},", 25 * ROWS + 7)), "{whole}\n{short}");
+    says(&on(1, &["backup", "save", &backup]), 0, "saved");
+    cluster.nodes[1].stop();
+    let verified =
+        offline(&["journal", "verify", "--data-dir", &cluster.nodes[1].data.to_string_lossy(), "-o", "json"]);
+    let verified: Value = serde_json::from_slice(&verified.stdout).expect("JSON");
+    assert!(verified["dropped"].as_u64() > Some(6 * 25), "{verified}");
+}
