@@ -6,7 +6,7 @@ use std::path::Path;
 use super::audit::says;
 use super::files::{files_under, flip};
 use super::harness::Cluster;
-use super::node::wait_for;
+use super::node::{Node, wait_for};
 use super::wire::exchange;
 
 #[test]
@@ -50,19 +50,17 @@ fn journal_verify_finds_a_damaged_table_and_compares_the_nodes_that_respond() {
 #[test]
 fn journal_verify_asks_a_node_that_the_last_poll_did_not_reach() {
     let mut cluster = Cluster::start(3);
-    let (leader, hidden) = (cluster.leader(), cluster.follower());
-    let asked = (0..3).find(|index| ![leader, hidden].contains(index)).expect("a third node");
-    // Its peers do not find it at another port, but it reads and serves through its own connections.
-    let peer = cluster.new_node("elsewhere").peer;
-    let node = &mut cluster.nodes[hidden];
-    node.kill();
-    node.peer = peer;
-    node.start();
-    wait_for("the cluster takes it for down, though it responds", || {
-        let own = cluster.ask(hidden, "GET", "/api/v1/journal/digest?consistency=stale", b"")?;
-        let members = cluster.view(asked)["members"].clone();
-        let is_down = members[hidden]["down_since"].is_string();
-        if own.status == 200 && is_down { Ok(()) } else { Err(format!("{own:?} {members}")) }
+    // The third node moves to another port. The leader is told, but not the first node, which commands ask.
+    let (hidden, peer) = (2, cluster.new_node("elsewhere").peer);
+    cluster.nodes[1..].iter_mut().for_each(Node::kill);
+    cluster.nodes[hidden].peer = peer;
+    cluster.nodes[1].peer_addresses = format!("3={peer}");
+    cluster.nodes[1..].iter_mut().for_each(Node::start);
+    wait_for("the first node takes it for down, though it is ready", || {
+        let transfer = cluster.cli(&["cluster", "transfer", "2"]);
+        cluster.nodes[hidden].ready().map_err(|why| format!("{why} {transfer:?}"))?;
+        let members = cluster.view(0)["members"].clone();
+        if members[hidden]["down_since"].is_string() { Ok(()) } else { Err(members.to_string()) }
     });
     let verified = cluster.cli(&["journal", "verify", "-o", "json"]);
     assert!(verified.status.success(), "{verified:?}");

@@ -212,7 +212,6 @@ fn an_interrupted_join_is_repeated_later_but_a_node_that_has_run_never_joins_aga
     node.days_ahead = 1;
     node.start();
     wait_for("it has caught up", || node.ready());
-    cluster.report("S1", 1);
 
     node.kill();
     fs::remove_dir_all(&node.data).expect("removed");
