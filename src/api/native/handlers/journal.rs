@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
+use serde::Serialize;
 use serde_json::json;
+use serde_json::value::{RawValue, to_raw_value};
 use tokio::time::Instant;
 
 use super::journal_filter::Filter;
@@ -11,6 +13,7 @@ use crate::api::error::BadRequest;
 use crate::api::native::{as_of, errors, explain, journal_view, schema};
 use crate::api::reply::Reply;
 use crate::api::{consistency, shown};
+use crate::domain::command::CommandKind;
 use crate::domain::name::hex;
 use crate::domain::record::{Record, Stored};
 use crate::domain::state::State;
@@ -22,12 +25,57 @@ const PAGE: u64 = 100;
 const MOST: u64 = 10_000;
 /// Most records that one request reads when a filter excludes most of them. `next` continues from there.
 const SCANNED: usize = 50_000;
+/// A page ends with the record that brings its JSON to this size. [`MOST`] records of the usual size fit.
+const MAX_PAGE_BYTES: usize = 8 << 20;
+/// Like [`SCANNED`], in stored bytes.
+const MAX_SCANNED_BYTES: usize = 256 << 20;
 /// How many are read from the journal at once.
 const PIECE: usize = 1_000;
 /// The events of a larger record are decoded only if they are needed: the end of a day may name 10,000 pools.
 const LARGE_BYTES: usize = 1_024;
 /// Longest wait for the next record.
 const WAIT_MS: u64 = 30_000;
+
+/// A [`schema::JournalPage`] that is being filled. Its records are JSON already, so that its size is known.
+#[derive(Default, Serialize)]
+struct Draft {
+    cluster_id: String,
+    records: Vec<Box<RawValue>>,
+    next: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    previous: Option<u64>,
+    #[serde(skip)]
+    limit: usize,
+    #[serde(skip)]
+    bytes: usize,
+    #[serde(skip)]
+    scanned: usize,
+    #[serde(skip)]
+    scanned_bytes: usize,
+}
+
+impl Draft {
+    /// Adds a record if it fits the filter.
+    fn offer(&mut self, stored: &Stored, filter: &Filter, state: &State) -> Result<()> {
+        self.scanned += 1;
+        self.scanned_bytes += stored.bytes.len();
+        if let Some(record) = fitting(stored, filter, state)? {
+            let json = to_raw_value(&record).map_err(|error| Unavailable::NotServing(error.to_string()))?;
+            self.bytes += json.get().len();
+            self.records.push(json);
+        }
+        Ok(())
+    }
+
+    fn is_full(&self) -> bool {
+        self.records.len() >= self.limit || self.bytes >= MAX_PAGE_BYTES
+    }
+
+    /// Whether it is full, or the request has read as much as it may.
+    fn is_done(&self) -> bool {
+        self.is_full() || self.scanned >= SCANNED || self.scanned_bytes >= MAX_SCANNED_BYTES
+    }
+}
 
 /// Returns a page of the journal, up to its end when the caller was authenticated, or waits for the next record. With
 /// `before`, returns the newest records before that position instead.
@@ -47,21 +95,18 @@ pub(in crate::api::native) async fn list(call: &mut Call) -> Result {
     let (cluster_id, last) = (call.view().state.cluster_id.to_string(), call.view().state.heads.seq);
     let filter = Filter::of(call).await?;
     let next = after.max(filter.positions.start - 1);
-    let mut page = schema::JournalPage { cluster_id: Some(cluster_id), records: Vec::new(), next, previous: None };
+    let mut page = Draft { cluster_id, next, limit: usize::try_from(limit).unwrap_or(usize::MAX), ..Draft::default() };
     if let Some(before) = call.head.number("before")? {
         page.next = before.saturating_sub(1).min(last);
-        return newest(call, &filter, page, usize::try_from(limit).unwrap_or(usize::MAX)).await;
+        return newest(call, &filter, page).await;
     }
     let until = Instant::now() + Duration::from_millis(if filter.then.is_some() { 0 } else { wait_ms });
-    let mut scanned = 0;
     loop {
         let left =
             if page.records.is_empty() { until.saturating_duration_since(Instant::now()) } else { Duration::ZERO };
-        let read = fill(call, &filter, &mut page, usize::try_from(limit).unwrap_or(usize::MAX), left).await?;
-        scanned += read;
-        let full = page.records.len() as u64 >= limit || scanned >= SCANNED;
+        let read = fill(call, &filter, &mut page, left).await?;
         let waiting = page.records.is_empty() && Instant::now() < until;
-        if full || (read == 0 && !waiting) {
+        if page.is_done() || (read == 0 && !waiting) {
             return Ok(Reply::ok(&page));
         }
         if read == 0 {
@@ -98,10 +143,10 @@ fn refuse_position(call: &Call, after: u64) -> Result<Option<Reply>> {
 }
 
 /// The newest records up to `page.next`, in order. Reads at most about [`SCANNED`] records: `previous` continues there.
-async fn newest(call: &Call, filter: &Filter, mut page: schema::JournalPage, limit: usize) -> Result {
+async fn newest(call: &Call, filter: &Filter, mut page: Draft) -> Result {
     let first = filter.positions.start;
-    let (mut previous, mut scanned) = (filter.positions.end.min(page.next + 1), 0);
-    while previous > first && page.records.len() < limit && scanned < SCANNED {
+    let mut previous = filter.positions.end.min(page.next + 1);
+    while previous > first && !page.is_done() {
         let piece = PageBack { before: previous, limit: PIECE, audit_only: filter.is_audit_only };
         let stored = call.cx.replica.journal_back(piece).await?;
         let view = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?;
@@ -109,11 +154,11 @@ async fn newest(call: &Call, filter: &Filter, mut page: schema::JournalPage, lim
             previous = first;
         }
         for stored in &stored {
-            if page.records.len() >= limit || previous <= first {
+            if page.is_full() || previous <= first {
                 break;
             }
-            (previous, scanned) = (stored.seq, scanned + 1);
-            page.records.extend(fitting(stored, filter, &view.state)?);
+            previous = stored.seq;
+            page.offer(stored, filter, &view.state)?;
         }
     }
     page.records.reverse();
@@ -122,13 +167,7 @@ async fn newest(call: &Call, filter: &Filter, mut page: schema::JournalPage, lim
 }
 
 /// Reads the next piece after `page.next`. Returns how many records it read.
-async fn fill(
-    call: &mut Call,
-    filter: &Filter,
-    page: &mut schema::JournalPage,
-    limit: usize,
-    wait: Duration,
-) -> Result<usize> {
+async fn fill(call: &mut Call, filter: &Filter, page: &mut Draft, wait: Duration) -> Result<usize> {
     // Release the view before waiting: while it is held, state that changes must be copied.
     call.view = None;
     let (piece, last) = (Page { after: page.next, limit: PIECE }, filter.positions.end - 1);
@@ -149,7 +188,7 @@ async fn fill(
     let state = &call.view.insert(view).state;
     let mut read = 0;
     for stored in &stored {
-        if page.records.len() >= limit {
+        if page.is_full() {
             break;
         }
         page.next = stored.seq.min(last);
@@ -157,7 +196,7 @@ async fn fill(
             break;
         }
         read += 1;
-        page.records.extend(fitting(stored, filter, state)?);
+        page.offer(stored, filter, state)?;
     }
     Ok(read)
 }
@@ -172,7 +211,15 @@ fn fitting(stored: &Stored, filter: &Filter, state: &State) -> Result<Option<sch
         Some(_) | None => {}
     }
     let record = decode(stored)?;
-    Ok(filter.matches(&record, state).then(|| show(&brief.filter(|_| filter.is_brief).unwrap_or(record))))
+    if !filter.matches(&record, state) {
+        return Ok(None);
+    }
+    let is_description = record.kind == CommandKind::DescribeSource;
+    let mut shown = show(&brief.filter(|_| filter.is_brief).unwrap_or(record));
+    if filter.is_brief && is_description && stored.bytes.len() > LARGE_BYTES {
+        shown.events.clear();
+    }
+    Ok(Some(shown))
 }
 
 pub(super) fn decode(stored: &Stored) -> Result<Record> {
