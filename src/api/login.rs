@@ -7,6 +7,7 @@ use crate::auth::{AuthError, Caller, Credentials, token};
 use crate::domain::account::user::{Actor, Token, TokenKind, UserCommand};
 use crate::domain::command::Command;
 use crate::domain::event::Event;
+use crate::domain::fair_use;
 use crate::domain::name::Name;
 use crate::domain::record::Outcome;
 use crate::domain::state::State;
@@ -49,6 +50,7 @@ pub async fn check_password(
         }
         other => other?,
     };
+    fair_use::check_journal(&here.state, &caller.actor.user)?;
     Ok((caller, here.state.settings.session_ms))
 }
 

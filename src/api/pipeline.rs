@@ -16,6 +16,7 @@ use super::request::{Body, Head, Request};
 use super::router::{Names, Route};
 use super::{Call, Context, Dialect, Needs, request_metrics};
 use crate::auth::{AuthError, Caller, Credentials};
+use crate::domain::fair_use;
 use crate::metrics;
 use crate::replica::{Consistency, View};
 
@@ -164,6 +165,13 @@ async fn authenticate_and_handle<D: Dialect>(
     };
     match known {
         Ok(known) => {
+            if let Some(((caller, view), _)) = &known
+                && head.method != Method::GET
+                && head.method != Method::HEAD
+                && let Err(refusal) = fair_use::check_journal(&view.state, &caller.actor.user)
+            {
+                return (Err(refusal.into()), body);
+            }
             let (known, credentials) = known.unzip();
             let (caller, view) = known.unzip();
             let mut call = Call { cx, head, route, names, body, caller, credentials, view };

@@ -110,6 +110,12 @@ pub fn refusal(refusal: &Refusal) -> RefusalMessage {
             Numbers::TooMany { what: what.to_string(), limit: *limit },
             "remove some that are not needed any more",
         ),
+        Refusal::AccountLimit { limit, most } => describe(
+            StatusCode::TOO_MANY_REQUESTS,
+            format!("this account has written {} of {} today, which is the most", volume(*most), limit.what()),
+            Numbers::AccountLimit { what: limit.what().to_owned(), limit_bytes: *most },
+            "stop what repeats these requests; then wait for the next license day, or have the user unlocked",
+        ),
         Refusal::NoSuchKey { key } => missing(|name| Numbers::NoSuchKey { name }, "key", key, "see the list of keys"),
         Refusal::KeyExists { key } => conflict(
             format!("key {} is trusted already", shown(key)),

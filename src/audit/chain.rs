@@ -39,7 +39,7 @@ impl Chain {
 /// Decodes the audit record of a position.
 pub(super) fn decode(seq: u64, bytes: &[u8]) -> Result<Record, VerifyError> {
     let record = Record::decode(bytes).map_err(|error| invalid(format!("record {seq} cannot be read: {error}")))?;
-    if record.seq != seq || record.kind.class() != Class::Audit {
+    if record.seq != seq || record.class() != Class::Audit {
         return Err(invalid(format!("record {seq} is out of place")));
     }
     Ok(record)

@@ -18,6 +18,7 @@ const EXAMPLES: &str = "\
 Examples:
   quartermaster user create jane --role operator
   quartermaster user create idx7 --role reporter --slave 4F2C… --new-password-file idx7.password
+  quartermaster user create watcher --role reporter --source splunk-eu --new-password-file watcher.password
   quartermaster user create batch --role seat_holder --no-password
   quartermaster user password jane
   quartermaster user unlock jane
@@ -46,9 +47,12 @@ pub(super) enum UserCommand {
         /// A role; may be given several times
         #[arg(long = "role", value_name = "ROLE", value_parser = list::names)]
         roles: Vec<Names>,
-        /// The one slave or source that it may report for, by GUID, name or label
+        /// The one slave that it may report for, by GUID, name or label
         #[arg(long, value_name = "GUID")]
         slave: Option<String>,
+        /// The one source that it may report on; without --slave it may then report no usage
+        #[arg(long, value_name = "NAME")]
+        source: Option<String>,
         /// File with its password, - for standard input; without it you are prompted
         #[arg(long, value_name = "FILE")]
         new_password_file: Option<PathBuf>,
@@ -75,6 +79,12 @@ pub(super) enum UserCommand {
         /// Let it report for any slave
         #[arg(long)]
         any_slave: bool,
+        /// The one source that it may report on; unless it has a slave, it may then report no usage
+        #[arg(long, value_name = "NAME", conflicts_with = "no_source")]
+        source: Option<String>,
+        /// Lift its binding to a source
+        #[arg(long)]
+        no_source: bool,
     },
     /// Set a password: your own, or anybody's with the right manage_users
     Password {
@@ -84,7 +94,7 @@ pub(super) enum UserCommand {
         #[arg(long, value_name = "FILE")]
         new_password_file: Option<PathBuf>,
     },
-    /// Lift a user's lock-outs after wrong passwords, from all addresses and on all nodes
+    /// Lift a user's lock-outs after wrong passwords, from all addresses, and reset its daily limits
     Unlock {
         /// Its name
         name: String,
@@ -107,16 +117,17 @@ pub(super) enum UserCommand {
     Whoami,
 }
 
-const COLUMNS: [Field; 6] = [
+const COLUMNS: [Field; 7] = [
     ("NAME", pointer!(User.name), Kind::Plain),
     ("ROLES", pointer!(User.roles), Kind::Plain),
     ("GROUPS", pointer!(User.groups), Kind::Plain),
     ("DISABLED", pointer!(User.disabled), Kind::Plain),
     ("SLAVE", pointer!(User.slave), Kind::Plain),
     ("CREATED", pointer!(User.created), Kind::Plain),
+    ("SOURCE", pointer!(User.source), Kind::Plain),
 ];
 
-const WHOAMI: [Field; 7] = [
+const WHOAMI: [Field; 8] = [
     ("Name", pointer!(Identity.username), Kind::Plain),
     ("Signed in by", pointer!(Identity.credential), Kind::Plain),
     ("Roles", pointer!(Identity.roles), Kind::Plain),
@@ -124,6 +135,7 @@ const WHOAMI: [Field; 7] = [
     ("Rights", pointer!(Identity.rights), Kind::Plain),
     ("Slave", pointer!(Identity.slave), Kind::Plain),
     ("Notices", pointer!(Identity.notices), Kind::Plain),
+    ("Source", pointer!(Identity.source), Kind::Plain),
 ];
 
 impl UserCommand {
@@ -138,14 +150,18 @@ impl UserCommand {
                 &COLUMNS,
             ),
             UserCommand::Show { name } => show(out, &Answer::to(Request::get(["users", &name]), &client).await?),
-            UserCommand::Create { name, roles, slave, new_password_file, no_password } => {
+            UserCommand::Create { name, roles, slave, source, new_password_file, no_password } => {
                 let slave = slave_id(&client, slave).await?;
                 let password = first_password(new_password_file.as_deref(), no_password)?;
-                let body =
+                let mut body =
                     json!({ "name": name, "password": password.expose(), "roles": list::all(roles), "slave": slave });
+                // Older nodes refuse the field.
+                if let Some(source) = source {
+                    body["source"] = source.into();
+                }
                 out.one(&client.send(Request::post(["users"]).json(&body)).await?.json()?, &COLUMNS)
             }
-            UserCommand::Edit { name, roles, disable, enable, slave, any_slave } => {
+            UserCommand::Edit { name, roles, disable, enable, slave, any_slave, source, no_source } => {
                 let mut body = Map::new();
                 if !roles.is_empty() {
                     body.insert("roles".to_owned(), list::all(roles).into());
@@ -155,6 +171,9 @@ impl UserCommand {
                 }
                 if any_slave || slave.is_some() {
                     body.insert("slave".to_owned(), slave_id(&client, slave).await?.into());
+                }
+                if no_source || source.is_some() {
+                    body.insert("source".to_owned(), source.into());
                 }
                 if body.is_empty() {
                     return Err(Failure::usage("nothing to change").hint("see quartermaster user edit --help"));

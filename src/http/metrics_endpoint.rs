@@ -18,7 +18,7 @@ use crate::auth::Credentials;
 use crate::domain::account::token_use;
 use crate::domain::account::user::Right;
 use crate::domain::license::{Standing, Term};
-use crate::domain::name::hex;
+use crate::domain::name::{Name, hex};
 use crate::domain::state::State;
 use crate::domain::time::NEVER;
 use crate::metrics::{self, Exposition, value};
@@ -28,7 +28,7 @@ use crate::projection::forecast::{Basis, Item, forecast};
 use crate::projection::messages::{self, Category};
 use crate::projection::pools::{self, PoolView};
 use crate::projection::seats::{self, TypeView};
-use crate::projection::sources::{current, expiries, is_silent};
+use crate::projection::sources::{current, expiries, is_silent, one_line};
 use crate::replica::{Consistency, Status, Unavailable};
 use crate::signing::format_name;
 
@@ -222,7 +222,8 @@ fn runs_out(text: &mut Exposition, forecast: &[Item<'_>]) {
 }
 
 fn sources(text: &mut Exposition, state: &State) {
-    let [mut up, mut read, mut used, mut limits, mut ends] = [(); 5].map(|()| Vec::new());
+    let [mut up, mut read, mut used, mut limits] = [(); 4].map(|()| Vec::new());
+    let mut ends = Vec::new();
     for (name, source) in &state.sources {
         up.push((vec![name, &source.kind], yes(source.problem.is_empty() && !is_silent(source, state.now))));
         read.extend(source.read.map(|at| (vec![name], value(at.seconds()))));
@@ -231,14 +232,13 @@ fn sources(text: &mut Exposition, state: &State) {
             used.extend(current(source, meter, state.now).map(series));
             limits.extend(meter.limit.map(series));
         }
-        ends.extend(
-            expiries(source, state.now).map(|one| (vec![name, &one.id, &one.label], value(one.expires.seconds()))),
-        );
+        ends.extend(expiries(source, state.now).map(|one| (name, one, Name::from(one_line(&one.label)))));
     }
     text.gauge(metrics::SOURCE_UP, up);
     text.gauge(metrics::SOURCE_READ, read);
     text.gauge(metrics::SOURCE_USED, used);
     text.gauge(metrics::SOURCE_LIMIT, limits);
+    let ends = ends.iter().map(|(name, one, label)| (vec![*name, &one.id, label], value(one.expires.seconds())));
     text.gauge(metrics::SOURCE_EXPIRY, ends);
 }
 

@@ -13,6 +13,26 @@ fn json(cluster: &Cluster, arguments: &[&str]) -> Value {
 }
 
 #[test]
+fn a_source_is_never_taken_for_a_label_by_commands_or_config_files() {
+    let mut cluster = Cluster::licensed(1);
+    cluster.report(GUID, 1);
+    json(&cluster, &["slave", "edit", GUID, "--label", "lm1"]);
+    let created = json(&cluster, &["user", "create", "w", "--role", "reporter", "--source", "lm1", "--no-password"]);
+    assert_eq!((&created["source"], &created["slave"]), (&json!("lm1"), &Value::Null));
+    assert_eq!(json(&cluster, &["user", "edit", "w", "--no-source"])["source"], Value::Null);
+    assert_eq!(json(&cluster, &["user", "edit", "w", "--source", "lm2"])["source"], "lm2");
+    let file = cluster.path("users.toml");
+    std::fs::write(cluster.path("secret"), "correct horse battery").unwrap();
+    for (user, source, stored) in [("w", "", Value::Null), ("w", "lm1", json!("lm1")), ("new", "lm1", json!("lm1"))] {
+        std::fs::write(&file, format!("[users.{user}]\nsource = \"{source}\"\npassword_file = \"secret\"\n")).unwrap();
+        json(&cluster, &["config", "apply", file.to_str().unwrap()]);
+        assert_eq!(json(&cluster, &["user", "show", user])["source"], stored);
+    }
+    let exported = String::from_utf8(cluster.cli(&["config", "export"]).stdout).unwrap();
+    assert_eq!(exported.matches("source = \"lm1\"").count(), 2, "{exported}");
+}
+
+#[test]
 fn commands_take_a_label_unless_it_is_ambiguous_or_another_s_id() {
     let mut cluster = Cluster::licensed(1);
     for (slave, label) in [(GUID, "web-1"), ("b", "twin"), ("c", "twin"), ("d", "b")] {

@@ -14,13 +14,14 @@ from datetime import datetime
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from author import Author
+from author import PASSWORD, Author
 from compat import UTC
-from nodes import Clock, Node, Problem, say
+from nodes import Clock, Node, Problem, basic, say
 
 from measure.lists import begin
 
-CONNECTIONS = 100
+CONNECTIONS = 16
+PER_ACCOUNT = 3_000
 PIPELINED = 100
 SESSIONS = 100
 
@@ -30,17 +31,23 @@ def fill(by: Author, refusals: int) -> None:
     by.do(200, "PATCH", "/api/v1/seats/review", {"lease_ms": 86_400_000})
     for _ in range(SESSIONS):
         by.do(201, "POST", "/api/v1/sessions", {})
-    head = f"POST /api/v1/sessions HTTP/1.1\r\nHost: q\r\nAuthorization: {by.who['admin']['Authorization']}\r\n"
-    rest = "Content-Type: application/json\r\nContent-Length: 2\r\n\r\n{}"
-    requests = ((head + rest) * (PIPELINED - 1) + head + "Connection: close\r\n" + rest).encode()
 
-    def refused(_: int) -> int:
-        with socket.create_connection(("127.0.0.1", urlsplit(by.node.api).port or 0)) as connection:
-            connection.sendall(requests)
-            return connection.makefile("rb").read().count(b"HTTP/1.1 409")
+    def refused(first: int) -> int:
+        """Each account asks for other seat types, because repeated refusals would not be audit records."""
+        name = f"user-{first}"
+        by.do(201, "POST", "/api/v1/users", {"name": name, "password": PASSWORD, "roles": ["seat_holder"]})
+        head = f"POST /api/v1/sessions HTTP/1.1\r\nHost: q\r\nAuthorization: {basic(name, PASSWORD)}\r\n"
+        count = 0
+        for number in range(first, min(first + PER_ACCOUNT, refusals), PIPELINED):
+            body = f'{{"type": "absent-{number}"}}'
+            rest = f"Content-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n{body}"
+            with socket.create_connection(("127.0.0.1", urlsplit(by.node.api).port or 0)) as connection:
+                connection.sendall(((head + rest) * (PIPELINED - 1) + head + "Connection: close\r\n" + rest).encode())
+                count += connection.makefile("rb").read().count(b"HTTP/1.1 404")
+        return count
 
     with ThreadPoolExecutor(CONNECTIONS) as threads:
-        say(f"{sum(threads.map(refused, range(refusals // PIPELINED)))} refusals")
+        say(f"{sum(threads.map(refused, range(0, refusals, PER_ACCOUNT)))} refusals")
 
 
 def command(binary: Path, *arguments: object) -> None:

@@ -78,7 +78,12 @@ fn error_message(head: &Head, error: &ApiError) -> ErrorMessage {
             let refusal_messages::RefusalMessage { status, message, numbers, hint } =
                 refusal_messages::refusal(refusal);
             let message = describe(status, numbers.code(), message, hint).numbers(numbers.numbers());
-            if status == StatusCode::UNAUTHORIZED { challenge(message) } else { message }
+            match status {
+                StatusCode::UNAUTHORIZED => challenge(message),
+                // An administrator may lift the limit at any time.
+                StatusCode::TOO_MANY_REQUESTS => message.with(RETRY_AFTER, "60"),
+                _ => message,
+            }
         }
         ApiError::Unavailable(unavailable) => self::unavailable(unavailable),
         ApiError::NotFound { what, name } => describe(

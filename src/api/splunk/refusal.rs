@@ -138,6 +138,7 @@ pub(super) fn describe(refusal: &Refusal) -> ErrorReply {
         | Refusal::SeatIsBorrowed { .. }
         | Refusal::BorrowBeyondLimit { .. }
         | Refusal::BorrowBeyondLicense { .. }
+        | Refusal::AccountLimit { .. }
         | Refusal::ReservedBeyondCount { .. }
         | Refusal::NoSuchUserGroup { .. }
         | Refusal::RoleInGroup { .. }

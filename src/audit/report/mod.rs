@@ -30,9 +30,11 @@ use super::{Chain, Position, VerifyError, invalid};
 use crate::csv;
 use crate::domain::command::CommandKind;
 use crate::domain::event::Event;
+use crate::domain::fair_use::repeats::RefusalCount;
 use crate::domain::name::Name;
 use crate::domain::record::{Outcome, Record, Stored};
 use crate::domain::refusal::Refusal;
+use crate::domain::seat::history;
 use crate::domain::state::{RULES_7, State};
 use crate::domain::time::{Day, Moment};
 use crate::identity::Signer;
@@ -79,6 +81,10 @@ pub struct Report {
     refusals: Table,
     refusal_rows: Draft,
     refused_by_code: BTreeMap<&'static str, u64>,
+    /// The open day's refusals that no audit record has counted yet.
+    uncounted: Vec<RefusalCount>,
+    /// How many of the counted refusals have no audit record.
+    repeated: u64,
     notes: Vec<String>,
     /// Up to when the notes name the time zone.
     zone_noted: Moment,
@@ -103,6 +109,8 @@ impl Report {
             refusals: Table::new(&columns::REFUSALS),
             refusal_rows: Draft::new(Kind::Refusals(describe), columns::REFUSALS.head()),
             refused_by_code: BTreeMap::new(),
+            uncounted: state.fair_use.unlisted().cloned().collect(),
+            repeated: 0,
             notes: Vec::new(),
             zone_noted: Moment(0),
         }
@@ -140,6 +148,11 @@ impl Report {
         self.days.after(&self.trail.state);
         self.licenses.after(&self.trail.state, &record);
         let today = self.trail.state.calendar.today;
+        for event in record.outcome.events().iter() {
+            if let Event::RefusalsCounted(counted) = event {
+                self.count_repeated(counted);
+            }
+        }
         let row = if self.scope.has(today) { self.list_refusal(&record) } else { None };
         self.refusal_rows.add(record.seq, row.is_some(), row.as_deref().unwrap_or_default());
         is_shown |= row.is_some();
@@ -147,19 +160,28 @@ impl Report {
         Ok(())
     }
 
+    /// Counts refusals of the open day that have no audit records, if they refuse something licensed.
+    fn count_repeated(&mut self, RefusalCount { kind, refusal, count, .. }: &RefusalCount) {
+        if self.scope.has(self.trail.state.calendar.today) && is_licensed(*kind, refusal) {
+            *self.refused_by_code.entry((self.describe)(refusal).0).or_default() += count;
+            self.repeated += count;
+        }
+    }
+
     /// Counts a record that refuses something licensed. Returns its row if it is listed, too.
     fn list_refusal(&mut self, record: &Record) -> Option<String> {
         let Outcome::Refused(refusal) = &record.outcome else { return None };
-        let wants_seat =
-            matches!(record.kind, CommandKind::TakeSeat | CommandKind::BorrowSeat | CommandKind::SubmitJob);
-        if !wants_seat && !matches!(refusal, Refusal::NoAccountSeat { .. }) {
+        if !is_licensed(record.kind, refusal) {
             return None;
         }
         let (code, _) = (self.describe)(refusal);
         *self.refused_by_code.entry(code).or_default() += 1;
         // A refused account is about somebody else than who asked.
-        let is_listed =
-            self.scope.people.as_ref().is_none_or(|people| wants_seat && people.contains(&record.actor.user));
+        let is_listed = self
+            .scope
+            .people
+            .as_ref()
+            .is_none_or(|people| wants_seat(record.kind) && people.contains(&record.actor.user));
         let cells = is_listed.then(|| refusal_row(record, self.describe))?;
         let row = csv::line(&cells);
         self.refusals.print(cells);
@@ -170,7 +192,16 @@ impl Report {
     ///
     /// # Errors
     /// When the records do not lead to the report's position, or the node cannot sign.
-    pub fn finish(self, signer: &Signer) -> Result<Signed, VerifyError> {
+    pub fn finish(mut self, signer: &Signer) -> Result<Signed, VerifyError> {
+        for counted in std::mem::take(&mut self.uncounted) {
+            history::count_refusals(&mut self.trail.state, counted.kind, &counted.refusal, counted.count);
+            self.count_repeated(&counted);
+        }
+        if self.repeated > 0 {
+            let note =
+                "refusals came after many others of their account on that day. They are counted, but not listed.";
+            self.notes.push(format!("{} {note}", self.repeated));
+        }
         let Report {
             scope, position, chain, trail, days, licenses, excerpt, refusals, refused_by_code, mut notes, ..
         } = self;
@@ -207,6 +238,15 @@ impl Report {
         fields.extend(notes.into_iter().map(|note| ("note", note)));
         archive::write(fields, files, position.time, signer)
     }
+}
+
+const fn wants_seat(kind: CommandKind) -> bool {
+    matches!(kind, CommandKind::TakeSeat | CommandKind::BorrowSeat | CommandKind::SubmitJob)
+}
+
+/// Whether something that licenses grant was refused.
+const fn is_licensed(kind: CommandKind, refusal: &Refusal) -> bool {
+    wants_seat(kind) || matches!(refusal, Refusal::NoAccountSeat { .. })
 }
 
 fn refusal_row(record: &Record, describe: Describe) -> Vec<String> {

@@ -79,16 +79,21 @@ pub(super) fn steps(goal: Goal<'_>, passwords: &Passwords) -> Result<(Vec<Step>,
 
 fn user_steps(name: &str, (found, wanted): (Option<&User>, &User), password: Option<&Secret>) -> [Option<Step>; 2] {
     let slave = wanted.slave.as_ref().map(|slave| Some(slave).filter(|slave| !slave.is_empty()));
+    let source = wanted.source.as_ref().filter(|source| !source.is_empty());
     let created = User { disabled: Some(false), ..wanted.clone() };
     let create = found.is_none().then(|| {
         let body =
-            json!({ "name": name, "password": password.map(Secret::expose), "roles": wanted.roles, "slave": slave });
-        let shown = User { disabled: None, slave: slave.flatten().cloned(), ..wanted.clone() };
+            json!({ "name": name, "password": password.map(Secret::expose), "roles": wanted.roles, "slave": slave, "source": source });
+        let shown = User { disabled: None, slave: slave.flatten().cloned(), source: source.cloned(), ..wanted.clone() };
         Step::towards((Kind::Users, name), (None, &shown), || Request::post(["users"]).json(&fields(&body)))
     });
     let change = Step::towards((Kind::Users, name), (found.or(Some(&created)), wanted), || {
         let mut body = fields(wanted);
         body.extend(slave.map(|slave| ("slave".to_owned(), json!(slave))));
+        // Older nodes refuse the field, so it is only sent when it changes.
+        if body.remove("source").is_some() && found.is_some_and(|found| found.source != wanted.source) {
+            body.insert("source".to_owned(), json!(source));
+        }
         Request::patch(["users", name]).json(&body)
     });
     [create.flatten(), change]
@@ -129,6 +134,11 @@ fn check(goal: Goal<'_>) -> Result<(), Fault> {
         check_name("roles", "role", name, get(&found.roles, name))?;
         for one in &role.rights {
             right(one).map_err(|what| fault(&["roles", name, "rights", one], format!("{one}: {what}")))?;
+        }
+    }
+    for (name, user) in all(&wanted.users) {
+        if let Some(source) = user.source.as_ref().filter(|source| !source.is_empty()) {
+            check_new_name(NEWEST_RULES, "source", source).map_err(refused(&["users", name, "source"]))?;
         }
     }
     let users = all(&wanted.users).chain(all(&found.users)).filter(|(name, _)| goal.keeps_user(name));

@@ -65,6 +65,8 @@ pub(super) struct User {
     pub(super) disabled: Option<bool>,
     /// Empty for any slave.
     pub(super) slave: Option<String>,
+    /// Empty if it is bound to none.
+    pub(super) source: Option<String>,
     /// Read only to create the user.
     #[serde(skip_serializing)]
     pub(super) password_file: Option<PathBuf>,

@@ -93,7 +93,8 @@ impl Found {
                     .and_modify(|group| group.members.get_or_insert_default().extend([user.name.clone()]));
             }
             let (roles, slave) = (Some(Names::from_iter(user.roles)), Some(user.slave.unwrap_or_default()));
-            users.insert(user.name, User { roles, disabled: Some(user.disabled), slave, password_file: None });
+            let (disabled, source) = (Some(user.disabled), Some(user.source.unwrap_or_default()));
+            users.insert(user.name, User { roles, disabled, slave, source, password_file: None });
         }
         (self.config.roles, self.config.user_groups, self.config.users) = (Some(roles), Some(groups), Some(users));
         Ok(())

@@ -47,6 +47,12 @@ const RIGHTS: Field = field(name!(Role.rights), "Rights", Kind::Rights, "");
 const MEMBERS: Field = field(name!(UserGroup.members), "Members", Kind::Names, "A user on each line.");
 const ONLY_SLAVE: Field =
     field(name!(User.slave), "Reports only for", Kind::NameOrNull, "A slave's GUID. Empty: any slave.");
+const ONLY_SOURCE: Field = field(
+    name!(User.source),
+    "Watches only",
+    Kind::NameOrNull,
+    "A source's name. Unless it has a slave, too, the user may then report no usage.",
+);
 
 pub(in crate::console) const SEAT_RULES: &[Field] = &[
     field(
@@ -305,13 +311,13 @@ const CLUSTER: &[Action] = &[
 
 const PEOPLE: &[Action] = &[
     Action {
-        fields: &[NAME, PASSWORD, ROLES, ONLY_SLAVE],
+        fields: &[NAME, PASSWORD, ROLES, ONLY_SLAVE, ONLY_SOURCE],
         effect: "You can only give rights that you have yourself.",
         ..action("create-user", "Create user", "New user", "createUser")
     },
     Action {
         subject: USER,
-        fields: &[ROLES, ONLY_SLAVE, field(name!(User.disabled), "Disabled", Kind::Flag, "")],
+        fields: &[ROLES, ONLY_SLAVE, ONLY_SOURCE, field(name!(User.disabled), "Disabled", Kind::Flag, "")],
         effect: "The change holds at once, also for tokens.",
         then: Then::Page("user"),
         ..action("edit-user", "Edit user", "Edit", "editUser")

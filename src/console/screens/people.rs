@@ -111,6 +111,7 @@ pub(super) async fn user(visit: &Visit) -> Result<Page> {
         ("Groups", Cell::names(&user.groups)),
         ("Rights", Cell::names(&rights.rights)),
         ("Reports only for", slave),
+        ("Watches only", Cell::text(user.source.as_deref().unwrap_or_default())),
         ("Created", visit.clock.time(user.created)),
     ];
     let products = rights

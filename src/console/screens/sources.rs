@@ -1,5 +1,7 @@
 //! Sources: which licenses do other servers have, how much of them is used, and until when?
 
+use std::collections::BTreeSet;
+
 use quartermaster_types::api::{
     self as api, Source, SourceDay, SourceLicense, SourceMeter, SourceState, WatchedLicense, amount_text,
 };
@@ -58,7 +60,8 @@ pub(super) async fn source(visit: &Visit) -> Result<Page> {
         let name = Cell::text(&one.name).link(visit.here().with("meter", &one.name));
         vec![name, usage(one.used, one.limit, &one.unit), visit.clock.relative(one.read_at)]
     });
-    let licensed = |meter: &&SourceMeter| source.licenses.iter().any(|license| license.meter == meter.name);
+    let with_license: BTreeSet<&String> = source.licenses.iter().map(|license| &license.meter).collect();
+    let licensed = |meter: &&SourceMeter| with_license.contains(&meter.name);
     let chosen = source.meters.iter().find(|meter| meter.name == visit.param("meter"));
     let history = match chosen.or_else(|| source.meters.iter().find(licensed)) {
         Some(meter) => Some(history(visit, &source.name, meter).await?),

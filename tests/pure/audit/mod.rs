@@ -1,6 +1,7 @@
 //! True-up reports, signed positions and what-if replays: their numbers, and that no change to them goes unnoticed.
 
 mod numbers;
+mod repeats;
 mod signatures;
 mod what_if;
 

@@ -85,7 +85,7 @@ async fn round<C: Fn() -> Result<Client, ClientError>>(
     match sent {
         Ok(()) => Ok(read),
         Err(error) if matches!(error.refusal(), Some(Refusal::NotAllowed { .. })) => Err(AgentError::Config(format!(
-            "this user may not report on the source {}: it needs the role reporter, and no --slave of another name",
+            "this user may not report on the source {}: it needs the role reporter, and to be unbound or have this --source",
             read.name
         ))),
         Err(error) => Err(AgentError::Client(error)),

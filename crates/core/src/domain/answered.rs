@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::command::IntentId;
-use super::name::{Hash, Map, Name};
+use super::name::{Hash, Map, Name, Set};
 use super::time::Moment;
 
 /// What was answered, so that it is not done twice.
@@ -96,6 +96,9 @@ pub struct KeyAnswer {
 pub struct IdempotencyKeys {
     by_name: Map<(Name, Name), KeyAnswer>,
     by_seq: Map<u64, (Moment, Name, Name)>,
+    /// The positions of each user's keys.
+    #[serde(skip)]
+    by_user: Map<Name, Set<u64>>,
 }
 
 impl IdempotencyKeys {
@@ -123,17 +126,37 @@ impl IdempotencyKeys {
 
     /// Remembers what a user's key got. Replaces an earlier answer.
     pub fn insert(&mut self, (user, key): (Name, Name), answer: KeyAnswer, at: Moment) {
+        let own = self.by_user.entry(user.clone()).or_default();
         if let Some(before) = self.by_name.insert((user.clone(), key.clone()), answer) {
             self.by_seq.remove(&before.seq);
+            own.remove(&before.seq);
         }
+        own.insert(answer.seq);
         self.by_seq.insert(answer.seq, (at, user, key));
     }
 
     pub(super) fn remove_oldest(&mut self) {
-        let Some((seq, (_, user, key))) = self.by_seq.get_min() else { return };
-        let (seq, name) = (*seq, (user.clone(), key.clone()));
-        self.by_seq.remove(&seq);
-        self.by_name.remove(&name);
+        if let Some((seq, _)) = self.by_seq.get_min() {
+            self.remove(*seq);
+        }
+    }
+
+    /// Removes a user's oldest key if they have more than `most`.
+    pub(super) fn trim_user(&mut self, user: &Name, most: usize) {
+        if let Some(seq) = self.by_user.get(user).filter(|own| own.len() > most).and_then(|own| own.get_min()) {
+            self.remove(*seq);
+        }
+    }
+
+    fn remove(&mut self, seq: u64) {
+        let Some((_, user, key)) = self.by_seq.remove(&seq) else { return };
+        if let Some(own) = self.by_user.get_mut(&user) {
+            own.remove(&seq);
+            if own.is_empty() {
+                self.by_user.remove(&user);
+            }
+        }
+        self.by_name.remove(&(user, key));
     }
 
     /// Whether both indexes have the same number of entries.

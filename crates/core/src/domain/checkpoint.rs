@@ -17,6 +17,7 @@ use super::cluster::backup::Backups;
 use super::cluster::policy::{Choice, Policy};
 use super::cluster::restore::Ancestor;
 use super::command::IntentId;
+use super::fair_use;
 use super::job::limits::SeatLimits;
 use super::job::state::Jobs;
 use super::job::{self, Job};
@@ -111,6 +112,10 @@ enum Chunk {
     TokenUse(Vec<(u64, Moment)>),
     ExpiredTokens(Vec<(Moment, Hash)>),
     ExpiredLogins(Vec<(Moment, Hash)>),
+    /// What accounts have used of their limits.
+    FairUse(Vec<fair_use::Entry>),
+    /// Users, and the sources that they are bound to.
+    UserSources(Vec<(Name, Name)>),
 }
 
 /// Seat data without the large collections.
@@ -194,8 +199,8 @@ pub fn encode_chunks(state: &State) -> impl Iterator<Item = Vec<u8>> + '_ {
     let chunks = chunks.chain(policies).chain(revoked).chain(series).chain(issues).chain(locks).chain(unlocked);
     let chunks = chunks.chain(resets).chain(times_set).chain(backups).chain(ancestors).chain(day_chunks(state));
     let sources = state.sources.iter().map(|(name, source)| Chunk::Source(name.clone(), Arc::clone(source)));
-    let chunks =
-        chunks.chain(lease_chunks(&state.seats)).chain(sources).chain(token_chunks(&state.accounts)).chain(end);
+    let chunks = chunks.chain(lease_chunks(&state.seats)).chain(sources).chain(token_chunks(&state.accounts));
+    let chunks = chunks.chain(limit_chunks(state)).chain(end);
     let format = if state.rules >= RULES_6 { UPGRADED_FORMAT } else { CHUNK_FORMAT };
     chunks.map(move |chunk| codec::encode(format, &chunk))
 }
@@ -221,6 +226,12 @@ fn token_chunks(accounts: &Accounts) -> impl Iterator<Item = Chunk> + '_ {
     let api = chunked(accounts.expired_tokens.by_time().iter().copied(), |part| Chunk::ExpiredTokens(part.collect()));
     let logins = accounts.expired_logins.by_time().iter().copied();
     used.chain(api).chain(chunked(logins, |part| Chunk::ExpiredLogins(part.collect())))
+}
+
+/// The limits of accounts, and their bindings to sources. There is none of it before rules 8.
+fn limit_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
+    let bindings = chunked(state.accounts.sources.clone().into_iter(), |part| Chunk::UserSources(part.collect()));
+    chunked(state.fair_use.entries(), |part| Chunk::FairUse(part.collect())).chain(bindings)
 }
 
 /// Whether an encoded chunk holds slaves or the ids of their reports. Only its format and its variant are read.
@@ -353,6 +364,8 @@ fn load(state: &mut State, chunk: Chunk) {
         Chunk::Outage(outage) => Arc::make_mut(&mut state.seats).outages.last = Some(outage),
         Chunk::Silent(ids) => Arc::make_mut(&mut state.seats).outages.silent.extend(ids),
         Chunk::Source(name, source) => drop(state.sources.insert(name, source)),
+        Chunk::UserSources(sources) => state.accounts.sources.extend(sources),
+        Chunk::FairUse(entries) => entries.into_iter().for_each(|entry| state.fair_use.load(entry)),
         Chunk::Revoked(revoked) => state.licensing.revoked.extend(revoked),
         Chunk::RevokedSeries(series) => state.licensing.revoked_series.extend(series),
         Chunk::Issues(issues) => {
@@ -438,6 +451,8 @@ fn load_seats(seats: &mut Seats, chunk: Chunk) {
         | Chunk::Proofs(_)
         | Chunk::Outage(_)
         | Chunk::Source(..)
+        | Chunk::FairUse(_)
+        | Chunk::UserSources(_)
         | Chunk::Silent(_) => {}
     }
 }

@@ -146,6 +146,8 @@ pub enum CommandKind {
     ForgetSource,
     /// [`UserCommand::RecordTokenUse`]
     RecordTokenUse,
+    /// No command: refusals without audit records of their own were counted.
+    CountRefusals,
 }
 
 /// Which of the two chains a record belongs to.
@@ -168,7 +170,7 @@ impl CommandKind {
         CommandKind::RecordTokenUse,
     ];
 
-    /// The chain of every record of this kind. [`CommandKind::BULK`] lists those of [`Class::Bulk`].
+    /// The chain of records of this kind, unless they are demoted. [`CommandKind::BULK`] lists those of [`Class::Bulk`].
     #[must_use]
     pub const fn class(self) -> Class {
         use CommandKind::{KeepSeat, Mark, PassTime, ReadSource, RecordTokenUse, ReportUsage};
@@ -201,6 +203,7 @@ impl CommandKind {
             CommandKind::DescribeSource => "describe_source",
             CommandKind::ReadSource => "read_source",
             CommandKind::ForgetSource => "forget_source",
+            CommandKind::CountRefusals => "count_refusals",
             CommandKind::ReportUsage => "report_usage",
             CommandKind::EditSlave => "edit_slave",
             CommandKind::ForgetSlave => "forget_slave",

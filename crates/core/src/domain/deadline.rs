@@ -5,6 +5,7 @@
 
 use super::command::CommandKind;
 use super::event::Event;
+use super::fair_use::repeats;
 use super::job::JobEvent;
 use super::seat::event::SeatEvent;
 use super::seat::outage;
@@ -49,6 +50,9 @@ pub(super) fn next(state: &State, stamp: &Stamp, budget: usize) -> Option<(Comma
         return Some((if starts { CommandKind::StartLicense } else { CommandKind::ExpireLicense }, events));
     }
     if day_has_ended {
+        if let Some(events) = repeats::next_counts(state) {
+            return Some((CommandKind::CountRefusals, events));
+        }
         let mut events = vec![day::close(state, &stamp.calendar)];
         events.extend(day::settle(state, &stamp.calendar));
         return Some((CommandKind::CloseDay, events));

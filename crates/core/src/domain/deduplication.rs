@@ -11,16 +11,23 @@ use super::record::{Outcome, Record};
 use super::refusal::Refusal;
 use super::seat::SeatCommand;
 use super::seat::event::SeatEvent;
-use super::state::State;
+use super::state::{RULES_8, State};
 
 /// How long an intent's id is remembered: longer than any node keeps proposing it.
 pub const INTENT_MEMORY_MS: u64 = 10 * 60_000;
 /// How many intents are remembered: ten minutes of 100 audit records a second.
 pub const INTENTS: usize = 65_536;
+/// Since rules 8, intents of this age stay although there are more than [`INTENTS`], so that a flood of one account's
+/// requests cannot have another's executed twice. It is three times the default timeout of a request.
+const RECENT_INTENT_MS: u64 = 15_000;
+/// Most intents that are remembered for that reason.
+pub const MAX_RECENT_INTENTS: usize = 8 * INTENTS;
 /// How long an idempotency key is remembered: a day, as callers expect of such keys.
 pub const KEY_MEMORY_MS: u64 = 24 * 3_600_000;
-/// How many keys are remembered in the cluster: about 20 MB.
+/// How many keys of one account are remembered: about 20 MB. Before rules 8, of all accounts together.
 pub const KEYS: usize = 100_000;
+/// How many keys are remembered in the cluster since rules 8, so that one account leaves room for the others.
+pub const MAX_KEYS: usize = 2 * KEYS;
 /// How many old entries of each kind one record removes: more than it adds, but few enough to take no noticeable time.
 const FORGET_PER_RECORD: usize = 4;
 
@@ -84,6 +91,9 @@ pub(super) fn remember(state: &mut State, record: &Record) {
     };
     let answer = KeyAnswer { seq: record.seq, body: key.body, token };
     state.answered.keys.insert((record.actor.user.clone(), key.key.clone()), answer, state.now);
+    if state.rules >= RULES_8 {
+        state.answered.keys.trim_user(&record.actor.user, KEYS);
+    }
     debug_assert!(state.answered.keys.is_consistent(), "each key has one answer");
 }
 
@@ -107,6 +117,7 @@ fn answers_key(refusal: &Refusal) -> bool {
         Refusal::IdempotencyMismatch { .. }
             | Refusal::CredentialStale
             | Refusal::NotAllowed { .. }
+            | Refusal::AccountLimit { .. }
             | Refusal::RuleBroken { .. }
             | Refusal::ClusterState { .. }
     )
@@ -116,10 +127,13 @@ fn answers_key(refusal: &Refusal) -> bool {
 /// a whole night.
 pub(super) fn trim(state: &mut State) {
     let now = state.now;
+    let (most_recent, most_keys) =
+        if state.rules >= RULES_8 { (MAX_RECENT_INTENTS, MAX_KEYS) } else { (INTENTS, KEYS) };
     let intents = &mut state.answered.intents;
     for _ in 0..FORGET_PER_RECORD {
         let Some(at) = intents.oldest() else { break };
-        if intents.len() <= INTENTS && at.plus_ms(INTENT_MEMORY_MS) >= now {
+        let most = if at.plus_ms(RECENT_INTENT_MS) >= now { most_recent } else { INTENTS };
+        if intents.len() <= most && at.plus_ms(INTENT_MEMORY_MS) >= now {
             break;
         }
         intents.remove_oldest();
@@ -127,7 +141,7 @@ pub(super) fn trim(state: &mut State) {
     let keys = &mut state.answered.keys;
     for _ in 0..FORGET_PER_RECORD {
         let Some(at) = keys.oldest() else { break };
-        if keys.len() <= KEYS && at.plus_ms(KEY_MEMORY_MS) >= now {
+        if keys.len() <= most_keys && at.plus_ms(KEY_MEMORY_MS) >= now {
             break;
         }
         keys.remove_oldest();

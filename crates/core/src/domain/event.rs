@@ -9,6 +9,7 @@ use super::cluster::node::{NodeAddress, Ticket};
 use super::cluster::policy::{Choice, Policy};
 use super::cluster::restore::RestoreCluster;
 use super::cluster::settings::Settings;
+use super::fair_use::repeats::RefusalCount;
 use super::job::JobEvent;
 use super::license::issuer_key::TrustedKey;
 use super::license::{Format, License, LicenseId};
@@ -262,6 +263,10 @@ pub enum Event {
         /// [`Token::id`] of each.
         ids: Vec<u64>,
     },
+    /// An account got refusals on the open day that have no audit records of their own.
+    RefusalsCounted(Box<RefusalCount>),
+    /// A user was bound to a source, or is no longer.
+    UserBound { name: Name, source: Option<Name> },
 }
 
 /// A usage report and its result.

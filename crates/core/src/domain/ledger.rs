@@ -10,6 +10,7 @@ use super::account::user::{Actor, Credential};
 use super::command::{Class, Command, CommandKind, Intent, IntentId};
 use super::deduplication::{self, KeyStatus};
 use super::event::Event;
+use super::fair_use::{self, repeats};
 use super::name::{Hash, Name};
 use super::origin::Details;
 use super::record::{Decided, Outcome, Record, Stored};
@@ -73,12 +74,20 @@ impl Ledger {
             self.state.slaves.prefetch(chunk.iter().filter_map(only_slave_of));
             for intent in chunk.drain(..) {
                 self.state.now = stamp.at;
+                // Setting the time may close the day.
+                while matches!(intent.command, Command::SetTime(_))
+                    && let Some(events) = repeats::next_counts(&self.state)
+                {
+                    let applied = self.commit(self.system_record(stamp.at, CommandKind::CountRefusals, events), &[]);
+                    each(&self.state, applied, &[]);
+                }
                 let Decided { outcome, reports: counted } = self.decide_once(&stamp, &intent);
                 let details = Details::for_intent(self.state.rules, &intent, &outcome);
                 let Intent { id, actor, key, command, origin: _ } = &intent;
                 let (seq, actor, key) = (self.state.heads.seq + 1, actor.clone(), key.clone());
-                let record =
-                    Record { seq, at: stamp.at, actor, intent: *id, key, kind: command.kind(), outcome, details };
+                let (at, kind) = (stamp.at, command.kind());
+                let mut record = Record { seq, at, actor, intent: *id, key, kind, outcome, details, is_demoted: false };
+                record.is_demoted = repeats::is_demoted(&self.state, &record);
                 let applied = self.commit(record, &counted);
                 each(&self.state, applied, &counted);
                 if stamp.times_set != self.state.times_set {
@@ -205,7 +214,8 @@ impl Ledger {
     /// The next record, for events that no intent caused.
     fn system_record(&self, at: Moment, kind: CommandKind, events: Vec<Event>) -> Record {
         let (seq, outcome) = (self.state.heads.seq + 1, Outcome::Done(events));
-        Record { seq, at, actor: system(), intent: IntentId::NONE, key: None, kind, outcome, details: None }
+        let (actor, intent) = (system(), IntentId::NONE);
+        Record { seq, at, actor, intent, key: None, kind, outcome, details: None, is_demoted: false }
     }
 
     fn commit(&mut self, record: Record, reports: &[CountedReport<'_>]) -> Applied {
@@ -217,7 +227,7 @@ impl Ledger {
     /// Applies a record to the state, in the same way for new and for replayed records.
     fn apply_record(&mut self, record: &Record, reports: &[CountedReport<'_>], bytes: Bytes) -> Stored {
         let state = &mut self.state;
-        let class = record.kind.class();
+        let (class, slaves) = (record.class(), state.slaves.len());
         state.now = record.at;
         let mut closed = false;
         if let Outcome::Done(events) = &record.outcome {
@@ -225,7 +235,11 @@ impl Ledger {
             closed = events.iter().any(|event| matches!(event, Event::DayClosed(_)));
         }
         apply::apply_reports(state, reports);
-        seat::history::count_refusal(state, record);
+        if let Outcome::Refused(refusal) = &record.outcome {
+            seat::history::count_refusals(state, record.kind, refusal, 1);
+        }
+        let reported = fair_use::reports::count(state, record, reports, slaves);
+        fair_use::count(state, record, bytes.len() as u64, reported);
         deduplication::remember(state, record);
         deduplication::trim(state);
         state.heads = state.heads.after(state.rules, class, &bytes);
@@ -252,7 +266,8 @@ fn check_and_decide<'a>(state: &State, stamp: &Stamp, intent: &'a Intent) -> Dec
         KeyStatus::Answered { seq } => return Outcome::Repeated { seq }.into(),
         KeyStatus::OtherRequest { key } => return Outcome::Refused(Refusal::IdempotencyMismatch { key }).into(),
     }
-    let decided = right::check(state, intent).and_then(|()| decide(state, stamp, intent));
+    let allowed = right::check(state, intent).and_then(|()| fair_use::check_audit(state, intent));
+    let decided = allowed.and_then(|()| decide(state, stamp, intent));
     decided.unwrap_or_else(|refusal| Outcome::Refused(refusal).into())
 }
 

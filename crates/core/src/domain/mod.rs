@@ -18,6 +18,7 @@ mod command_kind;
 pub mod deadline;
 pub mod deduplication;
 pub mod event;
+pub mod fair_use;
 pub mod job;
 pub mod ledger;
 pub mod license;
@@ -142,6 +143,7 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::SlaveEdited { slave, label } => slave::edited(state, slave, label),
         Event::SlaveForgotten { slave } => slave::forgotten(state, slave),
         Event::UserPut { name, user } => account::user_put(state, name, user),
+        Event::UserBound { name, source } => account::binding::bound(state, name, source.as_ref()),
         Event::UserDeleted { name } => account::user_deleted(state, name),
         Event::RolePut { name, rights, builtin } => account::role_put(state, name, rights, *builtin),
         Event::RoleDeleted { name } => drop(state.accounts.roles.remove(name)),
@@ -167,6 +169,7 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::UserGroupMembers { name, joined, left } => account::user_group::members_moved(state, name, joined, left),
         Event::UserGroupDeleted { name } => account::user_group::deleted(state, name),
         Event::Source(event) => source::evolve(state, event),
+        Event::RefusalsCounted(count) => fair_use::repeats::counted(state, count),
         Event::Job(event) => job::evolve(state, event),
         Event::LicenseRevoked { license, series } => license::revocation::revoked(state, license, series.as_ref()),
         Event::PolicySet { policy, choice } => {

@@ -162,6 +162,8 @@ fn user(command: &UserCommand) -> RefusedRequest {
     match command {
         UserCommand::CreateUser { name, .. }
         | UserCommand::EditUser { name, .. }
+        | UserCommand::CreateBoundUser { name, .. }
+        | UserCommand::EditBoundUser { name, .. }
         | UserCommand::ChangePassword { name, .. }
         | UserCommand::DeleteUser { name }
         | UserCommand::PutRole { name, .. }

@@ -23,6 +23,8 @@ use crate::codec;
 pub const RECORD_FORMAT: u8 = 1;
 /// The format number of a record that is followed by its [`Details`].
 pub const DETAILED_FORMAT: u8 = 4;
+/// The format number of a demoted record, which is followed by its optional [`Details`]. Only since rules 8.
+pub const DEMOTED_FORMAT: u8 = 5;
 
 /// What was decided about one intent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -111,6 +113,9 @@ pub struct Record {
     /// older rules.
     #[serde(skip)]
     pub details: Option<Box<Details>>,
+    /// Whether it is a bulk record although its kind belongs to the audit chain, because it repeats many others.
+    #[serde(skip)]
+    pub is_demoted: bool,
 }
 
 /// A record as it is stored: its bytes, and the digest of the whole journal up to and including it.
@@ -127,12 +132,19 @@ pub struct Stored {
 }
 
 impl Record {
+    /// Its chain.
+    #[must_use]
+    pub const fn class(&self) -> Class {
+        if self.is_demoted { Class::Bulk } else { self.kind.class() }
+    }
+
     /// The bytes that are stored and hashed.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let Record { seq, at, actor, intent, key, kind, outcome, details } = self;
+        let Record { seq, at, actor, intent, key, kind, outcome, details, is_demoted } = self;
         let Outcome::Counted(batch) = outcome else {
             return Bytes::from(match details {
+                _ if *is_demoted => codec::encode(DEMOTED_FORMAT, &(self, details)),
                 Some(details) => codec::encode(DETAILED_FORMAT, &(self, details)),
                 None => codec::encode(RECORD_FORMAT, self),
             });
@@ -155,11 +167,15 @@ impl Record {
                 let (record, details): (Record, Box<Details>) = codec::decode(DETAILED_FORMAT, bytes)?;
                 return Ok(Record { details: Some(details), ..record });
             }
+            Some(&DEMOTED_FORMAT) => {
+                let (record, details): (Record, _) = codec::decode(DEMOTED_FORMAT, bytes)?;
+                return Ok(Record { details, is_demoted: true, ..record });
+            }
             _ => return codec::decode(RECORD_FORMAT, bytes),
         };
         let ((seq, at, actor, intent, key, kind), rest) = codec::decode_front(format, bytes)?;
         let outcome = Outcome::Counted(CountedBatch::take(format, rest)?);
-        Ok(Record { seq, at, actor, intent, key, kind, outcome, details: None })
+        Ok(Record { seq, at, actor, intent, key, kind, outcome, details: None, is_demoted: false })
     }
 
     /// Reads all of a record but its events, which may be many. `None` unless it was done and nothing follows the
@@ -179,6 +195,7 @@ impl Record {
             kind,
             outcome: Outcome::Done(Vec::new()),
             details: None,
+            is_demoted: false,
         })
     }
 }

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::account::user::Right;
 use super::cluster::policy::{Choice, Policy};
+use super::fair_use::Limit;
 use super::license::LicenseId;
 use super::name::Name;
 use super::time::Moment;
@@ -441,4 +442,6 @@ pub enum Refusal {
     BorrowBeyondLicense { product: Name, longest_ms: u64 },
     /// A restricted token was used to create a credential.
     RestrictedToken,
+    /// The account has written as many bytes of records as it may in a day.
+    AccountLimit { limit: Limit, most: u64 },
 }

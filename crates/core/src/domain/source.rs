@@ -6,12 +6,13 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::account::binding::{is_bound, own_source};
 use super::account::user::{Actor, Right};
 use super::command::CommandKind;
 use super::event::Event;
 use super::name::{NAME_CHARS, Name, check_name, check_new_name, check_range, check_text, shortened};
 use super::refusal::Refusal;
-use super::state::State;
+use super::state::{RULES_8, State};
 use super::time::{Day, Moment};
 
 /// Most sources.
@@ -20,6 +21,9 @@ pub const SOURCES: usize = 2_000;
 pub const PER_SOURCE: usize = 1_000;
 /// Most meters and licenses of all sources together.
 pub const IN_ALL: usize = 20_000;
+/// Since rules 8, bound accounts may go on to this multiple of [`SOURCES`] and [`IN_ALL`], so that an unbound account
+/// cannot leave them without room.
+const BOUND_FACTOR: usize = 2;
 /// For how many days a meter's values are kept.
 pub const DAYS: u32 = 400;
 /// Longest name of a meter, and longest text of a license, in characters.
@@ -178,17 +182,18 @@ pub(super) fn decide(state: &State, actor: &Actor, command: &SourceCommand) -> R
         }
         return Ok(vec![Event::Source(SourceEvent::Forgotten { source })]);
     };
-    if state.accounts.users.get(&actor.user).and_then(|user| user.slave.as_ref()).is_some_and(|own| *own != source) {
+    if own_source(state, &actor.user).is_some_and(|own| *own != source) {
         return Err(Refusal::NotAllowed { needs: Right::ReportUsage });
     }
     check_new_name(state.rules, "source", &source)?;
+    let factor = if state.rules >= RULES_8 && is_bound(state, &actor.user) { BOUND_FACTOR } else { 1 };
     if !exists {
-        check_count("sources", state.sources.len() + 1, SOURCES)?;
+        check_count("sources", state.sources.len() + 1, factor * SOURCES)?;
     }
     check_reading(state, reading)?;
     let mut events = Vec::new();
     if let Some(description) = description.clone() {
-        check_description(state, &source, &description)?;
+        check_description(state, &source, &description, factor * IN_ALL)?;
         events.push(Event::Source(SourceEvent::Described { source: source.clone(), description }));
     }
     events.push(Event::Source(SourceEvent::Read { source, reading: reading.clone() }));
@@ -208,13 +213,17 @@ fn check_reading(state: &State, reading: &Reading) -> Result<(), Refusal> {
     check_range("days between the source's date and the cluster's", away.into(), 0, ZONE_DAYS.into())
 }
 
-fn check_description(state: &State, name: &Name, description: &Description) -> Result<(), Refusal> {
+fn check_description(state: &State, name: &Name, description: &Description, most: usize) -> Result<(), Refusal> {
     let Description { licenses, meters } = description;
     check_count("meters", meters.len(), PER_SOURCE)?;
     check_count("licenses", licenses.len(), PER_SOURCE)?;
     let others = state.sources.iter().filter(|(other, _)| *other != name).map(|(_, other)| &*other.description);
-    let all = others.chain([description]).map(|one| one.licenses.len() + one.meters.len()).sum();
-    check_count("meters and licenses of sources", all, IN_ALL)?;
+    let size = |one: &Description| one.licenses.len() + one.meters.len();
+    // Bound accounts may have gone beyond `most`: that must not hold back a renewal on another source.
+    let grows = state.sources.get(name).is_none_or(|known| size(description) > size(&known.description));
+    if grows || state.rules < RULES_8 {
+        check_count("meters and licenses of sources", others.chain([description]).map(size).sum(), most)?;
+    }
     let mut seen = BTreeSet::new();
     let names = meters.iter().map(|one| ("meter", &one.name)).chain(licenses.iter().map(|one| ("license", &one.id)));
     for (what, name) in names {

@@ -11,6 +11,7 @@ use super::cluster::node::Nodes;
 use super::cluster::policy::{Choice, Policy};
 use super::cluster::restore::Ancestor;
 use super::cluster::settings::Settings;
+use super::fair_use::FairUse;
 use super::job::state::Jobs;
 use super::license::state::Licensing;
 use super::name::{Hash, Map, Name};
@@ -108,6 +109,9 @@ pub struct State {
     /// What other license servers said, by their names.
     #[serde(skip)]
     pub sources: Map<Name, Arc<Source>>,
+    /// What each account has used of its limits.
+    #[serde(skip)]
+    pub fair_use: FairUse,
 }
 
 impl State {

@@ -65,7 +65,11 @@ impl<'a> Object<'a> {
             Command::DeletePool { pool } => Object::Pool(pool),
             Command::EditSlave(edit) => Object::Slave(&edit.slave),
             Command::ForgetSlave { slave } => Object::Slave(slave),
-            Command::User(UserCommand::EditUser { name, .. } | UserCommand::DeleteUser { name }) => Object::User(name),
+            Command::User(
+                UserCommand::EditUser { name, .. }
+                | UserCommand::EditBoundUser { name, .. }
+                | UserCommand::DeleteUser { name },
+            ) => Object::User(name),
             Command::User(UserCommand::PutRole { name, .. } | UserCommand::DeleteRole { name }) => Object::Role(name),
             Command::User(
                 UserCommand::PutUserGroup { name, .. }
@@ -95,7 +99,8 @@ impl<'a> Object<'a> {
             Object::Slave(id) => return state.slaves.get(&known_as(state, id))?.version(state),
             Object::User(name) => {
                 let user = accounts.users.get(name)?;
-                hash(&(user.created, &user.roles, user.disabled, &user.slave))
+                let fields = (user.created, &user.roles, user.disabled, &user.slave);
+                accounts.sources.get(name).map_or_else(|| hash(&fields), |source| hash(&(fields, source)))
             }
             Object::Role(name) => hash(&accounts.roles.get(name)?.rights),
             Object::UserGroup(name) => hash(accounts.user_groups.get(name)?),

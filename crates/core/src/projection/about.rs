@@ -41,6 +41,7 @@ fn of_event(event: &Event, state: &State) -> Option<String> {
         | Event::PoolEdited { name, .. }
         | Event::PoolDeleted { name }
         | Event::UserPut { name, .. }
+        | Event::UserBound { name, .. }
         | Event::UserDeleted { name }
         | Event::UserUnlocked { name }
         | Event::LockedOut { user: name, .. }

@@ -88,6 +88,7 @@ impl Subject {
             | Event::GapClosed { slave: name, .. }
             | Event::EpochClosed { slave: name, .. }
             | Event::UserPut { name, .. }
+            | Event::UserBound { name, .. }
             | Event::UserDeleted { name }
             | Event::UserUnlocked { name }
             | Event::LockedOut { user: name, .. }
@@ -117,6 +118,7 @@ impl Subject {
             }
             Event::SlaveEdited { slave, label } => self.is(slave) || self.is(label),
             Event::TokenPut { token } => self.is(&token.user),
+            Event::RefusalsCounted(counted) => self.is(&counted.user),
             Event::LocksEnded { locks } => locks.iter().any(|(user, _)| self.is(user)),
             Event::UserGroupMembers { name, joined, left } => {
                 self.is(name) || joined.contains(&self.name) || left.contains(&self.name)

@@ -2,7 +2,7 @@
 
 use crate::domain::event::Event;
 use crate::domain::evolve;
-use crate::domain::record::Record;
+use crate::domain::record::{Outcome, Record};
 use crate::domain::seat::history;
 use crate::domain::state::State;
 
@@ -31,7 +31,13 @@ impl Trail {
             if !needs_bulk {
                 evolve(&mut self.state, event);
             }
+            // The full state has counted these from their bulk records.
+            if let Event::RefusalsCounted(counted) = event {
+                history::count_refusals(&mut self.state, counted.kind, &counted.refusal, counted.count);
+            }
         }
-        history::count_refusal(&mut self.state, record);
+        if let Outcome::Refused(refusal) = &record.outcome {
+            history::count_refusals(&mut self.state, record.kind, refusal, 1);
+        }
     }
 }

@@ -7,7 +7,7 @@ use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::source::SourceEvent;
 
 /// How many variants [`variant_name`] names.
-pub(crate) const EVENTS: usize = 66;
+pub(crate) const EVENTS: usize = 68;
 
 pub(crate) fn variant_name(event: &Event) -> &'static str {
     match event {
@@ -74,6 +74,8 @@ pub(crate) fn variant_name(event: &Event) -> &'static str {
         Event::Backup(BackupEvent::Ended(_)) => "BackupEnded",
         Event::ClusterRestored(_) => "ClusterRestored",
         Event::DaySettled { .. } => "DaySettled",
+        Event::UserBound { .. } => "UserBound",
+        Event::RefusalsCounted(_) => "RefusalsCounted",
         Event::Source(SourceEvent::Described { .. }) => "SourceDescribed",
         Event::Source(SourceEvent::Read { .. }) => "SourceRead",
         Event::Source(SourceEvent::Forgotten { .. }) => "SourceForgotten",

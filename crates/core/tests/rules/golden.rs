@@ -169,6 +169,7 @@ fn events() -> Vec<Event> {
     .chain(seat_events())
     .chain(crate::script::jobs::events())
     .chain(source_events().map(Event::Source))
+    .chain(crate::fair_use::sample_events())
     .collect()
 }
 
@@ -315,6 +316,7 @@ fn records() -> Vec<(&'static str, Record)> {
         kind: CommandKind::ExpireLicense,
         outcome,
         details: None,
+        is_demoted: false,
     };
     outcomes.map(|outcome| ("Record", record(outcome))).collect()
 }

@@ -6,6 +6,7 @@ mod batches;
 mod bounds;
 mod checkpoints;
 mod event_names;
+mod fair_use;
 mod golden;
 mod issues;
 mod projection_properties;

@@ -166,7 +166,7 @@ impl Chains {
             self.heads.seq = seq - 1;
         }
         let record = Record::decode(&stored.bytes).map_err(|error| Broken::NoRecord { seq, why: error.to_string() })?;
-        if record.seq != seq || record.kind.class() != stored.class {
+        if record.seq != seq || record.class() != stored.class {
             return Err(Broken::Misplaced(seq));
         }
         let bulk = self.heads.bulk;
@@ -253,6 +253,7 @@ mod tests {
             kind,
             outcome: Outcome::Done(events),
             details: None,
+            is_demoted: false,
         };
         let bytes = record.encode();
         *heads = heads.after(rules, kind.class(), &bytes);

@@ -240,6 +240,7 @@ mod tests {
             kind,
             outcome,
             details: None,
+            is_demoted: false,
         };
         assert!(waiters.is_own(&record.intent));
         waiters.answer(vec![record.clone()], &Arc::default());

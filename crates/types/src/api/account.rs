@@ -42,6 +42,9 @@ pub struct Identity {
     pub rights: Vec<String>,
     /// The one slave that it may report for.
     pub slave: Option<String>,
+    /// The one source that it may report on; absent if it is bound to none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<String>,
     /// What licenses say to whoever logs in.
     pub notices: Vec<String>,
 }
@@ -61,6 +64,9 @@ pub struct User {
     pub disabled: bool,
     /// The one slave that it may report for.
     pub slave: Option<String>,
+    /// The one source that it may report on; absent if it is bound to none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<String>,
     /// When it was created.
     pub created: Timestamp,
     /// From where it is locked out after too many wrong passwords, at most 100 addresses; absent if it is not.

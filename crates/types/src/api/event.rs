@@ -114,6 +114,10 @@ events! {
 
     /// A user was created or changed.
     UserPut { user: String, account: EventAccount }
+    /// A user got `count` more refusals of a command on the open day, which have no audit records of their own.
+    RefusalsCounted { user: String, command: String, code: String, message: String, count: u64 }
+    /// A user was bound to a source, or is no longer.
+    UserBound { user: String, source: Option<String> }
     /// A user was deleted.
     UserDeleted { user: String }
     /// A group of users was created or changed.

@@ -40,6 +40,7 @@ refusals! {
     OutOfRange = "out_of_range" { what: String, asked: u64, least: u64, most: u64 }
     RulesUnknown = "rules_unknown" { asked: u32, current: u32, newest: u32 }
     TooMany = "too_many" { what: String, limit: u64 }
+    AccountLimit = "account_limit" { what: String, limit_bytes: u64 }
     NoSuchKey = "no_such_key" { name: String }
     KeyExists = "key_exists" { key: String }
     KeyDistrusted = "key_distrusted" { key: String, since: Timestamp }

@@ -304,6 +304,11 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             ],
             [Seats(product.clone(), Whose::All)],
         ),
+        Refusal::AccountLimit { limit, .. } => because(
+            "Each account has daily limits, so that it cannot fill what all accounts share.",
+            [format!("{actor} had written fewer {} on that day.", limit.what())],
+            [],
+        ),
         Refusal::NoSuchSource { source } => missing("source", source, []),
         Refusal::NoSuchSeat { id } => missing("seat", id, []),
         Refusal::SeatEnded { id } => because(

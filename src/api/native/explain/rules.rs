@@ -27,6 +27,7 @@ pub(super) const fn of_command(kind: Kind) -> &'static str {
         Kind::ReportUsage => "Each report counts once, on its own day and in its slave's pool, even beyond the quota.",
         Kind::MoveSlaves => "Slaves that move leave all pools that name them in the same step.",
         Kind::DescribeSource | Kind::ReadSource => "A source is what another license server said. It grants nothing.",
+        Kind::CountRefusals => "Refusals that an account repeats many times in a day are counted together.",
         Kind::ForgetSource => "Whoever edits pools may forget a source.",
         Kind::EditSlave => "Whoever edits pools may label a slave.",
         Kind::ForgetSlave => "A slave that has used nothing on the open day can be forgotten.",
@@ -77,6 +78,8 @@ pub(super) fn of_report(refusal: &ReportRefusal) -> String {
         ReportRefusal::Overflow => "had had fewer bytes",
         ReportRefusal::NotYourSlave => "had come from an account that may report for its slave",
         ReportRefusal::TooManyReportIds => "had had a sequence in place of a report id",
+        ReportRefusal::TooManyBytes => "had been within the daily limits of its slave and its account",
+        ReportRefusal::TooManySlaves => "had come from a known slave",
         ReportRefusal::Malformed => "had had a well-formed GUID, rows and levels",
     };
     format!("A refused report {condition}.")

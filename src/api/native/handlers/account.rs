@@ -127,6 +127,7 @@ pub(in crate::api::native) fn who_am_i(call: &Call) -> Result {
         groups: groups_of(&call.view().state, &caller.actor.user),
         rights: caller.rights.iter().map(|right| right.name().into()).collect(),
         slave: caller.slave.as_ref().map(ToString::to_string),
+        source: call.view().state.accounts.sources.get(&caller.actor.user).map(ToString::to_string),
         notices: login_notices(&call.view().state),
     });
     Ok(with_cluster(reply, &call.head, &call.view().state))
@@ -139,6 +140,7 @@ pub(in crate::api::native) fn user(state: &State, name: &str, user: &User) -> sc
         groups: groups_of(state, name),
         disabled: user.disabled,
         slave: user.slave.as_ref().map(ToString::to_string),
+        source: state.accounts.sources.get(name).map(ToString::to_string),
         created: user.created.into(),
         lock_outs: lock_outs(state, name),
         etag: etag(state, Object::User(name)),
@@ -176,17 +178,27 @@ fn check_password(password: &str) -> Result<()> {
     password::check(password).map_err(|error| bad_body(error.to_string()))
 }
 
+/// The requested change of a user's source. Under older rules nobody is bound to one, so there is nothing to lift.
+fn source_binding(call: &Call, source: Option<Option<String>>) -> Result<Option<Option<Name>>> {
+    match source {
+        _ if call.view().state.rules >= RULES_8 => Ok(source.map(|source| source.map(Name::from))),
+        Some(Some(_)) => Err(needs_upgrade("binding a user to a source").into()),
+        Some(None) | None => Ok(None),
+    }
+}
+
 pub(in crate::api::native) async fn create_user(call: &mut Call) -> Result {
     let (request, _) = call.json::<schema::NewUser>().await?;
     check_password(&request.password.0)?;
-    let scope = format!("user {} {:?} {:?}", request.name, request.roles, request.slave);
+    let source = source_binding(call, request.source.map(Some))?.flatten();
+    let (name, roles, slave) = (&request.name, &request.roles, &request.slave);
+    let scope = format!("user {name} {roles:?} {slave:?}{}", source.as_deref().unwrap_or_default());
     let password = call.cx.access.hash(request.password.0).await?;
     let name = request.name.trim().to_owned();
-    let command = UserCommand::CreateUser {
-        name: name.as_str().into(),
-        password,
-        roles: names(request.roles),
-        slave: request.slave.map(|slave| slave.into()),
+    let (user, roles, slave) = (Name::from(&name), names(request.roles), request.slave.map(Name::from));
+    let command = match source {
+        Some(source) => UserCommand::CreateBoundUser { name: user, password, roles, slave, source },
+        None => UserCommand::CreateUser { name: user, password, roles, slave },
     };
     let answer = call.submit(Command::User(command), scope.as_bytes()).await?;
     one_user(&answer.view.state, &name, StatusCode::CREATED)
@@ -195,11 +207,11 @@ pub(in crate::api::native) async fn create_user(call: &mut Call) -> Result {
 pub(in crate::api::native) async fn edit_user(call: &mut Call) -> Result {
     let name = call.name(0).to_owned();
     let (request, body) = call.json::<schema::UserChanges>().await?;
-    let command = UserCommand::EditUser {
-        name: name.as_str().into(),
-        roles: request.roles.map(names),
-        disabled: request.disabled,
-        slave: request.slave.map(|slave| slave.map(|slave| slave.into())),
+    let (user, roles, disabled) = (Name::from(&name), request.roles.map(names), request.disabled);
+    let slave = request.slave.map(|slave| slave.map(Name::from));
+    let command = match source_binding(call, request.source)? {
+        Some(source) => UserCommand::EditBoundUser { name: user, roles, disabled, slave, source },
+        None => UserCommand::EditUser { name: user, roles, disabled, slave },
     };
     let answer = call.submit(Command::User(command), &body).await?;
     one_user(&answer.view.state, &name, StatusCode::OK)

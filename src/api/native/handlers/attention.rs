@@ -5,6 +5,7 @@ use crate::api::native::as_of;
 use crate::api::native::schema::{Attention, AttentionItem, Severity, Topic};
 use crate::api::reply::Reply;
 use crate::domain::account::license::notices;
+use crate::domain::fair_use;
 use crate::domain::license::{Format, Standing};
 use crate::domain::name::hex;
 use crate::domain::state::State;
@@ -30,6 +31,7 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
         items = health::attention(&cluster, |time| zone.format(time, "%F %R"));
     }
     items.extend(no_license(state));
+    items.extend(limited_accounts(state));
     // a closed day's warning is among its pool's warnings
     let categories: Vec<_> = Category::ALL.into_iter().filter(|one| *one != Category::LicenseWindow).collect();
     for (first, total) in messages::by_category(state, &categories, PER_KIND) {
@@ -61,6 +63,21 @@ fn no_license(state: &State) -> Option<AttentionItem> {
         item(Severity::Warn, Topic::License, "no_license", "no valid license is installed")
             .next("trust the issuer's key, and install a license", "license add FILE")
     })
+}
+
+/// The accounts that one of their limits has refused today.
+fn limited_accounts(state: &State) -> Vec<AttentionItem> {
+    let warning = |text: String| item(Severity::Warn, Topic::Cluster, "account_limited", text);
+    let (mut limited, mut items) = (fair_use::limited(state), Vec::new());
+    for (user, limit) in limited.by_ref().take(PER_KIND) {
+        let step = "see what it sends: disable it if its password was stolen, or fix the client and unlock it";
+        let found = warning(format!("user {user} was refused today for too many {}", limit.what()));
+        items.push(found.next(step, &format!("journal tail {}", option("--actor", user))));
+    }
+    if let rest @ 1.. = limited.count() {
+        items.push(warning(format!("more users that reached a limit: {rest}")).next("see the journal", "journal tail"));
+    }
+    items
 }
 
 fn of_message(message: &MessageView) -> AttentionItem {

@@ -52,7 +52,8 @@ impl Filter {
         let (kind, actor, outcome) = (param("kind"), param("actor"), param("outcome"));
         let is_audit_kind =
             kind.as_deref().is_some_and(|kind| CommandKind::BULK.iter().all(|bulk| bulk.name() != kind));
-        let is_audit_only = call.head.flag("audit")? || is_audit_kind;
+        // Demoted records have such kinds, too, but are only searched on request: that means reading all usage records.
+        let is_audit_only = if call.head.param("audit").is_some() { call.head.flag("audit")? } else { is_audit_kind };
         let is_brief = call.head.flag("brief")?;
         let state = &call.view().state;
         let object = param("object").filter(|name| !name.trim().is_empty()).map(|name| Subject::new(state, &name));

@@ -3,17 +3,24 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use hyper::StatusCode;
+
 use super::list::{self, Rows};
 use super::{Call, Result, bad_body, date, done, missing};
 use crate::api::native::schema::{self, SourceKind, SourceProblem, SourceState};
 use crate::api::reply::Reply;
 use crate::api::submit::needs_upgrade;
+use crate::api::{refusal_messages, shown};
+use crate::domain::account::binding::own_source;
+use crate::domain::account::user::Right;
 use crate::domain::command::Command;
 use crate::domain::name::Name;
+use crate::domain::refusal::Refusal;
 use crate::domain::source::{Description, Meter, Reading, Source, SourceCommand, SourceEvent, SourceLicense};
 use crate::domain::state::{RULES_7, State};
 use crate::domain::time::{Day, Moment, NEVER};
-use crate::projection::sources::{current, expiries, is_silent, meter_of};
+use crate::projection::sources::{current, expiries, is_silent, meter_named};
+use crate::replica::Consistency;
 
 /// How many days of history a request gets that names no first one.
 const DAYS: u32 = 30;
@@ -28,7 +35,11 @@ pub(in crate::api::native) async fn report(call: &mut Call) -> Result {
         (None, None, Some(_)) => None,
         _ => return Err(bad_body("give both licenses and meters, or neither and a problem")),
     };
-    let (source, state) = (Name::from(call.name(0)), upgraded(call)?);
+    upgraded(call)?;
+    if let Some(refusal) = refuse_other_source(call).await? {
+        return Ok(refusal);
+    }
+    let (source, state) = (Name::from(call.name(0)), &call.view().state);
     let known = state.sources.get(&source).map(|known| &*known.description);
     let description = description.filter(|new| known != Some(new)).map(Arc::new);
     let values = report.meters.iter().flatten().filter_map(|meter| Some((meter.name.as_str().into(), meter.used?)));
@@ -39,6 +50,29 @@ pub(in crate::api::native) async fn report(call: &mut Call) -> Result {
         problem: report.problem.map_or("", SourceProblem::as_str).into(),
     };
     call.submit(Command::Source(SourceCommand::Report { source, description, reading }), &body).await.map(|_| done())
+}
+
+/// The reply to an account that is bound to another source. Nothing is proposed, because an agent that is set up
+/// wrongly would leave a record every minute.
+async fn refuse_other_source(call: &mut Call) -> Result<Option<Reply>> {
+    let (user, asked) = (call.caller().actor.user.clone(), Name::from(call.name(0)));
+    let other = |state: &State| own_source(state, &user).filter(|own| **own != asked).cloned();
+    if other(&call.view().state).is_none() {
+        return Ok(None);
+    }
+    // The binding may just have been corrected on another node.
+    let fresh = call.cx.replica.view(Consistency::Linearizable, call.head.deadline).await?;
+    let Some(own) = other(&fresh.state) else { return Ok(None) };
+    // Released agents expect the code that the rules give.
+    let numbers = refusal_messages::refusal(&Refusal::NotAllowed { needs: Right::ReportUsage }).numbers;
+    let error = schema::ErrorDetail {
+        code: numbers.code().into(),
+        message: format!("this user is bound to {}, and may not report on the source {}", shown(&own), shown(&asked)),
+        numbers: numbers.numbers(),
+        hint: "bind the user to this source: `quartermaster user edit USER --source NAME`".to_owned(),
+        done: schema::Done::No,
+    };
+    Ok(Some(Reply::json(StatusCode::FORBIDDEN, &schema::ErrorResponse { error })))
 }
 
 pub(in crate::api::native) async fn forget(call: &mut Call) -> Result {
@@ -105,7 +139,7 @@ pub(in crate::api::native) fn days(call: &Call) -> Result {
         if call.head.param("meter").is_some_and(|meter| !meter.is_empty() && meter != name) {
             continue;
         }
-        let unit = source.description.meters.iter().find(|meter| meter.name == *name).map_or("", |meter| &meter.unit);
+        let unit = meter_named(source, name).map_or("", |meter| &meter.unit);
         rows.extend(series.days.iter().filter(|one| wanted.contains(&one.day)).map(|one| schema::SourceDay {
             day: one.day.into(),
             meter: name.to_string(),
@@ -118,33 +152,52 @@ pub(in crate::api::native) fn days(call: &Call) -> Result {
     Ok(list::top(rows.into_iter(), total))
 }
 
-/// Each license once, however many sources have it.
+/// Each license once, however many sources have it. Copies that differ are listed apart, so that no source can hide
+/// what another one says of a license.
 pub(in crate::api::native) fn licenses(call: &Call) -> Result {
     let total = watched(&call.view().state).len();
     list::reply(call, Some(total), |view, after, limit| {
-        let later = watched(&view.state).into_iter().filter(|(id, _)| after.is_none_or(|after| id.as_str() > after));
-        Rows::collect(later.map(|(id, one)| (id, Some(one))), limit)
+        let later = watched(&view.state).into_iter().filter(|(key, _)| after.is_none_or(|after| key.as_str() > after));
+        Rows::collect(later.map(|(key, copies)| (key, Some(watched_license(&copies, view.state.now)))), limit)
     })
 }
 
-fn watched(state: &State) -> BTreeMap<&Name, schema::WatchedLicense> {
-    let mut all = BTreeMap::new();
+/// A source by name, and one of its licenses.
+type Held<'a> = (&'a Name, &'a Source, &'a SourceLicense);
+
+/// The equal copies of each license, by their cursor: the license's id, followed by the first of their sources if
+/// an earlier source has a different copy.
+fn watched(state: &State) -> BTreeMap<String, Vec<Held<'_>>> {
+    let mut equal: BTreeMap<_, Vec<Held<'_>>> = BTreeMap::new();
     for (name, source) in &state.sources {
         for own in &source.description.licenses {
-            let one = all.entry(&own.id).or_insert_with(|| schema::WatchedLicense {
-                license: license(own),
-                sources: Vec::new(),
-                used: Some(0),
-                limit: None,
-            });
-            let meter = meter_of(source, own).filter(|_| (own.starts..own.expires).contains(&state.now));
-            let used = meter.and_then(|meter| current(source, meter, state.now));
-            one.sources.push(name.to_string());
-            one.used = one.used.zip(used).map(|(sum, used)| sum.saturating_add(used));
-            one.limit = one.limit.max(meter.and_then(|meter| meter.limit));
+            let SourceLicense { id, label, kind, starts, expires, meter: _, amount, unit } = own;
+            equal.entry((id, expires, starts, amount, unit, kind, label)).or_default().push((name, source, own));
         }
     }
+    let mut groups: Vec<_> = equal.into_values().collect();
+    groups.sort_by_key(|copies| copies[0].0);
+    let mut all = BTreeMap::new();
+    for copies in groups {
+        let (name, _, SourceLicense { id, .. }) = copies[0];
+        // No id has this control character, so the keys are unique.
+        let key = if all.contains_key(id.as_str()) { format!("{id}\u{1}{name}") } else { id.to_string() };
+        all.insert(key, copies);
+    }
     all
+}
+
+fn watched_license(copies: &[Held<'_>], now: Moment) -> schema::WatchedLicense {
+    let mut one =
+        schema::WatchedLicense { license: license(copies[0].2), sources: Vec::new(), used: Some(0), limit: None };
+    for (name, source, own) in copies {
+        let meter = meter_named(source, &own.meter).filter(|_| (own.starts..own.expires).contains(&now));
+        let used = meter.and_then(|meter| current(source, meter, now));
+        one.sources.push(name.to_string());
+        one.used = one.used.zip(used).map(|(sum, used)| sum.saturating_add(used));
+        one.limit = one.limit.max(meter.and_then(|meter| meter.limit));
+    }
+    one
 }
 
 fn source(name: &str, source: &Source, now: Moment) -> schema::Source {

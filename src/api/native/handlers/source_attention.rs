@@ -6,7 +6,7 @@ use crate::domain::state::State;
 use crate::domain::time::Moment;
 use crate::duration::rough;
 use crate::health::{Advice as _, item, quoted};
-use crate::projection::sources::{current, expiries, is_due, is_silent};
+use crate::projection::sources::{current, expiries, is_due, is_silent, one_line};
 
 /// From which share of its limit a meter is nearly full, in percent.
 const NEARLY_FULL: u128 = 90;
@@ -38,7 +38,7 @@ type Ranked = (u64, AttentionItem);
 
 fn about(name: &str, severity: Severity, kind: &str, text: &str, step: &str) -> AttentionItem {
     let command = format!("source show {}", quoted(name));
-    item(severity, Topic::Source, kind, format!("source {name}: {text}")).next(step, &command).about(name)
+    item(severity, Topic::Source, kind, format!("source {name}: {}", one_line(text))).next(step, &command).about(name)
 }
 
 fn span(from: Moment, to: Moment) -> String {

@@ -6,6 +6,7 @@ use super::{algorithm, backup, job, members, name_list, pool_name, report_status
 use crate::api::native::handlers::settings::settings;
 use crate::api::native::handlers::source;
 use crate::api::native::schema::{self, Event as Shown, EventTerm};
+use crate::api::refusal_messages;
 use crate::domain::account::user::{Token, TokenKind, User};
 use crate::domain::cluster::backup::BackupEvent;
 use crate::domain::event::{DayTotals, DayUse, Event, ReportCounted};
@@ -69,7 +70,18 @@ pub(super) fn event(event: Event, state: &State) -> Shown {
         Event::SlaveEdited { slave, label } => Shown::SlaveEdited { slave: slave.into(), label: label.into() },
         Event::SlaveForgotten { slave } => Shown::SlaveForgotten { slave: slave.into() },
         Event::Source(event) => source::event(event),
+        Event::RefusalsCounted(counted) => {
+            let first = refusal_messages::refusal(&counted.refusal);
+            Shown::RefusalsCounted {
+                user: counted.user.into(),
+                command: counted.kind.name().into(),
+                code: first.numbers.code().into(),
+                message: first.message,
+                count: counted.count,
+            }
+        }
         Event::UserPut { name, user } => Shown::UserPut { user: name.into(), account: account(user) },
+        Event::UserBound { name, source } => Shown::UserBound { user: name.into(), source: source.map(Into::into) },
         Event::UserDeleted { name } => Shown::UserDeleted { user: name.into() },
         Event::RolePut { name, rights, builtin } => Shown::RolePut {
             role: name.into(),

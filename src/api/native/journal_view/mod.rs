@@ -151,6 +151,8 @@ pub(super) const fn reason(refusal: &ReportRefusal) -> &'static str {
         ReportRefusal::Overflow => "overflow",
         ReportRefusal::NotYourSlave => "not_your_slave",
         ReportRefusal::TooManyReportIds => "too_many_report_ids",
+        ReportRefusal::TooManyBytes => "too_many_bytes",
+        ReportRefusal::TooManySlaves => "too_many_slaves",
         ReportRefusal::Malformed => "malformed",
     }
 }

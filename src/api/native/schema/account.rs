@@ -44,6 +44,8 @@ pub struct NewUser {
     pub roles: Vec<String>,
     /// The one slave that it may report for.
     pub slave: Option<String>,
+    /// The one source that it may report on. Unless it has a slave, too, it may then report no usage.
+    pub source: Option<String>,
 }
 
 /// Changes to a user; absent fields stay.
@@ -58,6 +60,10 @@ pub struct UserChanges {
     #[serde(default, deserialize_with = "super::nullable")]
     #[schema(value_type = Option<String>)]
     pub slave: Option<Option<String>>,
+    /// The one source that it may report on; null lifts the limit.
+    #[serde(default, deserialize_with = "super::nullable")]
+    #[schema(value_type = Option<String>)]
+    pub source: Option<Option<String>>,
 }
 
 /// A new password.

@@ -2,6 +2,7 @@
 //! `user_group`.
 
 mod admin_reset;
+pub mod binding;
 pub mod expired;
 pub mod license;
 pub mod locks;
@@ -61,6 +62,8 @@ fn adds_accounts(command: &UserCommand) -> bool {
     match command {
         UserCommand::CreateUser { .. }
         | UserCommand::EditUser { .. }
+        | UserCommand::CreateBoundUser { .. }
+        | UserCommand::EditBoundUser { .. }
         | UserCommand::PutRole { .. }
         | UserCommand::PutUserGroup { .. }
         | UserCommand::EditUserGroup { .. }
@@ -86,6 +89,13 @@ fn decide_command(state: &State, intent: &Intent, command: &UserCommand) -> Resu
             edit_user(state, intent, name, roles.as_ref(), *disabled, slave.as_ref())
         }
         UserCommand::ChangePassword { name, password } => change_password(state, intent, name, password),
+        UserCommand::CreateBoundUser { name, password, roles, slave, source } => {
+            binding::bind(state, create_user(state, intent, name, password, roles, slave.as_ref())?, name, Some(source))
+        }
+        UserCommand::EditBoundUser { name, roles, disabled, slave, source } => {
+            let events = edit_user(state, intent, name, roles.as_ref(), *disabled, slave.as_ref())?;
+            binding::bind(state, events, name, source.as_ref())
+        }
         UserCommand::DeleteUser { name } => delete_user(state, name),
         UserCommand::PutRole { name, rights } => put_role(state, intent, name, rights),
         UserCommand::DeleteRole { name } => delete_role(state, name),
@@ -366,8 +376,10 @@ fn lock_out(state: &State, user: &Name, address: &Name, for_ms: u64) -> Result<V
     check_text("address", address, NAME_CHARS)?;
     check_range("for_ms", for_ms, 1, LOCK_MS)?;
     let known = state.accounts.locks.get(user, address).is_some();
-    if !known && state.accounts.locks.len() >= LOCKS {
-        return Err(Refusal::TooMany { what: "lock-outs".into(), limit: LOCKS as u64 });
+    // Anybody can make up names: they must leave room for the lock-outs that protect accounts.
+    let most = if state.rules >= RULES_8 && !state.accounts.users.contains_key(user) { LOCKS / 2 } else { LOCKS };
+    if !known && state.accounts.locks.len() >= most {
+        return Err(Refusal::TooMany { what: "lock-outs".into(), limit: most as u64 });
     }
     Ok(vec![Event::LockedOut { user: user.clone(), address: address.clone(), until: state.now.plus_ms(for_ms) }])
 }
@@ -395,6 +407,7 @@ pub(super) fn user_deleted(state: &mut State, name: &Name) {
     });
     state.accounts.user_groups.remove_user(name);
     state.accounts.locks.forget_user(name);
+    state.accounts.sources.remove(name);
     seat::user_gone(state, name);
 }
 

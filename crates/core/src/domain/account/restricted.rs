@@ -19,7 +19,10 @@ fn creates_credential(command: &Command) -> bool {
     matches!(
         command,
         Command::User(
-            UserCommand::CreateToken { .. } | UserCommand::ChangePassword { .. } | UserCommand::CreateUser { .. }
+            UserCommand::CreateToken { .. }
+                | UserCommand::ChangePassword { .. }
+                | UserCommand::CreateUser { .. }
+                | UserCommand::CreateBoundUser { .. }
         ) | Command::Ticket(TicketCommand::Create(_))
     )
 }

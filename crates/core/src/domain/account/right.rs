@@ -66,6 +66,8 @@ fn needs_of_user(state: &State, command: &UserCommand) -> Needs {
     match command {
         UserCommand::CreateUser { .. }
         | UserCommand::EditUser { .. }
+        | UserCommand::CreateBoundUser { .. }
+        | UserCommand::EditBoundUser { .. }
         | UserCommand::DeleteUser { .. }
         | UserCommand::PutRole { .. }
         | UserCommand::DeleteRole { .. }

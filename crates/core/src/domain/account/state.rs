@@ -44,6 +44,9 @@ pub struct Accounts {
     /// Logins that have expired. They have a list of their own, because they would displace the API tokens.
     #[serde(skip)]
     pub expired_logins: ExpiredTokens,
+    /// The one source that a user may report on, by the user's name.
+    #[serde(skip)]
+    pub sources: Map<Name, Name>,
 }
 
 impl Accounts {

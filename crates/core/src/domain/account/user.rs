@@ -274,6 +274,16 @@ pub enum UserCommand {
         /// [`Token::id`] of each.
         ids: Vec<u64>,
     },
+    /// Like [`UserCommand::CreateUser`], and binds the user to a source. Only under rules 8 or newer.
+    CreateBoundUser { name: Name, password: Name, roles: Set<Name>, slave: Option<SlaveId>, source: Name },
+    /// Like [`UserCommand::EditUser`], and binds the user to a source, or to none. Only under rules 8 or newer.
+    EditBoundUser {
+        name: Name,
+        roles: Option<Set<Name>>,
+        disabled: Option<bool>,
+        slave: Option<Option<SlaveId>>,
+        source: Option<Name>,
+    },
 }
 
 impl UserCommand {
@@ -281,8 +291,8 @@ impl UserCommand {
     #[must_use]
     pub const fn kind(&self) -> CommandKind {
         match self {
-            UserCommand::CreateUser { .. } => CommandKind::CreateUser,
-            UserCommand::EditUser { .. } => CommandKind::EditUser,
+            UserCommand::CreateUser { .. } | UserCommand::CreateBoundUser { .. } => CommandKind::CreateUser,
+            UserCommand::EditUser { .. } | UserCommand::EditBoundUser { .. } => CommandKind::EditUser,
             UserCommand::ChangePassword { .. } => CommandKind::ChangePassword,
             UserCommand::DeleteUser { .. } => CommandKind::DeleteUser,
             UserCommand::PutRole { .. } => CommandKind::PutRole,

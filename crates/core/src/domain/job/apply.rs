@@ -99,6 +99,7 @@ pub(in crate::domain) fn put(jobs: &mut Jobs, job: Job) {
     jobs.by_session.insert((job.session, job.id));
     jobs.deadlines.extend(deadline(&job).map(|at| (at, job.id)));
     add(&mut jobs.holds, &job.product, i64::from(is_hold(&job)));
+    add(&mut jobs.per_user, &job.user, 1);
     jobs.jobs.insert(job.id, Arc::new(job));
 }
 
@@ -110,6 +111,7 @@ fn take(jobs: &mut Jobs, id: u64) -> Option<Job> {
         jobs.deadlines.remove(&(at, id));
     }
     add(&mut jobs.holds, &job.product, -i64::from(is_hold(&job)));
+    add(&mut jobs.per_user, &job.user, -1);
     Some(job)
 }
 

@@ -18,13 +18,15 @@ use super::name::{NAME_CHARS, Name, check_name, check_range, check_text};
 use super::refusal::Refusal;
 use super::seat::Session;
 use super::seat::event::{EndCause, SeatEvent};
-use super::state::State;
+use super::state::{RULES_8, State};
 use super::time::Moment;
 
 /// Most running and queued jobs of a session: each change of one job visits the others.
 pub const PER_SESSION: usize = 100;
-/// Most jobs in the cluster, including ended ones whose results are still kept.
+/// Most jobs of one account, including ended ones whose result is remembered. Before rules 8, of all accounts together.
 pub const JOBS: usize = 100_000;
+/// Most jobs in the cluster since rules 8, so that one account leaves room for the others.
+pub const MAX_JOBS: usize = 2 * JOBS;
 /// Longest run of a job, in milliseconds: a day, like the longest repeating interval.
 pub const RUN_MS: u64 = 24 * 3_600_000;
 /// How long the result of an ended job is kept, in milliseconds. The time is from the product's documentation.
@@ -203,8 +205,12 @@ fn submit(state: &State, actor: &Actor, new_job: &NewJob) -> Result<Vec<Event>, 
             limit: PER_SESSION as u64,
         });
     }
-    if jobs.jobs.len() >= JOBS {
-        return Err(Refusal::TooMany { what: "work".into(), limit: JOBS as u64 });
+    let most = if state.rules >= RULES_8 { MAX_JOBS } else { JOBS };
+    if jobs.jobs.len() >= most {
+        return Err(Refusal::TooMany { what: "work".into(), limit: most as u64 });
+    }
+    if jobs.per_user.get(&session.user).is_some_and(|own| *own >= JOBS as u64) {
+        return Err(Refusal::TooMany { what: "jobs of one user".into(), limit: JOBS as u64 });
     }
     limits::check(state, session, new_job)?;
     let runs = (open as u64) < session.workers.max(1);

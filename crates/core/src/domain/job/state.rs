@@ -29,6 +29,8 @@ pub struct Jobs {
     pub deadlines: Set<(Moment, u64)>,
     /// By seat type: legal holds that run or wait.
     pub holds: Map<Name, u64>,
+    /// For each user: how many jobs, including those whose result is still remembered.
+    pub per_user: Map<Name, u64>,
 }
 
 impl Jobs {

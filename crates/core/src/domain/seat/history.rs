@@ -12,7 +12,6 @@ use super::state::Seats;
 use crate::domain::command::CommandKind;
 use crate::domain::license::entitlement::Entitlement;
 use crate::domain::name::Name;
-use crate::domain::record::{Outcome, Record};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::{RULES_7, State};
 use crate::domain::time::Day;
@@ -127,23 +126,39 @@ pub(super) fn count_end(day: &mut SeatDay, cause: EndCause, held_ms: u64) {
     }
 }
 
-/// Counts a refused checkout. It is read from the record, because a refusal has no events.
+/// Selects a counter of a day.
+type Counter = fn(&mut SeatDay) -> &mut u64;
+
+/// The seat type that a refusal is about, and its counter.
 #[expect(clippy::wildcard_enum_match_arm, reason = "other refusals are not about how many seats there are")]
-pub fn count_refusal(state: &mut State, record: &Record) {
-    let (Outcome::Refused(refusal), CommandKind::TakeSeat) = (&record.outcome, record.kind) else { return };
-    let today = state.calendar.today;
-    let count: (&Name, fn(&mut SeatDay)) = match refusal {
-        Refusal::NoSeatLeft { product, .. } => (product, |day| day.no_seats += 1),
-        Refusal::ConcurrentUsers { product, .. } if state.rules >= RULES_7 => (product, |day| day.no_seats += 1),
-        Refusal::NoWorkersLeft { product, .. } => (product, |day| day.no_workers += 1),
-        Refusal::SeatTypeExpired { product, .. } => (product, |day| day.expired += 1),
+fn counter_of(refusal: &Refusal) -> Option<(&Name, Counter)> {
+    let found: (&Name, Counter) = match refusal {
+        Refusal::NoSeatLeft { product, .. } | Refusal::ConcurrentUsers { product, .. } => {
+            (product, |day| &mut day.no_seats)
+        }
+        Refusal::NoWorkersLeft { product, .. } => (product, |day| &mut day.no_workers),
+        Refusal::SeatTypeExpired { product, .. } => (product, |day| &mut day.expired),
         Refusal::SeatNotAllowed { product, .. }
         | Refusal::SeatsPerUser { product, .. }
-        | Refusal::SeatsPerAddress { product, .. } => (product, |day| day.by_rule += 1),
-        _other => return,
+        | Refusal::SeatsPerAddress { product, .. } => (product, |day| &mut day.by_rule),
+        _other => return None,
     };
-    let seats = Arc::make_mut(&mut state.seats);
-    count.1(day_entry(seats, today, count.0));
+    Some(found)
+}
+
+/// The seat type for which a refusal is counted, if any.
+pub(in crate::domain) fn refused_type(refusal: &Refusal) -> Option<&Name> {
+    counter_of(refusal).map(|(product, _)| product)
+}
+
+/// Counts refusals of this kind of command, if they are refused checkouts. A refusal has no events that could do it.
+pub fn count_refusals(state: &mut State, kind: CommandKind, refusal: &Refusal, count: u64) {
+    if kind != CommandKind::TakeSeat || (state.rules < RULES_7 && matches!(refusal, Refusal::ConcurrentUsers { .. })) {
+        return;
+    }
+    if let Some((product, counter)) = counter_of(refusal) {
+        *counter(day_entry(Arc::make_mut(&mut state.seats), state.calendar.today, product)) += count;
+    }
 }
 
 /// Removes days that are too old.

@@ -37,7 +37,7 @@ pub const EPOCHS: usize = 4;
 pub const CLOSED_EPOCHS: usize = 64;
 /// How long a `report_id` is remembered, in milliseconds of cluster time.
 pub const REPORT_ID_MEMORY_MS: u64 = 3_600_000;
-/// How many report ids are remembered in the whole cluster.
+/// How many report ids are remembered in the whole cluster before rules 8.
 pub const REPORT_IDS: usize = 1_000_000;
 
 /// Some bytes that a slave indexed. Only `bytes` is required; empty names were not given.
@@ -113,14 +113,18 @@ pub enum ReportRefusal {
     TimeRequired,
     /// It has neither a sequence nor a report id.
     Unidentified,
-    /// Its bytes do not add up within 64 bits, or a row is beyond [`ROW_BYTES`].
+    /// Its bytes do not add up within 64 bits, or are more than a row or a slave's day can have.
     Overflow,
     /// The reporter may not report for this slave.
     NotYourSlave,
-    /// The cluster cannot remember more report ids. Send a sequence, or try again later.
+    /// The slave, its account or the cluster has too many report ids. Send a sequence, or try again later.
     TooManyReportIds,
     /// The slave's GUID, a row or a level is malformed.
     Malformed,
+    /// The slave or its account has reported as many bytes as it may in a day.
+    TooManyBytes,
+    /// The cluster has very many slaves, and the account has added as many more as it may in a day.
+    TooManySlaves,
 }
 
 /// The status of one report.

@@ -3,8 +3,8 @@
 //! A report is counted in two steps:
 //!
 //! 1. `count_reports` in this file decides. For each report, `BatchCounter::count_report` checks its form (`shape`),
-//!    whether it was counted before (`sequence`, or its id), and its day; then it chooses the pool (`placement`) and
-//!    sets the [`ReportStatus`]. It does not change the state.
+//!    whether it was counted before (`sequence`, or its id), its day and the account's limits; then it chooses the
+//!    pool (`placement`) and sets the [`ReportStatus`]. It does not change the state.
 //! 2. `apply::apply_reports` adds the result to the state: to the slave, the pool, the stack and the day ([`day`]).
 //!
 //! [`report`] has the types of a single report, [`batch`] their encoding in the log and the journal.
@@ -27,8 +27,10 @@ use report::{CountedReport, ReportRef, RowRefs};
 use sequence::{SequenceStatus, Surplus};
 use shape::{check_shape, disallowed, shorten, sum};
 
+use super::account::binding;
 use super::account::user::Actor;
 use super::event::Event;
+use super::fair_use::reports::{Admission, MAX_IDS};
 use super::name::{Name, Set, SlaveId, sha256};
 use super::pool::{Pool, PoolUid};
 use super::record::{Decided, Outcome};
@@ -37,8 +39,7 @@ use super::slave::pending::{PendingCount, PendingCounts};
 use super::slave::spelling::{is_same, respelled};
 use super::slave::table::{PREFETCHED, SlaveLookup};
 use super::slave::{Epochs, REPORT_ID_MEMORY_MS, REPORT_IDS, REPORTS_PER_INTENT, ReportRefusal, ReportStatus, Slave};
-use super::state::RULES_6;
-use super::state::State;
+use super::state::{RULES_6, RULES_8, State};
 use super::time::{Day, Moment};
 
 /// Counts the reports of one intent. The state changes only after all of them, so this remembers what earlier ones
@@ -49,6 +50,8 @@ struct BatchCounter<'s, 'a> {
     default_pool: Option<CountingPool<'s>>,
     /// The only slave that the actor may report for; `None`: any.
     own_slave: Option<SlaveId>,
+    /// The actor's limits; `None` before rules 8.
+    admission: Option<Admission<'s, 'a>>,
     pending: PendingCounts<'a>,
     /// Whether there are several reports. If not, nothing needs to be remembered.
     many: bool,
@@ -119,10 +122,12 @@ fn events(counted: &[CountedReport<'_>], closed: Vec<(usize, Event)>) -> Vec<Eve
 /// Sets the result of each report in place. Returns the events of gaps and epochs that close because there are too
 /// many, each with the number of the report that it follows.
 fn count_all(state: &State, actor: &Actor, reports: &mut [CountedReport<'_>]) -> Vec<(usize, Event)> {
+    let own_slave = binding::own_slave(state, &actor.user);
     let mut counter = BatchCounter {
         state,
         default_pool: placement::pool_for_all(state).map(|pool| CountingPool::of_pool(state, pool)),
-        own_slave: state.accounts.users.get(&actor.user).and_then(|user| user.slave.clone()),
+        admission: Admission::new(state, &actor.user, own_slave.is_some(), reports.len()),
+        own_slave,
         pending: PendingCounts::new(reports.len()),
         many: reports.len() > 1,
         ids: BTreeSet::new(),
@@ -177,9 +182,9 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
 
     /// The day that a report counts on and its bytes; `None` if it was counted before.
     fn day_and_bytes(
-        &self,
+        &mut self,
         found: SlaveLookup<'_>,
-        report: &ReportRef<'_>,
+        report: &ReportRef<'a>,
     ) -> Result<Option<(Day, u64)>, ReportRefusal> {
         if self.own_slave.as_ref().is_some_and(|slave| *slave != report.slave && !self.is_same(slave, report.slave)) {
             return Err(ReportRefusal::NotYourSlave);
@@ -196,6 +201,9 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
             report.time.map_or(Some(calendar.today), |time| calendar.day_of(time)).ok_or(ReportRefusal::TooOld)?;
         let bytes = sum(&report.rows).ok_or(ReportRefusal::Overflow)?;
         self.bytes_on(day).checked_add(bytes).ok_or(ReportRefusal::Overflow)?;
+        if let Some(admission) = &mut self.admission {
+            admission.admit(found.slave.map(Arc::as_ref), report, bytes)?;
+        }
         Ok(Some((day, bytes)))
     }
 
@@ -261,7 +269,8 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         if !report.time.as_ref().is_some_and(within) {
             return Err(ReportRefusal::TimeRequired);
         }
-        if state.report_ids.len() + self.ids.len() >= REPORT_IDS && !state.report_ids.has_stale(state.now) {
+        let most = if state.rules >= RULES_8 { MAX_IDS } else { REPORT_IDS };
+        if state.report_ids.len() + self.ids.len() >= most && !state.report_ids.has_stale(state.now) {
             return Err(ReportRefusal::TooManyReportIds);
         }
         Ok(false)

@@ -1,0 +1,54 @@
+//! What an account may report for. It can be bound to a slave and, since rules 8, to a source.
+//!
+//! | bound to | usage of | readings of |
+//! |---|---|---|
+//! | nothing | any slave | any source |
+//! | a slave | that slave | the source of the same name, as in version 0.3 |
+//! | a source | no slave | that source |
+//! | both | that slave | that source |
+
+use crate::domain::event::Event;
+use crate::domain::name::{Name, SlaveId, check_new_name};
+use crate::domain::refusal::Refusal;
+use crate::domain::state::State;
+
+/// The only source that an account may report on; `None` if it may report on any.
+#[must_use]
+pub fn own_source<'a>(state: &'a State, user: &str) -> Option<&'a Name> {
+    state.accounts.sources.get(user).or_else(|| state.accounts.users.get(user)?.slave.as_ref())
+}
+
+/// The only slave that an account may report for; `None` if it may report for any. An account that may report for
+/// none gets an empty GUID, which no slave has.
+pub(in crate::domain) fn own_slave(state: &State, user: &str) -> Option<SlaveId> {
+    let slave = state.accounts.users.get(user)?.slave.clone();
+    slave.or_else(|| state.accounts.sources.contains_key(user).then(SlaveId::default))
+}
+
+/// Whether an account is bound to a slave or a source.
+pub(in crate::domain) fn is_bound(state: &State, user: &str) -> bool {
+    own_source(state, user).is_some()
+}
+
+/// Adds the binding to a source, or its end, to the events that create or change a user.
+pub(super) fn bind(
+    state: &State,
+    mut events: Vec<Event>,
+    name: &Name,
+    source: Option<&Name>,
+) -> Result<Vec<Event>, Refusal> {
+    if let Some(source) = source {
+        check_new_name(state.rules, "source", source)?;
+    }
+    if state.accounts.sources.get(name) != source {
+        events.push(Event::UserBound { name: name.clone(), source: source.cloned() });
+    }
+    Ok(events)
+}
+
+pub(in crate::domain) fn bound(state: &mut State, name: &Name, source: Option<&Name>) {
+    match source {
+        Some(source) => state.accounts.sources.insert(name.clone(), source.clone()),
+        None => state.accounts.sources.remove(name),
+    };
+}

@@ -1,0 +1,223 @@
+//! Limits for each account on what all accounts share, since rules 8. They are far above real use, and exist so that a
+//! stolen password or a runaway client is refused before anybody else is.
+//!
+//! The counters are updated from records, so a replay gives the same numbers. They begin again with each license day,
+//! and when an administrator unlocks the account. [`reports`] limits usage reports, and [`repeats`] keeps repeated
+//! requests out of the audit chain.
+
+pub mod repeats;
+pub mod reports;
+
+use serde::{Deserialize, Serialize};
+
+use super::account::binding::is_bound;
+use super::account::right::has_right;
+use super::account::user::Right;
+use super::command::{Class, CommandKind, Intent};
+use super::event::Event;
+use super::name::{Map, Name, SlaveId};
+use super::record::{Outcome, Record};
+use super::refusal::Refusal;
+use super::state::{RULES_8, State};
+use repeats::{RefusalCount, RefusalKey};
+
+/// Most bytes of audit records that an account adds in a day by signing in and by changing its own password and tokens.
+pub const MAX_AUDIT_BYTES: u64 = 16 << 20;
+/// The same for an account that takes seats or reports for any slave, and so may be shared by many machines.
+pub const MAX_SHARED_AUDIT_BYTES: u64 = 256 << 20;
+/// Most bytes of records of any kind that an account adds to the journal in a day.
+pub const MAX_JOURNAL_BYTES: u64 = 4 << 30;
+/// The same for an account that reports for any slave: 1 MiB for each of a million slaves.
+pub const MAX_FLEET_JOURNAL_BYTES: u64 = 1 << 40;
+
+/// A limit that refuses an account. New variants go at the end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Limit {
+    UsageBytes,
+    ReportIds,
+    NewSlaves,
+    AuditBytes,
+    JournalBytes,
+}
+
+impl Limit {
+    /// What it limits, for messages.
+    #[must_use]
+    pub const fn what(self) -> &'static str {
+        match self {
+            Limit::UsageBytes => "reported bytes",
+            Limit::ReportIds => "report ids",
+            Limit::NewSlaves => "new slaves",
+            Limit::AuditBytes => "audit records",
+            Limit::JournalBytes => "journal records",
+        }
+    }
+}
+
+/// What an account has used on the open day.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Spent {
+    /// Bytes in its usage reports, including late ones.
+    pub usage_bytes: u64,
+    /// Slaves that it added beyond [`reports::MAX_SLAVES`].
+    pub extra_slaves: u64,
+    /// Bytes of all its records.
+    pub journal_bytes: u64,
+    /// Bytes of the audit records that count towards [`MAX_AUDIT_BYTES`].
+    pub audit_bytes: u64,
+    /// Bytes of the audit records that count towards [`repeats::MAX_REPEAT_BYTES`].
+    pub repeat_bytes: u64,
+    /// Bytes of the audit records that describe sources.
+    pub description_bytes: u64,
+    /// The limit that last refused it.
+    pub reached: Option<Limit>,
+}
+
+/// The counters of all accounts. Empty before rules 8.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct FairUse {
+    accounts: Map<Name, Spent>,
+    /// How many audit records of the open day are alike, by account and a hash of what they have in common.
+    repeats: Map<(Name, u64), u32>,
+    /// Refusals that no audit record has counted yet.
+    unlisted: Map<RefusalKey, RefusalCount>,
+    /// The hour that `ids` are of, since 1970.
+    hour: u64,
+    /// Report ids by account and slave. An account's total is stored under an empty GUID.
+    ids: Map<(Name, SlaveId), u32>,
+}
+
+/// A part of [`FairUse`] in a checkpoint. New variants go at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Entry {
+    Account(Name, Spent),
+    Repeats((Name, u64), u32),
+    Unlisted(RefusalCount),
+    Hour(u64),
+    Ids((Name, SlaveId), u32),
+}
+
+impl FairUse {
+    /// What an account has used on the open day.
+    #[must_use]
+    pub fn spent(&self, user: &str) -> Spent {
+        self.accounts.get(user).copied().unwrap_or_default()
+    }
+
+    /// The refusals of the open day that only bulk records hold so far.
+    pub fn unlisted(&self) -> impl Iterator<Item = &RefusalCount> {
+        self.unlisted.values()
+    }
+
+    /// All counters, for a checkpoint.
+    pub fn entries(&self) -> impl Iterator<Item = Entry> {
+        let accounts = self.accounts.iter().map(|(user, spent)| Entry::Account(user.clone(), *spent));
+        let repeats = self.repeats.iter().map(|(key, count)| Entry::Repeats(key.clone(), *count));
+        let hour = (self.hour > 0).then_some(Entry::Hour(self.hour));
+        let ids = self.ids.iter().map(|(key, count)| Entry::Ids(key.clone(), *count));
+        accounts.chain(repeats).chain(self.unlisted().cloned().map(Entry::Unlisted)).chain(hour).chain(ids)
+    }
+
+    /// Loads one of the [`FairUse::entries`].
+    pub fn load(&mut self, entry: Entry) {
+        match entry {
+            Entry::Account(user, spent) => self.accounts.extend([(user, spent)]),
+            Entry::Repeats(key, count) => self.repeats.extend([(key, count)]),
+            Entry::Unlisted(count) => drop(self.unlisted.insert(count.key(), count)),
+            Entry::Hour(hour) => self.hour = hour,
+            Entry::Ids(key, count) => self.ids.extend([(key, count)]),
+        }
+    }
+
+    /// Changes an account's counters. Only its first record of a day needs a second lookup.
+    fn update(&mut self, user: &Name, change: impl FnOnce(&mut Spent)) {
+        match self.accounts.get_mut(user) {
+            Some(spent) => change(spent),
+            None => change(self.accounts.entry(user.clone()).or_default()),
+        }
+    }
+}
+
+fn reports_for_any_slave(state: &State, user: &str) -> bool {
+    !is_bound(state, user) && has_right(state, user, Right::ReportUsage)
+}
+
+/// Whoever manages users could create another account, and must always be able to disable an offender.
+fn is_exempt(state: &State, user: &str) -> bool {
+    !state.accounts.users.contains_key(user) || has_right(state, user, Right::ManageUsers)
+}
+
+/// Checks that an account may still write today. Nodes call this before they propose a command, because a recorded
+/// refusal would grow the journal, too.
+///
+/// # Errors
+/// When the account's records have reached its limit.
+pub fn check_journal(state: &State, user: &str) -> Result<(), Refusal> {
+    let written = state.fair_use.spent(user).journal_bytes;
+    if written < MAX_JOURNAL_BYTES || is_exempt(state, user) {
+        return Ok(());
+    }
+    let most = if reports_for_any_slave(state, user) { MAX_FLEET_JOURNAL_BYTES } else { MAX_JOURNAL_BYTES };
+    if written < most { Ok(()) } else { Err(Refusal::AccountLimit { limit: Limit::JournalBytes, most }) }
+}
+
+/// Whether any account, or any holder of a seat, can cause such audit records at will. Returning a seat and revoking a
+/// token are always allowed: each ends something that was counted when it began.
+const fn is_self_service(kind: CommandKind) -> bool {
+    use CommandKind::{BorrowSeat, ChangePassword, ClaimSeat, CloseSession, CreateToken, SubmitJob, TakeSeat};
+    matches!(kind, CreateToken | ChangePassword | TakeSeat | ClaimSeat | BorrowSeat | SubmitJob | CloseSession)
+}
+
+/// Refuses an intent that would add to the audit records of an account that has reached its limit.
+pub(super) fn check_audit(state: &State, intent: &Intent) -> Result<(), Refusal> {
+    if !is_self_service(intent.command.kind()) {
+        return Ok(());
+    }
+    let user = &intent.actor.user;
+    let written = state.fair_use.spent(user).audit_bytes;
+    if written < MAX_AUDIT_BYTES || is_exempt(state, user) {
+        return Ok(());
+    }
+    let is_shared = has_right(state, user, Right::TakeSeats) || reports_for_any_slave(state, user);
+    let most = if is_shared { MAX_SHARED_AUDIT_BYTES } else { MAX_AUDIT_BYTES };
+    if written < most { Ok(()) } else { Err(Refusal::AccountLimit { limit: Limit::AuditBytes, most }) }
+}
+
+/// The accounts that a limit has refused on the open day, by name.
+pub fn limited(state: &State) -> impl Iterator<Item = (&Name, Limit)> {
+    state.fair_use.accounts.iter().filter_map(|(user, spent)| {
+        let is_full = spent.journal_bytes >= MAX_JOURNAL_BYTES && check_journal(state, user).is_err();
+        let limit = is_full.then_some(Limit::JournalBytes).or(spent.reached)?;
+        state.accounts.users.get(user).is_some_and(|user| !user.disabled).then_some((user, limit))
+    })
+}
+
+/// Counts a record of this size, after its events were applied. `reported` is the sum of its usage reports.
+pub(super) fn count(state: &mut State, record: &Record, size: u64, reported: reports::Reported) {
+    if state.rules < RULES_8 {
+        return;
+    }
+    if record.kind.class() == Class::Audit {
+        repeats::count(state, record, size);
+    }
+    let is_done = matches!(&record.outcome, Outcome::Done(events) if !events.is_empty());
+    state.fair_use.update(&record.actor.user, |spent| {
+        spent.journal_bytes += size;
+        spent.usage_bytes = spent.usage_bytes.saturating_add(reported.bytes);
+        spent.extra_slaves += reported.extra_slaves;
+        spent.reached = reported.reached.or(spent.reached);
+        if is_done && is_self_service(record.kind) {
+            spent.audit_bytes += size;
+        } else if let Outcome::Refused(Refusal::AccountLimit { limit, .. }) = record.outcome {
+            spent.reached = Some(limit);
+        }
+    });
+    let Outcome::Done(events) = &record.outcome else { return };
+    for event in events {
+        if let Event::DayClosed(_) = event {
+            (state.fair_use.accounts, state.fair_use.repeats) = (Map::new(), Map::new());
+        } else if let Event::UserUnlocked { name } | Event::UserDeleted { name } = event {
+            state.fair_use.accounts.remove(name);
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! Keeps repeated requests out of the audit chain, which is never dropped.
+//!
+//! Refusals, requests that change nothing, lock-outs and descriptions of sources can be repeated without end. The first
+//! ones of a day are audit records. Later ones get the same response, but their records are demoted: they are bulk
+//! records. Before the day closes, an audit record says how many refusals were demoted, so their numbers stay exact.
+
+use serde::{Deserialize, Serialize};
+
+use crate::codec;
+use crate::domain::account::binding::is_bound;
+use crate::domain::command::{Class, CommandKind};
+use crate::domain::deadline::PER_BATCH;
+use crate::domain::event::Event;
+use crate::domain::name::{Name, blake3};
+use crate::domain::record::{Outcome, RECORD_FORMAT, Record};
+use crate::domain::refusal::Refusal;
+use crate::domain::seat::history::refused_type;
+use crate::domain::source::SourceEvent;
+use crate::domain::state::{RULES_8, State};
+
+/// Most audit records of an account in a day that have the same command, object and result.
+pub const MAX_REPEATS: u32 = 100;
+/// Most bytes of such audit records of an account in a day, whether they are alike or not: about 4,000 refusals.
+pub const MAX_REPEAT_BYTES: u64 = 1 << 20;
+/// Most audit records of an account in a day that describe the same source.
+pub const MAX_DESCRIPTIONS: u32 = 10;
+/// Most bytes of audit records with descriptions that a bound account adds in a day.
+pub const MAX_DESCRIPTION_BYTES: u64 = 1 << 20;
+/// The same for an unbound account: several times the descriptions of all sources that a cluster takes.
+pub const MAX_FLEET_DESCRIPTION_BYTES: u64 = 16 << 20;
+
+/// How often an account got a refusal that has no audit record of its own.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RefusalCount {
+    pub user: Name,
+    /// The command that was refused.
+    pub kind: CommandKind,
+    /// The first of the refusals. The others have the same variant and seat type, but may have other numbers.
+    pub refusal: Refusal,
+    pub count: u64,
+}
+
+/// What refusals that are counted together have in common: account, command, variant and seat type.
+pub(super) type RefusalKey = (Name, CommandKind, u32, Name);
+
+impl RefusalCount {
+    pub(super) fn key(&self) -> RefusalKey {
+        let product = refused_type(&self.refusal).cloned().unwrap_or_default();
+        (self.user.clone(), self.kind, variant(&self.refusal), product)
+    }
+}
+
+/// The number under which a refusal's variant is stored.
+fn variant(refusal: &Refusal) -> u32 {
+    let bytes = codec::encode(RECORD_FORMAT, refusal);
+    codec::decode_front(RECORD_FORMAT, &bytes).map_or(u32::MAX, |(variant, _)| variant)
+}
+
+/// What makes records of one command alike. Its hash is stored, so new variants go at the end.
+#[derive(Serialize)]
+enum Likeness<'a> {
+    Refused {
+        variant: u32,
+        product: Option<&'a Name>,
+        object: Option<&'a Name>,
+    },
+    Repeated,
+    Unchanged,
+    /// All names without an account are alike, because anybody can make up more.
+    LockedOut(Option<&'a Name>),
+    Described(&'a Name),
+}
+
+impl<'a> Likeness<'a> {
+    /// Returns `None` for a record that is always kept.
+    fn of(state: &State, record: &'a Record) -> Option<Likeness<'a>> {
+        match &record.outcome {
+            Outcome::Refused(refusal) => {
+                let asked = record.details.as_ref().and_then(|details| details.refused_request.as_ref());
+                let object = asked.map(|asked| &asked.object);
+                Some(Likeness::Refused { variant: variant(refusal), product: refused_type(refusal), object })
+            }
+            Outcome::Repeated { .. } => Some(Likeness::Repeated),
+            Outcome::Done(events) => match events.first() {
+                None => Some(Likeness::Unchanged),
+                Some(Event::LockedOut { user, .. }) => {
+                    Some(Likeness::LockedOut(Some(user).filter(|user| state.accounts.users.contains_key(*user))))
+                }
+                Some(Event::Source(SourceEvent::Described { source, .. })) => Some(Likeness::Described(source)),
+                Some(_) => None,
+            },
+            Outcome::Counted(_) => None,
+        }
+    }
+
+    fn key(&self, record: &Record) -> (Name, u64) {
+        let hash = blake3(&[&codec::encode(RECORD_FORMAT, &(record.kind, self))]);
+        (record.actor.user.clone(), u64::from_be_bytes(std::array::from_fn(|at| hash[at])))
+    }
+}
+
+/// Whether a new record goes into the bulk chain although its command belongs to the audit chain.
+pub(in crate::domain) fn is_demoted(state: &State, record: &Record) -> bool {
+    if state.rules < RULES_8 || record.kind.class() == Class::Bulk {
+        return false;
+    }
+    let Some(likeness) = Likeness::of(state, record) else { return false };
+    let (user, counts) = (&record.actor.user, &state.fair_use);
+    let (alike, spent) = (counts.repeats.get(&likeness.key(record)).copied().unwrap_or(0), counts.spent(user));
+    if matches!(likeness, Likeness::Described(_)) {
+        let most = if is_bound(state, user) { MAX_DESCRIPTION_BYTES } else { MAX_FLEET_DESCRIPTION_BYTES };
+        return alike >= MAX_DESCRIPTIONS || spent.description_bytes >= most;
+    }
+    alike >= MAX_REPEATS || spent.repeat_bytes >= MAX_REPEAT_BYTES
+}
+
+/// Counts a record of this size whose command belongs to the audit chain.
+pub(super) fn count(state: &mut State, record: &Record, size: u64) {
+    let user = &record.actor.user;
+    if record.is_demoted {
+        if let Outcome::Refused(refusal) = &record.outcome {
+            let first = RefusalCount { user: user.clone(), kind: record.kind, refusal: refusal.clone(), count: 0 };
+            state.fair_use.unlisted.entry(first.key()).or_insert(first).count += 1;
+        }
+    } else if let Some(likeness) = Likeness::of(state, record) {
+        *state.fair_use.repeats.entry(likeness.key(record)).or_default() += 1;
+        let is_description = matches!(likeness, Likeness::Described(_));
+        state.fair_use.update(user, |spent| {
+            *if is_description { &mut spent.description_bytes } else { &mut spent.repeat_bytes } += size;
+        });
+    }
+}
+
+/// The events of the next record that counts demoted refusals; `None` when all are counted. It names people, so it is
+/// not a part of the record that closes the day, which true-up reports show.
+pub(in crate::domain) fn next_counts(state: &State) -> Option<Vec<Event>> {
+    let counts = state.fair_use.unlisted().take(PER_BATCH);
+    let events: Vec<Event> = counts.map(|count| Event::RefusalsCounted(Box::new(count.clone()))).collect();
+    (!events.is_empty()).then_some(events)
+}
+
+pub(in crate::domain) fn counted(state: &mut State, count: &RefusalCount) {
+    state.fair_use.unlisted.remove(&count.key());
+}

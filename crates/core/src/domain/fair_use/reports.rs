@@ -1,0 +1,189 @@
+//! Limits on the usage reports of an account: bytes, report ids and new slaves.
+//!
+//! A bound account has the limits of one slave, and counters of its own, so no other account can use them up. An
+//! unbound account has these limits for each slave, and larger ones for all of them together.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Limit;
+use crate::domain::name::{Map, Name, SlaveId};
+use crate::domain::record::{Outcome, Record};
+use crate::domain::slave::{ReportRefusal, ReportStatus, Slave};
+use crate::domain::state::{RULES_8, State};
+use crate::domain::usage::report::{CountedReport, ReportRef};
+
+/// Most bytes of one slave in a day: 8 PiB. Up to here, a client that reads JSON numbers as doubles gets exact values.
+pub const MAX_BYTES_PER_SLAVE: u64 = 1 << 53;
+/// Most bytes that an unbound account reports in a day: 1 TiB for each of a million slaves. A day takes reports for
+/// four days, so one account fills at most a quarter of its total.
+pub const MAX_BYTES_PER_ACCOUNT: u64 = 1 << 60;
+/// Most report ids of one slave in an hour: ten a second.
+pub const MAX_IDS_PER_SLAVE: u32 = 36_000;
+/// Most report ids of an unbound account in an hour.
+pub const MAX_IDS_PER_ACCOUNT: u32 = 1_000_000;
+/// Most report ids in the cluster. An id is kept for two hours, so one account holds those of three hours at most.
+pub const MAX_IDS: usize = 4 * MAX_IDS_PER_ACCOUNT as usize;
+/// Up to this many slaves in the cluster, an account may add any number.
+pub const MAX_SLAVES: u64 = 2_000_000;
+/// Most slaves that an account adds in a day beyond that.
+pub const MAX_EXTRA_SLAVES: u64 = 10_000;
+
+const HOUR_MS: u64 = 3_600_000;
+
+/// Admits the reports of one intent. The state changes only after all of them, so this remembers the earlier ones.
+pub(in crate::domain) struct Admission<'s, 'a> {
+    state: &'s State,
+    user: Name,
+    is_bound: bool,
+    /// How many reports the intent has.
+    reports: usize,
+    /// What the account could still report before this intent, and what the intent has taken of that.
+    bytes_left: u64,
+    bytes: u64,
+    /// Bytes by slave. They are only sorted into the map when a slave may be near its limit, which real ones never are.
+    unsorted: Vec<(&'a str, u64)>,
+    by_slave: BTreeMap<&'a str, u64>,
+    /// Report ids by slave, with their total under an empty GUID.
+    ids: BTreeMap<&'a str, u32>,
+    slaves_left: usize,
+    new_slaves: BTreeSet<&'a str>,
+}
+
+impl<'s, 'a> Admission<'s, 'a> {
+    /// Returns `None` under rules without these limits.
+    pub(in crate::domain) fn new(state: &'s State, user: &Name, is_bound: bool, reports: usize) -> Option<Self> {
+        if state.rules < RULES_8 {
+            return None;
+        }
+        let spent = state.fair_use.spent(user);
+        let most = if is_bound { MAX_BYTES_PER_SLAVE } else { MAX_BYTES_PER_ACCOUNT };
+        let slaves_left =
+            MAX_SLAVES.saturating_sub(state.slaves.len() as u64) + MAX_EXTRA_SLAVES.saturating_sub(spent.extra_slaves);
+        Some(Admission {
+            state,
+            user: user.clone(),
+            is_bound,
+            reports,
+            bytes_left: most.saturating_sub(spent.usage_bytes),
+            bytes: 0,
+            unsorted: Vec::with_capacity(if reports > 1 { reports } else { 0 }),
+            by_slave: BTreeMap::new(),
+            ids: BTreeMap::new(),
+            slaves_left: usize::try_from(slaves_left).unwrap_or(usize::MAX),
+            new_slaves: BTreeSet::new(),
+        })
+    }
+
+    /// Admits a report of so many bytes that would otherwise count. `slave` is `None` for a new slave.
+    pub(in crate::domain) fn admit(
+        &mut self,
+        slave: Option<&Slave>,
+        report: &ReportRef<'a>,
+        bytes: u64,
+    ) -> Result<(), ReportRefusal> {
+        // Such a report will not fit on another day either.
+        if bytes > MAX_BYTES_PER_SLAVE {
+            return Err(ReportRefusal::Overflow);
+        }
+        if self.bytes + bytes > self.bytes_left || !self.fits_slave(slave, report.slave, bytes) {
+            return Err(ReportRefusal::TooManyBytes);
+        }
+        let adds_slave = slave.is_none() && self.slaves_left < self.reports && !self.new_slaves.contains(report.slave);
+        if adds_slave && self.new_slaves.len() >= self.slaves_left {
+            return Err(ReportRefusal::TooManySlaves);
+        }
+        if report.sequence.is_none() {
+            self.admit_id(report.slave)?;
+        }
+        if adds_slave {
+            self.new_slaves.insert(report.slave);
+        }
+        self.bytes += bytes;
+        if self.reports > 1 {
+            self.unsorted.push((report.slave, bytes));
+        }
+        Ok(())
+    }
+
+    fn fits_slave(&mut self, slave: Option<&Slave>, id: &str, bytes: u64) -> bool {
+        let used = slave.filter(|_| !self.is_bound).map_or(0, |slave| slave.used.on(self.state.calendar.today));
+        let left = MAX_BYTES_PER_SLAVE.saturating_sub(used);
+        if self.bytes + bytes <= left {
+            return true;
+        }
+        for (id, bytes) in self.unsorted.drain(..) {
+            *self.by_slave.entry(id).or_default() += bytes;
+        }
+        self.by_slave.get(id).copied().unwrap_or(0) + bytes <= left
+    }
+
+    fn admit_id(&mut self, slave: &'a str) -> Result<(), ReportRefusal> {
+        let counts = &self.state.fair_use;
+        let stored = |slave: &str| {
+            let count = counts.ids.get(&(self.user.clone(), SlaveId::from(slave)));
+            count.filter(|_| counts.hour == self.state.now.0 / HOUR_MS).copied().unwrap_or(0)
+        };
+        let total = *self.ids.entry("").or_insert_with(|| stored(""));
+        let own = self.ids.entry(slave).or_insert_with(|| stored(slave));
+        if total >= MAX_IDS_PER_ACCOUNT || *own >= MAX_IDS_PER_SLAVE {
+            return Err(ReportRefusal::TooManyReportIds);
+        }
+        *own += 1;
+        self.ids.insert("", total + 1);
+        Ok(())
+    }
+}
+
+/// What the reports of a record add to their account's counters.
+#[derive(Debug, Clone, Copy, Default)]
+pub(in crate::domain) struct Reported {
+    pub(super) bytes: u64,
+    pub(super) extra_slaves: u64,
+    pub(super) reached: Option<Limit>,
+}
+
+/// Adds up the reports of a record that was just applied, and counts their ids. `decoded` has the reports of
+/// [`Outcome::Counted`]; `slaves_before` is the number of slaves before the record.
+pub(in crate::domain) fn count(
+    state: &mut State,
+    record: &Record,
+    decoded: &[CountedReport<'_>],
+    slaves_before: usize,
+) -> Reported {
+    let mut sum = Reported::default();
+    if state.rules < RULES_8 {
+        return sum;
+    }
+    sum.extra_slaves = (state.slaves.len() as u64).saturating_sub(MAX_SLAVES.max(slaves_before as u64));
+    let mut ids = 0;
+    let mut add = |counted: &CountedReport<'_>| match &counted.status {
+        ReportStatus::Accepted | ReportStatus::Late(_) => {
+            sum.bytes = sum.bytes.saturating_add(counted.bytes);
+            if counted.report.sequence.is_none() {
+                count_ids(state, &record.actor.user, counted.report.slave, 1);
+                ids += 1;
+            }
+        }
+        ReportStatus::Refused(ReportRefusal::TooManyBytes) => sum.reached = Some(Limit::UsageBytes),
+        ReportStatus::Refused(ReportRefusal::TooManyReportIds) => sum.reached = Some(Limit::ReportIds),
+        ReportStatus::Refused(ReportRefusal::TooManySlaves) => sum.reached = Some(Limit::NewSlaves),
+        ReportStatus::Refused(_) | ReportStatus::Duplicate => {}
+    };
+    if matches!(record.outcome, Outcome::Counted(_)) {
+        decoded.iter().for_each(&mut add);
+    } else {
+        record.outcome.reports().iter().for_each(&mut add);
+    }
+    if ids > 0 {
+        count_ids(state, &record.actor.user, "", ids);
+    }
+    sum
+}
+
+fn count_ids(state: &mut State, user: &Name, slave: &str, ids: u32) {
+    let (counts, hour) = (&mut state.fair_use, state.now.0 / HOUR_MS);
+    if counts.hour != hour {
+        (counts.hour, counts.ids) = (hour, Map::new());
+    }
+    *counts.ids.entry((user.clone(), slave.into())).or_default() += ids;
+}
