@@ -102,6 +102,19 @@ fn two_empty_disks_found_nothing_beside_a_node_that_is_down() {
 }
 
 #[test]
+fn first_nodes_that_all_lose_their_disks_begin_again() {
+    let mut trio = prepared();
+    trio.start();
+    let formed = trio.formed();
+    assert!(trio.cli(&trio.nodes[0], &["role", "put", "lost", "--right", "view"]).status.success());
+    trio.nodes.iter_mut().for_each(lose_disk);
+    trio.start();
+    assert_eq!(trio.formed(), formed);
+    let role = trio.cli(&trio.nodes[0], &["role", "list"]);
+    assert!(role.status.success() && !String::from_utf8_lossy(&role.stdout).contains("lost"), "{role:?}");
+}
+
+#[test]
 fn a_file_that_is_over_a_week_old_founds_nothing() {
     let mut trio = prepared_with(&HOSTS[..1]);
     trio.nodes[0].days_ahead = 8;

@@ -165,7 +165,7 @@ fn a_clone_of_a_running_member_does_not_start() {
     let mut cluster = Cluster::licensed(3);
     let original = cluster.follower();
     let mut clone = cluster.new_node("clone");
-    cluster.nodes[original].kill();
+    stop(&mut cluster.nodes[original]);
     copy(&cluster.nodes[original].data, &clone.data);
     cluster.nodes[original].start();
     cluster.wait_ready(original);

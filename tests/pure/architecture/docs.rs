@@ -122,6 +122,23 @@ fn every_metric_in_the_table_is_used() {
 }
 
 #[test]
+fn the_guarantees_name_tests_that_exist() {
+    let code: String = super::rust_files().into_iter().map(|file| file.text).collect();
+    for page in ["docs/guarantees.md", "docs/install.md"] {
+        let text = read(&root().join(page)).text;
+        let is_test = |name: &&str| {
+            name.matches('_').count() >= 3
+                && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_')
+        };
+        let tests: Vec<&str> = text.split('`').filter(is_test).collect();
+        assert!(!tests.is_empty(), "{page} names no test");
+        for test in tests {
+            assert!(code.contains(&format!("fn {test}(")), "{page} names `{test}`, which does not exist");
+        }
+    }
+}
+
+#[test]
 fn every_alert_has_a_runbook_and_every_runbook_an_alert() {
     let rules = read(&root().join("prometheus/alerts.rules.yml")).text;
     let page = read(&root().join("docs/monitoring.md")).text;
