@@ -68,6 +68,7 @@ pub(super) async fn play(seed: u64, rules: u32, verifiers: &mut Verifiers) -> BT
         let state = history.customer.state();
         history.excuse(|proof| !proof.is_saved && !state.seats.sessions.contains_key(&proof.verified.seat));
     }
+    history.customer.check_checkpoint();
     history.excess()
 }
 

@@ -32,7 +32,7 @@ use super::seat::outage::Outage;
 use super::seat::rules::{Principal, SeatRules};
 use super::seat::state::{Reservation, Seats, Tally};
 use super::seat::types::SeatType;
-use super::seat::{QueueEntry, Session};
+use super::seat::{QueueEntry, Session, cover};
 use super::slave::Slave;
 use super::slave::table::Slaves;
 use super::source::Source;
@@ -116,6 +116,8 @@ enum Chunk {
     FairUse(Vec<fair_use::Entry>),
     /// Users, and the sources that they are bound to.
     UserSources(Vec<(Name, Name)>),
+    /// Which licenses cover which sessions; only since rules 8.
+    Covers(Vec<cover::Entry>),
 }
 
 /// Seat data without the large collections.
@@ -217,7 +219,8 @@ fn day_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
 fn lease_chunks(seats: &Seats) -> impl Iterator<Item = Chunk> + '_ {
     let proofs = chunked(seats.proofs.clone().into_iter(), |part| Chunk::Proofs(part.collect()));
     let silent = chunked(seats.outages.silent.iter(), |part| Chunk::Silent(part.copied().collect()));
-    proofs.chain(seats.outages.last.map(Chunk::Outage)).chain(silent)
+    let covers = chunked(seats.covers.entries(), |part| Chunk::Covers(part.collect()));
+    proofs.chain(seats.outages.last.map(Chunk::Outage)).chain(silent).chain(covers)
 }
 
 /// The use and the expiry of tokens. There is none of it before rules 8.
@@ -361,6 +364,7 @@ fn load(state: &mut State, chunk: Chunk) {
         Chunk::LateQuotas(day, quotas) => state.usage.late_quotas.extend([(day, quotas)]),
         Chunk::DeletedPools(pools) => state.pools.deleted_on.extend(pools),
         Chunk::Proofs(proofs) => Arc::make_mut(&mut state.seats).proofs.extend(proofs),
+        Chunk::Covers(entries) => Arc::make_mut(&mut state.seats).covers.load(entries),
         Chunk::Outage(outage) => Arc::make_mut(&mut state.seats).outages.last = Some(outage),
         Chunk::Silent(ids) => Arc::make_mut(&mut state.seats).outages.silent.extend(ids),
         Chunk::Source(name, source) => drop(state.sources.insert(name, source)),
@@ -449,6 +453,7 @@ fn load_seats(seats: &mut Seats, chunk: Chunk) {
         | Chunk::LateQuotas(..)
         | Chunk::DeletedPools(_)
         | Chunk::Proofs(_)
+        | Chunk::Covers(_)
         | Chunk::Outage(_)
         | Chunk::Source(..)
         | Chunk::FairUse(_)

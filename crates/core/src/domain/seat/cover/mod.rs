@@ -49,14 +49,14 @@ pub enum Entry {
 }
 
 impl Covers {
-    pub fn entries(&self) -> impl Iterator<Item = Entry> + '_ {
+    pub(in crate::domain) fn entries(&self) -> impl Iterator<Item = Entry> + '_ {
         let stages = self.stages.iter().map(|(id, stages)| Entry::Stages(*id, stages.clone()));
         let active = self.holds.active.iter().map(|(key, hold)| Entry::Active(key.clone(), hold.clone()));
         let ended = self.holds.ended.iter().map(|((_, key), hold)| Entry::Ended(key.clone(), hold.clone()));
         stages.chain(active).chain(ended)
     }
 
-    pub fn load(&mut self, entries: Vec<Entry>) {
+    pub(in crate::domain) fn load(&mut self, entries: Vec<Entry>) {
         for entry in entries {
             match entry {
                 Entry::Stages(id, stages) => drop(self.stages.insert(id, stages)),
@@ -174,7 +174,7 @@ pub(in crate::domain) fn adopt(state: &mut State) {
 
 /// Counts saved proofs again that had ended only by a wrong clock. They keep their dates, because their verifiers go by
 /// those. Call it after sessions and licenses have been dated back.
-pub fn time_back(state: &mut State) {
+pub(in crate::domain) fn time_back(state: &mut State) {
     if state.rules < RULES_8 {
         return;
     }
