@@ -324,7 +324,7 @@ impl Cli {
         });
         // an interrupted command does not wait for its work
         runtime.shutdown_background();
-        ended
+        ended.map_err(|failure| if is_login { failure } else { context.client.explain(failure) })
     }
 }
 

@@ -12,6 +12,10 @@ use crate::text::without_values;
 
 /// The maximum number of reports in a file. The command holds them and their results in memory.
 const MAX_REPORTS: usize = 500_000;
+/// The maximum number of rows and levels in all reports together.
+const MAX_ROWS: usize = 2_000_000;
+/// The maximum size of one report: several times what a node takes, to leave room for indentation.
+const MAX_REPORT_BYTES: usize = 8 << 20;
 
 /// Tells an object with a list of reports from a report.
 #[derive(Deserialize)]
@@ -53,7 +57,7 @@ fn message(error: &serde_json::Error) -> String {
 }
 
 pub(super) fn parse(text: &str) -> Result<Vec<Report>, String> {
-    let mut reports = Vec::new();
+    let (mut reports, mut rows) = (Vec::new(), 0);
     for value in Deserializer::from_str(text).into_iter::<&RawValue>() {
         let mut value = value.map_err(|error| error.to_string())?;
         if value.get().starts_with('{') {
@@ -68,8 +72,15 @@ pub(super) fn parse(text: &str) -> Result<Vec<Report>, String> {
             if reports.len() == MAX_REPORTS {
                 return Err(too_many());
             }
+            if item.get().len() > MAX_REPORT_BYTES {
+                return Err(format!("report {}: larger than {MAX_REPORT_BYTES} bytes", reports.len() + 1));
+            }
             let wrong = |error| format!("report {}: {}", reports.len() + 1, message(&error));
             let mut report: Report = serde_json::from_str(item.get()).map_err(wrong)?;
+            rows += report.rows.len() + report.levels.len();
+            if rows > MAX_ROWS {
+                return Err(format!("more than {MAX_ROWS} rows"));
+            }
             report.rows.shrink_to_fit();
             reports.push(report);
         }

@@ -3,13 +3,14 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::print::{self, Field, Kind};
+use super::print::{self, Field, Kind, Output};
 use super::usage_history::{Changes, History};
 use super::{Answer, Context, Failure, files, report_file};
 use crate::client::types::UsageHours;
-use crate::client::{Report, Request, Row};
+use crate::client::{Report, ReportResult, Request, Row};
 use crate::fields::pointer;
 use crate::quantity;
 
@@ -26,6 +27,8 @@ however often it is sent: the slave's sequence, or the report_id, identifies it.
 
 /// Most reports that are sent in one request.
 const REPORTS_PER_REQUEST: usize = 1_000;
+/// How many results are laid out at a time. A row of a table takes two kilobytes until it is printed.
+const ROWS_AT_ONCE: usize = 20_000;
 
 #[derive(Debug, Subcommand)]
 #[command(before_help = EXAMPLES)]
@@ -126,10 +129,7 @@ impl ReportArgs {
         let refused = results.iter().filter(|result| !result.is_counted()).count();
         let count = results.len();
         drop(reports);
-        let mut output = json!({ "next_report_in_ms": next });
-        output["results"] = results.into_iter().map(|result| json!(result)).collect::<Value>();
-        let rows = output["results"].as_array().map_or(&[][..], Vec::as_slice);
-        context.out.either(&output, || context.out.table(rows, &RESULT))?;
+        show(context.out, &Results { next_report_in_ms: next, results })?;
         if refused > 0 {
             return Err(Failure::refused(format!("{refused} of {count} reports were refused")));
         }
@@ -155,4 +155,24 @@ impl ReportArgs {
             ..Report::default()
         }
     }
+}
+
+/// The results of all requests.
+#[derive(Serialize)]
+struct Results {
+    next_report_in_ms: u64,
+    results: Vec<ReportResult>,
+}
+
+fn show(out: Output, all: &Results) -> Result<(), Failure> {
+    if out.is_json() {
+        let text = serde_json::to_string_pretty(all).map_err(|error| Failure::failed(error.to_string()))?;
+        return out.text(&(text + "\n"));
+    }
+    for (index, results) in all.results.chunks(ROWS_AT_ONCE).enumerate() {
+        let table = out.table(&results.iter().map(|result| json!(result)).collect::<Vec<Value>>(), &RESULT);
+        let rows = table.split_once('\n').map_or("", |(_head, rows)| rows);
+        out.text(if index == 0 { &table } else { rows })?;
+    }
+    Ok(())
 }

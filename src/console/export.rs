@@ -92,7 +92,7 @@ const LISTS: [(&str, &[&str]); 15] = [
     ("users", names!(User: name roles groups disabled slave created lock_outs)),
     ("user-groups", names!(UserGroup: name roles member_count)),
     ("roles", names!(Role: name builtin rights)),
-    ("tokens", names!(Token: id user kind label created expires)),
+    ("tokens", names!(Token: id user kind label created expires restricted last_used)),
     (
         "journal",
         names!(JournalRecord:

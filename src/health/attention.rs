@@ -157,11 +157,11 @@ fn certificates(member: &Member, now: Timestamp) -> Option<AttentionItem> {
     let (node, name) = (member.id, &member.name);
     let host = member.api.parse::<hyper::Uri>().ok()?.host()?.trim_matches(['[', ']']).to_owned();
     let when = days.map_or("have expired".to_owned(), |days| format!("expire in {days}d"));
-    let folder = quoted(&format!("{name}.certs"));
+    let folder = super::option("--out-dir", &format!("{name}.certs"));
     (days < Some(CERTIFICATE_DAYS)).then(|| {
         warning("certificates_ending", format!("the certificates of {name} {when}")).next(
             "renew them, with --host for each name that its clients use",
-            &format!("cluster cert --operator-dir operator --node {node} --out-dir {folder} --host {}", quoted(&host)),
+            &format!("cluster cert --operator-dir operator --node {node} {folder} --host {}", quoted(&host)),
         )
     })
 }

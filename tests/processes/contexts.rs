@@ -101,7 +101,3 @@ fn a_script_gets_its_token_without_a_home_to_write_to() {
         assert!(String::from_utf8_lossy(&output.stderr).contains("not stored"), "{output:?}");
     }
 }
-#[path = "inputs.rs"]
-mod inputs;
-#[path = "tokens.rs"]
-mod tokens;

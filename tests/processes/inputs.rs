@@ -98,6 +98,13 @@ fn what_is_too_much_for_a_cluster_or_for_memory_is_refused_before_any_change() {
     }
     fs::write(cluster.path("big.json"), format!("[{}0]", "{\"a\":0},".repeat(2_000_000))).unwrap();
     assert!(said(&limited(&cluster, "usage report --file big.json")).contains("more than 500000 reports"));
+    let report = |rows: usize| format!("{{\"slave\":\"a\",\"rows\":[{}]}}", vec!["{\"bytes\":1}"; rows].join(","));
+    for (content, refusal) in
+        [(report(5_000_000), "report 1: larger than"), (report(10_000).repeat(201), "2000000 rows")]
+    {
+        fs::write(cluster.path("big.json"), content).unwrap();
+        assert!(said(&limited(&cluster, "usage report --file big.json")).contains(refusal), "{refusal}");
+    }
 }
 
 #[test]
@@ -123,8 +130,8 @@ fn control_characters_in_a_record_are_escaped() {
     );
     let page = cluster.get(0, "/api/v1/journal?kind=report_usage");
     for format in ["table", "json"] {
-        let text = said(&limited(&cluster, &format!("journal show {} -o {format}", page["items"][0]["seq"])));
+        let text = said(&limited(&cluster, &format!("journal show {} -o {format}", page["records"][0]["seq"])));
         assert!(text.contains("a\\u009b2J\\u202eb") && !text.contains(['\u{9b}', '\u{202e}']), "{text}");
-        assert_eq!(serde_json::from_str::<Value>(&text).unwrap(), page["items"][0]);
+        assert_eq!(serde_json::from_str::<Value>(&text).unwrap()["events"][0]["epoch"], epoch);
     }
 }

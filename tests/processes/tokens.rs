@@ -75,7 +75,7 @@ fn a_failed_command_leaves_no_credential() {
     assert_eq!(run(&cluster, &as_admin(&cluster, &foreign)).status.code(), Some(2));
     assert_eq!((listed(&cluster, 0, "label").len(), fs::read(cluster.path("taken")).unwrap()), (1, b"old".to_vec()));
     assert!(run(&cluster, "user whoami").status.success(), "the stored login is still the first one");
-    let records = |kind| cluster.get(0, &format!("/api/v1/journal?kind={kind}"))["items"].as_array().unwrap().len();
+    let records = |kind| cluster.get(0, &format!("/api/v1/journal?kind={kind}"))["records"].as_array().unwrap().len();
     assert_eq!(["create_ticket", "revoke_ticket"].map(records), [2, 2]);
 }
 

@@ -3,7 +3,7 @@
 //! While one of them fills a data directory, a marker file lies in it. `node.toml` is written last. So a directory with a
 //! marker and without that file has never served, and the next attempt empties it.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use super::setup_dir::{entries, make_dir, remove};

@@ -120,7 +120,8 @@ impl Program {
         if proof.len() > PROOF_BYTES {
             return Err(malformed(format!("it has more than {PROOF_BYTES} bytes")));
         }
-        let proof: SeatProof = serde_json::from_str(&text::decode(proof).map_err(malformed)?).map_err(malformed)?;
+        let proof: SeatProof = serde_json::from_str(&text::decode(proof).map_err(malformed)?)
+            .map_err(|error| malformed(text::without_values(&error.to_string())))?;
         let (said, site) = statement::verify(&proof)?;
         if expected.nonce.as_ref().is_some_and(|nonce| nonce.is_empty() || *nonce != said.nonce) {
             return Err(ProofError::Replayed);

@@ -5,7 +5,7 @@ use crate::domain::source::Source;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 use crate::duration::rough;
-use crate::health::{Advice as _, item, quoted};
+use crate::health::{Advice as _, item, with_name};
 use crate::projection::sources::{current, expiries, is_due, is_silent, one_line};
 
 /// From which share of its limit a meter is nearly full, in percent.
@@ -37,7 +37,7 @@ pub(super) fn items(state: &State, has_leader: bool, per_kind: usize) -> Vec<Att
 type Ranked = (u64, AttentionItem);
 
 fn about(name: &str, severity: Severity, kind: &str, text: &str, step: &str) -> AttentionItem {
-    let command = format!("source show {}", quoted(name));
+    let command = with_name("source show", name, "");
     item(severity, Topic::Source, kind, format!("source {name}: {}", one_line(text))).next(step, &command).about(name)
 }
 
