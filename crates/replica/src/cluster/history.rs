@@ -18,6 +18,7 @@ use crate::types::TypeConfig;
 
 /// Makes the greetings of this node's connections use its real history.
 pub(crate) fn announce(shared: &Arc<Shared>, log: LogHandle) {
+    let has_entries = log.entries_probe();
     // Weak, because `shared` owns the closure.
     let (weak, founding) = (Arc::downgrade(shared), OnceLock::new());
     shared.peers.history().set_source(move || {
@@ -28,7 +29,7 @@ pub(crate) fn announce(shared: &Arc<Shared>, log: LogHandle) {
         let newest = shared.raft().map(|raft| Arc::clone(&raft.server_metrics().borrow_watched().membership_config));
         let applied = Arc::clone(&shared.published.newest().membership);
         let newest = newest.filter(|newest| newest.log_id() >= applied.log_id()).unwrap_or(applied);
-        history(&shared, &log, founding, &newest)
+        history(&shared, has_entries(), founding, &newest)
     });
 }
 
@@ -42,7 +43,7 @@ fn founding_mark(shared: &Shared) -> Option<Hash> {
 /// `newest` is the last membership in the log, committed or not.
 fn history(
     shared: &Shared,
-    log: &LogHandle,
+    has_entries: bool,
     founding: Option<Hash>,
     newest: &StoredMembershipOf<TypeConfig>,
 ) -> History {
@@ -53,7 +54,7 @@ fn history(
     let has_several_voters = matches!(&newest.membership().get_joint_config()[..], [voters] if voters.len() > 1);
     History {
         founding,
-        has_log: log.last().is_some() || published.log.is_some(),
+        has_log: has_entries || published.log.is_some(),
         is_strict: published.state.rules >= RULES_8,
         voters: newest.voter_ids().collect(),
         membership: index(if has_several_voters { newest } else { &published.membership }),
@@ -71,7 +72,8 @@ pub(crate) async fn stop_on_conflict(shared: Arc<Shared>, raft: Raft, log: LogHa
         // The greeting used openraft's metrics, which can lag. That is enough to close a connection, but not to stop.
         let newest = raft.with_raft_state(|state| Arc::clone(state.membership_state.effective())).await;
         let Ok(newest) = newest else { return };
-        let Some(conflict) = history(&shared, &log, founding_mark(&shared), &newest).has_lost(shared.node, &theirs)
+        let Some(conflict) =
+            history(&shared, log.last().is_some(), founding_mark(&shared), &newest).has_lost(shared.node, &theirs)
         else {
             continue;
         };

@@ -255,6 +255,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 }
 
 impl LogHandle {
+    /// Returns a function that tells whether the log has entries. Unlike a handle, it does not keep the database open.
+    pub(crate) fn entries_probe(&self) -> impl Fn() -> bool + Send + Sync + use<> {
+        let shared = Arc::downgrade(&self.shared);
+        move || shared.upgrade().is_some_and(|shared| shared.view().last.is_some())
+    }
+
     /// The counters.
     #[must_use]
     pub fn stats(&self) -> &LogStats {
