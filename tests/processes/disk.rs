@@ -169,10 +169,10 @@ fn ten_days(cluster: &mut Cluster) -> Vec<u64> {
 #[test]
 fn a_full_disk_is_announced_and_then_costs_only_the_oldest_usage_records() {
     let mut cluster = Cluster::licensed(2);
-    let Some(disk) = SmallDisk::under(&mut cluster.nodes[1]) else { return };
     // A token that outlives the ten days.
     let token = cluster.write("POST", "/api/v1/tokens", &json!({"label": "test", "ttl_ms": 100 * 86_400_000_u64}));
     cluster.token = token["token"].as_str().expect("a token").to_owned();
+    let Some(disk) = SmallDisk::under(&mut cluster.nodes[1]) else { return };
     let firsts = ten_days(&mut cluster);
     let status =
         |cluster: &Cluster, index, path: String| cluster.ask(index, "GET", &path, b"").expect("an answer").status;
