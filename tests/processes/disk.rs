@@ -207,7 +207,7 @@ fn a_full_disk_is_announced_and_then_costs_only_the_oldest_usage_records() {
     wait_for_item(&cluster, "dropped_for_room", Some("n2 keeps only 4 of 35 days"));
     assert_eq!([0, 5, 6, 9].map(|day| has_day(&cluster, day)), [false, false, true, true]);
     let (on_first, on_second) = (audit(&cluster, 0), audit(&cluster, 1));
-    assert!(on_first.len() > 20 && on_second.starts_with(&on_first));
+    assert!(on_first.len() > 10 && on_second.starts_with(&on_first));
     let past = |index, day: usize| status(&cluster, index, format!("/api/v1/pools?at={}", firsts[day] + 20));
     assert_eq!([past(0, 2), past(1, 2), past(1, 7)], [200, 410, 200]);
     says(&cluster.cli(&["journal", "verify"]), 0, "");

@@ -107,7 +107,11 @@ impl Watch {
             self.forecast_at = Some(Instant::now());
             let may_drop = self.may_drop(now.rules).is_ok();
             let fills_up = shared.journal.with_db(|db| {
-                Ok(forecast(&growth(db, &now)?, &now.settings, db.space()?.free, may_drop.then_some(reserve)))
+                // Dropped rows that wait for their merge are as good as free.
+                let space = db.space()?;
+                let freed: u64 = db.freed_by_dropping(&[retention::dropped(db)?], space)?.into_iter().sum();
+                let free = space.free.saturating_add(freed);
+                Ok(forecast(&growth(db, &now)?, &now.settings, free, may_drop.then_some(reserve)))
             })?;
             shared.upkeep.findings().room.fills_up = fills_up;
             if let Some(fills_up) = fills_up {
