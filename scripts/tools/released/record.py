@@ -2,6 +2,7 @@
 
 import json
 import re
+import time
 from pathlib import Path
 from typing import Any
 
@@ -68,6 +69,8 @@ def record(binary: Path, out: Path, asked: list[questions.Question]) -> None:
         with opened(binary, out, late) as at:
             if not is_first:
                 Author(at.node, at.clock, at.home).wait_for_clock()
+            # while leases are alive, records are added twice a second: a slow machine sees more of them
+            time.sleep(2 if late else 0)
             runs.append(at.answers(asked))
             if len(runs) == 3:
                 commands = [command for _, command in cases]
