@@ -95,7 +95,7 @@ class Mains:
         system("cc", "-shared", "-fPIC", "-O1", "-o", self.shim, Path(__file__).with_suffix(".c"), "-ldl")
 
     def start(self, arguments: Iterable[object], log: Path, stops_at: int = ALL_SYNCS) -> Daemon:
-        number = log.with_suffix(".sync")
+        number = log.with_suffix(".stops-at")
         number.write_text(f"{stops_at}\n", encoding="utf-8")
         return Daemon(["env", f"LD_PRELOAD={self.shim}", f"FAULTS_SYNC_FILE={number}", self.binary, *arguments], log, None)
 
