@@ -212,19 +212,33 @@ class Logs:
                 (self.folder / "long.log").rename(self.folder / f"long.log.{next(self.rotations)}")
             time.sleep(0.02)
 
+    def contents(self) -> Iterator[tuple[Path, bytes]]:
+        return ((path, path.read_bytes()) for path in self.folder.iterdir())
+
     def kept(self) -> int:
-        return sum(path.stat().st_size for path in self.folder.iterdir())
+        """The written bytes that the files still have."""
+        return sum(len(content) - content.count(0) for _, content in self.contents())
+
+    def zeros(self) -> int:
+        """The bytes that a cut has replaced with zeros, as ext4 does within a file's last block."""
+        return sum(content.count(0) for _, content in self.contents())
+
+    def drop_zeros(self) -> None:
+        for path, content in self.contents():
+            if 0 in content:
+                os.truncate(path, content.index(0))
 
 
-def cut_agent(site: Site, kind: str, cuts: int, syncs: int = ALL_SYNCS) -> Logs:
+def cut_agent(site: Site, kind: str, cuts: int, syncs: int = ALL_SYNCS, keeps_zeros: bool = False) -> Logs:
     """Runs an agent on a disk of its own, cuts it again and again, and lets it report the rest."""
-    member, disk = site.cluster.members[0], site.disk(f"agent-{kind}", kind)
+    name = f"agent-{len(site.disks)}"
+    member, disk = site.cluster.members[0], site.disk(name, kind)
     done(member.command("settings", "set", "--report-interval", "1s"))
     logs, state = Logs(disk.path / "logs", site.lot), disk.path / "state"
-    agent = ["agent", "--slave", kind, "--state-dir", state, "--watch", logs.folder, "--scan-interval-ms", 100]
+    agent = ["agent", "--slave", name, "--state-dir", state, "--watch", logs.folder, "--scan-interval-ms", 100]
     agent += ["--addr", member.api, "--token-file", site.home / "token"]
     for number in range(cuts):
-        before, daemon = site.counted(member), site.start(f"agent-{kind}", agent, syncs)
+        before, daemon = site.counted(member), site.start(name, agent, syncs)
         end = time.monotonic() + START_SECONDS
         while site.counted(member) == before:
             if time.monotonic() > end or daemon.process.poll() is not None:
@@ -232,6 +246,8 @@ def cut_agent(site: Site, kind: str, cuts: int, syncs: int = ALL_SYNCS) -> Logs:
             logs.grow(0.2)
         logs.grow(site.lot.uniform(0.1, 1.2), many=number % 3 == 2)
         site.mains.cut([daemon], [disk], at_random=syncs == ALL_SYNCS)
+        if not keeps_zeros:
+            logs.drop_zeros()
         # After a boot, programs may write before the agent looks.
         logs.grow(site.lot.choice([0, 0.2]))
     done(run(site.mains.binary, [*agent, "--once"]))
@@ -240,11 +256,19 @@ def cut_agent(site: Site, kind: str, cuts: int, syncs: int = ALL_SYNCS) -> Logs:
 
 def agent(site: Site) -> Case:
     """While it measures growing logs, on the disk that also has its state."""
-    site.form(1)
-    all_logs = [cut_agent(site, kind, max(1, site.count // 3)) for kind in ("ext4", "xfs")]
+    (member,), cuts = site.form(1), max(1, site.count // 4)
+    all_logs = [cut_agent(site, kind, cuts) for kind in ("ext4", "xfs")]
     written, kept = sum(logs.written for logs in all_logs), sum(logs.kept() for logs in all_logs)
     site.expect(kept)
-    yield f"{written:,} bytes written, {written - kept:,} lost in the cuts, exactly the other {kept:,} counted"
+    # The agent cannot tell all zeros that stand for lost bytes from data, so there its total is only within bounds.
+    logs = cut_agent(site, "ext4", cuts, keeps_zeros=True)
+    counted_zeros = site.counted(member) - kept - logs.kept()
+    if not 0 <= counted_zeros <= logs.zeros():
+        raise Problem(f"with {logs.zeros():,} zeros in its logs, the agent is off by {counted_zeros:,} bytes")
+    yield (
+        f"{written:,} bytes written, {written - kept:,} lost in the cuts, exactly the other {kept:,} counted; "
+        f"where zeros stayed in place of lost bytes, {counted_zeros:,} of {logs.zeros():,} counted, too"
+    )
 
 
 def no_syncs(site: Site) -> Case:
@@ -424,7 +448,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="scripts/campaign power", description=__doc__)
     parser.add_argument("kind", choices=["power"], help=argparse.SUPPRESS)
     parser.add_argument("--case", action="append", choices=CASES, help="run only this case; may be given several times")
-    parser.add_argument("--count", type=int, default=30, help="rounds of `nodes`; `agent` has two thirds of them (default: 30)")
+    parser.add_argument("--count", type=int, default=30, help="rounds of `nodes`; `agent` has three quarters (default: 30)")
     parser.add_argument("--seed", type=int, default=int(time.time()), help="of what is random (default: the time)")
     parser.add_argument("--keep", type=Path, metavar="DIR", help="a new directory that keeps the disks' images and the logs")
     arguments, binary = parser.parse_args(), Path(os.environ["QUARTERMASTER_BIN"]).resolve()
