@@ -67,8 +67,8 @@ const COLUMNS: [Field; 8] = [
     ("LABEL", pointer!(Token.label), Kind::Plain),
     ("CREATED", pointer!(Token.created), Kind::Plain),
     ("EXPIRES", pointer!(Token.expires), Kind::Plain),
-    ("RESTRICTED", pointer!(Token.restricted), Kind::Plain),
     ("LAST USED", pointer!(Token.last_used), Kind::Plain),
+    ("RESTRICTED", pointer!(Token.restricted), Kind::Plain),
 ];
 
 impl TokenCommand {
@@ -100,7 +100,11 @@ impl Create {
         if self.restricted {
             body["restricted"] = true.into();
         }
-        Ok(Answer::to(Request::post(["tokens"]).json(&body), client).await?)
+        Answer::to(Request::post(["tokens"]).json(&body), client).await.map_err(|error| {
+            let failure = Failure::from(error);
+            let is_too_old = failure.message.contains("unknown field `restricted`");
+            if is_too_old { failure.hint("restricted tokens need version 0.4 on every node") } else { failure }
+        })
     }
 
     /// Shows the token, and revokes it if that fails.
