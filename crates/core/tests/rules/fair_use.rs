@@ -423,33 +423,3 @@ fn demoted_records_and_counters_keep_their_bytes() {
         }
     }
 }
-
-#[test]
-#[ignore = "temporary"]
-fn tmp_speed() {
-    for (per, keyed) in [(1_u64, false), (1, true), (100, false)] {
-        let mut best = [f64::MAX; 2];
-        let mut worlds = [world(RULES_7), world(RULES_8)];
-        for round in 1..=60_u64 {
-            for (at, world) in worlds.iter_mut().enumerate() {
-                let intents: Vec<_> = (0..10_000 / per)
-                    .map(|n| {
-                        let reports: Vec<_> =
-                            (0..per).map(|m| report(&format!("s{}", n * per + m), round, 5)).collect();
-                        let key = keyed.then(|| IdempotencyKey { key: format!("{round}-{n}").into(), body: [0; 32] });
-                        world.intent(world.user("fleet"), key, Command::ReportUsage { reports: reports.into() })
-                    })
-                    .collect();
-                let (stamp, began) = (quartermaster_testkit::world::stamp(world.now), std::time::Instant::now());
-                for some in intents.chunks(20) {
-                    let _view = world.ledger.state.clone();
-                    world.ledger.apply(&stamp, some.iter().cloned(), |_, _, _| {});
-                }
-                if round > 15 {
-                    best[at] = best[at].min(began.elapsed().as_secs_f64() * 1e5);
-                }
-            }
-        }
-        println!("SPEED {per} {keyed}: {best:?} ns per report");
-    }
-}
