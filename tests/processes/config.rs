@@ -107,7 +107,7 @@ fn configuration(dice: Vec<u64>) -> Value {
     let prefixed = |kind: &str, names: &[String]| names.iter().map(|name| format!("{kind}:{name}")).collect::<Vec<_>>();
     let principals = [prefixed("group", &groups), prefixed("user", &users)].concat();
     let mut all = json!({"roles": {}, "user_groups": {}, "pools": {}});
-    all["users"]["admin"] = json!({"roles": ["admin"], "disabled": false, "slave": ""});
+    all["users"]["admin"] = json!({"roles": ["admin"], "disabled": false, "slave": "", "source": ""});
     for role in &roles {
         let rights = [of(&["edit_pools".to_owned()]), vec!["view".to_owned()]].concat();
         all["roles"][role] = json!({ "rights": rights });
@@ -115,6 +115,7 @@ fn configuration(dice: Vec<u64>) -> Value {
     for user in &users {
         let slave = of(&["s1".to_owned()]).concat();
         all["users"][user] = json!({"roles": of(&roles), "disabled": of(&users).is_empty(), "slave": slave});
+        all["users"][user]["source"] = json!(if slave.is_empty() { "lm" } else { "" });
     }
     for group in &groups {
         all["user_groups"][group] = json!({"roles": of(&roles), "members": of(&users)});
