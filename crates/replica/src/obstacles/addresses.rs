@@ -42,7 +42,7 @@ pub fn recall_addresses(dir: &Path) {
 }
 
 fn read(dir: &Path) -> io::Result<Addresses> {
-    toml::from_str(&std::fs::read_to_string(dir.join(FILE))?).map_err(io::Error::other)
+    toml::from_str(&quartermaster_types::text::read(&dir.join(FILE))?).map_err(io::Error::other)
 }
 
 /// Writes the file, unless it has these addresses already. Blocks.
