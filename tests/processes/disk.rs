@@ -135,10 +135,6 @@ fn a_merge_without_room_waits_and_the_node_goes_on() {
 /// open one.
 fn ten_days(cluster: &mut Cluster) -> Vec<u64> {
     let (offset, next) = (cluster.path("offset"), cluster.path("offset.next"));
-    // Noon, so that no day ends by itself.
-    let time: quartermaster::client::types::Timestamp =
-        serde_json::from_value(cluster.view(0)["time"].clone()).expect("a time");
-    let noon = 129_600 - time.millis() / 1_000 % 86_400;
     fs::write(&offset, "+0").expect("written");
     for node in &mut cluster.nodes {
         node.kill();
@@ -146,6 +142,10 @@ fn ten_days(cluster: &mut Cluster) -> Vec<u64> {
     }
     cluster.nodes[0].start();
     restart(cluster, 1, &["--drop-when-full=false"]);
+    // Noon, so that no day ends by itself.
+    let time: quartermaster::client::types::Timestamp =
+        serde_json::from_value(cluster.view(0)["time"].clone()).expect("a time");
+    let noon = 129_600 - time.millis() / 1_000 % 86_400;
     let (mut firsts, mut yesterday) = (Vec::new(), Value::Null);
     for day in 0..=10 {
         let before = cluster.view(0)["day"].clone();
