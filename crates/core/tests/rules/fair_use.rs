@@ -188,14 +188,16 @@ fn report_ids_are_limited_by_slave_and_by_account_for_each_hour() {
 }
 
 #[test]
-#[ignore = "takes 2 GB of memory"]
 fn beyond_two_million_slaves_an_account_adds_ten_thousand_a_day() {
     let mut world = world(RULES_8);
-    for part in 0..201 {
-        let reports = (0..10_000).map(|slave| report(&format!("{part}-{slave}"), 1, 1));
-        assert!(send(&mut world, "fleet", reports).iter().all(|status| *status == COUNTED));
-        (world.journal, world.batches) = (Vec::new(), Vec::new());
+    send(&mut world, "fleet", [report("0-0", 1, 1)]);
+    // Only their number matters, so they share one value: real ones would take 2 GB.
+    let one = Arc::clone(world.ledger.state.slaves.get("0-0").expect("it has reported"));
+    for number in 1..1_999_000 {
+        world.ledger.state.slaves.insert(format!("{number:07}").into(), Arc::clone(&one));
     }
+    let added = send(&mut world, "fleet", (0..11_000).map(|slave| report(&format!("1-{slave}"), 1, 1)));
+    assert_eq!(added, vec![COUNTED; 11_000]);
     let too_many = ReportStatus::Refused(ReportRefusal::TooManySlaves);
     assert_eq!(send(&mut world, "fleet", [report("new", 1, 1), report("0-0", 2, 1)]), [too_many.clone(), COUNTED]);
     assert_eq!(send(&mut world, "idx1", [report("idx1", 1, 1)]), [COUNTED]);
