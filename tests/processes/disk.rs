@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::audit::says;
 use super::harness::{Cluster, offline};
-use super::node::{Node, tail, wait_for};
+use super::node::{Node, signal, tail, wait_for};
 
 const MB: u64 = 1 << 20;
 /// A node keeps an eighth of this free, and a merge leaves a sixteenth.
@@ -195,8 +195,12 @@ fn a_full_disk_is_announced_and_then_costs_only_the_oldest_usage_records() {
 
     disk.leave(28);
     wait_for_log(&cluster.nodes[1], "drop_when_full is off");
-    disk.leave(10);
+    // A restart changes what the log takes, so the disk fills afterwards, and at once as the node sees it.
+    disk.leave(80);
     restart(&mut cluster, 1, &[]);
+    signal(cluster.nodes[1].pid(), "STOP");
+    disk.leave(10);
+    signal(cluster.nodes[1].pid(), "CONT");
     wait_for_log(&cluster.nodes[1], "would not free enough");
     assert!(has_day(&cluster, 0));
 
