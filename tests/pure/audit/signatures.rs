@@ -96,7 +96,12 @@ fn a_short_excerpt_proves_the_same_rows_but_no_later_position() {
 fn what_a_node_holds_of_a_report_does_not_grow_with_its_records() {
     let (keys, mut world) = (Keys::new(), dispute(1));
     let [few, many] = [1_000, 3_000].map(|refusals| {
-        (0..refusals).for_each(|_| world.takes("the-claimant", Some(9)));
+        // Only an account's first hundred refusals of a kind are audit records.
+        for number in 0..refusals / 100 {
+            let user = format!("claimant-{refusals}-{number}");
+            world.hires(&user);
+            (0..100).for_each(|_| world.takes(&user, Some(9)));
+        }
         let mut report = Report::new(world.everything(), &world.ledger.state, |_| ("code", String::new()));
         world.audit_records().try_for_each(|stored| report.add(stored)).expect("records");
         let parts = report.finish(&keys.signer).expect("a report").parts;
