@@ -43,7 +43,7 @@ fn grow(trio: &mut Trio) {
 fn has_role(trio: &Trio, node: usize, role: &str) -> bool {
     wait_for("the roles", || {
         let output = trio.cli(&trio.nodes[node], &["role", "list", "-o", "json"]);
-        let roles: Value = serde_json::from_slice(&output.stdout).map_err(|_| format!("{output:?}"))?;
+        let roles: Value = serde_json::from_slice(&output.stdout).map_err(|error| format!("{error}: {output:?}"))?;
         let roles = roles["items"].as_array().ok_or_else(|| format!("{output:?}"))?;
         Ok(roles.iter().any(|one| one["name"] == role))
     })
