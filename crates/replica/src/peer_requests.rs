@@ -76,9 +76,9 @@ impl PeerRequests {
         }
         if !intents.is_empty() {
             // An idle follower sends an empty batch every second, only to ask whether there is room.
-        if !intents.is_empty() {
-            self.shared.counters.forwarded();
-        }
+            if !intents.is_empty() {
+                self.shared.counters.forwarded();
+            }
         }
         match self.shared.proposals.forwarded(intents).await {
             Some(Attempt::Committed) => PeerReply::Proposed,

@@ -58,14 +58,17 @@ fn acknowledged_ago(shared: &Shared, raft: &Raft) -> Option<Duration> {
     metrics.last_quorum_acked.map(|acked| acked.elapsed())
 }
 
-/// Whether a majority of the voters have answered this leader `within` this time, and have no disk that hangs.
+/// Returns whether a stalled commit can still succeed: this leader's disk works, and a majority of the voters have answered
+/// it `within` this time and have no disk that hangs.
 fn can_commit(shared: &Shared, within: Duration) -> bool {
     let syncs = |health: NodeHealth| health.disk_hangs().is_none();
+    // A healthy follower may be waiting for a snapshot, which a leader with a hanging disk cannot make.
+    if !syncs(NodeHealth::own(shared)) {
+        return false;
+    }
     let works = |node: u64| {
-        if node == shared.node {
-            return syncs(NodeHealth::own(shared));
-        }
-        shared.peer_statuses.get(node).is_some_and(|last| last.at.elapsed() < within && last.health.is_none_or(syncs))
+        let last = shared.peer_statuses.get(node);
+        node == shared.node || last.is_some_and(|last| last.at.elapsed() < within && last.health.is_none_or(syncs))
     };
     let voters: Vec<u64> = shared.published.newest().membership.voter_ids().collect();
     voters.iter().filter(|&&node| works(node)).count() * 2 > voters.len()

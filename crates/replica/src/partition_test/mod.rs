@@ -80,6 +80,16 @@ fn a_node_that_was_away_catches_up_by_snapshot() {
 }
 
 #[test]
+fn a_leader_whose_disk_hangs_gives_way_while_a_follower_needs_a_snapshot() {
+    let (slow, throttled) = (|| SlowSyncs(vec![0, 1, 2], 38), || Fault::Throttle(vec![0, 2]));
+    let steps = vec![
+        step(Brief, 219, [slow(), throttled(), Crash(vec![2])]),
+        step(Busy, 341, [slow(), throttled(), HangingSyncs(vec![0]), DropConnections(vec![0, 1, 2], 7)]),
+    ];
+    check_plan(&Plan { seed: 0, nodes: 3, purges: true, steps });
+}
+
+#[test]
 fn calls_that_are_cancelled_by_dropped_connections_leak_nothing() {
     check(3, [step(Busy, 0, [SlowSyncs(vec![0, 1, 2], 200), DropConnections(vec![1, 2], 10)])]);
 }
