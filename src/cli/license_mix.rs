@@ -3,7 +3,7 @@
 use super::print::{Kind, plain, shown};
 use crate::client::types::{License, LicenseState, Term, Timestamp};
 
-/// Most warnings for one added license.
+/// The maximum number of warnings for one added license.
 const MAX_WARNINGS: usize = 10;
 
 /// Returns a warning for each installed license that shares a seat type with `added` and differs from it.

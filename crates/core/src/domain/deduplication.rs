@@ -20,7 +20,7 @@ pub const INTENTS: usize = 65_536;
 /// Since rules 8, intents of this age stay although there are more than [`INTENTS`], so that a flood of one account's
 /// requests cannot have another's executed twice. It is three times the default timeout of a request.
 const RECENT_INTENT_MS: u64 = 15_000;
-/// Most intents that are remembered for that reason.
+/// The maximum number of intents that are remembered for that reason.
 pub const MAX_RECENT_INTENTS: usize = 8 * INTENTS;
 /// How long an idempotency key is remembered: a day, as callers expect of such keys.
 pub const KEY_MEMORY_MS: u64 = 24 * 3_600_000;

@@ -132,7 +132,7 @@ pub struct Stored {
 }
 
 impl Record {
-    /// Its chain.
+    /// Returns the chain that the record belongs to.
     #[must_use]
     pub const fn class(&self) -> Class {
         if self.is_demoted { Class::Bulk } else { self.kind.class() }

@@ -21,11 +21,12 @@ use super::refusal::Refusal;
 use super::state::{RULES_8, State};
 use repeats::{RefusalCount, RefusalKey};
 
-/// Most bytes of audit records that an account adds in a day by signing in and by changing its own password and tokens.
+/// The maximum number of bytes of audit records that an account adds in a day by signing in and by changing its own
+/// password and tokens.
 pub const MAX_AUDIT_BYTES: u64 = 16 << 20;
 /// The same for an account that takes seats or reports for any slave, and so may be shared by many machines.
 pub const MAX_SHARED_AUDIT_BYTES: u64 = 256 << 20;
-/// Most bytes of records of any kind that an account adds to the journal in a day.
+/// The maximum number of bytes of records of any kind that an account adds to the journal in a day.
 pub const MAX_JOURNAL_BYTES: u64 = 4 << 30;
 /// The same for an account that reports for any slave: 1 MiB for each of a million slaves.
 pub const MAX_FLEET_JOURNAL_BYTES: u64 = 1 << 40;

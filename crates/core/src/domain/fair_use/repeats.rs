@@ -18,13 +18,14 @@ use crate::domain::seat::history::refused_type;
 use crate::domain::source::SourceEvent;
 use crate::domain::state::{RULES_8, State};
 
-/// Most audit records of an account in a day that have the same command, object and result.
+/// The maximum number of audit records of an account in a day that have the same command, object and result.
 pub const MAX_REPEATS: u32 = 100;
-/// Most bytes of such audit records of an account in a day, whether they are alike or not: about 4,000 refusals.
+/// The maximum number of bytes of such audit records of an account in a day, whether they are alike or not: about 4,000
+/// refusals.
 pub const MAX_REPEAT_BYTES: u64 = 1 << 20;
-/// Most audit records of an account in a day that describe the same source.
+/// The maximum number of audit records of an account in a day that describe the same source.
 pub const MAX_DESCRIPTIONS: u32 = 10;
-/// Most bytes of audit records with descriptions that a bound account adds in a day.
+/// The maximum number of bytes of audit records with descriptions that a bound account adds in a day.
 pub const MAX_DESCRIPTION_BYTES: u64 = 1 << 20;
 /// The same for an unbound account: several times the descriptions of all sources that a cluster takes.
 pub const MAX_FLEET_DESCRIPTION_BYTES: u64 = 16 << 20;

@@ -12,20 +12,22 @@ use crate::domain::slave::{ReportRefusal, ReportStatus, Slave};
 use crate::domain::state::{RULES_8, State};
 use crate::domain::usage::report::{CountedReport, ReportRef};
 
-/// Most bytes of one slave in a day: 8 PiB. Up to here, a client that reads JSON numbers as doubles gets exact values.
+/// The maximum number of bytes of one slave in a day: 8 PiB. Up to here, a client that reads JSON numbers as doubles
+/// gets exact values.
 pub const MAX_BYTES_PER_SLAVE: u64 = 1 << 53;
-/// Most bytes that an unbound account reports in a day: 1 TiB for each of a million slaves. A day takes reports for
-/// four days, so one account fills at most a quarter of its total.
+/// The maximum number of bytes that an unbound account reports in a day: 1 TiB for each of a million slaves. A day
+/// takes reports for four days, so one account fills at most a quarter of its total.
 pub const MAX_BYTES_PER_ACCOUNT: u64 = 1 << 60;
-/// Most report ids of one slave in an hour: ten a second.
+/// The maximum number of report ids of one slave in an hour: ten a second.
 pub const MAX_IDS_PER_SLAVE: u32 = 36_000;
-/// Most report ids of an unbound account in an hour.
+/// The maximum number of report ids of an unbound account in an hour.
 pub const MAX_IDS_PER_ACCOUNT: u32 = 1_000_000;
-/// Most report ids in the cluster. An id is kept for two hours, so one account holds those of three hours at most.
+/// The maximum number of report ids in the cluster. An id is kept for two hours, so one account holds those of three
+/// hours at most.
 pub const MAX_IDS: usize = 4 * MAX_IDS_PER_ACCOUNT as usize;
 /// Up to this many slaves in the cluster, an account may add any number.
 pub const MAX_SLAVES: u64 = 2_000_000;
-/// Most slaves that an account adds in a day beyond that.
+/// The maximum number of slaves that an account adds in a day beyond that.
 pub const MAX_EXTRA_SLAVES: u64 = 10_000;
 
 const HOUR_MS: u64 = 3_600_000;

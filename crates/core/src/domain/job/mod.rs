@@ -23,9 +23,10 @@ use super::time::Moment;
 
 /// Most running and queued jobs of a session: each change of one job visits the others.
 pub const PER_SESSION: usize = 100;
-/// Most jobs of one account, including ended ones whose result is remembered. Before rules 8, of all accounts together.
+/// The maximum number of jobs of one account, including ended ones whose result is remembered. Before rules 8, of all
+/// accounts together.
 pub const JOBS: usize = 100_000;
-/// Most jobs in the cluster since rules 8, so that one account leaves room for the others.
+/// The maximum number of jobs in the cluster since rules 8, so that one account leaves room for the others.
 pub const MAX_JOBS: usize = 2 * JOBS;
 /// Longest run of a job, in milliseconds: a day, like the longest repeating interval.
 pub const RUN_MS: u64 = 24 * 3_600_000;

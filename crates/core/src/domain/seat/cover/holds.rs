@@ -6,7 +6,8 @@ use crate::domain::license::LicenseId;
 use crate::domain::name::{Map, Name, Set};
 use crate::domain::time::Moment;
 
-/// Most holds that are remembered after their saved proofs have ended, in case cluster time is set back.
+/// The maximum number of holds that are remembered after their saved proofs have ended, in case cluster time is set
+/// back.
 pub const MAX_ENDED_HOLDS: usize = 50_000;
 
 /// A number of seats and workers.

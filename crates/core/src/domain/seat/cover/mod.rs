@@ -172,7 +172,7 @@ pub(in crate::domain) fn adopt(state: &mut State) {
     replan_types(state, &products);
 }
 
-/// Counts saved proofs again that had ended only by a wrong clock. They keep their dates, because their verifiers go by
+/// Counts saved proofs again that had ended only by a wrong clock. They keep their dates, because their verifiers use
 /// those. Call it after sessions and licenses have been dated back.
 pub(in crate::domain) fn time_back(state: &mut State) {
     if state.rules < RULES_8 {
