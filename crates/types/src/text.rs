@@ -84,7 +84,9 @@ pub fn read_bytes(path: &Path, max_bytes: usize) -> io::Result<Vec<u8>> {
     let too_large = || io::Error::new(io::ErrorKind::FileTooLarge, format!("larger than {max_bytes} bytes"));
     let file = File::open(path)?;
     let size = usize::try_from(file.metadata()?.len()).ok().filter(|size| *size <= max_bytes).ok_or_else(too_large)?;
-    let mut bytes = Vec::with_capacity(size);
+    // A limit can be larger than the memory that is available, and `with_capacity` would abort the process.
+    let mut bytes = Vec::new();
+    bytes.try_reserve_exact(size)?;
     file.take(max_bytes as u64 + 1).read_to_end(&mut bytes)?;
     if bytes.len() > max_bytes { Err(too_large()) } else { Ok(bytes) }
 }
