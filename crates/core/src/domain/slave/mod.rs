@@ -113,7 +113,7 @@ pub enum ReportRefusal {
     TimeRequired,
     /// It has neither a sequence nor a report id.
     Unidentified,
-    /// Its bytes do not add up within 64 bits, or are more than a row or a slave's day can have.
+    /// The report's bytes overflow 64 bits, or exceed the limit for a row or for a slave's day.
     Overflow,
     /// The reporter may not report for this slave.
     NotYourSlave,
