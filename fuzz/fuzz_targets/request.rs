@@ -76,8 +76,8 @@ fuzz_target!(init: seed(requests()), |text: &str| {
         }
         *answered += 1;
         let cluster = cluster.as_ref().expect("there is one");
-        let (reply, answer) = RUNTIME.with(|runtime| runtime.block_on(cluster.ask(method, target, headers, body)));
-        assert!(reply.status.as_u16() < 500, "{}: {answer}", reply.status);
+        let (response, answer) = RUNTIME.with(|runtime| runtime.block_on(cluster.ask(method, target, headers, body)));
+        assert!(response.status.as_u16() < 500, "{}: {answer}", response.status);
         if target.starts_with("/services") && !answer.is_empty() {
             let json = serde_json::from_str::<serde_json::Value>(&answer).is_ok();
             assert!(json || roxmltree::Document::parse(&answer).is_ok(), "no document: {answer}");

@@ -61,7 +61,7 @@ MUTANTS = [
     ),
     Mutant(
         "a write holds the view that let it in",
-        "src/api/submit.rs",
+        "crates/api/src/api/submit.rs",
         "self.view.take().map_or(",
         "self.view.as_ref().map_or(",
         [PURE],
@@ -401,7 +401,7 @@ MUTANTS = [
     ),
     Mutant(
         "a seat is claimed for a client that has gone",
-        "src/http/listener.rs",
+        "crates/server/src/http/listener.rs",
         "        .header_read_timeout(None)\n",
         "        .header_read_timeout(None)\n        .half_close(true)\n",
         [["--test", "processes", "seats::no_seat"]],

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use quartermaster::signing::DOCUMENT_BYTES;
+use quartermaster::signing::MAX_DOCUMENT_BYTES;
 
 use super::harness::Cluster;
 use super::node::wait_for;
@@ -11,7 +11,7 @@ use super::wire::exchange;
 
 /// How much memory a node may take for one text, in KB: 96 times the longest text. A JSON value takes up to 32 bytes
 /// for two that are sent, and a text is in memory as a body, as a form and as a document.
-const MOST_KB: u64 = 96 * (DOCUMENT_BYTES as u64 >> 10);
+const MOST_KB: u64 = 96 * (MAX_DOCUMENT_BYTES as u64 >> 10);
 
 /// A text and what it is.
 struct Text {
@@ -21,13 +21,13 @@ struct Text {
 
 /// As much of `item` as a document may have, between `begin` and `end`.
 fn filled(what: &'static str, begin: &str, item: &str, end: &str) -> Text {
-    let room = DOCUMENT_BYTES - begin.len() - end.len();
+    let room = MAX_DOCUMENT_BYTES - begin.len() - end.len();
     Text { what, text: format!("{begin}{}{end}", item.repeat(room / item.len())) }
 }
 
 /// Attributes or namespaces of different names, as many as fit beside `rest`.
 fn numbered(what: &'static str, attribute: &str, rest: &str) -> Text {
-    let room = DOCUMENT_BYTES - rest.len() - 100;
+    let room = MAX_DOCUMENT_BYTES - rest.len() - 100;
     let mut names = String::new();
     for number in 0.. {
         let next = attribute.replace('#', &format!("{number:x}"));

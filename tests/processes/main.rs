@@ -26,6 +26,7 @@ mod licensed;
 mod licenses;
 mod locks;
 mod logins;
+mod manual;
 mod membership;
 mod names;
 mod node;

@@ -69,16 +69,16 @@ pub(crate) fn raw(to: SocketAddr, request: &[u8], within: Duration) -> io::Resul
     let mut answer = Vec::new();
     // the other side may answer and close before it has read everything: then the answer counts, not the broken pipe
     let written = stream.write_all(request);
-    let mut piece = vec![0_u8; 64 << 10];
+    let mut chunk = vec![0_u8; 64 << 10];
     loop {
         let left = end.saturating_duration_since(Instant::now());
         if left.is_zero() {
             return Err(io::Error::new(io::ErrorKind::TimedOut, "neither an answer nor a close"));
         }
         stream.set_read_timeout(Some(left))?;
-        match stream.read(&mut piece) {
+        match stream.read(&mut chunk) {
             Ok(0) => break,
-            Ok(length) => answer.extend_from_slice(&piece[..length]),
+            Ok(length) => answer.extend_from_slice(&chunk[..length]),
             Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) => {}
             Err(error) if answer.is_empty() => return Err(error),
             Err(_) => break,

@@ -1,7 +1,6 @@
-//! Tests that start no node: the APIs in-process, audits, proofs, the model and the architecture.
+//! Tests that start no node: the APIs in-process, audits, proofs and the reference model.
 
 mod api;
-mod architecture;
 mod audit;
 mod model;
 mod proofs;

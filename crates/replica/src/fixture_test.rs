@@ -24,7 +24,7 @@ use super::peers::messages::{PeerCall, PeerReply};
 use super::peers::{CallFailed, Local, Peers, Security};
 use super::types::Member;
 use super::{
-    Answer, Cluster, Consistency, FlushPolicy, Options, Phase, Readers, Replica, Timing, Unavailable, View, create,
+    Cluster, Consistency, FlushPolicy, Options, Phase, Readers, Replica, Reply, Timing, Unavailable, View, create,
 };
 use crate::identity::{CertifiedKey, ClusterCa, NodeIdentity, peer_client, peer_server};
 
@@ -225,12 +225,12 @@ impl Node {
         failed.expect("it fails in time").expect("it runs").to_string()
     }
 
-    pub(crate) async fn admin(&self, command: Command) -> Result<Answer, Unavailable> {
+    pub(crate) async fn admin(&self, command: Command) -> Result<Reply, Unavailable> {
         self.replica.submit(&admin(), None, &command, long_deadline()).await
     }
 
     /// The same, repeated while it is surely not done.
-    pub(crate) async fn insist(&self, command: Command) -> Result<Answer, Unavailable> {
+    pub(crate) async fn insist(&self, command: Command) -> Result<Reply, Unavailable> {
         retry(|| self.admin(command.clone())).await
     }
 
@@ -248,7 +248,7 @@ impl Node {
     }
 
     /// Reports `bytes` for a slave.
-    pub(crate) async fn report(&self, slave: &str, sequence: u64, bytes: u64) -> Result<Answer, Unavailable> {
+    pub(crate) async fn report(&self, slave: &str, sequence: u64, bytes: u64) -> Result<Reply, Unavailable> {
         self.admin(usage(slave, sequence, bytes)).await
     }
 

@@ -29,7 +29,7 @@ use super::shared::Shared;
 use super::start::{self, Options, Running};
 use super::stats::Stats;
 use super::write::submit;
-use super::{Answer, Consistency, MemberStatus, NodeHealth, Page, PageBack, Status, Unavailable, View, stats};
+use super::{Consistency, MemberStatus, NodeHealth, Page, PageBack, Reply, Status, Unavailable, View, stats};
 use crate::store::{Damage, Scrubbed};
 
 /// The most records in one page: a page is held in memory.
@@ -202,7 +202,7 @@ impl Cluster {
         key: Option<&IdempotencyKey>,
         command: &Command,
         deadline: Instant,
-    ) -> impl Future<Output = Result<Answer, Unavailable>> + use<'_> {
+    ) -> impl Future<Output = Result<Reply, Unavailable>> + use<'_> {
         let submitted =
             self.shared().map(|shared| submit::submit_request(shared, origin, actor, key, command, deadline));
         async { submitted?.await }

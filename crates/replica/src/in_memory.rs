@@ -20,7 +20,7 @@ use super::apply::journal::Unreadable;
 use super::apply::state::{self, AppliedState};
 use super::past::{Archive, Past, Scope};
 use super::read::published_state::FrozenState;
-use super::{Answer, MemberStatus, Page, PageBack, Status, View};
+use super::{MemberStatus, Page, PageBack, Reply, Status, View};
 
 /// A replica that keeps one ledger in memory.
 pub struct InMemory {
@@ -68,7 +68,7 @@ impl InMemory {
     }
 
     /// Decides and applies a command at once.
-    pub fn submit(&self, actor: Actor, key: Option<IdempotencyKey>, command: Command) -> Answer {
+    pub fn submit(&self, actor: Actor, key: Option<IdempotencyKey>, command: Command) -> Reply {
         self.decide(None, &actor, key.as_ref(), &command)
     }
 
@@ -80,7 +80,7 @@ impl InMemory {
         actor: &Actor,
         key: Option<&IdempotencyKey>,
         command: &Command,
-    ) -> Answer {
+    ) -> Reply {
         let mut inner = self.lock();
         let id = IntentId { node: 1, run: 1, number: inner.next };
         inner.next += 1;
@@ -102,7 +102,7 @@ impl InMemory {
             Outcome::Repeated { seq } => (inner.record(seq), true),
             Outcome::Done(_) | Outcome::Refused(_) | Outcome::Counted(_) => (last, false),
         };
-        Answer { seq: record.seq, at: record.at, outcome: record.outcome, repeated, view: inner.view(), intent }
+        Reply { seq: record.seq, at: record.at, outcome: record.outcome, repeated, view: inner.view(), intent }
     }
 
     /// The command that sets cluster time to that of the last [`InMemory::set_time`].

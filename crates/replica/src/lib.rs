@@ -89,7 +89,7 @@ use crate::store::{Damage, Scrubbed};
 
 /// The result of a submitted command. This node has applied it.
 #[derive(Debug, Clone)]
-pub struct Answer {
+pub struct Reply {
     /// The record's position; for a repeated request, the position of the original record.
     pub seq: u64,
     /// Cluster time of that record.
@@ -103,7 +103,7 @@ pub struct Answer {
     intent: Bytes,
 }
 
-impl Answer {
+impl Reply {
     /// The command, decoded from the proposed intent.
     ///
     /// # Errors
@@ -147,7 +147,7 @@ impl View {
     /// # Panics
     /// Never: each intent has a record.
     #[must_use]
-    pub fn preview(&self, actor: &Actor, command: Command) -> Answer {
+    pub fn preview(&self, actor: &Actor, command: Command) -> Reply {
         let mut ledger = Ledger { state: State::clone(&self.state) };
         let stamp = Stamp {
             at: ledger.state.now,
@@ -165,7 +165,7 @@ impl View {
         });
         let Record { seq, at, outcome, .. } = record.expect("each intent has a record");
         let view = View { state: Arc::new(ledger.state), ..self.clone() };
-        Answer { seq, at, outcome, repeated: false, view, intent: Bytes::new() }
+        Reply { seq, at, outcome, repeated: false, view, intent: Bytes::new() }
     }
 }
 
@@ -265,7 +265,7 @@ impl Replica {
         key: Option<&IdempotencyKey>,
         command: &Command,
         deadline: Instant,
-    ) -> impl Future<Output = Result<Answer, Unavailable>> + use<'_> {
+    ) -> impl Future<Output = Result<Reply, Unavailable>> + use<'_> {
         self.submit_from(None, actor, key, command, deadline)
     }
 
@@ -280,7 +280,7 @@ impl Replica {
         key: Option<&IdempotencyKey>,
         command: &Command,
         deadline: Instant,
-    ) -> impl Future<Output = Result<Answer, Unavailable>> + use<'_> {
+    ) -> impl Future<Output = Result<Reply, Unavailable>> + use<'_> {
         match self {
             Replica::InMemory(in_memory) => Either::Left(ready(Ok(in_memory.decide(origin, actor, key, command)))),
             Replica::Cluster(cluster) => Either::Right(cluster.submit(origin, actor, key, command, deadline)),

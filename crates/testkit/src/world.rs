@@ -15,7 +15,7 @@ use quartermaster_core::domain::name::{Name, Set, sha256};
 use quartermaster_core::domain::record::{Outcome, Stored};
 use quartermaster_core::domain::slave::{Report, Row};
 use quartermaster_core::domain::source::{self, Description, Reading, SourceEvent, SourceLicense};
-use quartermaster_core::domain::time::{Calendar, Day, LATE_DAYS, Moment, NEVER, Stamp};
+use quartermaster_core::domain::time::{Calendar, Day, MAX_LATE_DAYS, Moment, NEVER, Stamp};
 use smallvec::smallvec;
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub const START: u64 = 20_779 * DAY_MS + DAY_MS / 2;
 /// The stamp of a moment, where every day has 24 hours.
 pub fn stamp(ms: u64) -> Stamp {
     let today = ms / DAY_MS;
-    let starts: [Moment; LATE_DAYS + 1] = std::array::from_fn(|back| Moment((today - back as u64) * DAY_MS));
+    let starts: [Moment; MAX_LATE_DAYS + 1] = std::array::from_fn(|back| Moment((today - back as u64) * DAY_MS));
     let day = Day(u32::try_from(today).expect("tests end before the year 11 million"));
     let calendar = Calendar { today: day, starts, ends: Moment((today + 1) * DAY_MS) };
     Stamp { at: Moment(ms), calendar, times_set: 0, after_outage: false }
@@ -190,10 +190,10 @@ pub fn license(name: &str, bytes: u64) -> License {
 }
 
 /// A perpetual license of seats only.
-pub fn seats(name: &str, product: &str, count: u64, workers: u64) -> License {
+pub fn seats(name: &str, seat_type: &str, count: u64, workers: u64) -> License {
     let grant = SeatGrant {
-        product: product.into(),
-        description: format!("seats of {product}").into(),
+        seat_type: seat_type.into(),
+        description: format!("seats of {seat_type}").into(),
         count,
         workers,
         can_choose_workers: true,

@@ -18,10 +18,10 @@ async fn ask(
     let mut headers = HeaderMap::new();
     headers.insert("authorization", basic("admin", PASSWORD).parse().expect("a header"));
     headers.insert(name, value.parse().expect("a header"));
-    let (reply, text) = estate.cluster.ask(method, &format!("/api/v1/{path}"), headers, &body.to_string()).await;
-    let headers: HeaderMap = reply.headers.into_iter().collect();
+    let (response, text) = estate.cluster.ask(method, &format!("/api/v1/{path}"), headers, &body.to_string()).await;
+    let headers: HeaderMap = response.headers.into_iter().collect();
     let etag = headers.get("etag").map(|etag| etag.to_str().expect("text").to_owned());
-    (reply.status.as_u16(), etag, serde_json::from_str(&text).unwrap_or_default())
+    (response.status.as_u16(), etag, serde_json::from_str(&text).unwrap_or_default())
 }
 
 async fn etag(estate: &Estate, path: &str) -> Option<String> {

@@ -8,8 +8,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use hyper::{HeaderMap, Method};
-use quartermaster::api::reply::{Content, Reply};
 use quartermaster::api::request::{Body, Head, Raw, Request};
+use quartermaster::api::response::{Content, Response};
 use quartermaster::api::{Context, DialectId, Limits};
 use quartermaster::domain::account::user::{Actor, Credential};
 use quartermaster::domain::cluster::InitCluster;
@@ -93,7 +93,7 @@ impl Cluster {
     }
 
     /// Answers a request and reads the whole reply.
-    pub(crate) async fn ask(&self, method: &str, target: &str, headers: HeaderMap, body: &str) -> (Reply, String) {
+    pub(crate) async fn ask(&self, method: &str, target: &str, headers: HeaderMap, body: &str) -> (Response, String) {
         self.ask_from(IpAddr::V4(Ipv4Addr::LOCALHOST), method, target, (headers, body)).await
     }
 
@@ -104,12 +104,12 @@ impl Cluster {
         method: &str,
         target: &str,
         (headers, body): (HeaderMap, &str),
-    ) -> (Reply, String) {
+    ) -> (Response, String) {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let method = Method::from_bytes(method.as_bytes()).expect("is a method");
         let deadline = Instant::now() + PATIENCE;
         let raw = Raw { method, path: path.to_owned(), query: query.to_owned(), headers };
-        let mut reply = match Head::of(raw, peer, deadline) {
+        let mut response = match Head::of(raw, peer, deadline) {
             (head, None) => {
                 let request = Request { head: Arc::new(head), body: Body::from(Bytes::from(body.to_owned())) };
                 let language = DialectId::of_path(&request.head.path);
@@ -117,22 +117,22 @@ impl Cluster {
             }
             (head, Some(malformed)) => DialectId::of_path(&head.path).error(&head, &malformed.into()),
         };
-        let content = std::mem::replace(&mut reply.body, Content::Whole(Bytes::new()));
+        let content = std::mem::replace(&mut response.body, Content::Whole(Bytes::new()));
         let bytes = match content {
             Content::Whole(bytes) => bytes.to_vec(),
-            Content::Stream(pieces) => {
-                pieces.map(|piece| piece.expect("comes whole")).collect::<Vec<_>>().await.concat()
+            Content::Stream(chunks) => {
+                chunks.map(|chunk| chunk.expect("comes whole")).collect::<Vec<_>>().await.concat()
             }
         };
-        (reply, String::from_utf8(bytes).expect("is text"))
+        (response, String::from_utf8(bytes).expect("is text"))
     }
 
     /// Sends a request as this user.
     pub(crate) async fn ask_as(&self, user: &str, method: &str, target: &str, body: &str) -> (u16, String) {
         let mut headers = HeaderMap::new();
         headers.insert("authorization", basic(user, PASSWORD).parse().expect("is a header"));
-        let (reply, text) = self.ask(method, target, headers, body).await;
-        (reply.status.as_u16(), text)
+        let (response, text) = self.ask(method, target, headers, body).await;
+        (response.status.as_u16(), text)
     }
 }
 

@@ -37,9 +37,9 @@ impl Server {
     }
 
     /// Sends bytes and reads until the server closes.
-    async fn send(&self, pieces: &[&[u8]]) -> String {
+    async fn send(&self, chunks: &[&[u8]]) -> String {
         let mut stream = TcpStream::connect(self.listener.address).await.expect("connects");
-        for piece in pieces {
+        for piece in chunks {
             if stream.write_all(piece).await.is_err() {
                 break;
             }
@@ -71,9 +71,9 @@ fn request(line: &str, headers: &str) -> String {
 }
 
 /// Checks that a reply has this status, and an error in the API's own format.
-fn expect_error(reply: &str, status: u16, code: &str) {
-    assert!(reply.starts_with(&format!("HTTP/1.1 {status} ")), "{reply}");
-    assert!(reply.contains(&format!("{{\"error\":{{\"code\":\"{code}\"")), "{reply}");
+fn expect_error(response: &str, status: u16, code: &str) {
+    assert!(response.starts_with(&format!("HTTP/1.1 {status} ")), "{response}");
+    assert!(response.contains(&format!("{{\"error\":{{\"code\":\"{code}\"")), "{response}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -96,8 +96,8 @@ async fn a_chunk_of_an_absurd_length_is_a_clear_4xx() {
     for path in ["POST /api/v1/pools", "POST /services/licenser/pools", "PUT /_license", "PUT /v1/license"] {
         for size in ["7fffffffffffffff", "fffffffffffffff0", "fffffffffffffffff0"] {
             let head = request(path, "Transfer-Encoding: chunked\r\n");
-            let reply = server.send(&[head.as_bytes(), size.as_bytes(), b"\r\n{}"]).await;
-            assert!(reply.starts_with("HTTP/1.1 4"), "{path} {size}: {reply}");
+            let response = server.send(&[head.as_bytes(), size.as_bytes(), b"\r\n{}"]).await;
+            assert!(response.starts_with("HTTP/1.1 4"), "{path} {size}: {response}");
         }
     }
 }
@@ -106,13 +106,13 @@ async fn a_chunk_of_an_absurd_length_is_a_clear_4xx() {
 async fn heads_that_are_too_large_or_too_many_are_431() {
     let server = Server::start(Serves::Api, Limits::default()).await;
     let long = format!("X-Long: {}\r\n", "x".repeat(500_000));
-    let reply = server.send(&[request("GET /livez", &long).as_bytes()]).await;
-    assert!(reply.starts_with("HTTP/1.1 431 ") || reply.is_empty(), "{reply}");
+    let response = server.send(&[request("GET /livez", &long).as_bytes()]).await;
+    assert!(response.starts_with("HTTP/1.1 431 ") || response.is_empty(), "{response}");
     // With the three that every request here has, 100 are taken.
     for (count, status) in [(97, 200), (98, 431)] {
         let many: String = (0..count).map(|at| format!("X-{at}: 1\r\n")).collect();
-        let reply = server.send(&[request("GET /livez", &many).as_bytes()]).await;
-        assert!(reply.starts_with(&format!("HTTP/1.1 {status} ")), "{count}: {reply}");
+        let response = server.send(&[request("GET /livez", &many).as_bytes()]).await;
+        assert!(response.starts_with(&format!("HTTP/1.1 {status} ")), "{count}: {response}");
     }
 }
 
@@ -139,8 +139,8 @@ async fn a_body_that_does_not_come_is_408_and_one_cut_off_ends() {
     let mut stream = TcpStream::connect(server.listener.address).await.expect("connects");
     stream.write_all(head.as_bytes()).await.expect("is sent");
     stream.shutdown().await.expect("half closes");
-    let reply = read(&mut stream).await;
-    assert!(reply.is_empty() || reply.starts_with("HTTP/1.1 4"), "{reply}");
+    let response = read(&mut stream).await;
+    assert!(response.is_empty() || response.starts_with("HTTP/1.1 4"), "{response}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -159,11 +159,11 @@ async fn what_is_broken_is_400_in_our_shape() {
     expect_error(&server.send(&[request("GET /api/v1/pools?stack=%ff", "").as_bytes()]).await, 400, "not_utf8");
     let zipped = request("POST /api/v1/pools", "Content-Encoding: gzip\r\nContent-Length: 2\r\n");
     expect_error(&server.send(&[zipped.as_bytes(), b"{}"]).await, 415, "compressed");
-    let reply = server.send(&[b"\x00\x01\x02 garbage\r\n\r\n"]).await;
-    assert!(reply.is_empty() || reply.starts_with("HTTP/1.1 400"), "{reply}");
+    let response = server.send(&[b"\x00\x01\x02 garbage\r\n\r\n"]).await;
+    assert!(response.is_empty() || response.starts_with("HTTP/1.1 400"), "{response}");
     let pipelined = b"GET /livez HTTP/1.1\r\nHost: q\r\n\r\nGARBAGE\r\n\r\n";
-    let reply = server.send(&[pipelined]).await;
-    assert!(reply.starts_with("HTTP/1.1 200 OK"), "{reply}");
+    let response = server.send(&[pipelined]).await;
+    assert!(response.starts_with("HTTP/1.1 200 OK"), "{response}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -172,13 +172,13 @@ async fn unknown_paths_are_404_and_wrong_methods_405_with_allow() {
     for path in ["/nothing", "/api", "/api/v1", "/api/v1/pools/a/b", "/service/licenser/pools"] {
         expect_error(&server.send(&[request(&format!("GET {path}"), "").as_bytes()]).await, 404, "unknown_path");
     }
-    let reply = server.send(&[request("PUT /api/v1/pools", "Content-Length: 0\r\n").as_bytes()]).await;
-    expect_error(&reply, 405, "wrong_method");
-    assert!(reply.contains("allow: GET, HEAD, OPTIONS, POST\r\n"), "{reply}");
-    let reply = server.send(&[request("POST /livez", "Content-Length: 0\r\n").as_bytes()]).await;
-    assert!(reply.starts_with("HTTP/1.1 405 ") && reply.contains("allow: GET, HEAD"), "{reply}");
-    let reply = server.send(&[request("HEAD /api/v1/pools", "").as_bytes()]).await;
-    assert!(reply.starts_with("HTTP/1.1 200 ") && reply.ends_with("\r\n\r\n"), "{reply}");
+    let response = server.send(&[request("PUT /api/v1/pools", "Content-Length: 0\r\n").as_bytes()]).await;
+    expect_error(&response, 405, "wrong_method");
+    assert!(response.contains("allow: GET, HEAD, OPTIONS, POST\r\n"), "{response}");
+    let response = server.send(&[request("POST /livez", "Content-Length: 0\r\n").as_bytes()]).await;
+    assert!(response.starts_with("HTTP/1.1 405 ") && response.contains("allow: GET, HEAD"), "{response}");
+    let response = server.send(&[request("HEAD /api/v1/pools", "").as_bytes()]).await;
+    assert!(response.starts_with("HTTP/1.1 200 ") && response.ends_with("\r\n\r\n"), "{response}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -208,17 +208,17 @@ async fn one_address_cannot_take_every_connection() {
 async fn health_is_open_and_turns_false_before_the_listener_stops() {
     let server = Server::start(Serves::Api, Limits::default()).await;
     let ask = |line: &str| format!("{line} HTTP/1.1\r\nHost: q\r\nConnection: close\r\n\r\n");
-    let reply = server.send(&[ask("GET /readyz?verbose").as_bytes()]).await;
-    assert!(reply.contains("200 OK") && reply.contains("[+]raft_leader ok"), "{reply}");
+    let response = server.send(&[ask("GET /readyz?verbose").as_bytes()]).await;
+    assert!(response.contains("200 OK") && response.contains("[+]raft_leader ok"), "{response}");
     server.state.begin_stop();
-    let reply = server.send(&[ask("GET /readyz").as_bytes()]).await;
-    assert!(reply.contains(" 503 ") && reply.contains("[-]not_stopping failed"), "{reply}");
-    let reply = server.send(&[ask("GET /readyz?exclude=not_stopping").as_bytes()]).await;
-    assert!(reply.contains("200 OK"), "{reply}");
-    let reply = server.send(&[ask("GET /readyz/raft_leader").as_bytes()]).await;
-    assert!(reply.contains("200 OK"), "{reply}");
-    let reply = server.send(&[ask("GET /livez").as_bytes()]).await;
-    assert!(reply.contains("200 OK") && reply.ends_with("\r\n\r\nok\n"), "{reply}");
+    let response = server.send(&[ask("GET /readyz").as_bytes()]).await;
+    assert!(response.contains(" 503 ") && response.contains("[-]not_stopping failed"), "{response}");
+    let response = server.send(&[ask("GET /readyz?exclude=not_stopping").as_bytes()]).await;
+    assert!(response.contains("200 OK"), "{response}");
+    let response = server.send(&[ask("GET /readyz/raft_leader").as_bytes()]).await;
+    assert!(response.contains("200 OK"), "{response}");
+    let response = server.send(&[ask("GET /livez").as_bytes()]).await;
+    assert!(response.contains("200 OK") && response.ends_with("\r\n\r\nok\n"), "{response}");
     timeout(TIMEOUT, server.listener.stop()).await.expect("stops in time");
 }
 
@@ -227,13 +227,14 @@ async fn metrics_are_open_on_their_own_listener_only() {
     let server = Server::start(Serves::Api, Limits::default()).await;
     let ask = "GET /metrics HTTP/1.1\r\nHost: q\r\nConnection: close\r\n\r\n";
     expect_error(&server.send(&[ask.as_bytes()]).await, 401, "unauthenticated");
-    let reply = server.send(&[request("GET /metrics", "").as_bytes()]).await;
-    assert!(reply.contains("quartermaster_raft_has_leader 1\n"), "{reply}");
+    let response = server.send(&[request("GET /metrics", "").as_bytes()]).await;
+    assert!(response.contains("quartermaster_raft_has_leader 1\n"), "{response}");
     let server = Server::start(Serves::Metrics, Limits::default()).await;
-    let reply = server.send(&[ask.as_bytes()]).await;
+    let response = server.send(&[ask.as_bytes()]).await;
     assert!(
-        reply.contains("text/plain; version=0.0.4") && reply.contains("quartermaster_slaves{state=\"orphan\"} 0\n"),
-        "{reply}"
+        response.contains("text/plain; version=0.0.4")
+            && response.contains("quartermaster_slaves{state=\"orphan\"} 0\n"),
+        "{response}"
     );
     expect_error(&server.send(&[request("GET /api/v1/pools", "").as_bytes()]).await, 404, "unknown_path");
 }
@@ -246,9 +247,9 @@ async fn a_stream_of_reports_is_answered_line_by_line() {
         (1..=2500).map(|at| format!("{{\"slave\":\"S\",\"sequence\":{at},\"rows\":[{{\"bytes\":2}}]}}\n")).collect();
     let (one, two) = lines.split_at(lines.len() / 3);
     let chunk = |text: &str| format!("{:x}\r\n{text}\r\n", text.len());
-    let reply = server.send(&[head.as_bytes(), chunk(one).as_bytes(), chunk(two).as_bytes(), b"0\r\n\r\n"]).await;
-    assert_eq!(reply.matches("\"status\":\"accepted\"").count(), 2500, "{}", reply.len());
-    assert!(reply.contains("{\"next_report_in_ms\":"), "{}", &reply[reply.len() - 200..]);
+    let response = server.send(&[head.as_bytes(), chunk(one).as_bytes(), chunk(two).as_bytes(), b"0\r\n\r\n"]).await;
+    assert_eq!(response.matches("\"status\":\"accepted\"").count(), 2500, "{}", response.len());
+    assert!(response.contains("{\"next_report_in_ms\":"), "{}", &response[response.len() - 200..]);
 }
 
 /// A runtime with one thread, which is busy until its sender is dropped.
@@ -331,8 +332,8 @@ async fn a_scrape_is_what_promtool_wants() {
     let listener =
         Listener::start(state.clone(), Serves::Metrics, address, None, &Handle::current()).await.expect("binds");
     let server = Server { state, listener };
-    let reply = server.send(&[b"GET /metrics HTTP/1.0\r\n\r\n"]).await;
-    let (_, text) = reply.split_once("\r\n\r\n").expect("has a body");
+    let response = server.send(&[b"GET /metrics HTTP/1.0\r\n\r\n"]).await;
+    let (_, text) = response.split_once("\r\n\r\n").expect("has a body");
     for line in [
         "quartermaster_stack_quota_bytes{stack=\"enterprise\"} 1073741824",
         "quartermaster_pool_used_bytes{stack=\"enterprise\",pool=\"auto_generated_pool_enterprise\"} 9",

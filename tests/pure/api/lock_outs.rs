@@ -113,8 +113,8 @@ async fn only_who_manages_users_ends_lock_outs_and_only_under_newer_rules() {
     assert_eq!(cluster.ask_as("admin", "POST", "/api/v1/users/bob/unlock", "").await.0, 404);
     let mut headers = HeaderMap::new();
     headers.insert("authorization", basic("admin", PASSWORD).parse().expect("is a header"));
-    let (reply, _) = cluster.ask("POST", "/api/v1/users/ann/unlock?dry_run=true", headers, "").await;
-    assert_eq!(reply.status.as_u16(), 200);
+    let (response, _) = cluster.ask("POST", "/api/v1/users/ann/unlock?dry_run=true", headers, "").await;
+    assert_eq!(response.status.as_u16(), 200);
 }
 
 #[tokio::test(flavor = "multi_thread")]

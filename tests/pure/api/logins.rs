@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use hyper::HeaderMap;
-use quartermaster::domain::account::TOKENS_PER_USER;
+use quartermaster::domain::account::MAX_TOKENS_PER_USER;
 use quartermaster::domain::account::user::{Actor, Credential, UserCommand};
 use quartermaster::domain::command::Command;
 use quartermaster::domain::name::{Name, Set};
@@ -29,8 +29,8 @@ async fn statuses(cluster: &Arc<Cluster>, peer: IpAddr, bodies: impl Iterator<It
         .map(|body| {
             let cluster = cluster.clone();
             tokio::spawn(async move {
-                let (reply, _) = cluster.ask_from(peer, "POST", "/api/v1/login", (HeaderMap::new(), &body)).await;
-                reply.status.as_u16()
+                let (response, _) = cluster.ask_from(peer, "POST", "/api/v1/login", (HeaderMap::new(), &body)).await;
+                response.status.as_u16()
             })
         })
         .collect();
@@ -55,18 +55,18 @@ async fn ten_thousand_logins_of_one_account_are_let_in_and_leave_no_more_than_a_
     let found = statuses(&cluster, here(), (0..LOGINS).map(|_| body("admin", PASSWORD))).await;
     assert!(found.iter().all(|status| *status == 200), "{found:?}");
     let state = cluster.in_memory.view().state.clone();
-    assert_eq!((state.accounts.tokens.len(), state.accounts.locks.len()), (TOKENS_PER_USER, 0));
+    assert_eq!((state.accounts.tokens.len(), state.accounts.locks.len()), (MAX_TOKENS_PER_USER, 0));
 }
 
 #[tokio::test]
 async fn logins_make_room_for_an_api_token_since_rules_7() {
     let cluster = Arc::new(Cluster::new());
-    statuses(&cluster, here(), (0..TOKENS_PER_USER).map(|_| body("admin", PASSWORD))).await;
+    statuses(&cluster, here(), (0..MAX_TOKENS_PER_USER).map(|_| body("admin", PASSWORD))).await;
     assert_eq!(cluster.ask_as("admin", "POST", "/api/v1/tokens", "{}").await.0, 409);
     cluster.upgrade();
     assert_eq!(cluster.ask_as("admin", "POST", "/api/v1/tokens", "{}").await.0, 201);
     let tokens = cluster.in_memory.view().state.accounts.tokens.clone();
-    assert_eq!((tokens.len(), tokens.get(1)), (TOKENS_PER_USER, None), "the oldest login has ended");
+    assert_eq!((tokens.len(), tokens.get(1)), (MAX_TOKENS_PER_USER, None), "the oldest login has ended");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -125,12 +125,16 @@ async fn too_many_wrong_passwords_lock_a_user_out_from_that_address() {
     let cluster = Cluster::new();
     let body = "{\"username\": \"admin\", \"password\": \"not this one\"}";
     for _ in 0..5 {
-        let (reply, _) = cluster.ask("POST", "/api/v1/login", HeaderMap::new(), body).await;
-        assert_eq!(reply.status.as_u16(), 401);
+        let (response, _) = cluster.ask("POST", "/api/v1/login", HeaderMap::new(), body).await;
+        assert_eq!(response.status.as_u16(), 401);
     }
-    let (reply, text) = cluster.ask("POST", "/api/v1/login", HeaderMap::new(), body).await;
-    assert_eq!(reply.status.as_u16(), 429, "{text}");
-    assert!(reply.headers.iter().any(|(name, value)| name == "retry-after" && value == "900"), "{:?}", reply.headers);
+    let (response, text) = cluster.ask("POST", "/api/v1/login", HeaderMap::new(), body).await;
+    assert_eq!(response.status.as_u16(), 429, "{text}");
+    assert!(
+        response.headers.iter().any(|(name, value)| name == "retry-after" && value == "900"),
+        "{:?}",
+        response.headers
+    );
     let (status, text) = cluster.ask_as("admin", "GET", "/api/v1/pools", "").await;
     assert_eq!(status, 429, "the right password does not help either: {text}");
     assert_eq!(

@@ -14,7 +14,7 @@ use quartermaster::domain::command::Command;
 use quartermaster::domain::license::issuer_key;
 use quartermaster::domain::record::Outcome;
 use quartermaster::domain::{account, license, pool, seat, slave};
-use quartermaster::projection::usage::NAMES_PER_DAY;
+use quartermaster::projection::usage::MAX_NAMES_PER_DAY;
 use quartermaster_testkit::world::World;
 use serde_json::Value;
 
@@ -47,22 +47,22 @@ fn every_node_setting_is_in_the_manual_and_none_besides() {
 fn limits_are_those_of_the_code() {
     let page = page("docs/sizing.md");
     for (row, limits) in [
-        ("licenses installed; size of one", vec![license::LICENSES]),
-        ("pools; slaves named in one pool", vec![pool::POOLS, pool::NAMED_SLAVES]),
+        ("licenses installed; size of one", vec![license::MAX_LICENSES]),
+        ("pools; slaves named in one pool", vec![pool::MAX_POOLS, pool::MAX_NAMED_SLAVES]),
         (
             "users; roles; groups; members of a group",
-            vec![account::USERS, account::ROLES, user_group::GROUPS, user_group::MEMBERS],
+            vec![account::MAX_USERS, account::MAX_ROLES, user_group::MAX_USER_GROUPS, user_group::MAX_GROUP_MEMBERS],
         ),
-        ("tokens; of one user", vec![account::TOKENS, account::TOKENS_PER_USER]),
-        ("issuer keys; revoked licenses", vec![issuer_key::KEYS]),
-        ("seats held; by one user", vec![seat::SESSIONS, seat::SEATS_PER_USER]),
-        ("seat types; clients waiting for one type", vec![seat::TYPES, seat::QUEUE as usize]),
-        ("open tickets", vec![node::TICKETS]),
+        ("tokens; of one user", vec![account::MAX_TOKENS, account::MAX_TOKENS_PER_USER]),
+        ("issuer keys; revoked licenses", vec![issuer_key::MAX_ISSUER_KEYS]),
+        ("seats held; by one user", vec![seat::MAX_SESSIONS, seat::MAX_SEATS_PER_USER]),
+        ("seat types; clients waiting for one type", vec![seat::MAX_SEAT_TYPES, seat::MAX_QUEUE_LENGTH as usize]),
+        ("open tickets", vec![node::MAX_TICKETS]),
         (
             "reports in one request without streaming; rows in a report",
-            vec![slave::REPORTS_PER_INTENT, slave::ROWS_PER_REPORT],
+            vec![slave::MAX_REPORTS_PER_INTENT, slave::MAX_ROWS_PER_REPORT],
         ),
-        ("names per day and dimension in the usage history", vec![NAMES_PER_DAY]),
+        ("names per day and dimension in the usage history", vec![MAX_NAMES_PER_DAY]),
     ] {
         let limits: Vec<String> = limits.into_iter().map(written).collect();
         let line = format!("| {row} | {}", limits.join("; "));

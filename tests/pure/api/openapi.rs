@@ -56,7 +56,7 @@ fn wrong(document: &Value, schema: &Value, value: &Value) -> Vec<String> {
 }
 
 fn check(document: &Value, block: &str, good: &mut BTreeSet<&'static str>, breaches: &mut Vec<String>) {
-    let Some((request, reply)) = block.split_once("---\n") else { return };
+    let Some((request, response)) = block.split_once("---\n") else { return };
     let mut lines = request.lines().skip_while(|line| line.is_empty() || line.starts_with(['#', '@']));
     let Some((method, target)) = lines.next().and_then(|line| line.split_once(' ')) else { return };
     let path: Vec<String> =
@@ -65,7 +65,7 @@ fn check(document: &Value, block: &str, good: &mut BTreeSet<&'static str>, breac
     else {
         return;
     };
-    let status = reply.lines().next().unwrap_or_default();
+    let status = response.lines().next().unwrap_or_default();
     let operation = &document["paths"][route.path][method.to_lowercase()];
     let mut complain = |what: &str, found: Vec<String>| {
         breaches.extend(found.into_iter().map(|error| format!("{method} {target} {status} {what}: {error}")));
@@ -83,7 +83,7 @@ fn check(document: &Value, block: &str, good: &mut BTreeSet<&'static str>, breac
         }
     }
     let answer = if named.is_null() { &operation["responses"]["default"] } else { named };
-    let text = reply.split_once("\n\n").map_or("", |(_, text)| text);
+    let text = response.split_once("\n\n").map_or("", |(_, text)| text);
     if let (Ok(value), Some(schema)) =
         (serde_json::from_str::<Value>(text), answer["content"]["application/json"].get("schema"))
     {

@@ -46,10 +46,10 @@ impl World {
     async fn get(&self, path: &str) -> (u16, Value, Option<u64>) {
         let mut headers = HeaderMap::new();
         headers.insert("authorization", basic("admin", PASSWORD).parse().expect("is a header"));
-        let (reply, text) = self.cluster.ask("GET", &format!("/api/v1/{path}"), headers, "").await;
-        let record = reply.headers.iter().find(|(name, _)| name == "quartermaster-at-record");
+        let (response, text) = self.cluster.ask("GET", &format!("/api/v1/{path}"), headers, "").await;
+        let record = response.headers.iter().find(|(name, _)| name == "quartermaster-at-record");
         let record = record.map(|(_, seq)| seq.to_str().expect("text").parse().expect("a number"));
-        (reply.status.as_u16(), serde_json::from_str(&text).unwrap_or(Value::String(text)), record)
+        (response.status.as_u16(), serde_json::from_str(&text).unwrap_or(Value::String(text)), record)
     }
 
     async fn record_at(&self, at: impl std::fmt::Display) -> Option<u64> {

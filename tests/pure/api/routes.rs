@@ -45,14 +45,14 @@ async fn without_a_credential_only_public_routes_answer() {
             if let Some(credential) = credential {
                 headers.insert("authorization", credential.parse().expect("is a header"));
             }
-            let (reply, text) = cluster.ask(route.method, &path, headers, "").await;
-            let (status, what) = (reply.status.as_u16(), format!("{} {path} {credential:?}: {text}", route.method));
+            let (response, text) = cluster.ask(route.method, &path, headers, "").await;
+            let (status, what) = (response.status.as_u16(), format!("{} {path} {credential:?}: {text}", route.method));
             if route.needs == Needs::Public {
                 assert!((200..500).contains(&status), "{what}");
                 continue;
             }
             assert_eq!(status, 401, "{what}");
-            let asks = reply.headers.iter().any(|(name, _)| name == "www-authenticate");
+            let asks = response.headers.iter().any(|(name, _)| name == "www-authenticate");
             // some products name the ways in only to those who brought no credential
             assert!(asks || credential.is_some() || matches!(language, DialectId::Immuta | DialectId::Nuix), "{what}");
         }
@@ -112,8 +112,8 @@ async fn no_body_and_no_query_end_in_a_5xx() {
                 let mut headers = HeaderMap::new();
                 headers.insert("authorization", basic("admin", PASSWORD).parse().expect("is a header"));
                 headers.insert("content-type", kind.parse().expect("is a header"));
-                let (reply, text) = cluster.ask(route.method, &path, headers, body).await;
-                let status = reply.status.as_u16();
+                let (response, text) = cluster.ask(route.method, &path, headers, body).await;
+                let status = response.status.as_u16();
                 let fine = status < 500 || (status == 503 && text.contains("not_serving"));
                 assert!(fine, "{} {path} {kind} {body:.40}: {status} {text}", route.method);
             }

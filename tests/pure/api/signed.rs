@@ -109,10 +109,10 @@ fn shown_statuses(dialect: &str) -> BTreeSet<String> {
     let texts = files.map(|file| std::fs::read_to_string(file.expect("is a file").path()).expect("is text"));
     let mut statuses = BTreeSet::new();
     for text in texts {
-        for (request, reply) in text.split("===\n").filter_map(|block| block.split_once("---\n")) {
+        for (request, response) in text.split("===\n").filter_map(|block| block.split_once("---\n")) {
             let line = request.lines().find(|line| !line.is_empty() && !line.starts_with(['#', '@']));
             let method = line.and_then(|line| line.split(' ').next()).unwrap_or_default();
-            statuses.insert(format!("{method} {}", reply.lines().next().unwrap_or_default()));
+            statuses.insert(format!("{method} {}", response.lines().next().unwrap_or_default()));
         }
     }
     statuses
@@ -171,8 +171,8 @@ async fn ask(cluster: &Cluster, method: &str, target: &str, body: &str) -> (u16,
         super::fixture::basic("admin", super::fixture::PASSWORD).parse().expect("is a header"),
     );
     headers.insert("content-type", "application/json".parse().expect("is a header"));
-    let (reply, text) = cluster.ask(method, target, headers, body).await;
-    (reply.status.as_u16(), text)
+    let (response, text) = cluster.ask(method, target, headers, body).await;
+    (response.status.as_u16(), text)
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -246,9 +246,9 @@ async fn what_people_write_cannot_break_an_answer() {
     assert!(!name_is_taken || json.contains("<b>"), "{json}");
     let mut headers = HeaderMap::new();
     headers.insert("authorization", basic("admin", PASSWORD).parse().expect("is a value"));
-    let (reply, _) = cluster.ask("GET", "/services/licenser/pools/%0d%0aX-Evil:1", headers, "").await;
-    assert_eq!(reply.status.as_u16(), 404);
-    assert!(reply.headers.iter().all(|(name, _)| name != "x-evil"));
+    let (response, _) = cluster.ask("GET", "/services/licenser/pools/%0d%0aX-Evil:1", headers, "").await;
+    assert_eq!(response.status.as_u16(), 404);
+    assert!(response.headers.iter().all(|(name, _)| name != "x-evil"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

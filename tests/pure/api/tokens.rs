@@ -21,8 +21,8 @@ async fn ask(estate: &Estate, token: &str, request: &str, body: Value) -> (u16, 
     headers.insert("authorization", format!("Bearer {token}").parse().expect("a value"));
     headers.insert("content-type", "application/json".parse().expect("a value"));
     let body = if body.is_null() { String::new() } else { body.to_string() };
-    let (reply, text) = estate.cluster.ask(method, path, headers, &body).await;
-    (reply.status.as_u16(), serde_json::from_str(&text).unwrap_or_default())
+    let (response, text) = estate.cluster.ask(method, path, headers, &body).await;
+    (response.status.as_u16(), serde_json::from_str(&text).unwrap_or_default())
 }
 
 async fn use_token(estate: &Estate, token: &str) {
@@ -46,8 +46,8 @@ async fn a_restricted_token_creates_no_credential() {
         ("POST /api/v1/users", json!({"name": "ann", "password": PASSWORD})),
         ("POST /api/v1/cluster/tickets", json!({"secret_hash": "ab".repeat(32), "ttl_ms": HOUR})),
     ] {
-        let (status, reply) = ask(&estate, &token, request, body).await;
-        assert_eq!((status, &reply["error"]["code"]), (403, &json!("restricted_token")), "{request}");
+        let (status, response) = ask(&estate, &token, request, body).await;
+        assert_eq!((status, &response["error"]["code"]), (403, &json!("restricted_token")), "{request}");
     }
     let (status, login) = ask(&estate, &token, "POST /bim/apikey/authenticate", json!({"apikey": token})).await;
     assert_eq!((status, &login["token"]), (200, &json!(token)), "Immuta's clients go on with the same token");
@@ -117,9 +117,9 @@ async fn an_expired_token_is_told_from_a_revoked_one() {
         ["GET /api/v1/pools", "POST /api/v1/tokens", "GET /_license", "GET /v1/license", "GET /admin/license"]
     {
         for (token, has_expired) in [(&expired, true), (&revoked, false)] {
-            let (status, reply) = ask(&estate, token, request, Value::Null).await;
-            let says_so = reply.to_string().contains("the token expired at 2026-11-22T11:00:00Z");
-            assert_eq!((status, says_so), (401, has_expired), "{request}: {reply}");
+            let (status, response) = ask(&estate, token, request, Value::Null).await;
+            let says_so = response.to_string().contains("the token expired at 2026-11-22T11:00:00Z");
+            assert_eq!((status, says_so), (401, has_expired), "{request}: {response}");
         }
     }
 }

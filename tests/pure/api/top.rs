@@ -1,6 +1,6 @@
 //! Who used most of a pool.
 
-use quartermaster::projection::pool_usage::DAYS;
+use quartermaster::projection::pool_usage::MAX_CLOSED_DAYS;
 use serde_json::{Value, json};
 
 use super::estate::{DAY, Estate, lines};
@@ -68,7 +68,7 @@ async fn a_closed_day_keeps_a_hundred_names_and_the_sum_of_the_rest_for_five_wee
     let rows = lines(&estate.get(question).await["rows"], &ROW[..2]);
     assert_eq!(rows.len(), 101);
     assert!(rows.contains(&"(other) 1275".to_owned()) && rows.contains(&"type-51 51".to_owned()), "{rows:?}");
-    (2..=DAYS as u64 + 1).for_each(|day| estate.at(day * DAY));
+    (2..=MAX_CLOSED_DAYS as u64 + 1).for_each(|day| estate.at(day * DAY));
     assert_eq!(estate.get(question).await["kept_from"], "2026-11-23");
 }
 

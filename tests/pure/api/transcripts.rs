@@ -114,16 +114,16 @@ impl Player {
         }
         let body = self.filled(&lines.collect::<Vec<_>>().join("\n"));
         let preview = self.preview(method, &target, &headers, &body).await;
-        let (reply, text) = self.cluster.ask(method, &target, headers, &body).await;
+        let (response, text) = self.cluster.ask(method, &target, headers, &body).await;
         // a license that is installed already is shown, not refused
         let shown = target == "/api/v1/licenses" && text.contains("license_exists");
         if let Some(preview) = preview.filter(|_| !shown) {
-            let created = matches!(reply.status.as_u16(), 201 | 202);
-            assert_eq!(preview, if created { 200 } else { reply.status.as_u16() }, "{method} {target}: {text}");
+            let created = matches!(response.status.as_u16(), 201 | 202);
+            assert_eq!(preview, if created { 200 } else { response.status.as_u16() }, "{method} {target}: {text}");
         }
-        let mut head = format!("{request}---\n{}\n", reply.status.as_u16());
+        let mut head = format!("{request}---\n{}\n", response.status.as_u16());
         // the record's number is no part of a dialect; upgrade.rs tests it
-        for (name, value) in reply.headers.iter().filter(|(name, _)| *name != "quartermaster-record") {
+        for (name, value) in response.headers.iter().filter(|(name, _)| *name != "quartermaster-record") {
             writeln!(head, "{name}: {}", value.to_str().expect("is text")).expect("a string takes it");
         }
         let head = self.without_random_parts(&head);
@@ -147,13 +147,13 @@ impl Player {
         let by_path = target.replacen("/api/v1/", "/api/v1/dry-run/", 1);
         let mut statuses = Vec::new();
         for target in [by_query, by_path] {
-            let (reply, text) = self.cluster.ask(method, &target, headers.clone(), body).await;
+            let (response, text) = self.cluster.ask(method, &target, headers.clone(), body).await;
             assert_eq!(
                 self.cluster.in_memory.view().state.heads,
                 before,
                 "{method} {target} changed something: {text}"
             );
-            statuses.push(reply.status.as_u16());
+            statuses.push(response.status.as_u16());
         }
         assert_eq!(statuses[0], statuses[1], "{method} {target}");
         Some(statuses[0])

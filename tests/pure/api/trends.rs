@@ -3,8 +3,8 @@
 use quartermaster::domain::command::Command;
 use quartermaster::domain::license::License;
 use quartermaster::domain::time::Moment;
-use quartermaster::projection::slave_usage::SLAVES_PER_DAY;
-use quartermaster::projection::usage::NAMES_PER_DAY;
+use quartermaster::projection::slave_usage::MAX_SLAVES_PER_DAY;
+use quartermaster::projection::usage::MAX_NAMES_PER_DAY;
 use quartermaster_testkit::world::{license, report, seats};
 use serde_json::json;
 
@@ -76,7 +76,7 @@ async fn changes_are_against_a_week_before_and_never_against_what_is_not_kept() 
         estate.refuses(&format!("usage/changes?{bad}")).await;
     }
 
-    for first in (0..=SLAVES_PER_DAY).step_by(1_000) {
+    for first in (0..=MAX_SLAVES_PER_DAY).step_by(1_000) {
         let reports: Vec<_> = (first..first + 1_000).map(|number| report(&format!("s{number}"), 1, 1)).collect();
         estate.run(Command::ReportUsage { reports: reports.into() });
     }
@@ -95,7 +95,7 @@ async fn changes_are_against_a_week_before_and_never_against_what_is_not_kept() 
 async fn a_name_that_was_summed_up_with_the_rest_did_not_grow_from_nothing() {
     let estate = Estate::new();
     estate
-        .report_rows("a", (0..NAMES_PER_DAY).map(|host| json!({"bytes": 1, "host": host.to_string()})).collect())
+        .report_rows("a", (0..MAX_NAMES_PER_DAY).map(|host| json!({"bytes": 1, "host": host.to_string()})).collect())
         .await;
     estate.report("late", 500).await;
     estate.at(7 * DAY);

@@ -30,12 +30,12 @@ fn upgraded() -> Cluster {
 #[tokio::test]
 async fn a_reason_is_refused_until_every_node_can_record_it() {
     let cluster = Cluster::new();
-    let (reply, text) =
+    let (response, text) =
         cluster.ask("PATCH", "/api/v1/settings", headers("order 4711"), "{\"retention_days\":40}").await;
-    assert_eq!(reply.status, 409, "{text}");
+    assert_eq!(response.status, 409, "{text}");
     assert!(text.contains("a reason needs every node upgraded: `quartermaster cluster upgrade`"), "{text}");
-    let (reply, _) = cluster.ask("PATCH", "/api/v1/settings", headers(""), "{\"retention_days\":40}").await;
-    assert_eq!(reply.status, 200);
+    let (response, _) = cluster.ask("PATCH", "/api/v1/settings", headers(""), "{\"retention_days\":40}").await;
+    assert_eq!(response.status, 200);
 }
 
 #[tokio::test]
@@ -43,9 +43,9 @@ async fn a_response_names_its_record_and_the_record_holds_the_origin() {
     let cluster = upgraded();
     for (days, status) in [("40", 200), ("5000", 422)] {
         let body = format!("{{\"retention_days\":{days}}}");
-        let (reply, text) = cluster.ask("PATCH", "/api/v1/settings", headers("order 4711 für Köln"), &body).await;
-        assert_eq!(reply.status.as_u16() / 100, status / 100, "{text}");
-        let record = reply.headers.iter().find(|(name, _)| *name == "quartermaster-record").expect("it is named");
+        let (response, text) = cluster.ask("PATCH", "/api/v1/settings", headers("order 4711 für Köln"), &body).await;
+        assert_eq!(response.status.as_u16() / 100, status / 100, "{text}");
+        let record = response.headers.iter().find(|(name, _)| *name == "quartermaster-record").expect("it is named");
         let path = format!("/api/v1/journal/{}", record.1.to_str().expect("a number"));
         let (_, text) = cluster.ask("GET", &path, headers(""), "").await;
         let record: Value = serde_json::from_str(&text).expect("JSON");
@@ -56,8 +56,8 @@ async fn a_response_names_its_record_and_the_record_holds_the_origin() {
             if status == 200 { Value::Null } else { json!({"object": "", "numbers": {"retention_days": 5000}}) };
         assert_eq!(record["asked"], asked);
     }
-    let (reply, _) = cluster.ask("GET", "/api/v1/settings", headers("order 4711"), "").await;
-    assert!(reply.headers.iter().all(|(name, _)| *name != "quartermaster-record"), "a read has no record");
+    let (response, _) = cluster.ask("GET", "/api/v1/settings", headers("order 4711"), "").await;
+    assert!(response.headers.iter().all(|(name, _)| *name != "quartermaster-record"), "a read has no record");
 }
 
 #[tokio::test]
@@ -82,8 +82,8 @@ async fn the_claims_for_programs_are_refused_until_every_node_can_read_them() {
                     &json!({"public_key": public_key(), "label": "k"}).to_string(),
                 )
                 .await;
-            let (reply, text) = cluster.ask("POST", "/api/v1/licenses", headers(""), &document).await;
-            assert_eq!(reply.status, status, "{text}");
+            let (response, text) = cluster.ask("POST", "/api/v1/licenses", headers(""), &document).await;
+            assert_eq!(response.status, status, "{text}");
             assert_eq!(text.contains("needs every node upgraded"), status == 409, "{text}");
         }
     }
@@ -93,8 +93,8 @@ async fn the_claims_for_programs_are_refused_until_every_node_can_read_them() {
 async fn a_reason_is_one_short_line() {
     let cluster = upgraded();
     let long: &'static str = "x".repeat(501).leak();
-    let (reply, text) = cluster.ask("PATCH", "/api/v1/settings", headers(long), "{\"retention_days\":40}").await;
-    assert_eq!(reply.status, 400, "{text}");
+    let (response, text) = cluster.ask("PATCH", "/api/v1/settings", headers(long), "{\"retention_days\":40}").await;
+    assert_eq!(response.status, 400, "{text}");
 }
 
 #[tokio::test]
@@ -109,10 +109,14 @@ async fn a_login_without_a_type_takes_the_first_one_with_a_free_seat() {
         }
         for wanted in wanted {
             let login = json!({"username": "ann", "password": PASSWORD}).to_string();
-            let (reply, text) = cluster.ask("PUT", "/svc/authenticatedUsers/login", HeaderMap::new(), &login).await;
+            let (response, text) = cluster.ask("PUT", "/svc/authenticatedUsers/login", HeaderMap::new(), &login).await;
             let answer: Value = serde_json::from_str(&text).expect("JSON");
             let granted = answer["licenseShortName"].as_str().unwrap_or_default();
-            assert_eq!((granted, reply.status.as_u16()), (wanted, if wanted.is_empty() { 409 } else { 201 }), "{text}");
+            assert_eq!(
+                (granted, response.status.as_u16()),
+                (wanted, if wanted.is_empty() { 409 } else { 201 }),
+                "{text}"
+            );
         }
     }
 }

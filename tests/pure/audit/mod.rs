@@ -12,7 +12,7 @@ use quartermaster::domain::account::user::UserCommand;
 use quartermaster::domain::command::{Class, Command};
 use quartermaster::domain::name::Set;
 use quartermaster::domain::record::{Outcome, Stored};
-use quartermaster::domain::seat::{Checkout, Overask, SeatCommand};
+use quartermaster::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster::domain::slave;
 use quartermaster::domain::state::NEWEST_RULES;
 use quartermaster::domain::time::Moment;
@@ -93,9 +93,16 @@ impl Audited for World {
     }
 
     fn takes(&mut self, user: &str, workers: Option<u64>) {
-        let (product, address, client) = (Some("review".into()), "10.0.0.5".into(), "".into());
-        let checkout =
-            Checkout { product, workers, overask: Overask::Refuse, hash: None, queue: false, address, client };
+        let (seat_type, address, client) = (Some("review".into()), "10.0.0.5".into(), "".into());
+        let checkout = Checkout {
+            seat_type,
+            workers,
+            overflow_policy: OverflowPolicy::Refuse,
+            hash: None,
+            queue: false,
+            address,
+            client,
+        };
         self.run(self.user(user), Command::Seat(SeatCommand::Checkout(checkout)));
     }
 

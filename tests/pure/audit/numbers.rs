@@ -190,9 +190,9 @@ fn check(steps: Vec<Step>) {
         let (state, today) = (&ledger.state, ledger.state.calendar.today);
         volume.extend(state.usage.days.update(today, day::totals(state)));
         let held = || state.seats.sessions.values().filter(|session| session.ends > state.calendar.starts[0]);
-        for product in held().map(|session| &session.product) {
-            let peak = peaks.entry((today, product.clone())).or_insert(0);
-            *peak = held().filter(|session| session.product == *product).count().max(*peak);
+        for seat_type in held().map(|session| &session.seat_type) {
+            let peak = peaks.entry((today, seat_type.clone())).or_insert(0);
+            *peak = held().filter(|session| session.seat_type == *seat_type).count().max(*peak);
         }
     }
     let report = verified(&world, Scope { from: Day(20_700), ..world.everything() });
@@ -204,11 +204,11 @@ fn check(steps: Vec<Step>) {
     let above_zero = |columns| -> Vec<String> {
         rows(&report["seat-days.csv"], columns).into_iter().filter(|row| !row.ends_with(" 0")).collect()
     };
-    let peaks = peaks.iter().map(|((day, product), peak)| format!("{day} {product} {peak}"));
+    let peaks = peaks.iter().map(|((day, seat_type), peak)| format!("{day} {seat_type} {peak}"));
     assert_eq!(above_zero("day type peak_held"), peaks.collect::<Vec<_>>());
-    let denials = ledger.state.seats.days.iter().filter_map(|((day, product), seats)| {
+    let denials = ledger.state.seats.days.iter().filter_map(|((day, seat_type), seats)| {
         let denials = seats.no_seats + seats.no_workers + seats.expired + seats.unserved;
-        (denials > 0).then(|| format!("{day} {product} {denials}"))
+        (denials > 0).then(|| format!("{day} {seat_type} {denials}"))
     });
     assert_eq!(above_zero("day type true_denials"), denials.collect::<Vec<_>>());
 }

@@ -16,7 +16,7 @@ use quartermaster::domain::name::Set;
 use quartermaster::domain::pool::{CreatePool, EditPool, Members, Quota};
 use quartermaster::domain::record::Outcome;
 use quartermaster::domain::seat::rules::ChangeSeatRules;
-use quartermaster::domain::seat::{Checkout, Overask, SeatCommand};
+use quartermaster::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster::domain::slave::Report;
 use quartermaster::domain::state::State;
 use quartermaster::domain::time::{Calendar, Moment, Stamp};
@@ -118,7 +118,7 @@ impl Pair {
             meter.stack = license.stack.into();
         } else if license.users.is_some() {
             real.terms.push(Term::SeatLimits(SeatLimits {
-                product: "review".into(),
+                seat_type: "review".into(),
                 users: license.users,
                 holds: None,
             }));
@@ -166,14 +166,21 @@ impl Pair {
     pub(super) fn set_lease(&mut self, ms: u64) {
         let (lease_ms, place_ms, borrow_seats, borrow_ms) = (Some(ms), Some(ms), Some(3), Some(90 * DAY));
         let changes = Box::new(ChangeSeatRules { lease_ms, place_ms, borrow_seats, borrow_ms, ..Default::default() });
-        assert!(self.accepts("admin", Command::Seat(SeatCommand::SetRules { product: "review".into(), changes })));
+        assert!(self.accepts("admin", Command::Seat(SeatCommand::SetRules { seat_type: "review".into(), changes })));
         (self.model.lease, self.model.most_borrowed) = (ms, 3);
     }
 
     pub(super) fn take(&mut self, user: &'static str, queue: bool) {
-        let (product, address, client) = (Some("review".into()), "10.0.0.5".into(), "".into());
-        let checkout =
-            Checkout { product, workers: Some(2), overask: Overask::Refuse, hash: None, queue, address, client };
+        let (seat_type, address, client) = (Some("review".into()), "10.0.0.5".into(), "".into());
+        let checkout = Checkout {
+            seat_type,
+            workers: Some(2),
+            overflow_policy: OverflowPolicy::Refuse,
+            hash: None,
+            queue,
+            address,
+            client,
+        };
         self.accepts(user, Command::Seat(SeatCommand::Checkout(checkout)));
         self.model.take(user, queue);
     }

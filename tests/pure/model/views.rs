@@ -4,8 +4,8 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use hyper::{HeaderMap, Method};
-use quartermaster::api::reply::Content;
 use quartermaster::api::request::{Head, Raw};
+use quartermaster::api::response::Content;
 use quartermaster::domain::name::hex;
 use quartermaster::http::{ServerState, limits, metrics_endpoint};
 use serde_json::{Value, json};

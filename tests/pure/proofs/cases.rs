@@ -105,7 +105,7 @@ async fn the_workers_of_a_returned_seat_count_until_its_proof_ends() {
     site.borrow(Some(30), 7 * DAY).await;
     site.give_back(1);
     assert_eq!(site.start(Some(11)).await, "overused");
-    let refusal = Refusal::NoWorkersLeft { product: "solver".into(), asked: 11, free: 10, workers: 40 };
+    let refusal = Refusal::NoWorkersLeft { seat_type: "solver".into(), asked: 11, free: 10, workers: 40 };
     let borrow = Command::Seat(SeatCommand::Borrow { id: 2, for_ms: DAY });
     assert_eq!(site.customer.submit(borrow), Outcome::Refused(refusal));
     assert_eq!(site.start(Some(10)).await, "75m");
@@ -171,7 +171,7 @@ async fn a_trial_takes_no_feature_grace_or_borrow_from_a_paid_license() {
     let mut site = Site::new(NEWEST_RULES, &[(1, 0, trial), (2, 0, paid)]);
     assert_eq!(site.borrow(None, 2 * DAY).await.0, 48);
     assert_eq!([site.start(None).await, site.start(None).await], ["75m gpu", "15m"]);
-    let refusal = Refusal::BorrowBeyondLicense { product: "solver".into(), longest_ms: 0 };
+    let refusal = Refusal::BorrowBeyondLicense { seat_type: "solver".into(), longest_ms: 0 };
     let borrow = Command::Seat(SeatCommand::Borrow { id: 3, for_ms: DAY });
     assert_eq!(site.customer.submit(borrow), Outcome::Refused(refusal));
 }

@@ -14,7 +14,7 @@ use quartermaster::domain::license::{Format, LicenseId};
 use quartermaster::domain::name::hex;
 use quartermaster::domain::record::Outcome;
 use quartermaster::domain::seat::rules::ChangeSeatRules;
-use quartermaster::domain::seat::{Checkout, Overask, SeatCommand};
+use quartermaster::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster::domain::state::State;
 use quartermaster::domain::time::{Moment, Stamp};
 use quartermaster::identity::{CurrentSigner, site};
@@ -123,13 +123,14 @@ impl Customer {
     pub(super) fn allow_borrows(&self, lease_ms: u64) {
         let (lease_ms, borrow_seats, borrow_ms) = (Some(lease_ms), Some(100), Some(90 * DAY));
         let changes = Box::new(ChangeSeatRules { lease_ms, borrow_seats, borrow_ms, ..ChangeSeatRules::default() });
-        assert!(self.seat(SeatCommand::SetRules { product: "solver".into(), changes }));
+        assert!(self.seat(SeatCommand::SetRules { seat_type: "solver".into(), changes }));
     }
 
     /// Returns the id of the seat or of the place in the queue, unless the checkout is refused.
     pub(super) fn take(&self, workers: Option<u64>, queue: bool) -> Option<u64> {
-        let (product, address, client) = (Some("solver".into()), "::1".into(), "".into());
-        let checkout = Checkout { product, workers, overask: Overask::Clamp, hash: None, queue, address, client };
+        let (seat_type, address, client) = (Some("solver".into()), "::1".into(), "".into());
+        let checkout =
+            Checkout { seat_type, workers, overflow_policy: OverflowPolicy::Clamp, hash: None, queue, address, client };
         self.seat(SeatCommand::Checkout(checkout)).then(|| self.state().seats.last)
     }
 
@@ -137,8 +138,8 @@ impl Customer {
         let mut headers = HeaderMap::new();
         headers.insert("authorization", format!("Bearer {}", self.token).parse().expect("a header"));
         let target = format!("/api/v1/sessions/{id}/proof?nonce={NONCE}");
-        let (reply, proof) = self.cluster.ask("GET", &target, headers, "").await;
-        assert_eq!(reply.status, 200, "{proof}");
+        let (response, proof) = self.cluster.ask("GET", &target, headers, "").await;
+        assert_eq!(response.status, 200, "{proof}");
         proof
     }
 

@@ -48,7 +48,7 @@ const EXCLUDE: [&str; 13] = [
     "#*#",
 ];
 /// Maximum length of a sourcetype, source, host or index in the cluster, in bytes.
-pub(crate) const LABEL_BYTES: usize = 4_096;
+pub(crate) const MAX_LABEL_BYTES: usize = 4_096;
 /// Maximum length of a slave's or pool's name in the cluster, in characters.
 const NAME_CHARS: usize = 100;
 /// Default log filter.
@@ -304,8 +304,8 @@ impl Watch {
         // the longest first: it is the most specific
         sourcetypes.sort_by_key(|(pattern, _)| std::cmp::Reverse(pattern.len()));
         let names = [&label.sourcetype, &label.host, &label.index];
-        if names.into_iter().chain(sourcetypes.iter().map(|(_, name)| name)).any(|word| word.len() > LABEL_BYTES) {
-            return Err(refused(format!("a name is longer than {LABEL_BYTES} bytes")));
+        if names.into_iter().chain(sourcetypes.iter().map(|(_, name)| name)).any(|word| word.len() > MAX_LABEL_BYTES) {
+            return Err(refused(format!("a name is longer than {MAX_LABEL_BYTES} bytes")));
         }
         let parse = |text: &str| Glob::parse(text).map_err(|error| refused(error.to_string()));
         let sourcetypes = sourcetypes.into_iter().map(|(pattern, name)| Ok((parse(&pattern)?, name)));
@@ -347,7 +347,7 @@ impl Watch {
         let named = self.sourcetypes.iter().find(|(pattern, _)| pattern.matches(name));
         let sourcetype = named.map_or(&self.label.sourcetype, |(_, sourcetype)| sourcetype);
         let mut source = path.to_string_lossy().into_owned();
-        while source.len() > LABEL_BYTES {
+        while source.len() > MAX_LABEL_BYTES {
             source.pop();
         }
         Label { sourcetype: sourcetype.clone(), source, ..self.label.clone() }

@@ -15,7 +15,7 @@ use crate::files::watched::File;
 /// Shortest run of NUL bytes that is a hole; shorter ones occur in binary records.
 const LEAST: u64 = 32;
 /// How many bytes are read at a time.
-const PIECE: u64 = 64 << 10;
+const CHUNK: u64 = 64 << 10;
 /// Maximum number of NUL bytes that are read to find where data begins or ends.
 const SEARCHED: u64 = 256 << 20;
 /// How much is read at the end of a file that ends with a hole: some file systems report data as a hole until it is
@@ -95,36 +95,36 @@ fn trim(file: &File, from: u64, to: u64, before: u64, after: Option<u64>) -> io:
             // too much to read: what the file occupies on disk limits how much it holds
             return Ok((to - (to - first).min(file.metadata()?.blocks().saturating_mul(512)), to));
         }
-        let piece = read(file, first, to.min(first + piece_length(first - from)))?;
-        if piece.is_empty() {
+        let chunk = read(file, first, to.min(first + chunk_length(first - from)))?;
+        if chunk.is_empty() {
             // the file was truncated meanwhile
             return Ok((to, to));
         }
-        if let Some(at) = piece.iter().position(|byte| *byte != 0) {
+        if let Some(at) = chunk.iter().position(|byte| *byte != 0) {
             first += at as u64;
             break;
         }
-        first += piece.len() as u64;
+        first += chunk.len() as u64;
     }
     let mut last = to;
     while after.is_some() && last > first && to - last < SEARCHED {
-        let piece = read(file, first.max(last.saturating_sub(piece_length(to - last))), last)?;
-        if piece.is_empty() {
+        let chunk = read(file, first.max(last.saturating_sub(chunk_length(to - last))), last)?;
+        if chunk.is_empty() {
             break;
         }
-        if let Some(at) = piece.iter().rposition(|byte| *byte != 0) {
-            last -= (piece.len() - at - 1) as u64;
+        if let Some(at) = chunk.iter().rposition(|byte| *byte != 0) {
+            last -= (chunk.len() - at - 1) as u64;
             break;
         }
-        last -= piece.len() as u64;
+        last -= chunk.len() as u64;
     }
     let after = after.unwrap_or(u64::MAX);
     Ok((if first - from < before { from } else { first }, if to - last < after { to } else { last }))
 }
 
 /// A few bytes suffice in the usual case: a log neither begins nor ends with NUL bytes.
-const fn piece_length(searched: u64) -> u64 {
-    if searched == 0 { LEAST } else { PIECE }
+const fn chunk_length(searched: u64) -> u64 {
+    if searched == 0 { LEAST } else { CHUNK }
 }
 
 /// The bytes between two offsets; fewer if the file was truncated meanwhile.

@@ -9,11 +9,11 @@ use std::io;
 use crate::config::Watch;
 use crate::error::AgentError;
 use crate::meter::resending::Resending;
-use crate::meter::sending::REQUEST_BYTES;
+use crate::meter::sending::MAX_REQUEST_BYTES;
 use crate::scan::result::weight;
 use crate::scan::tailer::Tailer;
 use crate::scan::usage_log::UsageLogs;
-use crate::scan::{REPORT_BYTES, REPORT_ROWS, SLOT_MS};
+use crate::scan::{MAX_REPORT_BYTES, MAX_REPORT_ROWS, SLOT_MS};
 use crate::spool::Spool;
 use crate::spool::kept::Kept;
 use crate::spool::known_cluster::KnownCluster;
@@ -69,7 +69,7 @@ impl Meter {
             pool,
             spool_bytes,
             redated_reports: BTreeSet::new(),
-            request_bytes: REQUEST_BYTES,
+            request_bytes: MAX_REQUEST_BYTES,
             usage_logs: UsageLogs::new(logs),
             full: false,
         }
@@ -146,22 +146,22 @@ impl Meter {
             Some(open) => (open.weight, open.rows.len()),
             None => (0, 0),
         };
-        let mut piece = Vec::new();
-        let mut piece_weight = 0;
+        let mut chunk = Vec::new();
+        let mut chunk_weight = 0;
         for (label, bytes) in rows {
             let weight = weight(&label, u64::MAX);
-            if size + weight > REPORT_BYTES.min(self.request_bytes) || count == REPORT_ROWS {
-                steps.push(Step::Measured { at_ms: now_ms, rows: std::mem::take(&mut piece), weight: piece_weight });
+            if size + weight > MAX_REPORT_BYTES.min(self.request_bytes) || count == MAX_REPORT_ROWS {
+                steps.push(Step::Measured { at_ms: now_ms, rows: std::mem::take(&mut chunk), weight: chunk_weight });
                 steps.push(seal.clone());
-                (size, count, piece_weight) = (0, 0, 0);
+                (size, count, chunk_weight) = (0, 0, 0);
             }
             size += weight;
-            piece_weight += weight;
+            chunk_weight += weight;
             count += 1;
-            piece.push((label, bytes));
+            chunk.push((label, bytes));
         }
-        if !piece.is_empty() {
-            steps.push(Step::Measured { at_ms: now_ms, rows: piece, weight: piece_weight });
+        if !chunk.is_empty() {
+            steps.push(Step::Measured { at_ms: now_ms, rows: chunk, weight: chunk_weight });
         }
     }
 

@@ -8,7 +8,7 @@ use quartermaster_client::{AnsweringCluster, Delivery, Report};
 
 use crate::error::AgentError;
 use crate::meter::Meter;
-use crate::meter::sending::{Batch, REPORT_HEAD, REQUEST_REPORTS, SettleResult, Verdict, verdict};
+use crate::meter::sending::{Batch, MAX_REPORT_HEAD_BYTES, MAX_REQUEST_REPORTS, SettleResult, Verdict, verdict};
 use crate::spool::kept::KeptReport;
 use crate::spool::known_cluster::Relation;
 use crate::spool::state::SealedReport;
@@ -95,8 +95,8 @@ impl Meter {
         }
         let mut batch = Batch { is_resent: true, ..self.empty_batch() };
         for KeptReport { slave, report } in self.resending.iter().flat_map(|resending| &resending.left) {
-            let weight = report.weight + REPORT_HEAD;
-            if batch.reports.len() == REQUEST_REPORTS
+            let weight = report.weight + MAX_REPORT_HEAD_BYTES;
+            if batch.reports.len() == MAX_REQUEST_REPORTS
                 || (!batch.reports.is_empty() && batch.weight + weight > self.request_bytes)
             {
                 break;

@@ -17,13 +17,13 @@ use crate::scan::result::row;
 use crate::spool::state::{AgentState, SealedReport, Step};
 
 /// Maximum size of a request, in bytes: less than the 1 MiB that a node accepts.
-pub(crate) const REQUEST_BYTES: u64 = 768 << 10;
+pub(crate) const MAX_REQUEST_BYTES: u64 = 768 << 10;
 /// To which size requests shrink when there is no response in time, in bytes. A request has at least one report.
 const REQUEST_LEAST: u64 = 16 << 10;
 /// Maximum number of reports in a request.
-pub(crate) const REQUEST_REPORTS: usize = 500;
+pub(crate) const MAX_REQUEST_REPORTS: usize = 500;
 /// Upper limit for the size of a report without its rows in a request, in bytes.
-pub(crate) const REPORT_HEAD: u64 = 1_024;
+pub(crate) const MAX_REPORT_HEAD_BYTES: u64 = 1_024;
 /// The file for reports that will never be counted, one per line.
 const REFUSED: &str = "refused.ndjson";
 /// Maximum size of that file, in bytes; beyond it, such reports stay in the spool.
@@ -74,8 +74,8 @@ impl Meter {
         let state = self.state();
         let mut batch = self.empty_batch();
         let mut steps = BTreeMap::new();
-        for (owner, slave, report) in oldest_first(state).take(REQUEST_REPORTS) {
-            let weight = report.weight + REPORT_HEAD;
+        for (owner, slave, report) in oldest_first(state).take(MAX_REQUEST_REPORTS) {
+            let weight = report.weight + MAX_REPORT_HEAD_BYTES;
             if !batch.reports.is_empty() && batch.weight + weight > self.request_bytes {
                 break;
             }
@@ -105,7 +105,7 @@ impl Meter {
     pub(crate) fn sending_failed(&mut self, batch: &Batch, error: &ClientError) -> Result<(), AgentError> {
         let server_error = matches!(error, ClientError::Refused { status: 500.., .. });
         if server_error || error.may_have_been_done() {
-            self.request_bytes = (batch.weight / 2).clamp(REQUEST_LEAST, REQUEST_BYTES);
+            self.request_bytes = (batch.weight / 2).clamp(REQUEST_LEAST, MAX_REQUEST_BYTES);
             return Ok(());
         }
         let steps = batch.sent_before.iter().map(|(owner, sequence)| Step::Sent(*sequence).of(owner.as_ref()));
@@ -134,7 +134,7 @@ impl Meter {
         now_ms: u64,
     ) -> Result<SettleResult, AgentError> {
         let Delivery { response, repeated, cluster, .. } = delivery;
-        self.request_bytes = (self.request_bytes * 2).min(REQUEST_BYTES);
+        self.request_bytes = (self.request_bytes * 2).min(MAX_REQUEST_BYTES);
         if let Some(Err(error)) = cluster.as_ref().map(|cluster| self.answered_by(cluster, now_ms)) {
             return self.give_up_or_wait(&error).map(|()| SettleResult::Retry);
         }

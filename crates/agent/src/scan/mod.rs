@@ -11,8 +11,8 @@ pub(crate) mod usage_log;
 mod walk;
 
 /// Maximum size of a report in a request, in bytes; several fit into the largest request that a node accepts.
-pub(crate) const REPORT_BYTES: u64 = 192 << 10;
+pub(crate) const MAX_REPORT_BYTES: u64 = 192 << 10;
 /// Maximum number of rows in a report; the cluster accepts twice as many.
-pub(crate) const REPORT_ROWS: usize = 5_000;
+pub(crate) const MAX_REPORT_ROWS: usize = 5_000;
 /// A report never spans a quarter-hour boundary, because a license day may begin at any of them.
 pub(crate) const SLOT_MS: u64 = 15 * 60_000;

@@ -10,7 +10,7 @@ use crate::spool::state::{AgentState, Label, Step, Tracked};
 
 /// Maximum number of missing files that are remembered, so that they do not count again when a disk is mounted again or
 /// a backup is restored. The clock does not matter: it may be wrong after a boot.
-pub(crate) const GONE_KEPT: usize = 100_000;
+pub(crate) const MAX_MISSING_FILES: usize = 100_000;
 /// How many of the newest contents stay in any case: their copies may not have been found yet.
 const CONTENTS_KEPT: usize = 20_000;
 
@@ -101,12 +101,12 @@ impl<'a> ScanResult<'a> {
     /// Forgets the missing files that are too many.
     pub(crate) fn forget_oldest_missing(&mut self) {
         let gone = self.state.files.iter().filter(|(_, tracked)| tracked.gone_ms.is_some());
-        if gone.clone().count() <= GONE_KEPT {
+        if gone.clone().count() <= MAX_MISSING_FILES {
             return;
         }
         let gone = gone.filter_map(|(id, _)| Some((self.file(*id)?.gone_ms?, *id)));
         let (mut contents, mut files): (Vec<(u64, FileId)>, Vec<_>) = gone.partition(|(_, id)| id.is_content());
-        let excess = (contents.len() + files.len()).saturating_sub(GONE_KEPT);
+        let excess = (contents.len() + files.len()).saturating_sub(MAX_MISSING_FILES);
         contents.sort_unstable();
         files.sort_unstable();
         // files that were deleted for certain precede those whose disk may be mounted again

@@ -16,7 +16,7 @@ use crate::files::file::{FileId, Stamp};
 use crate::files::watched;
 
 /// Maximum number of files that one agent measures; each uses about half a kilobyte of memory.
-pub(crate) const FILES: usize = 1_000_000;
+pub(crate) const MAX_FILES: usize = 1_000_000;
 /// Maximum depth of directories below a watch.
 const DEPTH: usize = 64;
 /// Maximum number of unreadable paths that are logged.
@@ -127,8 +127,8 @@ impl Walk {
 
     fn add(&mut self, path: &Path, about: &fs::Metadata) {
         self.matches = true;
-        if self.files.len() >= FILES {
-            self.complain(path, format!("more than {FILES} files; split them among several agents"));
+        if self.files.len() >= MAX_FILES {
+            self.complain(path, format!("more than {MAX_FILES} files; split them among several agents"));
         } else if self.ids.insert(FileId::from_metadata(about)) {
             self.files.push(FoundFile::new(path.to_owned(), about, self.watch));
         }

@@ -4,7 +4,7 @@ use quartermaster_types::api::SourceMeter;
 use serde_json::Value;
 
 /// Longest text that a cluster takes, in characters.
-pub(super) const TEXT_CHARS: usize = 200;
+pub(super) const MAX_TEXT_CHARS: usize = 200;
 
 /// A whole number, also as a float or in quotes. `None` for a negative one, which means unlimited or unknown.
 #[expect(
@@ -23,7 +23,7 @@ pub(super) fn is_true(value: &Value) -> bool {
 
 /// A text that a cluster takes.
 pub(super) fn tidy(text: &str) -> String {
-    text.trim().chars().map(|letter| if letter.is_control() { ' ' } else { letter }).take(TEXT_CHARS).collect()
+    text.trim().chars().map(|letter| if letter.is_control() { ' ' } else { letter }).take(MAX_TEXT_CHARS).collect()
 }
 
 /// The same of a field; `None` if it is absent or empty.

@@ -6,7 +6,7 @@ use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess,
 use serde_json::{Map, Value};
 
 use super::PER_SOURCE;
-use super::fields::{TEXT_CHARS, number};
+use super::fields::{MAX_TEXT_CHARS, number};
 
 /// The maximum number of items that are kept of a list: one more than a source may have, so that an excess shows.
 const MAX_ITEMS: usize = PER_SOURCE + 1;
@@ -84,7 +84,7 @@ impl<'de> Visitor<'de> for Shape {
     }
 
     fn visit_str<E>(self, value: &str) -> Result<Value, E> {
-        Ok(self.scalar(value.trim().chars().take(TEXT_CHARS).collect::<String>()))
+        Ok(self.scalar(value.trim().chars().take(MAX_TEXT_CHARS).collect::<String>()))
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Value, A::Error> {
@@ -147,6 +147,6 @@ mod tests {
     #[test]
     fn long_lists_and_strings_are_cut() {
         let kept = kept(&json!({"a": "x".repeat(9_000), "list": vec![0; 9_000]}));
-        assert_eq!(kept, json!({"a": "x".repeat(TEXT_CHARS), "list": vec![0; MAX_ITEMS]}));
+        assert_eq!(kept, json!({"a": "x".repeat(MAX_TEXT_CHARS), "list": vec![0; MAX_ITEMS]}));
     }
 }

@@ -41,7 +41,7 @@ const NEWEST_FORMAT: u8 = 3;
 /// The file is compacted when it is larger than twice the state plus this many bytes.
 const GROWTH: u64 = 1 << 20;
 /// It is not compacted while more than this waits for the cluster: that would be one frame, too large to be read.
-const FRAME_WEIGHT: u64 = codec::VALUE_BYTES as u64 / 2;
+const FRAME_WEIGHT: u64 = codec::MAX_VALUE_BYTES as u64 / 2;
 
 /// How many tracked files one frame holds when the whole state is written.
 const FILES_PER_FRAME: usize = 10_000;
@@ -223,8 +223,8 @@ fn write_slave(disk: &Disk, slave: &str) -> io::Result<()> {
 fn encode_state(state: &AgentState) -> Vec<u8> {
     let mut bytes = frame(&Frame::Whole(Box::new(AgentState { files: BTreeMap::new(), ..state.clone() })));
     let files: Vec<_> = state.files.iter().collect();
-    for piece in files.chunks(FILES_PER_FRAME) {
-        let steps = piece.iter().map(|(id, tracked)| Step::Tracked(**id, Box::new((*tracked).clone())));
+    for chunk in files.chunks(FILES_PER_FRAME) {
+        let steps = chunk.iter().map(|(id, tracked)| Step::Tracked(**id, Box::new((*tracked).clone())));
         bytes.extend_from_slice(&frame(&Frame::Steps(steps.collect())));
     }
     for (slave, other) in state.slaves() {

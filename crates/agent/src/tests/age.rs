@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::files::file::{FileId, Fingerprint, Mark};
-use crate::scan::result::{GONE_KEPT, ScanResult};
+use crate::scan::result::{MAX_MISSING_FILES, ScanResult};
 use crate::spool::state::{AgentState, Step, Tracked};
 use crate::tests::fixture::{Fixture, bytes};
 use crate::tests::race::operations;
@@ -56,7 +56,7 @@ fn files_that_are_long_gone_cost_a_scan_no_file_operations() {
 #[test]
 fn missing_files_do_not_push_out_what_was_just_truncated() {
     let mut state = AgentState::new("S".to_owned(), "e".to_owned(), false);
-    let newest = GONE_KEPT as u64;
+    let newest = MAX_MISSING_FILES as u64;
     for number in 0..=newest {
         state.apply(deleted(Path::new("/app.log"), number, number == newest));
     }

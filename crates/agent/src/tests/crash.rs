@@ -247,8 +247,8 @@ impl World {
         self.make_room(log);
         let whole = fs::read(self.fixture.log(&live)).expect("read");
         let half = whole.len() / 2;
-        for piece in [&[][..], &whole[..half], &whole[half..]] {
-            self.fixture.append(&copy, piece);
+        for chunk in [&[][..], &whole[..half], &whole[half..]] {
+            self.fixture.append(&copy, chunk);
             if seen_between {
                 self.look();
                 if self.fixture.faults.has_failed() {

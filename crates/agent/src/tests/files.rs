@@ -243,8 +243,8 @@ fn a_long_log_that_is_restored_as_it_was_does_not_count_again() {
     fixture.delete("app.log");
     fixture.measure();
     // its timestamps are lost, and the agent looks before it is complete
-    for piece in whole[..160_000].chunks(80_000) {
-        fixture.append("app.log", piece);
+    for chunk in whole[..160_000].chunks(80_000) {
+        fixture.append("app.log", chunk);
         fixture.measure();
     }
     assert_eq!(fixture.finish(), size);

@@ -244,7 +244,7 @@ fn changes(rounds: &[(usize, Rotation)], shifts: bool) -> Vec<Change> {
             changes.push(Change::Rename(0, to));
         } else {
             let (first, second) = log.split_at(log.len() / 2);
-            changes.extend([&[][..], first, second].map(|piece| Change::Append(to, piece.to_vec())));
+            changes.extend([&[][..], first, second].map(|chunk| Change::Append(to, chunk.to_vec())));
         }
         has_copy = matches!(rotation, Rotation::Copy);
         if !has_copy {

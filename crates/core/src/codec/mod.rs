@@ -16,12 +16,13 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// Largest single value that is decoded, in bytes: a batch of the largest requests fits, a hostile length does not.
-pub const VALUE_BYTES: usize = 256 << 20;
+pub const MAX_VALUE_BYTES: usize = 256 << 20;
 
 /// Largest scratch buffer that a thread keeps, in bytes. A larger one is freed.
 const SCRATCH_BYTES: usize = 64 << 10;
 
-const CONFIG: Configuration<LittleEndian, Varint, Limit<VALUE_BYTES>> = config::standard().with_limit::<VALUE_BYTES>();
+const CONFIG: Configuration<LittleEndian, Varint, Limit<MAX_VALUE_BYTES>> =
+    config::standard().with_limit::<MAX_VALUE_BYTES>();
 
 /// Why bytes cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

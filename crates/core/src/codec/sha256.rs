@@ -33,8 +33,8 @@ impl Default for Hasher {
 
 impl Hasher {
     /// Adds the next piece.
-    pub fn update(&mut self, piece: &[u8]) {
-        self.0.update(piece);
+    pub fn update(&mut self, chunk: &[u8]) {
+        self.0.update(chunk);
     }
 
     /// The hash of all pieces.

@@ -158,7 +158,7 @@ pub fn encode_chunks(state: &State) -> impl Iterator<Item = Vec<u8>> + '_ {
     let sessions = chunked(state.seats.sessions.values(), |part| Chunk::SeatSessions(part.cloned().collect()));
     let queue = chunked(state.seats.queue_entries.values(), |part| Chunk::SeatQueue(part.cloned().collect()));
     let days = chunked(state.seats.days.iter(), |part| {
-        Chunk::SeatDays(part.map(|((day, product), seat_day)| (*day, product.clone(), *seat_day)).collect())
+        Chunk::SeatDays(part.map(|((day, seat_type), seat_day)| (*day, seat_type.clone(), *seat_day)).collect())
     });
     let seats = seats.into_iter().chain(sessions).chain(queue).chain(days);
     let groups = chunked(state.accounts.user_groups.by_name().iter(), |part| {
@@ -421,7 +421,7 @@ fn load_seats(seats: &mut Seats, chunk: Chunk) {
         Chunk::SeatSessions(sessions) => sessions.into_iter().for_each(|session| seats.load_session(session)),
         Chunk::SeatQueue(entries) => entries.into_iter().for_each(|entry| seats.load_queue_entry(entry)),
         Chunk::SeatDays(days) => {
-            seats.days.extend(days.into_iter().map(|(day, product, seat_day)| ((day, product), seat_day)));
+            seats.days.extend(days.into_iter().map(|(day, seat_type, seat_day)| ((day, seat_type), seat_day)));
         }
         Chunk::Frame(_)
         | Chunk::End

@@ -111,7 +111,7 @@ pub enum Command {
     },
     /// Usage reports of one or many slaves, counted in order.
     ReportUsage {
-        /// At most [`super::slave::REPORTS_PER_INTENT`].
+        /// At most [`super::slave::MAX_REPORTS_PER_INTENT`].
         reports: ReportBatch,
     },
     /// Edits a slave's label.

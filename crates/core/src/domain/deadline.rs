@@ -1,6 +1,6 @@
 //! Deadlines: licenses that start and end, the end of the license day, and jobs, seats and credentials that expire.
 //!
-//! One batch handles at most [`PER_BATCH`] deadlines, and the next one continues. Until then, the rules already treat
+//! One batch handles at most [`MAX_DEADLINES_PER_BATCH`] deadlines, and the next one continues. Until then, the rules already treat
 //! overdue items as ended.
 
 use super::command::CommandKind;
@@ -15,7 +15,7 @@ use super::usage::day;
 use super::{job, license, seat};
 
 /// Most deadlines that one batch handles, so that applying it never takes 20 ms.
-pub const PER_BATCH: usize = 1_000;
+pub const MAX_DEADLINES_PER_BATCH: usize = 1_000;
 /// How many deadlines a license counts for, because its stack is recomputed.
 const LICENSE_COST: usize = 20;
 
@@ -28,7 +28,7 @@ pub(super) fn cost(events: &[Event]) -> usize {
         Event::LocksEnded { locks } => locks.len(),
         Event::TicketsEnded { nodes } => nodes.len(),
         Event::Seat(SeatEvent::Ended { ids, .. }) => ids.len(),
-        Event::Seat(SeatEvent::Extended { leases, next }) => next.map_or(leases.len(), |_| PER_BATCH),
+        Event::Seat(SeatEvent::Extended { leases, next }) => next.map_or(leases.len(), |_| MAX_DEADLINES_PER_BATCH),
         Event::Job(JobEvent::Ended { .. } | JobEvent::Forgotten { .. }) => 1,
         _other => 0,
     };

@@ -16,18 +16,18 @@ use super::state::{RULES_8, State};
 /// How long an intent's id is remembered: longer than any node keeps proposing it.
 pub const INTENT_MEMORY_MS: u64 = 10 * 60_000;
 /// How many intents are remembered: ten minutes of 100 audit records a second.
-pub const INTENTS: usize = 65_536;
-/// Since rules 8, intents of this age stay although there are more than [`INTENTS`], so that a flood of one account's
+pub const MAX_INTENTS_BEFORE_RULES_8: usize = 65_536;
+/// Since rules 8, intents of this age stay although there are more than [`MAX_INTENTS_BEFORE_RULES_8`], so that a flood of one account's
 /// requests cannot have another's executed twice. It is three times the default timeout of a request.
 const RECENT_INTENT_MS: u64 = 15_000;
 /// The maximum number of intents that are remembered for that reason.
-pub const MAX_RECENT_INTENTS: usize = 8 * INTENTS;
+pub const MAX_RECENT_INTENTS: usize = 8 * MAX_INTENTS_BEFORE_RULES_8;
 /// How long an idempotency key is remembered: a day, as callers expect of such keys.
 pub const KEY_MEMORY_MS: u64 = 24 * 3_600_000;
 /// How many keys of one account are remembered: about 20 MB. Before rules 8, of all accounts together.
-pub const KEYS: usize = 100_000;
+pub const MAX_KEYS_PER_ACCOUNT: usize = 100_000;
 /// How many keys are remembered in the cluster since rules 8, so that one account leaves room for the others.
-pub const MAX_KEYS: usize = 2 * KEYS;
+pub const MAX_KEYS: usize = 2 * MAX_KEYS_PER_ACCOUNT;
 /// How many old entries of each kind one record removes: more than it adds, but few enough to take no noticeable time.
 const FORGET_PER_RECORD: usize = 4;
 
@@ -92,7 +92,7 @@ pub(super) fn remember(state: &mut State, record: &Record) {
     let answer = KeyAnswer { seq: record.seq, body: key.body, token };
     state.answered.keys.insert((record.actor.user.clone(), key.key.clone()), answer, state.now);
     if state.rules >= RULES_8 {
-        state.answered.keys.trim_user(&record.actor.user, KEYS);
+        state.answered.keys.trim_user(&record.actor.user, MAX_KEYS_PER_ACCOUNT);
     }
     debug_assert!(state.answered.keys.is_consistent(), "each key has one answer");
 }
@@ -127,12 +127,15 @@ fn answers_key(refusal: &Refusal) -> bool {
 /// a whole night.
 pub(super) fn trim(state: &mut State) {
     let now = state.now;
-    let (most_recent, most_keys) =
-        if state.rules >= RULES_8 { (MAX_RECENT_INTENTS, MAX_KEYS) } else { (INTENTS, KEYS) };
+    let (most_recent, most_keys) = if state.rules >= RULES_8 {
+        (MAX_RECENT_INTENTS, MAX_KEYS)
+    } else {
+        (MAX_INTENTS_BEFORE_RULES_8, MAX_KEYS_PER_ACCOUNT)
+    };
     let intents = &mut state.answered.intents;
     for _ in 0..FORGET_PER_RECORD {
         let Some(at) = intents.oldest() else { break };
-        let most = if at.plus_ms(RECENT_INTENT_MS) >= now { most_recent } else { INTENTS };
+        let most = if at.plus_ms(RECENT_INTENT_MS) >= now { most_recent } else { MAX_INTENTS_BEFORE_RULES_8 };
         if intents.len() <= most && at.plus_ms(INTENT_MEMORY_MS) >= now {
             break;
         }

@@ -68,7 +68,8 @@ impl Ledger {
         mut each: impl FnMut(&State, Applied, &[CountedReport<'_>]),
     ) {
         let mut stamp = self.valid_stamp(stamp);
-        let budget = self.handle_deadlines(&stamp, deadline::PER_BATCH, |state, applied| each(state, applied, &[]));
+        let budget = self
+            .handle_deadlines(&stamp, deadline::MAX_DEADLINES_PER_BATCH, |state, applied| each(state, applied, &[]));
         let (mut intents, mut chunk) = (intents.into_iter(), Vec::new());
         while take_chunk(&mut intents, &mut chunk) {
             self.state.slaves.prefetch(chunk.iter().filter_map(only_slave_of));

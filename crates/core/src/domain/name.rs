@@ -14,24 +14,26 @@ pub type Map<K, V> = imbl::OrdMap<K, V>;
 /// An ordered, persistent set.
 pub type Set<T> = imbl::OrdSet<T>;
 
-/// A name as its owner wrote it: 1 to [`NAME_CHARS`] characters, checked by [`is_name`]. A short name is stored inline,
+/// A name as its owner wrote it: 1 to [`MAX_NAME_CHARS`] characters, checked by [`is_name`]. A short name is stored inline,
 /// without a reference count.
 pub type Name = smol_str::SmolStr;
 /// A slave's GUID, exactly as it reports it.
 pub type SlaveId = Name;
 
 /// Longest name of anything, in characters.
-pub const NAME_CHARS: usize = 100;
+pub const MAX_NAME_CHARS: usize = 100;
 
 /// Whether `name` may name a pool, user, role, slave or stack: no control characters, no `/`, not only blanks.
 #[must_use]
 pub fn is_name(name: &str) -> bool {
     let plain = |byte: u8| byte.is_ascii_graphic() && byte != b'/';
-    if (1..=NAME_CHARS).contains(&name.len()) && name.bytes().all(plain) {
+    if (1..=MAX_NAME_CHARS).contains(&name.len()) && name.bytes().all(plain) {
         return true;
     }
     let length = name.chars().count();
-    (1..=NAME_CHARS).contains(&length) && !name.trim().is_empty() && !name.chars().any(|c| c.is_control() || c == '/')
+    (1..=MAX_NAME_CHARS).contains(&length)
+        && !name.trim().is_empty()
+        && !name.chars().any(|c| c.is_control() || c == '/')
 }
 
 /// Refuses an invalid name.
@@ -69,9 +71,9 @@ pub fn check_text(what: &str, text: &str, most: usize) -> Result<(), Refusal> {
     if fits { Ok(()) } else { Err(Refusal::BadName { what: what.into(), name: shortened(text) }) }
 }
 
-/// The first [`NAME_CHARS`] characters of a text.
+/// The first [`MAX_NAME_CHARS`] characters of a text.
 pub(super) fn shortened(text: &str) -> Name {
-    text.chars().take(NAME_CHARS).collect::<String>().into()
+    text.chars().take(MAX_NAME_CHARS).collect::<String>().into()
 }
 
 /// Refuses a number outside its limits.

@@ -19,7 +19,7 @@ use super::seat::SeatCommand;
 use super::state::RULES_6;
 
 /// Longest reason that a person may give, in characters.
-pub const REASON_CHARS: usize = 500;
+pub const MAX_REASON_CHARS: usize = 500;
 
 /// A client's address as commands name it. On a port for both versions of IP, an IPv4 client has an address like
 /// `::ffff:10.0.0.5`, which is 10.0.0.5. Nodes of the first release do not know that, and all nodes must count alike.
@@ -183,7 +183,7 @@ fn user(command: &UserCommand) -> RefusedRequest {
 fn seat(command: &SeatCommand) -> RefusedRequest {
     match command {
         SeatCommand::Checkout(checkout) => {
-            RefusedRequest::new(checkout.product.as_deref().unwrap_or_default(), &[("workers", checkout.workers)])
+            RefusedRequest::new(checkout.seat_type.as_deref().unwrap_or_default(), &[("workers", checkout.workers)])
         }
         SeatCommand::Heartbeat { id }
         | SeatCommand::Claim { id, .. }
@@ -192,9 +192,9 @@ fn seat(command: &SeatCommand) -> RefusedRequest {
         SeatCommand::Borrow { id, for_ms } => {
             RefusedRequest::new("", &[("session", Some(*id)), ("for_ms", Some(*for_ms))])
         }
-        SeatCommand::Reserve { product, seats, .. } => RefusedRequest::new(product, &[("seats", Some(*seats))]),
-        SeatCommand::SetRules { product, changes } => RefusedRequest::new(
-            product,
+        SeatCommand::Reserve { seat_type, seats, .. } => RefusedRequest::new(seat_type, &[("seats", Some(*seats))]),
+        SeatCommand::SetRules { seat_type, changes } => RefusedRequest::new(
+            seat_type,
             &[
                 ("per_user", changes.per_user.flatten().map(u64::from)),
                 ("per_address", changes.per_address.flatten().map(u64::from)),

@@ -135,13 +135,13 @@ pub struct MoveSlaves {
 }
 
 /// Most pools in the cluster, because closing a day visits all of them.
-pub const POOLS: usize = 10_000;
+pub const MAX_POOLS: usize = 10_000;
 /// Most slaves that one pool names, because an edit carries all of them.
-pub const NAMED_SLAVES: usize = 10_000;
+pub const MAX_NAMED_SLAVES: usize = 10_000;
 /// Most slaves in all pools that one move takes slaves out of, because its record carries them.
-const MOVE_NAMES: usize = 10 * NAMED_SLAVES;
+const MOVE_NAMES: usize = 10 * MAX_NAMED_SLAVES;
 /// Longest description, in characters.
-pub const DESCRIPTION_CHARS: usize = 1_000;
+pub const MAX_DESCRIPTION_CHARS: usize = 1_000;
 
 /// The values of a new pool.
 pub(super) struct NewPool<'a> {
@@ -201,7 +201,7 @@ pub(super) fn automatic(uid: PoolUid, name: Name, stack: &Name, fixed: bool) -> 
 /// Creates a pool in a stack that allows pools of one's own.
 pub(super) fn create(state: &State, create: &CreatePool) -> Result<Vec<Event>, Refusal> {
     check_new_name(state.rules, "pool", &create.pool)?;
-    check_text("description", &create.description, DESCRIPTION_CHARS)?;
+    check_text("description", &create.description, MAX_DESCRIPTION_CHARS)?;
     let stack: Name = create.stack.to_ascii_lowercase().into();
     let Some(known) = state.licensing.stacks.get(&stack) else {
         return Err(Refusal::NoSuchStack { stack: create.stack.clone() });
@@ -212,8 +212,8 @@ pub(super) fn create(state: &State, create: &CreatePool) -> Result<Vec<Event>, R
     if state.pools.by_name.contains_key(&create.pool) {
         return Err(Refusal::PoolExists { pool: create.pool.clone() });
     }
-    if state.pools.by_name.len() >= POOLS {
-        return Err(Refusal::TooMany { what: "pools".into(), limit: POOLS as u64 });
+    if state.pools.by_name.len() >= MAX_POOLS {
+        return Err(Refusal::TooMany { what: "pools".into(), limit: MAX_POOLS as u64 });
     }
     check_quota(state, &stack, &create.pool, create.quota, None)?;
     let members = spelling::members(state, &create.members);
@@ -234,7 +234,7 @@ pub(super) fn edit(state: &State, edit: &EditPool) -> Result<Vec<Event>, Refusal
     let pool = editable(state, &edit.pool)?;
     let quota = edit.quota.unwrap_or(pool.quota);
     let description = edit.description.clone().unwrap_or_else(|| pool.description.clone());
-    check_text("description", &description, DESCRIPTION_CHARS)?;
+    check_text("description", &description, MAX_DESCRIPTION_CHARS)?;
     if quota != pool.quota {
         check_quota(state, &pool.stack, &pool.name, quota, Some(pool.quota))?;
     }
@@ -258,7 +258,7 @@ pub(super) fn edit(state: &State, edit: &EditPool) -> Result<Vec<Event>, Refusal
 /// their names.
 pub(super) fn move_slaves(state: &State, request: &MoveSlaves) -> Result<Vec<Event>, Refusal> {
     let target = editable(state, &request.pool)?;
-    check_range("slaves", request.slaves.len() as u64, 1, NAMED_SLAVES as u64)?;
+    check_range("slaves", request.slaves.len() as u64, 1, MAX_NAMED_SLAVES as u64)?;
     let takes_all = placement::pool_for_all(state).is_some_and(|pool| pool.uid == target.uid);
     let (mut sources, mut members) = (BTreeMap::<&Name, Members>::new(), target.members.clone());
     for asked in &request.slaves {
@@ -344,8 +344,8 @@ fn check_members(state: &State, stack: &Name, pool: &Name, after: &Members, befo
 }
 
 fn check_size(members: &Members) -> Result<(), Refusal> {
-    if members.named.len() > NAMED_SLAVES {
-        return Err(Refusal::TooMany { what: "slaves named by a pool".into(), limit: NAMED_SLAVES as u64 });
+    if members.named.len() > MAX_NAMED_SLAVES {
+        return Err(Refusal::TooMany { what: "slaves named by a pool".into(), limit: MAX_NAMED_SLAVES as u64 });
     }
     Ok(())
 }

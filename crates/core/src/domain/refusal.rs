@@ -225,19 +225,19 @@ pub enum Refusal {
     /// No license names that seat type.
     NoSuchSeatType {
         /// The type; empty when the first one was asked for and there is none.
-        product: Name,
+        seat_type: Name,
     },
     /// Every license of the seat type has expired, or no longer counts.
     SeatTypeExpired {
         /// The type.
-        product: Name,
+        seat_type: Name,
         /// When the last of them expired, or would have.
         expired: Moment,
     },
     /// No seat is free, or the free seats are reserved for others or for clients in the queue.
     NoSeatLeft {
         /// The type.
-        product: Name,
+        seat_type: Name,
         /// Seats that licenses give.
         count: u64,
         /// Seats held.
@@ -250,7 +250,7 @@ pub enum Refusal {
     /// Too few workers are free.
     NoWorkersLeft {
         /// The type.
-        product: Name,
+        seat_type: Name,
         /// Workers asked for.
         asked: u64,
         /// Workers free.
@@ -261,20 +261,20 @@ pub enum Refusal {
     /// The type's lists do not let this user have seats.
     SeatNotAllowed {
         /// The type.
-        product: Name,
+        seat_type: Name,
         user: Name,
     },
     /// The user has as many seats and queue entries of the type as its rules allow.
     SeatsPerUser {
         /// The type.
-        product: Name,
+        seat_type: Name,
         user: Name,
         limit: u32,
     },
     /// The address has as many seats and queue entries of the type as its rules allow.
     SeatsPerAddress {
         /// The type.
-        product: Name,
+        seat_type: Name,
         address: Name,
         limit: u32,
     },
@@ -300,7 +300,7 @@ pub enum Refusal {
     /// As many seats of the type are borrowed as its rules allow.
     BorrowBeyondLimit {
         /// The type.
-        product: Name,
+        seat_type: Name,
         /// Seats borrowed.
         borrowed: u64,
         limit: u64,
@@ -308,7 +308,7 @@ pub enum Refusal {
     /// More seats would be reserved than there are.
     ReservedBeyondCount {
         /// The type.
-        product: Name,
+        seat_type: Name,
         /// Seats asked for.
         asked: u64,
         /// Seats that other reservations leave.
@@ -349,7 +349,7 @@ pub enum Refusal {
     /// As many users have seats of the type, or wait for one, as licenses allow at once.
     ConcurrentUsers {
         /// The type.
-        product: Name,
+        seat_type: Name,
         /// Users.
         users: u64,
         limit: u64,
@@ -357,7 +357,7 @@ pub enum Refusal {
     /// As many legal holds run or wait as licenses allow at once.
     LegalHolds {
         /// The type.
-        product: Name,
+        seat_type: Name,
         /// Legal holds.
         holds: u64,
         limit: u64,
@@ -365,7 +365,7 @@ pub enum Refusal {
     /// An audited job would read more on this license day than the threshold allows.
     AuditThreshold {
         /// The type.
-        product: Name,
+        seat_type: Name,
         /// Bytes read on this day.
         read: u64,
         /// Bytes that it would read.
@@ -439,7 +439,7 @@ pub enum Refusal {
     /// No source of that name.
     NoSuchSource { source: Name },
     /// The vendor's license allows no borrow of this length.
-    BorrowBeyondLicense { product: Name, longest_ms: u64 },
+    BorrowBeyondLicense { seat_type: Name, longest_ms: u64 },
     /// A restricted token was used to create a credential.
     RestrictedToken,
     /// The account has written as many bytes of records as it may in a day.

@@ -10,24 +10,24 @@ use super::account::binding::{is_bound, own_source};
 use super::account::user::{Actor, Right};
 use super::command::CommandKind;
 use super::event::Event;
-use super::name::{NAME_CHARS, Name, check_name, check_new_name, check_range, check_text, shortened};
+use super::name::{MAX_NAME_CHARS, Name, check_name, check_new_name, check_range, check_text, shortened};
 use super::refusal::Refusal;
 use super::state::{RULES_8, State};
 use super::time::{Day, Moment};
 
 /// Most sources.
-pub const SOURCES: usize = 2_000;
+pub const MAX_SOURCES: usize = 2_000;
 /// Most meters of one source, and most licenses.
-pub const PER_SOURCE: usize = 1_000;
+pub const MAX_ITEMS_PER_SOURCE: usize = 1_000;
 /// Most meters and licenses of all sources together.
-pub const IN_ALL: usize = 20_000;
-/// Since rules 8, bound accounts may go on to this multiple of [`SOURCES`] and [`IN_ALL`], so that an unbound account
+pub const MAX_SOURCE_ITEMS: usize = 20_000;
+/// Since rules 8, bound accounts may go on to this multiple of [`MAX_SOURCES`] and [`MAX_SOURCE_ITEMS`], so that an unbound account
 /// cannot leave them without room.
 const BOUND_FACTOR: usize = 2;
 /// For how many days a meter's values are kept.
-pub const DAYS: u32 = 400;
+pub const MAX_METER_DAYS: u32 = 400;
 /// Longest name of a meter, and longest text of a license, in characters.
-pub const TEXT_CHARS: usize = 2 * NAME_CHARS;
+pub const MAX_TEXT_CHARS: usize = 2 * MAX_NAME_CHARS;
 /// How many days a source's date can be from the cluster's: time zones span 26 hours.
 const ZONE_DAYS: u32 = 2;
 /// How many meters that a source no longer has keep their history.
@@ -188,12 +188,12 @@ pub(super) fn decide(state: &State, actor: &Actor, command: &SourceCommand) -> R
     check_new_name(state.rules, "source", &source)?;
     let factor = if state.rules >= RULES_8 && is_bound(state, &actor.user) { BOUND_FACTOR } else { 1 };
     if !exists {
-        check_count("sources", state.sources.len() + 1, factor * SOURCES)?;
+        check_count("sources", state.sources.len() + 1, factor * MAX_SOURCES)?;
     }
     check_reading(state, reading)?;
     let mut events = Vec::new();
     if let Some(description) = description.clone() {
-        check_description(state, &source, &description, factor * IN_ALL)?;
+        check_description(state, &source, &description, factor * MAX_SOURCE_ITEMS)?;
         events.push(Event::Source(SourceEvent::Described { source: source.clone(), description }));
     }
     events.push(Event::Source(SourceEvent::Read { source, reading: reading.clone() }));
@@ -206,17 +206,17 @@ fn check_count(what: &str, count: usize, limit: usize) -> Result<(), Refusal> {
 
 fn check_reading(state: &State, reading: &Reading) -> Result<(), Refusal> {
     check_name("kind", &reading.kind)?;
-    check_text("problem", &reading.problem, NAME_CHARS)?;
-    check_count("meters", reading.values.len(), PER_SOURCE)?;
-    reading.values.iter().try_for_each(|(meter, _)| check_text("meter", meter, TEXT_CHARS))?;
+    check_text("problem", &reading.problem, MAX_NAME_CHARS)?;
+    check_count("meters", reading.values.len(), MAX_ITEMS_PER_SOURCE)?;
+    reading.values.iter().try_for_each(|(meter, _)| check_text("meter", meter, MAX_TEXT_CHARS))?;
     let away = reading.day.map_or(0, |day| day.0.abs_diff(state.calendar.today.0));
     check_range("days between the source's date and the cluster's", away.into(), 0, ZONE_DAYS.into())
 }
 
 fn check_description(state: &State, name: &Name, description: &Description, most: usize) -> Result<(), Refusal> {
     let Description { licenses, meters } = description;
-    check_count("meters", meters.len(), PER_SOURCE)?;
-    check_count("licenses", licenses.len(), PER_SOURCE)?;
+    check_count("meters", meters.len(), MAX_ITEMS_PER_SOURCE)?;
+    check_count("licenses", licenses.len(), MAX_ITEMS_PER_SOURCE)?;
     let others = state.sources.iter().filter(|(other, _)| *other != name).map(|(_, other)| &*other.description);
     let size = |one: &Description| one.licenses.len() + one.meters.len();
     // Bound accounts may have gone beyond `most`: that must not hold back a renewal on another source.
@@ -233,7 +233,7 @@ fn check_description(state: &State, name: &Name, description: &Description, most
     }
     let texts = licenses.iter().flat_map(|one| [&one.id, &one.label, &one.kind, &one.meter, &one.unit]);
     let mut texts = texts.chain(meters.iter().flat_map(|one| [&one.name, &one.unit]));
-    texts.try_for_each(|text| check_text("text of a source", text, TEXT_CHARS))
+    texts.try_for_each(|text| check_text("text of a source", text, MAX_TEXT_CHARS))
 }
 
 pub(super) fn evolve(state: &mut State, event: &SourceEvent) {
@@ -276,7 +276,7 @@ impl Source {
                 Ok(at) => days[at] = MeterDay { used: used.max(days[at].used), ..new },
                 Err(at) => days.insert(at, new),
             }
-            days.drain(..days.partition_point(|one| one.day <= today.back(DAYS)));
+            days.drain(..days.partition_point(|one| one.day <= today.back(MAX_METER_DAYS)));
         }
     }
 }

@@ -9,7 +9,7 @@ use quartermaster_types::api::{Date, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// How many closed days back a late report is still counted.
-pub const LATE_DAYS: usize = 3;
+pub const MAX_LATE_DAYS: usize = 3;
 
 /// A moment of cluster time: milliseconds since 1970-01-01T00:00:00Z. Never goes back within a log.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -141,7 +141,7 @@ pub struct Calendar {
     /// The day that holds the batch's moment.
     pub today: Day,
     /// When `today` began, when the day before began, and so on back.
-    pub starts: [Moment; LATE_DAYS + 1],
+    pub starts: [Moment; MAX_LATE_DAYS + 1],
     /// When `today` ends: the cluster's next midnight.
     pub ends: Moment,
 }
@@ -150,7 +150,7 @@ impl Calendar {
     /// The oldest day that still takes late reports.
     #[must_use]
     pub const fn oldest(&self) -> Day {
-        self.today.back(LATE_DAYS as u32)
+        self.today.back(MAX_LATE_DAYS as u32)
     }
 
     /// The closed days that take late reports, each with its start and its end.
@@ -174,7 +174,7 @@ impl Calendar {
         Calendar { starts, ..*next }
     }
 
-    /// The day that holds `moment`: today or one of the last [`LATE_DAYS`]; `None` if older. A moment after
+    /// The day that holds `moment`: today or one of the last [`MAX_LATE_DAYS`]; `None` if older. A moment after
     /// `ends` (a slave's clock runs ahead) counts as today.
     #[must_use]
     pub fn day_of(&self, moment: Moment) -> Option<Day> {

@@ -76,8 +76,8 @@ impl<'a> Object<'a> {
                 | UserCommand::EditUserGroup { name, .. }
                 | UserCommand::DeleteUserGroup { name },
             ) => Object::UserGroup(name),
-            Command::Seat(SeatCommand::SetRules { product, .. } | SeatCommand::Reserve { product, .. }) => {
-                Object::SeatType(product)
+            Command::Seat(SeatCommand::SetRules { seat_type, .. } | SeatCommand::Reserve { seat_type, .. }) => {
+                Object::SeatType(seat_type)
             }
             Command::ChangeSettings(_) | Command::ChangeSchedule { .. } | Command::SetPolicy { .. } => Object::Settings,
             _other => return None,
@@ -105,10 +105,10 @@ impl<'a> Object<'a> {
             Object::Role(name) => hash(&accounts.roles.get(name)?.rights),
             Object::UserGroup(name) => hash(accounts.user_groups.get(name)?),
             Object::SeatType(name) => {
-                let product = &state.seats.types.get(name)?.name;
+                let seat_type = &state.seats.types.get(name)?.name;
                 let reserved: Vec<_> =
-                    state.seats.reservations_of(product).map(|(of, kept)| (of, kept.seats)).collect();
-                hash(&(&*state.seats.rules_of(product), reserved))
+                    state.seats.reservations_of(seat_type).map(|(of, kept)| (of, kept.seats)).collect();
+                hash(&(&*state.seats.rules_of(seat_type), reserved))
             }
             Object::Settings => hash(&(&state.settings, state.backups.every_ms, state.backups.keep, &state.policies)),
         })

@@ -51,16 +51,18 @@ fn of_event(event: &Event, state: &State) -> Option<String> {
         | Event::UserGroupMembers { name, .. }
         | Event::UserGroupDeleted { name }
         | Event::SlaveEdited { label: name, .. }
-        | Event::Seat(SeatEvent::Reserved { product: name, .. } | SeatEvent::RulesSet { product: name, .. }) => name,
+        | Event::Seat(SeatEvent::Reserved { seat_type: name, .. } | SeatEvent::RulesSet { seat_type: name, .. }) => {
+            name
+        }
         Event::Source(event) => event.source(),
         Event::KeyTrusted { key } => &key.label,
         Event::LicenseInstalled { license } => &license.label,
         Event::TokenPut { token } => &token.user,
         Event::NodeJoined { address, .. } => &address.name,
         Event::PolicySet { policy, .. } => policy.name(),
-        Event::Seat(SeatEvent::Taken { session, .. }) => &session.product,
-        Event::Seat(SeatEvent::Queued { entry }) => &entry.product,
-        Event::Job(JobEvent::Asked { job }) => &job.product,
+        Event::Seat(SeatEvent::Taken { session, .. }) => &session.seat_type,
+        Event::Seat(SeatEvent::Queued { entry }) => &entry.seat_type,
+        Event::Job(JobEvent::Asked { job }) => &job.seat_type,
         Event::ReportCounted(report) => label(state, &report.slave),
         Event::SlaveForgotten { slave } => label(state, slave),
         Event::LicenseRemoved { license: id }

@@ -33,11 +33,11 @@ impl<'a> Allowance<'a> {
     pub const fn labels(self) -> [&'a str; 2] {
         match self {
             Allowance::Quota(stack) => ["quota_bytes", stack],
-            Allowance::Seats(product) => ["seats", product],
-            Allowance::Workers(product) => ["workers", product],
-            Allowance::Users(product) => ["users", product],
-            Allowance::Holds(product) => ["legal_holds", product],
-            Allowance::Audited(product) => ["audited_bytes", product],
+            Allowance::Seats(seat_type) => ["seats", seat_type],
+            Allowance::Workers(seat_type) => ["workers", seat_type],
+            Allowance::Users(seat_type) => ["users", seat_type],
+            Allowance::Holds(seat_type) => ["legal_holds", seat_type],
+            Allowance::Audited(seat_type) => ["audited_bytes", seat_type],
             Allowance::Accounts => ["accounts", ""],
             Allowance::Level(level) => ["level", level],
             Allowance::Feature(feature) => ["feature", feature],
@@ -61,11 +61,11 @@ impl fmt::Display for Allowance<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Allowance::Quota(stack) => write!(f, "the quota of stack {stack}"),
-            Allowance::Seats(product) => write!(f, "seats of {product}"),
-            Allowance::Workers(product) => write!(f, "workers of {product}"),
-            Allowance::Users(product) => write!(f, "concurrent users of {product}"),
-            Allowance::Holds(product) => write!(f, "legal holds of {product}"),
-            Allowance::Audited(product) => write!(f, "today's audited data of {product}"),
+            Allowance::Seats(seat_type) => write!(f, "seats of {seat_type}"),
+            Allowance::Workers(seat_type) => write!(f, "workers of {seat_type}"),
+            Allowance::Users(seat_type) => write!(f, "concurrent users of {seat_type}"),
+            Allowance::Holds(seat_type) => write!(f, "legal holds of {seat_type}"),
+            Allowance::Audited(seat_type) => write!(f, "today's audited data of {seat_type}"),
             Allowance::Accounts => f.write_str("accounts"),
             Allowance::Level(level) => f.write_str(level),
             Allowance::Feature(feature) => write!(f, "feature {feature}"),

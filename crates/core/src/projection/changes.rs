@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::domain::account::license as accounts;
-use crate::domain::license::{License, LicenseId, Standing};
+use crate::domain::license::{License, LicenseId, LicenseStatus};
 use crate::domain::name::Name;
 use crate::domain::pool::{self, Members};
 use crate::domain::state::State;
@@ -16,7 +16,7 @@ pub enum Value<'a> {
     /// Yes or no.
     Flag(bool),
     /// Whether a license counts.
-    Standing(Standing),
+    LicenseStatus(LicenseStatus),
     /// The slaves of a pool.
     Members(&'a Members),
 }
@@ -88,13 +88,13 @@ fn active_group(state: &State) -> BTreeSet<&Name> {
 
 fn licenses(state: &State) -> Objects<'_, 1> {
     let all = state.licensing.licenses.iter();
-    all.map(|(id, license)| ((&*license.label, Some(id)), [Value::Standing(license.standing(state, state.now))]))
+    all.map(|(id, license)| ((&*license.label, Some(id)), [Value::LicenseStatus(license.standing(state, state.now))]))
         .collect()
 }
 
 fn valid_licenses(state: &State) -> impl Iterator<Item = &License> {
     let all = state.licensing.licenses.values().map(AsRef::as_ref);
-    all.filter(|license: &&License| license.standing(state, state.now) == Standing::Valid)
+    all.filter(|license: &&License| license.standing(state, state.now) == LicenseStatus::Valid)
 }
 
 fn stacks(state: &State) -> Objects<'_, 4> {

@@ -7,7 +7,7 @@ use super::allowance::Allowance;
 use crate::domain::account::license as accounts;
 use crate::domain::job::limits::audited;
 use crate::domain::license::in_force::feature_of;
-use crate::domain::license::{License, Standing, Term};
+use crate::domain::license::{License, LicenseStatus, Term};
 use crate::domain::state::State;
 use crate::domain::usage::{self, shards};
 
@@ -39,7 +39,7 @@ pub fn exceeded(state: &State) -> impl Iterator<Item = Excess<'_>> {
 fn of_levels(state: &State) -> Vec<Excess<'_>> {
     let all = state.licensing.licenses.values().map(AsRef::as_ref);
     let valid: Vec<&License> =
-        all.filter(|license: &&License| license.standing(state, state.now) == Standing::Valid).collect();
+        all.filter(|license: &&License| license.standing(state, state.now) == LicenseStatus::Valid).collect();
     let terms = || valid.iter().flat_map(|license| &license.terms);
     let lists_features = terms().any(|term| matches!(term, Term::Features(_)));
     if !lists_features && !terms().any(|term| matches!(term, Term::Level(_))) {

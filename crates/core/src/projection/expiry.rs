@@ -120,8 +120,8 @@ fn granted<'a>(state: &State, license: &'a License) -> BTreeMap<Allowance<'a>, u
                 meter.features.iter().for_each(|name| add(Allowance::Feature(name), 1));
             }
             Term::Seats(seats) => {
-                add(Allowance::Seats(&seats.product), seats.count);
-                add(Allowance::Workers(&seats.product), seats.workers);
+                add(Allowance::Seats(&seats.seat_type), seats.count);
+                add(Allowance::Workers(&seats.seat_type), seats.workers);
             }
             Term::Accounts(accounts) => {
                 add(Allowance::Accounts, accounts.seats);

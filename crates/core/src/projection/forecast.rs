@@ -8,14 +8,14 @@ use super::hours::{HOUR_MS, Hours};
 use super::select::smallest;
 use super::usage::UsageHistory;
 use crate::domain::license::stack::Stack;
-use crate::domain::license::{LicenseId, Standing, warning};
+use crate::domain::license::{LicenseId, LicenseStatus, warning};
 use crate::domain::name::Name;
 use crate::domain::pool::{self, Pool};
 use crate::domain::state::State;
 use crate::domain::time::{Day, Moment};
 
 /// Most items of one kind, so that thousands of pools do not hide a license.
-pub const PER_KIND: usize = 20;
+pub const MAX_ITEMS_PER_KIND: usize = 20;
 /// How many days ahead warnings and seats are projected.
 const HORIZON_DAYS: u32 = 90;
 const WEEK: u32 = 7;
@@ -119,14 +119,14 @@ pub fn forecast<'a>(state: &'a State, usage: &UsageHistory) -> Vec<Item<'a>> {
     let of_pools = pools.iter().filter_map(|&(pool, _, quota)| {
         Some(Item { at: quota.runs_out(state)?, name: &pool.name, basis: Basis::Pool(quota) })
     });
-    let mut items = smallest(of_stacks, PER_KIND);
-    items.extend(smallest(of_pools, PER_KIND));
+    let mut items = smallest(of_stacks, MAX_ITEMS_PER_KIND);
+    items.extend(smallest(of_pools, MAX_ITEMS_PER_KIND));
     items.extend(smallest(
         pools.iter().filter_map(|&(pool, stack, quota)| warnings(state, pool, stack, quota)),
-        PER_KIND,
+        MAX_ITEMS_PER_KIND,
     ));
-    items.extend(smallest(seats(state), PER_KIND));
-    items.extend(smallest(licenses(state), PER_KIND));
+    items.extend(smallest(seats(state), MAX_ITEMS_PER_KIND));
+    items.extend(smallest(licenses(state), MAX_ITEMS_PER_KIND));
     items.sort_by_key(|item| item.at);
     items
 }
@@ -195,8 +195,11 @@ fn seats(state: &State) -> impl Iterator<Item = Item<'_>> {
 
 fn licenses(state: &State) -> impl Iterator<Item = Item<'_>> {
     let coverage = Coverage::new(state);
-    let coming =
-        state.licensing.licenses.values().filter(|license| license.standing(state, state.now) != Standing::Expired);
+    let coming = state
+        .licensing
+        .licenses
+        .values()
+        .filter(|license| license.standing(state, state.now) != LicenseStatus::Expired);
     let ending = coming.filter(move |license| !coverage.losses(license).is_empty());
     ending.map(|license| Item { at: license.expires, name: &license.label, basis: Basis::License(&license.id) })
 }

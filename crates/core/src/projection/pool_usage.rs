@@ -8,16 +8,16 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::select::smallest;
-use super::usage::NAMES_PER_DAY;
+use super::usage::MAX_NAMES_PER_DAY;
 use crate::domain::event::Event;
-use crate::domain::name::{Map, NAME_CHARS, Name};
+use crate::domain::name::{MAX_NAME_CHARS, Map, Name};
 use crate::domain::pool::PoolUid;
 use crate::domain::state::{RULES_7, State};
 use crate::domain::time::Day;
 
 /// How many closed days are kept.
-pub const DAYS: usize = 35;
-/// Most sourcetypes of all pools on the open day. One pool has at most [`NAMES_PER_DAY`].
+pub const MAX_CLOSED_DAYS: usize = 35;
+/// Most sourcetypes of all pools on the open day. One pool has at most [`MAX_NAMES_PER_DAY`].
 const OPEN_NAMES: usize = 20_000;
 /// Most sourcetypes, and most slaves, that a closed day keeps of one pool.
 const PER_POOL: usize = 100;
@@ -82,7 +82,7 @@ impl Largest {
 
 /// Whether a name is short enough to be kept.
 fn is_short(name: &str) -> bool {
-    name.chars().count() <= NAME_CHARS
+    name.chars().count() <= MAX_NAME_CHARS
 }
 
 impl PoolUsage {
@@ -104,7 +104,7 @@ impl PoolUsage {
             *sum = sum.saturating_add(bytes);
         } else if self.open.len() < OPEN_NAMES && is_short(sourcetype) {
             let count = self.counts.entry(pool).or_default();
-            if *count < NAMES_PER_DAY {
+            if *count < MAX_NAMES_PER_DAY {
                 *count += 1;
                 self.open.insert(key, bytes);
             }
@@ -156,7 +156,9 @@ impl PoolUsage {
             let empty = Largest { room, ..Largest::default() };
             self.closed.insert(skipped, Closed { sourcetypes: empty.clone(), slaves: empty });
         }
-        while let Some(oldest) = self.closed.get_min().map(|(day, _)| *day).filter(|_| self.closed.len() > DAYS) {
+        while let Some(oldest) =
+            self.closed.get_min().map(|(day, _)| *day).filter(|_| self.closed.len() > MAX_CLOSED_DAYS)
+        {
             self.closed.remove(&oldest);
             self.since = self.since.max(Some(Day(oldest.0 + 1)));
         }

@@ -47,8 +47,8 @@ pub fn types(state: &State) -> impl Iterator<Item = TypeView<'_>> {
 
 /// One type.
 #[must_use]
-pub fn of_type<'a>(state: &'a State, product: &str) -> Option<TypeView<'a>> {
-    state.seats.types.get(product).map(|kind| view(state, kind))
+pub fn of_type<'a>(state: &'a State, seat_type: &str) -> Option<TypeView<'a>> {
+    state.seats.types.get(seat_type).map(|kind| view(state, kind))
 }
 
 fn view<'a>(state: &'a State, kind: &'a SeatType) -> TypeView<'a> {
@@ -71,28 +71,28 @@ pub fn seat(state: &State, id: u64) -> Option<SeatView<'_>> {
 
 fn queue_entry<'a>(state: &'a State, entry: &'a QueueEntry) -> SeatView<'a> {
     let position = queue::position(&state.seats, entry);
-    SeatView::QueueEntry { entry, position, estimate_ms: queue::estimate_ms(&state.seats, &entry.product, position) }
+    SeatView::QueueEntry { entry, position, estimate_ms: queue::estimate_ms(&state.seats, &entry.seat_type, position) }
 }
 
 /// The queue of a type in order, each entry with its position.
-pub fn queue_entries<'a>(state: &'a State, product: &Name) -> impl Iterator<Item = SeatView<'a>> + 'a {
+pub fn queue_entries<'a>(state: &'a State, seat_type: &Name) -> impl Iterator<Item = SeatView<'a>> + 'a {
     let seats = &state.seats;
-    let seat_type = product.clone();
-    let entries = seats.queue.range((product.clone(), 0, 0)..).take_while(move |(name, ..)| *name == seat_type);
-    entries.zip(1..).filter_map(move |((product, _, id), position)| {
-        let estimate_ms = queue::estimate_ms(seats, product, position);
+    let seat_type = seat_type.clone();
+    let entries = seats.queue.range((seat_type.clone(), 0, 0)..).take_while(move |(name, ..)| *name == seat_type);
+    entries.zip(1..).filter_map(move |((seat_type, _, id), position)| {
+        let estimate_ms = queue::estimate_ms(seats, seat_type, position);
         seats.queue_entries.get(id).map(|entry| SeatView::QueueEntry { entry, position, estimate_ms })
     })
 }
 
 /// A type's reservations.
-pub fn reservations<'a>(state: &'a State, product: &Name) -> impl Iterator<Item = (&'a Principal, Reservation)> + 'a {
-    state.seats.reservations_of(product)
+pub fn reservations<'a>(state: &'a State, seat_type: &Name) -> impl Iterator<Item = (&'a Principal, Reservation)> + 'a {
+    state.seats.reservations_of(seat_type)
 }
 
 /// Statistics of a type for the days from `from` to `to`, oldest first. Days without use are left out.
-pub fn days<'a>(state: &'a State, product: &Name, from: Day, to: Day) -> impl Iterator<Item = (Day, SeatDay)> + 'a {
-    let seat_type = product.clone();
+pub fn days<'a>(state: &'a State, seat_type: &Name, from: Day, to: Day) -> impl Iterator<Item = (Day, SeatDay)> + 'a {
+    let seat_type = seat_type.clone();
     let all = state.seats.days.range((from, Name::default())..).take_while(move |((day, _), _)| *day <= to);
     all.filter(move |((_, name), _)| *name == seat_type).map(move |((day, name), statistics)| {
         let mut statistics = *statistics;

@@ -9,21 +9,21 @@ use crate::domain::time::Day;
 use crate::domain::usage::day::first_kept;
 
 /// Most slaves of which a closed day is kept: copying them takes a few milliseconds.
-pub const SLAVES_PER_DAY: usize = 10_000;
+pub const MAX_SLAVES_PER_DAY: usize = 10_000;
 /// Most known slaves among which those are looked for, for the same reason. Slaves that are gone stay known.
 const SEARCHED: usize = 100_000;
 
-/// Bytes by day and slave. Days of more than [`SLAVES_PER_DAY`] slaves are left out.
+/// Bytes by day and slave. Days of more than [`MAX_SLAVES_PER_DAY`] slaves are left out.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlaveDays(Map<Day, Map<SlaveId, u64>>);
 
 impl SlaveDays {
     /// Copies a day that closed, from the slaves as they were then. Keeps at most so many days.
     pub fn close(&mut self, day: Day, state: &State, most: usize) {
-        if state.slaves.len() <= if state.rules >= RULES_7 { SEARCHED } else { SLAVES_PER_DAY } {
-            let active = state.slaves.values().filter(|slave| slave.used.on(day) > 0).take(SLAVES_PER_DAY + 1);
+        if state.slaves.len() <= if state.rules >= RULES_7 { SEARCHED } else { MAX_SLAVES_PER_DAY } {
+            let active = state.slaves.values().filter(|slave| slave.used.on(day) > 0).take(MAX_SLAVES_PER_DAY + 1);
             let used: Map<SlaveId, u64> = active.map(|slave| (slave.id.clone(), slave.used.on(day))).collect();
-            if (1..=SLAVES_PER_DAY).contains(&used.len()) {
+            if (1..=MAX_SLAVES_PER_DAY).contains(&used.len()) {
                 self.0.insert(day, used);
             }
         }
@@ -56,7 +56,7 @@ impl SlaveDays {
         if let Some(slaves) = self.0.get_mut(&day).filter(|_| bytes > 0) {
             let sum = slaves.entry(slave.into()).or_default();
             *sum = sum.saturating_add(bytes);
-            if slaves.len() > SLAVES_PER_DAY {
+            if slaves.len() > MAX_SLAVES_PER_DAY {
                 self.0.remove(&day);
             }
         }

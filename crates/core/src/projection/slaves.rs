@@ -44,7 +44,7 @@ impl SlaveStatus {
 }
 
 /// A list that mostly has one element, and then needs no heap allocation.
-pub type Few<T> = SmallVec<[T; 1]>;
+pub type InlineVec<T> = SmallVec<[T; 1]>;
 
 /// A slave.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,13 +57,13 @@ pub struct SlaveView<'a> {
     pub disallowed_bytes: u64,
     /// Bytes today by the name of the pool, in order. Deleted pools have their last name; usage in no pool has an empty
     /// one.
-    pub used_by_pool: Few<(Name, u64)>,
+    pub used_by_pool: InlineVec<(Name, u64)>,
     /// Its warnings that count: day, and the pool that was over.
     pub warnings: Vec<(Day, PoolUid)>,
     /// Its pool in the active group, if any.
     pub active_pool: Option<&'a Name>,
     /// Its pools, one per stack, also in groups that are not active.
-    pub pools: Few<&'a Name>,
+    pub pools: InlineVec<&'a Name>,
     pub status: SlaveStatus,
     /// Whether it has too many warnings.
     pub in_violation: bool,
@@ -163,14 +163,14 @@ pub fn pools_of<'a>(state: &'a State, id: &str) -> impl Iterator<Item = &'a Pool
     state.licensing.stacks.keys().filter_map(of_stack)
 }
 
-fn used_by_pool(state: &State, slave: &Slave) -> Few<(Name, u64)> {
+fn used_by_pool(state: &State, slave: &Slave) -> InlineVec<(Name, u64)> {
     if slave.used.day != state.calendar.today {
-        return Few::new();
+        return InlineVec::new();
     }
     let name = |uid: &Option<PoolUid>| {
         uid.and_then(|uid| state.pools.histories.get(&uid)).map(|past| past.name.clone()).unwrap_or_default()
     };
-    let mut used: Few<_> = slave.by_pool.iter().map(|(uid, bytes)| (name(uid), *bytes)).collect();
+    let mut used: InlineVec<_> = slave.by_pool.iter().map(|(uid, bytes)| (name(uid), *bytes)).collect();
     used.sort_unstable();
     // A pool that was deleted and created again has a new id and the same name.
     used.dedup_by(|next, one| {

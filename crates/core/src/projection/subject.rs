@@ -102,7 +102,7 @@ impl Subject {
                 self.licenses.contains(&license.id)
                     || self.is(&license.label)
                     || license.meters().any(|meter| self.is(&meter.stack))
-                    || license.seat_grants().any(|grant| self.is(&grant.product))
+                    || license.seat_grants().any(|grant| self.is(&grant.seat_type))
             }
             Event::LicenseRemoved { license }
             | Event::LicenseStarted { license }
@@ -128,7 +128,7 @@ impl Subject {
             Event::PolicySet { policy, .. } => self.is(policy.name()),
             Event::Seat(event) => self.is_in_seat_event(event),
             Event::Job(JobEvent::Asked { job }) => {
-                self.is_session(job.session) || self.is(&job.user) || self.is(&job.product)
+                self.is_session(job.session) || self.is(&job.user) || self.is(&job.seat_type)
             }
             _without_names => false,
         }
@@ -137,15 +137,17 @@ impl Subject {
     fn is_in_seat_event(&self, event: &SeatEvent) -> bool {
         match event {
             SeatEvent::Taken { session, .. } => {
-                self.is_session(session.id) || self.is(&session.product) || self.is(&session.user)
+                self.is_session(session.id) || self.is(&session.seat_type) || self.is(&session.user)
             }
-            SeatEvent::Queued { entry } => self.is_session(entry.id) || self.is(&entry.product) || self.is(&entry.user),
+            SeatEvent::Queued { entry } => {
+                self.is_session(entry.id) || self.is(&entry.seat_type) || self.is(&entry.user)
+            }
             SeatEvent::Kept { id, .. } | SeatEvent::Claimed { id, .. } | SeatEvent::Borrowed { id, .. } => {
                 self.is_session(*id)
             }
             SeatEvent::Ended { ids, .. } => ids.iter().any(|id| self.is_session(*id)),
-            SeatEvent::Reserved { product, principal, .. } => self.is(product) || self.is(principal.name()),
-            SeatEvent::RulesSet { product, .. } => self.is(product),
+            SeatEvent::Reserved { seat_type, principal, .. } => self.is(seat_type) || self.is(principal.name()),
+            SeatEvent::RulesSet { seat_type, .. } => self.is(seat_type),
             SeatEvent::Extended { leases, .. } => leases.iter().any(|(id, _)| self.is_session(*id)),
             SeatEvent::OutageEnded { .. } => false,
         }

@@ -21,7 +21,7 @@ use crate::domain::usage::{self, day};
 
 /// Most names that one day keeps of one dimension; the rest is summed up as [`OTHER`]. This is also how many tuples a
 /// report may have before it is squashed.
-pub const NAMES_PER_DAY: usize = 2_000;
+pub const MAX_NAMES_PER_DAY: usize = 2_000;
 /// Slots of the lookup cache for names within one apply.
 const SLOTS: usize = 1_024;
 /// With fewer names than this, there is no lookup cache.
@@ -330,7 +330,7 @@ impl NameSums {
 fn add(names: &mut Map<Name, u64>, name: &str, bytes: u64) {
     if let Some(sum) = names.get_mut(name) {
         *sum = sum.saturating_add(bytes);
-    } else if names.len() < NAMES_PER_DAY {
+    } else if names.len() < MAX_NAMES_PER_DAY {
         names.insert(name.into(), bytes);
     } else {
         let sum = names.entry(OTHER.into()).or_default();

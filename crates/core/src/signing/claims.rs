@@ -5,13 +5,13 @@ use quartermaster_types::quantity;
 use serde_json::{Map, Value};
 
 use super::{LicenseError, json};
-use crate::domain::name::{NAME_CHARS, Name, Set, is_name};
+use crate::domain::name::{MAX_NAME_CHARS, Name, Set, is_name};
 use crate::domain::time::Moment;
 
 /// Most names in one list of a license (features, sourcetypes).
-pub const LIST_NAMES: usize = 1_000;
+pub const MAX_LIST_NAMES: usize = 1_000;
 /// Longest label, owner, feature or the like, in characters: as much as a cluster accepts.
-const LINE_CHARS: usize = 2 * NAME_CHARS;
+const LINE_CHARS: usize = 2 * MAX_NAME_CHARS;
 
 /// The start of a license that does not state one: the beginning of the current minute. A cluster whose clock is
 /// slightly behind the issuer's then accepts the license at once.
@@ -160,9 +160,9 @@ impl Fields {
     pub fn names(&mut self, field: &'static str) -> Result<Option<Set<Name>>, LicenseError> {
         let items = match self.take(field) {
             None => return Ok(None),
-            Some(Value::Array(items)) if items.len() <= LIST_NAMES => items,
+            Some(Value::Array(items)) if items.len() <= MAX_LIST_NAMES => items,
             Some(Value::Array(items)) => {
-                return Err(bad(field, format!("{} entries, at most {LIST_NAMES}", items.len())));
+                return Err(bad(field, format!("{} entries, at most {MAX_LIST_NAMES}", items.len())));
             }
             Some(other) => return Err(bad(field, format!("a list is needed, and this is {}", kind(&other)))),
         };
@@ -271,15 +271,15 @@ impl Fields {
     pub fn switches(&mut self, field: &'static str) -> Result<crate::domain::name::Map<Name, bool>, LicenseError> {
         let entries = match self.take(field) {
             None => return Ok(crate::domain::name::Map::new()),
-            Some(Value::Object(entries)) if entries.len() <= LIST_NAMES => entries,
+            Some(Value::Object(entries)) if entries.len() <= MAX_LIST_NAMES => entries,
             Some(Value::Object(entries)) => {
-                return Err(bad(field, format!("{} entries, at most {LIST_NAMES}", entries.len())));
+                return Err(bad(field, format!("{} entries, at most {MAX_LIST_NAMES}", entries.len())));
             }
             Some(list) => {
                 self.map.insert(field.to_owned(), list);
                 self.known.pop();
                 let names = self.names(field)?.unwrap_or_default();
-                return names.into_iter().map(|name| Ok((line(field, name.into(), NAME_CHARS)?, true))).collect();
+                return names.into_iter().map(|name| Ok((line(field, name.into(), MAX_NAME_CHARS)?, true))).collect();
             }
         };
         let on = |entry: &Value| match entry {
@@ -290,7 +290,7 @@ impl Fields {
         let mut switches = crate::domain::name::Map::new();
         for (text, entry) in entries {
             let on = on(&entry).ok_or_else(|| bad(field, format!("`{text}` is not {{\"enabled\": true}} or false")))?;
-            switches.insert(line(field, text, NAME_CHARS)?, on);
+            switches.insert(line(field, text, MAX_NAME_CHARS)?, on);
         }
         Ok(switches)
     }

@@ -16,7 +16,7 @@ use super::unwrap::{squeezed, the_only};
 use super::{LicenseError, SignError, json as strict};
 use crate::domain::license::LicenseId;
 use crate::domain::license::issuer_key::Algorithm;
-use crate::domain::name::{NAME_CHARS, Name, sha256};
+use crate::domain::name::{MAX_NAME_CHARS, Name, sha256};
 
 /// A parsed license key whose signature is not verified yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,7 +46,7 @@ impl Envelope {
         let [key, payload, signature] = parts.as_slice() else {
             return Err(unreadable(format!("a license key is `{name}.KEY.PAYLOAD.SIGNATURE`")));
         };
-        if key.is_empty() || key.chars().count() > NAME_CHARS {
+        if key.is_empty() || key.chars().count() > MAX_NAME_CHARS {
             return Err(unreadable("the issuer key's id is empty or too long"));
         }
         let (payload, signature) = (base64(payload)?, base64(signature)?);
@@ -169,7 +169,7 @@ mod tests {
         assert_eq!((grant.seats, grant.soft_seats, grant.hard_expiration), (20, 3, true));
         assert_eq!(grant.features.get("FPE"), Some(&true));
         let [Term::Seats(grant), Term::SeatLimits(limits)] = nuix.terms.as_slice() else { panic!("{nuix:?}") };
-        assert_eq!((&*grant.product, grant.count, grant.workers), ("enterprise-workstation", 10, 8));
+        assert_eq!((&*grant.seat_type, grant.count, grant.workers), ("enterprise-workstation", 10, 8));
         assert_eq!((limits.users, limits.holds, nuix.expires), (Some(2), Some(0), Moment(7_226_582_400_000)));
         assert_eq!(
             read(&format!("  {}\r\n\n", signed(CLAIMS[0].0, CLAIMS[0].1).trim())).expect("blanks").id,

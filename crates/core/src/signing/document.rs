@@ -3,7 +3,7 @@
 
 use super::compact::Envelope;
 use super::keys::PublicKey;
-use super::{DOCUMENT_BYTES, LicenseError, elastic, immuta, native, nuix, redis, splunk};
+use super::{LicenseError, MAX_DOCUMENT_BYTES, elastic, immuta, native, nuix, redis, splunk};
 use crate::domain::license::issuer_key::{Algorithm, TrustedKey};
 use crate::domain::license::{Format, License};
 use crate::domain::name::{Map, Name};
@@ -52,8 +52,8 @@ impl Document {
     /// # Errors
     /// When it is too large, of no known format, or not valid in its format.
     pub fn parse(text: &str) -> Result<Document, LicenseError> {
-        if text.len() > DOCUMENT_BYTES {
-            let why = format!("{} bytes, at most {DOCUMENT_BYTES}", text.len());
+        if text.len() > MAX_DOCUMENT_BYTES {
+            let why = format!("{} bytes, at most {MAX_DOCUMENT_BYTES}", text.len());
             return Err(LicenseError::Unreadable(why));
         }
         let start = text.trim_start();

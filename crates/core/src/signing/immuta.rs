@@ -7,7 +7,7 @@ use super::compact::{self, Envelope};
 use super::keys::SigningKey;
 use super::native::rfc3339;
 use super::{LicenseError, SignError};
-use crate::domain::account::license::{AccountGrant, SEATS};
+use crate::domain::account::license::{AccountGrant, MAX_ACCOUNT_SEATS};
 use crate::domain::license::{Format, License, Term};
 use crate::domain::name::{self, Name};
 use crate::domain::time::{Moment, NEVER};
@@ -63,8 +63,8 @@ impl Claims {
         let created = fields.moment("createdAt", Bound::First)?.unwrap_or_default();
         let expires = fields.moment("expires", Bound::Last)?.unwrap_or(NEVER);
         let grant = AccountGrant {
-            seats: fields.whole("seats", SEATS)?.ok_or_else(|| missing("seats"))?,
-            soft_seats: fields.whole("softSeats", SEATS)?.unwrap_or(0),
+            seats: fields.whole("seats", MAX_ACCOUNT_SEATS)?.ok_or_else(|| missing("seats"))?,
+            soft_seats: fields.whole("softSeats", MAX_ACCOUNT_SEATS)?.unwrap_or(0),
             features: fields.switches("features")?,
             handlers: fields.switches("handlers")?,
             hard_expiration: fields.flag("hardExpiration")?.unwrap_or(false),

@@ -19,7 +19,7 @@ use crate::domain::name::{Name, hex, sha256};
 use crate::domain::time::Moment;
 
 /// Largest key text that is read, in bytes: an RSA-2048 private key in PEM takes 1.7 KiB.
-pub const KEY_BYTES: usize = 16 << 10;
+pub const MAX_KEY_BYTES: usize = 16 << 10;
 
 /// The modulus of the accepted RSA keys, in bytes.
 const RSA_MODULUS_BYTES: usize = 2048 / 8;
@@ -175,7 +175,7 @@ impl PublicKey {
     /// # Errors
     /// When it is none of these, neither Ed25519 nor RSA-2048, or a private key.
     pub fn parse(text: &str) -> Result<PublicKey, KeyError> {
-        if text.len() > KEY_BYTES {
+        if text.len() > MAX_KEY_BYTES {
             return Err(unreadable("too long for a public key"));
         }
         let der = match pem::decode(text) {

@@ -33,7 +33,7 @@ use crate::domain::name::{Map, Name};
 use crate::domain::time::Moment;
 
 /// Largest license document that is read, in bytes: what Splunk's own upload form takes (32 reads of 8 KiB).
-pub const DOCUMENT_BYTES: usize = 256 << 10;
+pub const MAX_DOCUMENT_BYTES: usize = 256 << 10;
 
 /// Why a license document is refused. Add new variants only at the end.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

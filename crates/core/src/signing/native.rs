@@ -27,7 +27,7 @@ use crate::domain::license::program::ProgramTerms;
 use crate::domain::license::stack::GROUPS;
 use crate::domain::license::term::IssueOrder;
 use crate::domain::license::{Format, License, Meter, SeatGrant, Term};
-use crate::domain::name::{NAME_CHARS, Name, Set, sha256};
+use crate::domain::name::{MAX_NAME_CHARS, Name, Set, sha256};
 use crate::domain::time::{Moment, NEVER};
 
 /// How every document of this format begins.
@@ -103,7 +103,7 @@ impl Envelope {
         let [armor @ .., END] = body.as_slice() else {
             return Err(unreadable(format!("the last line is not `{END}`")));
         };
-        if key.chars().count() > NAME_CHARS {
+        if key.chars().count() > MAX_NAME_CHARS {
             return Err(unreadable("the key's id is too long"));
         }
         Ok(Envelope { key: key.into(), signature, payload: base64(&join_armor(armor)?)?, text: text.into() })
@@ -350,8 +350,8 @@ impl Claims {
 /// Parses one table of `seats`.
 fn seat_grant(map: Map<String, Value>) -> Result<SeatGrant, LicenseError> {
     let mut fields = Fields::new(map);
-    let product = fields.name("type")?.ok_or_else(|| missing("seats.type"))?;
-    let description = fields.line("description")?.unwrap_or_else(|| product.clone());
+    let seat_type = fields.name("type")?.ok_or_else(|| missing("seats.type"))?;
+    let description = fields.line("description")?.unwrap_or_else(|| seat_type.clone());
     let count = fields.number("count", MAX_SEATS)?.filter(|count| *count > 0);
     let count = u64::from(count.ok_or_else(|| bad("seats.count", "how many seats, at least 1"))?);
     let workers = u64::from(fields.number("workers", MAX_SEATS)?.unwrap_or(0));
@@ -359,12 +359,12 @@ fn seat_grant(map: Map<String, Value>) -> Result<SeatGrant, LicenseError> {
     let audited = fields.flag("audited")?.unwrap_or(false);
     let audit_threshold_bytes = fields.bytes("audit_threshold")?.unwrap_or(0);
     fields.finish()?;
-    Ok(SeatGrant { product, description, count, workers, can_choose_workers, audited, audit_threshold_bytes })
+    Ok(SeatGrant { seat_type, description, count, workers, can_choose_workers, audited, audit_threshold_bytes })
 }
 
 fn seat_claims(grant: &SeatGrant) -> Value {
     json!({
-        "type": grant.product.as_str(),
+        "type": grant.seat_type.as_str(),
         "description": grant.description.as_str(),
         "count": grant.count,
         "workers": grant.workers,

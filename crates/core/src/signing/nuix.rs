@@ -11,7 +11,7 @@ use super::{LicenseError, SignError};
 use crate::domain::job::limits::SeatLimits;
 use crate::domain::license::{Format, License, SeatGrant, Term};
 use crate::domain::name::Name;
-use crate::domain::seat::SEATS_PER_TERM;
+use crate::domain::seat::MAX_SEATS_PER_TERM;
 use crate::domain::time::{Moment, NEVER};
 
 /// The format's name. Every license begins with it.
@@ -22,10 +22,14 @@ const DESCRIPTION_CHARS: usize = 200;
 /// The license that the signed claims describe.
 pub(super) fn license(envelope: &Envelope, key: &Name) -> Result<License, LicenseError> {
     let claims = Claims::parse(envelope.claims()?)?;
-    let product = claims.grant.product.clone();
+    let seat_type = claims.grant.seat_type.clone();
     let mut terms = vec![Term::Seats(claims.grant.clone())];
     if claims.users.is_some() || claims.holds.is_some() {
-        terms.push(Term::SeatLimits(SeatLimits { product: product.clone(), users: claims.users, holds: claims.holds }));
+        terms.push(Term::SeatLimits(SeatLimits {
+            seat_type: seat_type.clone(),
+            users: claims.users,
+            holds: claims.holds,
+        }));
     }
     Ok(License {
         id: envelope.id(),
@@ -34,7 +38,7 @@ pub(super) fn license(envelope: &Envelope, key: &Name) -> Result<License, Licens
         text: envelope.text.clone(),
         label: claims.grant.description.chars().take(DESCRIPTION_CHARS).collect::<String>().into(),
         owner: Name::default(),
-        kind: product,
+        kind: seat_type,
         issue: claims.id,
         created: claims.issued,
         starts: claims.issued,
@@ -76,16 +80,16 @@ impl Claims {
             Ok(uuid) => uuid.to_string().into(),
             Err(_) => return Err(bad("id", format!("`{}` is not a UUID", id.escape_debug()))),
         };
-        let product = fields.name("shortname")?.ok_or_else(|| missing("shortname"))?;
+        let seat_type = fields.name("shortname")?.ok_or_else(|| missing("shortname"))?;
         let description = fields.text("description")?.unwrap_or_default();
         if description.chars().count() > DESCRIPTION_CHARS || description.chars().any(char::is_control) {
             return Err(bad("description", format!("at most {DESCRIPTION_CHARS} characters, no control characters")));
         }
         let grant = SeatGrant {
-            product,
+            seat_type,
             description: description.into(),
-            count: fields.whole("count", SEATS_PER_TERM)?.ok_or_else(|| missing("count"))?,
-            workers: fields.whole("workers", SEATS_PER_TERM)?.unwrap_or(0),
+            count: fields.whole("count", MAX_SEATS_PER_TERM)?.ok_or_else(|| missing("count"))?,
+            workers: fields.whole("workers", MAX_SEATS_PER_TERM)?.unwrap_or(0),
             can_choose_workers: fields.flag("canChooseWorkers")?.unwrap_or(true),
             audited: fields.flag("audited")?.unwrap_or(false),
             audit_threshold_bytes: fields.whole("auditThreshold", u64::MAX / 2)?.unwrap_or(0),
@@ -95,8 +99,8 @@ impl Claims {
             issued: fields.moment("issued", Bound::First)?.unwrap_or_default(),
             expiry: expiry.or(fields.moment("expiry", Bound::Last)?).unwrap_or(NEVER),
             grant,
-            users: fields.whole("concurrentUserLimit", SEATS_PER_TERM)?,
-            holds: fields.whole("legalHoldHoldCountLimit", SEATS_PER_TERM)?,
+            users: fields.whole("concurrentUserLimit", MAX_SEATS_PER_TERM)?,
+            holds: fields.whole("legalHoldHoldCountLimit", MAX_SEATS_PER_TERM)?,
         };
         fields.finish()?;
         if claims.expiry <= claims.issued {
@@ -115,7 +119,7 @@ impl Claims {
         let mut payload = json!({
             "id": self.id.as_str(),
             "issued": rfc3339(self.issued),
-            "shortname": grant.product.as_str(),
+            "shortname": grant.seat_type.as_str(),
             "description": grant.description.as_str(),
             "count": grant.count,
             "workers": grant.workers,

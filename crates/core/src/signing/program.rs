@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::LicenseError;
 use super::claims::{Bound, Fields, bad};
 use super::native::rfc3339;
-use crate::domain::license::program::{ProgramTerms, SITES};
+use crate::domain::license::program::{MAX_SITES, ProgramTerms};
 use crate::domain::name::{Hash, from_hex, hex};
 use crate::domain::time::NEVER;
 
@@ -26,8 +26,8 @@ pub(super) fn parse(fields: &mut Fields) -> Result<Option<ProgramTerms>, License
             None => Ok(None),
         };
     };
-    if !(1..=SITES).contains(&sites.len()) {
-        return Err(bad("sites", format!("1 to {SITES} sites are needed, and there are {}", sites.len())));
+    if !(1..=MAX_SITES).contains(&sites.len()) {
+        return Err(bad("sites", format!("1 to {MAX_SITES} sites are needed, and there are {}", sites.len())));
     }
     let sites = sites.iter().map(|text| site(text)).collect::<Result<_, _>>()?;
     Ok(Some(ProgramTerms { sites, releases_until: releases_until.unwrap_or(NEVER), grace_ms, borrow_ms }))

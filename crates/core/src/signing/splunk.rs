@@ -30,8 +30,8 @@ use super::unwrap::squeezed;
 use super::{LicenseError, SignError, Signer};
 use crate::domain::license::issuer_key::Algorithm;
 use crate::domain::license::stack::{POOLABLE_GROUP, group_of_stack};
-use crate::domain::license::{Format, License, Meter, Term, WINDOW_DAYS};
-use crate::domain::name::{NAME_CHARS, Name, Set, hex, sha256};
+use crate::domain::license::{Format, License, MAX_WINDOW_DAYS, Meter, Term};
+use crate::domain::name::{MAX_NAME_CHARS, Name, Set, hex, sha256};
 use crate::domain::time::{Moment, NEVER};
 
 /// Most nodes that a document may have: a thousand features and as many sourcetypes, and white space between them.
@@ -87,7 +87,7 @@ impl Envelope {
         };
         check_element(signature, "signature", &["key"])?;
         check_element(payload, "payload", &[])?;
-        let key = signature.attribute("key").filter(|key| key.chars().count() <= NAME_CHARS);
+        let key = signature.attribute("key").filter(|key| key.chars().count() <= MAX_NAME_CHARS);
         let key = key.ok_or_else(|| unreadable("<signature> has no valid attribute `key`"))?;
         let signature = content(signature)?.trim();
         // a form that did not encode its plus signs turns them into blanks
@@ -220,7 +220,7 @@ impl Claims {
         let stack = fields.name("stack_id")?;
         let quota_bytes = fields.bytes("quota")?.ok_or_else(|| missing("quota"))?;
         let max_violations = fields.number("max_violations", MAX_VIOLATIONS)?.unwrap_or(5);
-        let window_days = fields.number("window_period", WINDOW_DAYS)?.unwrap_or(30);
+        let window_days = fields.number("window_period", MAX_WINDOW_DAYS)?.unwrap_or(30);
         let created = fields.seconds("creation_time", Bound::First)?.ok_or_else(|| missing("creation_time"))?;
         let label = fields.line("label")?;
         let expires = fields.seconds("expiration_time", Bound::Last)?.unwrap_or(NEVER);

@@ -66,7 +66,7 @@ fn a_license_of_seats_needs_no_volume_and_one_of_both_has_both() {
     };
     let terms = of(seats);
     let [Term::Seats(grant)] = terms.as_slice() else { panic!("seats only: {terms:?}") };
-    assert_eq!((grant.product.as_ref(), grant.description.as_ref()), ("review", "review"));
+    assert_eq!((grant.seat_type.as_ref(), grant.description.as_ref()), ("review", "review"));
     assert_eq!((grant.count, grant.workers, grant.can_choose_workers), (10, 6, true));
     assert_eq!((grant.audited, grant.audit_threshold_bytes), (true, 1 << 30));
     let both = of(&format!("quota = \"1GB\"\n{seats}[[seats]]\ntype = \"studio\"\ncount = 1\n"));
@@ -132,7 +132,7 @@ fn a_truncated_or_extended_document_is_refused() {
     }
     assert!(read_license(&format!("{text}{text}"), &trusted).is_ok(), "mail may hold it twice");
     assert!(read_license(&text.replace('\n', "\r\n"), &trusted).is_ok());
-    let huge = format!("{text}{}", " ".repeat(DOCUMENT_BYTES));
+    let huge = format!("{text}{}", " ".repeat(MAX_DOCUMENT_BYTES));
     assert!(matches!(read_license(&huge, &trusted), Err(LicenseError::Unreadable(_))));
     let lines: Vec<&str> = text.lines().collect();
     let stripped = text.replace(lines[2], "Signature: ");

@@ -10,11 +10,11 @@ use base64::engine::general_purpose::STANDARD;
 use quartermaster_types::text;
 use serde_json::Value;
 
-use super::{DOCUMENT_BYTES, LicenseError, compact, immuta, native, nuix, redis, splunk};
+use super::{LicenseError, MAX_DOCUMENT_BYTES, compact, immuta, native, nuix, redis, splunk};
 
 /// The documents from which `text` may have been made, the most likely ones first.
 pub(super) fn proposals(text: &str) -> Vec<String> {
-    if text.len() > DOCUMENT_BYTES {
+    if text.len() > MAX_DOCUMENT_BYTES {
         return Vec::new();
     }
     let mut found: Vec<String> = Vec::new();

@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 
 use super::claims::ClaimsFile;
 use super::splunk::{LISTS, MAX_NODES, MAX_QUOTES, text_value};
-use super::{DOCUMENT_BYTES, json, redis};
+use super::{MAX_DOCUMENT_BYTES, json, redis};
 use crate::domain::license::Format;
 
 /// Our signatures of Splunk licenses have 88 characters, and Splunk's 344.
@@ -41,7 +41,7 @@ impl VendorLicense {
     /// The license, if the text looks like a vendor's own.
     #[must_use]
     pub fn recognize(text: &str) -> Option<VendorLicense> {
-        let text = Some(text.trim().trim_end_matches('\0')).filter(|text| text.len() <= DOCUMENT_BYTES)?;
+        let text = Some(text.trim().trim_end_matches('\0')).filter(|text| text.len() <= MAX_DOCUMENT_BYTES)?;
         let (format, fields) = match text.chars().next()? {
             '<' => (Format::Splunk, splunk(text)?),
             '{' => (Format::Elastic, elastic(text)?),

@@ -9,7 +9,7 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::ledger::Ledger;
 use quartermaster_core::domain::license::term::IssueOrder;
-use quartermaster_core::domain::license::{Format, LICENSES, License, Term};
+use quartermaster_core::domain::license::{Format, License, MAX_LICENSES, Term};
 use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::pool::{CreatePool, Members, Quota};
 use quartermaster_core::domain::record::Outcome;
@@ -179,13 +179,13 @@ fn a_replacement_is_installed_when_the_license_limit_is_reached() {
     let redis = |name: &str| signed(Format::Redis, name, "cluster", START);
     let mut install = |license: License| world.run(world.admin(), Command::InstallLicense(Box::new(license)));
     let bare = |number: usize| License { terms: vec![], ..license(&format!("license {number}"), 0) };
-    for license in (2..LICENSES).map(bare).chain([issue(1), redis("first")]) {
+    for license in (2..MAX_LICENSES).map(bare).chain([issue(1), redis("first")]) {
         assert!(matches!(install(license), Outcome::Done(_)));
     }
-    let full = Outcome::Refused(Refusal::TooMany { what: "licenses".into(), limit: LICENSES as u64 });
+    let full = Outcome::Refused(Refusal::TooMany { what: "licenses".into(), limit: MAX_LICENSES as u64 });
     assert_eq!(install(bare(0)), full);
     assert!(matches!(install(redis("second")), Outcome::Done(_)), "it takes the place of the first");
     assert!(matches!(install(issue(2)), Outcome::Done(_)), "it supersedes the first issue");
     assert_eq!(install(bare(0)), full);
-    assert_eq!(world.ledger.state.licensing.licenses.len(), LICENSES);
+    assert_eq!(world.ledger.state.licensing.licenses.len(), MAX_LICENSES);
 }

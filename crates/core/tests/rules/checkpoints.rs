@@ -6,7 +6,7 @@ use quartermaster_core::domain::command::{Command, IdempotencyKey};
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::record::Outcome;
 use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
-use quartermaster_core::domain::seat::{Checkout, Overask, SeatCommand};
+use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::Level;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
@@ -45,14 +45,14 @@ fn seats(world: &mut World) {
     let license = quartermaster_testkit::world::seats("seats", "review", 2, 4);
     world.run(world.admin(), Command::InstallLicense(Box::new(license)));
     let changes = ChangeSeatRules { borrow_seats: Some(1), per_user: Some(Some(9)), ..ChangeSeatRules::default() };
-    let rules = SeatCommand::SetRules { product: "review".into(), changes: Box::new(changes) };
+    let rules = SeatCommand::SetRules { seat_type: "review".into(), changes: Box::new(changes) };
     let reserve =
-        SeatCommand::Reserve { product: "review".into(), principal: Principal::User("admin".into()), seats: 1 };
+        SeatCommand::Reserve { seat_type: "review".into(), principal: Principal::User("admin".into()), seats: 1 };
     let take = |byte: u8| {
         SeatCommand::Checkout(Checkout {
-            product: None,
+            seat_type: None,
             workers: Some(2),
-            overask: Overask::Refuse,
+            overflow_policy: OverflowPolicy::Refuse,
             hash: Some([byte; 32]),
             queue: true,
             address: "::1".into(),

@@ -14,7 +14,7 @@ use quartermaster_core::domain::ledger::Ledger;
 use quartermaster_core::domain::name::{Name, Set, sha256};
 use quartermaster_core::domain::record::{Outcome, Record};
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::seat::{Checkout, Overask, SeatCommand};
+use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::{Report, ReportRefusal, ReportStatus, Row};
 use quartermaster_core::domain::source::{Description, Meter, SourceCommand};
 use quartermaster_core::domain::state::{RULES_7, RULES_8};
@@ -95,12 +95,12 @@ fn assert_is_restored(world: &World) {
 }
 
 fn checkout() -> Command {
-    let (product, address, client) = (Some("review".into()), "10.0.0.5".into(), "".into());
-    let overask = Overask::Refuse;
+    let (seat_type, address, client) = (Some("review".into()), "10.0.0.5".into(), "".into());
+    let overflow_policy = OverflowPolicy::Refuse;
     Command::Seat(SeatCommand::Checkout(Checkout {
-        product,
+        seat_type,
         workers: None,
-        overask,
+        overflow_policy,
         hash: None,
         queue: false,
         address,

@@ -175,11 +175,11 @@ fn events() -> Vec<Event> {
 
 /// Every event about seats, and a license that grants some.
 fn seat_events() -> Vec<Event> {
-    let (product, until) = (Name::from("review"), Moment(9));
+    let (seat_type, until) = (Name::from("review"), Moment(9));
     let reserved_for = Some(Principal::Group("lab".into()));
     let session = Session {
         id: 7,
-        product: product.clone(),
+        seat_type: seat_type.clone(),
         user: "ann".into(),
         address: "::1".into(),
         client: "job 4".into(),
@@ -194,7 +194,7 @@ fn seat_events() -> Vec<Event> {
     };
     let queue_entry = QueueEntry {
         id: 8,
-        product: product.clone(),
+        seat_type: seat_type.clone(),
         user: "bob".into(),
         address: "::1".into(),
         client: "".into(),
@@ -226,8 +226,8 @@ fn seat_events() -> Vec<Event> {
         SeatEvent::Kept { id: 7, until },
         SeatEvent::Claimed { id: 7, token: 5, version: 2, hash: [4; 32], until },
         SeatEvent::Borrowed { id: 7, until },
-        SeatEvent::Reserved { product: product.clone(), principal: Principal::User("ann".into()), seats: 3 },
-        SeatEvent::RulesSet { product, rules: Box::new(rules) },
+        SeatEvent::Reserved { seat_type: seat_type.clone(), principal: Principal::User("ann".into()), seats: 3 },
+        SeatEvent::RulesSet { seat_type, rules: Box::new(rules) },
         SeatEvent::OutageEnded { began: Moment(1), ended: until },
         SeatEvent::Extended { leases: vec![(7, until)], next: Some(300) },
     ];
@@ -283,11 +283,11 @@ fn records() -> Vec<(&'static str, Record)> {
         Refusal::QuotaBeyondStack { asked_bytes: 71, free_bytes: 70 },
         Refusal::NodeWasRemoved { node: 2 },
         Refusal::SlaveReportedToday { slave: "S1".into() },
-        Refusal::NoSuchSeatType { product: "review".into() },
-        Refusal::ReservedBeyondCount { product: "review".into(), asked: 3, free: 2, count: 9 },
+        Refusal::NoSuchSeatType { seat_type: "review".into() },
+        Refusal::ReservedBeyondCount { seat_type: "review".into(), asked: 3, free: 2, count: 9 },
         Refusal::RoleInGroup { role: "viewer".into(), group: "team".into() },
         Refusal::NoAccountSeat { taken: 3, seats: 2 },
-        Refusal::AuditThreshold { product: "review".into(), read: 1, asked: 2, threshold: 2 },
+        Refusal::AuditThreshold { seat_type: "review".into(), read: 1, asked: 2, threshold: 2 },
         Refusal::SignedBasicRefused,
         Refusal::NoSuchChoice { policy: Policy::SignedBasic, choice: Choice::Clamp },
         Refusal::AdminResetUsed,
@@ -296,7 +296,7 @@ fn records() -> Vec<(&'static str, Record)> {
         Refusal::ChangedMeanwhile { what: "pool".into(), name: "web".into() },
         Refusal::NameTaken { what: "role".into(), name: "ops".into() },
         Refusal::NoSuchSource { source: "lm".into() },
-        Refusal::BorrowBeyondLicense { product: "sim".into(), longest_ms: 60_000 },
+        Refusal::BorrowBeyondLicense { seat_type: "sim".into(), longest_ms: 60_000 },
     ];
     let counted =
         Outcome::Done(events().into_iter().filter(|event| matches!(event, Event::ReportCounted(_))).collect());

@@ -85,7 +85,7 @@ fn a_seat_is_borrowed_for_no_longer_than_each_license_allows() {
         }
         let outcome = world.run(world.admin(), Command::Seat(SeatCommand::Borrow { id: 1, for_ms }));
         let refused =
-            Outcome::Refused(Refusal::BorrowBeyondLicense { product: "review".into(), longest_ms: borrow_ms });
+            Outcome::Refused(Refusal::BorrowBeyondLicense { seat_type: "review".into(), longest_ms: borrow_ms });
         assert_eq!((is_done(&outcome), outcome == refused), (is_allowed, !is_allowed), "{outcome:?}");
     }
 }

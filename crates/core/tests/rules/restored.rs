@@ -2,14 +2,14 @@
 
 use quartermaster_core::domain::account::user::{TokenKind, UserCommand};
 use quartermaster_core::domain::checkpoint::{Loader, encode_chunks};
-use quartermaster_core::domain::cluster::backup::{Backup, BackupCommand, ChangeSchedule, LONGEST_MS};
+use quartermaster_core::domain::cluster::backup::{Backup, BackupCommand, ChangeSchedule, MAX_BACKUP_MS};
 use quartermaster_core::domain::cluster::node::{CreateTicket, NodeAddress, TicketCommand};
 use quartermaster_core::domain::cluster::restore::RestoreCluster;
 use quartermaster_core::domain::cluster::settings::ChangeSettings;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::seat::{Checkout, Overask, SeatCommand};
+use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::state::{NEWEST_RULES, State};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::{DAY_MS, World, seats, system};
@@ -39,9 +39,9 @@ fn reloaded(state: &State) -> State {
 fn a_restored_cluster_has_one_node_and_held_seats_get_one_more_lease() {
     let mut world = world();
     let checkout = SeatCommand::Checkout(Checkout {
-        product: Some("review".into()),
+        seat_type: Some("review".into()),
         workers: None,
-        overask: Overask::Refuse,
+        overflow_policy: OverflowPolicy::Refuse,
         hash: Some([5; 32]),
         queue: false,
         address: "::1".into(),
@@ -133,7 +133,7 @@ fn one_node_at_a_time_makes_a_backup_and_the_newest_good_one_counts() {
     };
     world.run(system(), end(1, 5, ""));
     assert!(began(&world.run(system(), begin(2))));
-    world.now += LONGEST_MS;
+    world.now += MAX_BACKUP_MS;
     assert!(began(&world.run(system(), begin(3))), "node 2 went down");
     world.run(system(), end(3, 0, "disk full"));
     world.run(system(), end(1, 4, ""));

@@ -7,7 +7,7 @@ use quartermaster_core::domain::deadline::next_deadline;
 use quartermaster_core::domain::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
-use quartermaster_core::domain::seat::{Checkout, Overask, SeatCommand};
+use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::invariants;
@@ -26,7 +26,7 @@ pub(crate) fn with_seats(rules: u32, count: u64) -> World {
     world.run(world.admin(), Command::InstallLicense(Box::new(seats("seats", "review", count, 0))));
     let (lease_ms, place_ms, borrow_seats) = (Some(LEASE), Some(PLACE), Some(1));
     let changes = Box::new(ChangeSeatRules { lease_ms, place_ms, borrow_seats, ..Default::default() });
-    assert!(is_done(&run(&mut world, SeatCommand::SetRules { product: "review".into(), changes })));
+    assert!(is_done(&run(&mut world, SeatCommand::SetRules { seat_type: "review".into(), changes })));
     world
 }
 
@@ -40,9 +40,9 @@ pub(crate) fn checkout(number: u64) -> SeatCommand {
     hash[..8].copy_from_slice(&number.to_le_bytes());
     let hash = Some(hash);
     SeatCommand::Checkout(Checkout {
-        product: None,
+        seat_type: None,
         workers: None,
-        overask: Overask::Clamp,
+        overflow_policy: OverflowPolicy::Clamp,
         hash,
         queue: true,
         address,
@@ -177,7 +177,7 @@ fn a_proof_counts_until_it_ends_whatever_becomes_of_its_seat() {
         outage(&mut world, 2 * DAY_MS - 1);
         run(&mut world, checkout(2));
         let borrow = SeatCommand::Borrow { id: 2, for_ms: HOUR };
-        let refusal = Refusal::BorrowBeyondLimit { product: "review".into(), borrowed: 1, limit: 1 };
+        let refusal = Refusal::BorrowBeyondLimit { seat_type: "review".into(), borrowed: 1, limit: 1 };
         assert_eq!(run(&mut world, borrow.clone()), Outcome::Refused(refusal));
         world.now += 1;
         assert!(is_done(&run(&mut world, borrow)));

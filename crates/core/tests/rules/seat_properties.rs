@@ -139,11 +139,11 @@ pub(crate) fn check(world: &World) {
             }
         }
         let (now, held) = (&ledger.state.seats, &before.seats);
-        for (product, tally) in &now.tallies {
-            let (kind, was) = (now.types.get(product), held.tally(product));
+        for (seat_type, tally) in &now.tallies {
+            let (kind, was) = (now.types.get(seat_type), held.tally(seat_type));
             let (count, workers) = kind.map_or((0, 0), |kind| (kind.count, kind.workers));
-            assert!(tally.held <= was.held.max(count), "seats of {product} in record {}", record.seq);
-            assert!(tally.workers <= was.workers.max(workers), "workers of {product} in record {}", record.seq);
+            assert!(tally.held <= was.held.max(count), "seats of {seat_type} in record {}", record.seq);
+            assert!(tally.workers <= was.workers.max(workers), "workers of {seat_type} in record {}", record.seq);
         }
         holdings.check_counts(&ledger.state);
     }
@@ -156,7 +156,7 @@ impl Holdings {
     /// Free and held seats add up to all seats, and so do workers. None is free if licenses allow fewer than are held.
     fn check_counts(&self, state: &quartermaster_core::domain::state::State) {
         for view in projection::seats::types(state) {
-            let of_type = self.held.values().filter(|(product, _)| *product == view.kind.name);
+            let of_type = self.held.values().filter(|(seat_type, _)| *seat_type == view.kind.name);
             let (held, workers) = of_type.fold((0, 0), |sum, (_, workers)| (sum.0 + 1, sum.1 + workers));
             assert_eq!(view.free + held, view.kind.count.max(held), "seats of {}", view.kind.name);
             assert_eq!(view.free_workers + workers, view.kind.workers.max(workers), "workers of {}", view.kind.name);
@@ -168,26 +168,25 @@ impl Holdings {
             SeatEvent::Taken { session, hash } => {
                 let queued = self.waiting.remove(&session.id);
                 assert_eq!(queued.is_some(), !self.seen.insert(session.id), "an id is given once");
-                if let Some((product, rank)) = queued
+                if let Some((seat_type, rank)) = queued
                     && session.reservation.is_none()
                 {
-                    let passed = self
-                        .waiting
-                        .iter()
-                        .any(|(id, (queued_for, other))| *queued_for == product && (*other, *id) < (rank, session.id));
+                    let passed = self.waiting.iter().any(|(id, (queued_for, other))| {
+                        *queued_for == seat_type && (*other, *id) < (rank, session.id)
+                    });
                     assert!(!passed, "somebody in the queue was passed over for {}", session.id);
                 }
-                if let Some(kind) = after.seats.types.get(&session.product) {
+                if let Some(kind) = after.seats.types.get(&session.seat_type) {
                     assert!(session.workers > 0 || kind.workers == 0, "a seat with workers has at least one");
                 }
                 if let Some(hash) = hash {
                     assert!(self.hashes.insert(*hash, session.id).is_none(), "a token is issued once");
                 }
-                self.held.insert(session.id, (session.product.clone(), session.workers));
+                self.held.insert(session.id, (session.seat_type.clone(), session.workers));
             }
             SeatEvent::Queued { entry } => {
                 assert!(self.seen.insert(entry.id), "an id is given once");
-                self.waiting.insert(entry.id, (entry.product.clone(), entry.rank));
+                self.waiting.insert(entry.id, (entry.seat_type.clone(), entry.rank));
             }
             SeatEvent::Ended { ids, .. } => {
                 for id in ids {

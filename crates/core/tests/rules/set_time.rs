@@ -6,11 +6,11 @@ use quartermaster_core::domain::cluster::backup::{Backup, BackupCommand};
 use quartermaster_core::domain::cluster::time::SetTime;
 use quartermaster_core::domain::command::{Command, IdempotencyKey};
 use quartermaster_core::domain::ledger::{Ledger, encode_batch};
-use quartermaster_core::domain::license::{License, Standing};
+use quartermaster_core::domain::license::{License, LicenseStatus};
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::seat::{Checkout, Overask, SeatCommand};
+use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::ReportStatus;
 use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::domain::time::{Day, Moment, Stamp};
@@ -67,9 +67,9 @@ fn token(ttl_ms: u64, hash: u8) -> Command {
 
 fn checkout() -> Command {
     Command::Seat(SeatCommand::Checkout(Checkout {
-        product: Some("review".into()),
+        seat_type: Some("review".into()),
         workers: None,
-        overask: Overask::Refuse,
+        overflow_policy: OverflowPolicy::Refuse,
         hash: None,
         queue: false,
         address: "::1".into(),
@@ -77,7 +77,7 @@ fn checkout() -> Command {
     }))
 }
 
-fn standing(world: &World) -> Standing {
+fn standing(world: &World) -> LicenseStatus {
     let state = &world.ledger.state;
     let month = state.licensing.licenses.values().find(|license| *license.label == *"month").expect("it is installed");
     month.standing(state, state.now)
@@ -95,7 +95,7 @@ fn licenses_count_again_and_what_has_ended_stays_ended() {
     world.run(world.admin(), checkout());
     world.now += YEARS;
     world.pass();
-    assert_eq!((standing(&world), quota(&world)), (Standing::Expired, 0), "one start with a wrong clock");
+    assert_eq!((standing(&world), quota(&world)), (LicenseStatus::Expired, 0), "one start with a wrong clock");
     assert!(world.ledger.state.accounts.tokens.is_empty() && world.ledger.state.seats.sessions.is_empty());
 
     // Life goes on for a day and an hour under the wrong date.
@@ -111,7 +111,7 @@ fn licenses_count_again_and_what_has_ended_stays_ended() {
     assert!(matches!(set(&mut world, real, real / DAY_MS), Outcome::Done(_)));
     let state = &world.ledger.state;
     assert_eq!((state.now, state.calendar.today), (Moment(real), Day(today.0 + 1)));
-    assert_eq!((standing(&world), quota(&world)), (Standing::Valid, 100));
+    assert_eq!((standing(&world), quota(&world)), (LicenseStatus::Valid, 100));
     let totals = state.usage.days.get(&today).expect("the day of the jump");
     assert_eq!(totals.bytes, 75, "what was used under wrong dates has the right one");
     let pool = state.pools.by_name.values().next().expect("a pool");
@@ -223,7 +223,7 @@ fn the_journal_and_checkpoints_give_the_same_state() {
 fn forward_the_next_batch_closes_the_day() {
     let mut world = world();
     set(&mut world, START + 50 * DAY_MS, START / DAY_MS + 50);
-    assert_eq!(standing(&world), Standing::Expired);
+    assert_eq!(standing(&world), LicenseStatus::Expired);
     world.pass();
     assert_eq!(u64::from(world.ledger.state.calendar.today.0), START / DAY_MS + 50);
 }

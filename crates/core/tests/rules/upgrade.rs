@@ -15,7 +15,7 @@ use quartermaster_core::domain::pool::{CreatePool, Members, Quota};
 use quartermaster_core::domain::record::{Outcome, Record};
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
-use quartermaster_core::domain::seat::{Checkout, Overask, SeatCommand};
+use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::state::RULES_6;
 use quartermaster_core::domain::state::{FIRST_RULES, Heads, NEWEST_RULES};
 use quartermaster_core::domain::time::Stamp;
@@ -169,12 +169,12 @@ fn a_client_has_one_address_before_and_after_the_upgrade() {
     let mut world = World::new();
     world.run(world.admin(), Command::InstallLicense(Box::new(seats("seats", "review", 9, 0))));
     let changes = Box::new(ChangeSeatRules { per_address: Some(Some(2)), ..ChangeSeatRules::default() });
-    world.run(world.admin(), Command::Seat(SeatCommand::SetRules { product: "review".into(), changes }));
+    world.run(world.admin(), Command::Seat(SeatCommand::SetRules { seat_type: "review".into(), changes }));
     let take = |address: &str| {
         Command::Seat(SeatCommand::Checkout(Checkout {
-            product: None,
+            seat_type: None,
             workers: None,
-            overask: Overask::Clamp,
+            overflow_policy: OverflowPolicy::Clamp,
             hash: None,
             queue: false,
             address: address.into(),

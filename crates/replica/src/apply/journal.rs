@@ -18,9 +18,9 @@ use crate::types::TypeConfig;
 use crate::{PageBack, encoding};
 
 /// How many bytes one read of the database may return. A larger page is cut there, and the caller requests the rest.
-pub(crate) const PAGE_BYTES: usize = 4 << 20;
+pub(crate) const MAX_PAGE_BYTES: usize = 4 << 20;
 /// The tail's size in bytes above which this node accepts no more writes until the disk has caught up.
-pub(crate) const FULL_TAIL_BYTES: usize = 512 << 20;
+pub(crate) const MAX_TAIL_BYTES: usize = 512 << 20;
 /// The meta row that holds the [`Position`] up to which the database goes.
 pub(crate) const POSITION_KEY: &str = "position";
 /// The format of that row.
@@ -101,14 +101,14 @@ pub(crate) fn stored(row: StoredRow) -> Result<Stored, Unreadable> {
 /// only has to wait while the pieces' pointers are copied, and not for each record.
 #[derive(Debug, Default)]
 struct Tail {
-    pieces: VecDeque<Arc<Piece>>,
+    chunks: VecDeque<Arc<Chunk>>,
     bytes: usize,
     position: Position,
 }
 
 /// Consecutive records; at least one.
 #[derive(Debug)]
-struct Piece {
+struct Chunk {
     rows: Vec<Stored>,
     bytes: usize,
 }
@@ -120,31 +120,31 @@ impl Tail {
         }
         let bytes = rows.iter().map(|stored| stored.bytes.len() + DIGEST_BYTES).sum();
         self.bytes += bytes;
-        self.pieces.push_back(Arc::new(Piece { rows, bytes }));
+        self.chunks.push_back(Arc::new(Chunk { rows, bytes }));
     }
 
     /// Drops the first `count` pieces, which are in the database now.
     fn forget(&mut self, count: usize) {
-        self.bytes -= self.pieces.drain(..count).map(|piece| piece.bytes).sum::<usize>();
+        self.bytes -= self.chunks.drain(..count).map(|chunk| chunk.bytes).sum::<usize>();
     }
 
     /// The position of its first record.
     fn first(&self) -> Option<u64> {
-        self.pieces.front().and_then(|piece| piece.rows.first()).map(|first| first.seq)
+        self.chunks.front().and_then(|chunk| chunk.rows.first()).map(|first| first.seq)
     }
 
     /// Its records from this position on.
     fn rows_from(&self, seq: u64) -> impl Iterator<Item = &Stored> {
-        let before = self.pieces.partition_point(|piece| piece.rows.last().is_some_and(|last| last.seq < seq));
-        let pieces = self.pieces.range(before..);
-        pieces.flat_map(|piece| &piece.rows).skip_while(move |stored| stored.seq < seq)
+        let before = self.chunks.partition_point(|chunk| chunk.rows.last().is_some_and(|last| last.seq < seq));
+        let chunks = self.chunks.range(before..);
+        chunks.flat_map(|chunk| &chunk.rows).skip_while(move |stored| stored.seq < seq)
     }
 
     /// Its records before this position, the newest first.
     fn rows_before(&self, seq: u64) -> impl Iterator<Item = &Stored> {
-        let upto = self.pieces.partition_point(|piece| piece.rows.first().is_some_and(|first| first.seq < seq));
-        let pieces = self.pieces.range(..upto).rev();
-        pieces.flat_map(|piece| piece.rows.iter().rev()).skip_while(move |stored| stored.seq >= seq)
+        let upto = self.chunks.partition_point(|chunk| chunk.rows.first().is_some_and(|first| first.seq < seq));
+        let chunks = self.chunks.range(..upto).rev();
+        chunks.flat_map(|chunk| chunk.rows.iter().rev()).skip_while(move |stored| stored.seq >= seq)
     }
 }
 
@@ -196,17 +196,17 @@ impl Journal {
     /// On an I/O error, or when the journal is closed; the tail stays in memory then.
     pub(crate) fn write_tail(&self) -> Result<Position, Unreadable> {
         let _one_at_a_time = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
-        let (pieces, position) = {
+        let (chunks, position) = {
             let tail = self.tail();
-            (tail.pieces.iter().cloned().collect::<Vec<_>>(), tail.position.clone())
+            (tail.chunks.iter().cloned().collect::<Vec<_>>(), tail.position.clone())
         };
-        let rows = pieces.iter().flat_map(|piece| &piece.rows).map(|stored| Row {
+        let rows = chunks.iter().flat_map(|chunk| &chunk.rows).map(|stored| Row {
             seq: stored.seq,
             retention: retention(stored.class),
             parts: [stored.digest.as_slice(), stored.bytes.as_ref()],
         });
         self.with_db(|db| db.append(rows, &[(POSITION_KEY, &position.encode())]))?;
-        self.tail().forget(pieces.len());
+        self.tail().forget(chunks.len());
         Ok(position)
     }
 
@@ -242,7 +242,7 @@ impl Journal {
         if after + 1 >= first {
             return Ok(from_tail);
         }
-        let rows = self.with_db(|db| db.range(after, limit, PAGE_BYTES))?;
+        let rows = self.with_db(|db| db.range(after, limit, MAX_PAGE_BYTES))?;
         let nothing_older = rows.is_empty();
         let mut page = Vec::with_capacity(rows.len());
         for row in rows.into_iter().filter(|row| row.seq < first) {
@@ -261,17 +261,17 @@ impl Journal {
     /// When the database cannot be read.
     pub(crate) fn audit_page(&self, after: u64, limit: usize) -> Result<(Vec<Stored>, u64), Unreadable> {
         // The tail is read first: records that leave it afterwards are in the database already.
-        let (pieces, end) = {
+        let (chunks, end) = {
             let tail = self.tail();
-            (tail.pieces.clone(), tail.position.seq)
+            (tail.chunks.clone(), tail.position.seq)
         };
-        let mut rows = self.with_db(|db| db.audit_range(after, limit, PAGE_BYTES))?;
+        let mut rows = self.with_db(|db| db.audit_range(after, limit, MAX_PAGE_BYTES))?;
         // a crash may have left rows beyond the end
         rows.retain(|row| row.seq <= end);
         if !rows.is_empty() {
             return Ok((rows.into_iter().map(stored).collect::<Result<_, _>>()?, end));
         }
-        let tail = Tail { pieces, ..Tail::default() };
+        let tail = Tail { chunks, ..Tail::default() };
         let audit = tail.rows_from(after.saturating_add(1)).filter(|stored| stored.class == Class::Audit);
         Ok((audit.take(limit).cloned().collect(), end))
     }
@@ -292,7 +292,7 @@ impl Journal {
         let room = page.limit.saturating_sub(records.len());
         if room > 0 {
             let before = page.before.min(first);
-            let rows = self.with_db(|db| db.newest_before(before, room, PAGE_BYTES, page.audit_only))?;
+            let rows = self.with_db(|db| db.newest_before(before, room, MAX_PAGE_BYTES, page.audit_only))?;
             for row in rows {
                 records.push(stored(row)?);
             }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use quartermaster_core::domain::cluster::settings::Settings;
 use quartermaster_core::domain::record::Record;
 use quartermaster_core::domain::state::RULES_8;
-use quartermaster_core::domain::time::{Calendar, Day, LATE_DAYS, Moment};
+use quartermaster_core::domain::time::{Calendar, Day, MAX_LATE_DAYS, Moment};
 
 use super::flusher::Order;
 use super::forecast::Growth;
@@ -19,7 +19,7 @@ use crate::store::{Retention, Space, StateDb, StoreError};
 /// So many closed days are never dropped for room. Older ones take no more late reports, so their final totals are in
 /// audit records.
 const MIN_KEPT_DAYS: u32 = 4;
-const _: () = assert!(MIN_KEPT_DAYS as usize > LATE_DAYS);
+const _: () = assert!(MIN_KEPT_DAYS as usize > MAX_LATE_DAYS);
 /// What a node needs free for its log, flushes and merges; on a small disk, an eighth of it.
 const RESERVE_BYTES: u64 = 512 << 20;
 /// The time between two forecasts.

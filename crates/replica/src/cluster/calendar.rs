@@ -4,7 +4,7 @@ use jiff::civil::Date;
 use jiff::tz::{AmbiguousOffset, TimeZone};
 use jiff::{SignedDuration, Timestamp};
 use quartermaster_core::domain::state::{RULES_7, State};
-use quartermaster_core::domain::time::{Calendar, Day, LATE_DAYS, Moment};
+use quartermaster_core::domain::time::{Calendar, Day, MAX_LATE_DAYS, Moment};
 
 use super::zone::zone_or_utc;
 
@@ -12,7 +12,7 @@ use super::zone::zone_or_utc;
 /// history (a whole day was skipped in Apia in 2011).
 const LONGEST_GAP_MINUTES: i64 = 26 * 60;
 /// How many days the open day may be ahead of the date: reports of the time until it begins still count.
-const MOST_AHEAD: u32 = LATE_DAYS as u32;
+const MOST_AHEAD: u32 = MAX_LATE_DAYS as u32;
 
 /// The license days around `moment`, while `open` is the open day. That one goes on until its own end, even if it has
 /// not begun yet: because the cluster got another zone, or because its time was set back.
@@ -43,7 +43,7 @@ pub(crate) fn calendar_back(zone: &TimeZone, moment: Moment, closed: impl Fn(Day
 
 /// The license days around the open one.
 fn around(zone: &TimeZone, today: Date) -> Calendar {
-    let mut starts = [Moment(0); LATE_DAYS + 1];
+    let mut starts = [Moment(0); MAX_LATE_DAYS + 1];
     let mut day = today;
     for start in &mut starts {
         *start = start_of(zone, day);

@@ -18,11 +18,11 @@ use super::zone::zone_or_utc;
 pub(crate) const FREE_STEP_MS: u64 = 60_000;
 
 /// A step forward by more than this waits for an administrator, because it drops usage records and ends licenses.
-pub(crate) const LARGEST_STEP_MS: u64 = 40 * DAY_MS;
+pub(crate) const MAX_STEP_MS: u64 = 40 * DAY_MS;
 
 /// How far cluster time may be ahead of the wall clock and still wait for it. If it is further ahead, an administrator
 /// has to set it.
-pub(crate) const LARGEST_WAIT_MS: u64 = DAY_MS;
+pub(crate) const MAX_WAIT_MS: u64 = DAY_MS;
 
 const DAY_MS: u64 = 24 * 3_600_000;
 
@@ -348,7 +348,7 @@ impl ClockState {
 /// would take forever. It never stops or goes back.
 fn natural_or_slower(last: Moment, elapsed: u64, wall: Moment) -> Moment {
     let natural = last.plus_ms(elapsed);
-    let waits = wall < natural && natural.0 - wall.0 <= LARGEST_WAIT_MS;
+    let waits = wall < natural && natural.0 - wall.0 <= MAX_WAIT_MS;
     if waits { last.plus_ms(elapsed / 2).max(wall.min(natural)) } else { natural }
 }
 

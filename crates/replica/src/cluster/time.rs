@@ -6,7 +6,7 @@ use quartermaster_core::domain::time::Moment;
 use quartermaster_types::api::MemberRole;
 
 use super::calendar::calendar_back;
-use super::clock::{self, Clock, FREE_STEP_MS, LARGEST_STEP_MS, LARGEST_WAIT_MS};
+use super::clock::{self, Clock, FREE_STEP_MS, MAX_STEP_MS, MAX_WAIT_MS};
 use super::zone::zone_or_utc;
 use crate::shared::Shared;
 use crate::{MemberStatus, Replica, Unavailable};
@@ -59,7 +59,7 @@ pub(super) fn majority(clocks: &[Option<i64>]) -> Option<i64> {
 #[must_use]
 pub(crate) fn must_be_set(clocks_ahead_ms: i64, rules: u32) -> bool {
     let far = clocks_ahead_ms.unsigned_abs();
-    if clocks_ahead_ms > 0 { far > LARGEST_STEP_MS && rules >= RULES_6 } else { far > LARGEST_WAIT_MS }
+    if clocks_ahead_ms > 0 { far > MAX_STEP_MS && rules >= RULES_6 } else { far > MAX_WAIT_MS }
 }
 
 /// The time by the wall clocks of a majority, and the license days around it.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::apply::journal::FULL_TAIL_BYTES;
+use crate::apply::journal::MAX_TAIL_BYTES;
 use crate::peers::messages::{PeerCall, PeerReply};
 use crate::shared::Shared;
 
@@ -44,7 +44,7 @@ pub(crate) async fn watch(shared: &Shared) {
 }
 
 async fn would_be_refused(shared: &Shared) -> bool {
-    if shared.journal.tail_bytes() > FULL_TAIL_BYTES {
+    if shared.journal.tail_bytes() > MAX_TAIL_BYTES {
         return true;
     }
     let leader = shared.leadership.borrow().leader;

@@ -15,7 +15,7 @@ use quartermaster_core::domain::license::{Format, License, SeatGrant, Term};
 use quartermaster_core::domain::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::event::SeatEvent;
-use quartermaster_core::domain::seat::{Checkout, Overask, SeatCommand};
+use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::{EditSlave, ReportStatus};
 use quartermaster_core::domain::time::{Moment, NEVER};
 use tokio::time::{Instant, sleep, timeout};
@@ -27,7 +27,7 @@ use crate::{Consistency, View};
 
 /// The slave whose label is edited.
 const EDITED: &str = "edited";
-const PRODUCT: &str = "editor";
+const SEAT_TYPE: &str = "editor";
 /// A client's pause between two requests, in milliseconds.
 const PAUSE_MS: std::ops::Range<u64> = 10..300;
 /// How long a client waits for an answer, in milliseconds. Short waits leave requests under way.
@@ -204,9 +204,9 @@ fn edit(label: u64) -> Command {
 
 fn checkout() -> Command {
     Command::Seat(SeatCommand::Checkout(Checkout {
-        product: Some(PRODUCT.into()),
+        seat_type: Some(SEAT_TYPE.into()),
         workers: None,
-        overask: Overask::Refuse,
+        overflow_policy: OverflowPolicy::Refuse,
         hash: None,
         queue: false,
         address: "127.0.0.1".into(),
@@ -216,7 +216,7 @@ fn checkout() -> Command {
 
 fn license(key: &str) -> License {
     let seats = SeatGrant {
-        product: PRODUCT.into(),
+        seat_type: SEAT_TYPE.into(),
         description: "seats".into(),
         count: SEATS as u64,
         workers: 100,

@@ -19,7 +19,7 @@ use super::framing::{Link, LinkError};
 use super::messages::{Append, AppendRequest, AppendResult, Appended, LogId, Purpose, Vote, WIRE_FORMAT};
 
 /// Most unanswered requests on one connection. The receiver queues as many.
-pub(super) const WINDOW: usize = 64;
+pub(super) const MAX_IN_FLIGHT: usize = 64;
 /// A connection is dropped when requests wait and no answer has come for so long: longer than a slow disk takes to
 /// sync, shorter than people are willing to wait.
 pub(crate) const STALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -121,7 +121,7 @@ impl OpenLink {
                 return Err(LinkError::Reverted);
             }
         }
-        if Instant::now() > self.deadline() || self.unanswered.len() >= WINDOW {
+        if Instant::now() > self.deadline() || self.unanswered.len() >= MAX_IN_FLIGHT {
             return Err(LinkError::Slow("an answer"));
         }
         Ok(())
@@ -261,7 +261,7 @@ where
         let Appender { peer, open, session, .. } = &mut *self.appender;
         let open = open.as_mut().ok_or(LinkError::Closed)?;
         while let Some(requests) = &mut self.requests {
-            if open.unanswered.len() >= WINDOW {
+            if open.unanswered.len() >= MAX_IN_FLIGHT {
                 break;
             }
             match open.link.writer.poll_ready(context) {

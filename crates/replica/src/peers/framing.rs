@@ -21,9 +21,9 @@ use super::messages::{Rejected, WIRE_FORMAT};
 
 /// Largest frame after the greeting, in bytes: several times the largest append that the log reader makes, and less
 /// than the codec decodes at most.
-pub(super) const FRAME_BYTES: usize = 128 << 20;
+pub(super) const MAX_FRAME_BYTES: usize = 128 << 20;
 /// Largest frame before the peer is authenticated, and on a connection that is only for joining, in bytes.
-pub(super) const GREETING_BYTES: usize = 16 << 10;
+pub(super) const MAX_GREETING_BYTES: usize = 16 << 10;
 /// Most bytes that wait to be sent. Beyond that, writing waits, too.
 const WRITE_AHEAD_BYTES: usize = 256 << 10;
 /// A peer that accepts no data for so long is considered dead.
@@ -125,11 +125,11 @@ impl Link {
     pub(super) fn new(channel: Box<dyn Channel>) -> Self {
         let (read, write) = tokio::io::split(channel);
         let codec = |most| LengthDelimitedCodec::builder().max_frame_length(most).new_codec();
-        let mut writer = FramedWrite::new(write, codec(FRAME_BYTES));
+        let mut writer = FramedWrite::new(write, codec(MAX_FRAME_BYTES));
         writer.set_backpressure_boundary(WRITE_AHEAD_BYTES);
         let count = Arc::new(Bytecount::default());
         Self {
-            reader: Reader { frames: FramedRead::new(read, codec(GREETING_BYTES)), count: Arc::clone(&count) },
+            reader: Reader { frames: FramedRead::new(read, codec(MAX_GREETING_BYTES)), count: Arc::clone(&count) },
             writer: Writer { frames: writer, count },
             messages: 1,
         }
@@ -137,7 +137,7 @@ impl Link {
 
     /// The peer is authenticated: large frames are accepted, and its bytes are counted in `count`.
     pub(super) fn trust(&mut self, count: &Arc<Bytecount>) {
-        self.reader.frames.decoder_mut().set_max_frame_length(FRAME_BYTES);
+        self.reader.frames.decoder_mut().set_max_frame_length(MAX_FRAME_BYTES);
         self.reader.count = Arc::clone(count);
         self.writer.count = Arc::clone(count);
     }
@@ -205,7 +205,7 @@ impl Writer {
         buffer.put_u32(0);
         codec::encode_into(format, value, &mut buffer.writer());
         let length = buffer.len() - begin - LENGTH_BYTES;
-        let Some(field) = u32::try_from(length).ok().filter(|_| length <= FRAME_BYTES) else {
+        let Some(field) = u32::try_from(length).ok().filter(|_| length <= MAX_FRAME_BYTES) else {
             buffer.truncate(begin);
             return Err(LinkError::TooLong(length));
         };

@@ -10,7 +10,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::append::WINDOW;
+use super::append::MAX_IN_FLIGHT;
 use super::framing::{Link, LinkError, Writer};
 use super::messages::{
     Append, AppendRequest, AppendResult, Appended, PeerCall, PeerReply, Purpose, Request, RequestBody, Response,
@@ -54,7 +54,7 @@ pub(super) async fn serve_appends<I: RequestHandler>(
     let mut appends = Appends { state, from, running: None, waiting: VecDeque::new(), failed: None };
     let Link { reader, writer, messages: _ } = link;
     loop {
-        let room = appends.waiting.len() < WINDOW;
+        let room = appends.waiting.len() < MAX_IN_FLIGHT;
         tokio::select! {
             append = timeout(IDLE, reader.read::<Append>(WIRE_FORMAT)), if room => {
                 match append.unwrap_or(Err(LinkError::Slow("the next request")))? {
@@ -88,7 +88,7 @@ impl<I: RequestHandler> Appends<'_, I> {
             return writer.feed(WIRE_FORMAT, &Appended { session, result }).await;
         }
         let running = self.running.get_or_insert_with(|| {
-            let (requests, mut incoming) = mpsc::channel(WINDOW);
+            let (requests, mut incoming) = mpsc::channel(MAX_IN_FLIGHT);
             let incoming = futures_util::stream::poll_fn(move |context| incoming.poll_recv(context));
             Running { requests, answers: self.state.handler.append(self.from, Box::pin(incoming)) }
         });

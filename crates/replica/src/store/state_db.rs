@@ -35,7 +35,7 @@ pub(super) const VALUES_FAMILY: &str = "values";
 pub(super) const FAMILIES: [&str; 3] = [AUDIT_FAMILY, BULK_FAMILY, VALUES_FAMILY];
 
 /// Maximum size of one write of many rows. Larger ones take more memory and are no faster.
-pub(super) const WRITE_BYTES: usize = 1 << 20;
+pub(super) const MAX_WRITE_BYTES: usize = 1 << 20;
 
 /// How long a row is kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -235,7 +235,7 @@ impl StateDb {
                     batch.put_cf(self.family(row.retention), row_key(row.retention, row.seq), &bytes);
                 }
             }
-            if batch.size_in_bytes() >= WRITE_BYTES {
+            if batch.size_in_bytes() >= MAX_WRITE_BYTES {
                 self.write(std::mem::take(&mut batch))?;
             }
         }

@@ -23,11 +23,11 @@ use quartermaster_core::domain::state::RULES_7;
 
 /// The most intents in one log entry: enough that many share one sync of the disk, few enough that an apply takes well
 /// under 20 ms.
-pub(crate) const BATCH_INTENTS: usize = 2_048;
+pub(crate) const MAX_BATCH_INTENTS: usize = 2_048;
 /// The most bytes in one log entry, for the same reason: about 2,500 small reports. One larger intent may exceed it.
-pub(crate) const BATCH_BYTES: usize = 256 << 10;
+pub(crate) const MAX_BATCH_BYTES: usize = 256 << 10;
 /// The largest intent in bytes: a full usage request, or a license of any realistic size.
-pub(crate) const INTENT_BYTES: usize = 8 << 20;
+pub(crate) const MAX_INTENT_BYTES: usize = 8 << 20;
 /// How long an attempt may take before the intents are proposed again. A new leader ends the wait sooner, so it only
 /// takes this long when the leader hangs.
 const ATTEMPT: Duration = Duration::from_secs(5);
@@ -71,7 +71,7 @@ impl Forwarder {
 }
 
 /// The queue of items to propose. This node's own intents are bounded by the number of waiting callers
-/// ([`super::pending::MOST_WAITING`]).
+/// ([`super::pending::MAX_WAITING`]).
 pub(crate) struct Proposals {
     items: mpsc::UnboundedSender<Item>,
     forwarded: Arc<Semaphore>,
@@ -156,7 +156,8 @@ impl PendingBatch {
             }
             Item::Forwarded(mut intents, forwarder) => {
                 let bytes: usize = intents.iter().map(Bytes::len).sum();
-                let fits = self.bytes + bytes <= BATCH_BYTES && self.intents.len() + intents.len() <= BATCH_INTENTS;
+                let fits =
+                    self.bytes + bytes <= MAX_BATCH_BYTES && self.intents.len() + intents.len() <= MAX_BATCH_INTENTS;
                 if !fits && !self.intents.is_empty() {
                     return Some(Item::Forwarded(intents, forwarder));
                 }
@@ -177,7 +178,7 @@ impl PendingBatch {
     }
 
     fn is_full(&self) -> bool {
-        self.intents.len() >= BATCH_INTENTS || self.bytes >= BATCH_BYTES
+        self.intents.len() >= MAX_BATCH_INTENTS || self.bytes >= MAX_BATCH_BYTES
     }
 
     fn is_empty(&self) -> bool {

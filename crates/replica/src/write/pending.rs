@@ -13,9 +13,9 @@ use crate::read::published_state::FrozenState;
 use crate::{Unavailable, ignore};
 
 /// How many requests may wait at a time. More are rejected at once, because the node cannot keep up.
-pub(crate) const MOST_WAITING: usize = 65_536;
+pub(crate) const MAX_WAITING: usize = 65_536;
 /// How many bytes of intents may wait at a time.
-pub(crate) const MOST_WAITING_BYTES: usize = 256 << 20;
+pub(crate) const MAX_WAITING_BYTES: usize = 256 << 20;
 
 /// The result of an intent that this node has applied.
 #[derive(Debug)]
@@ -108,7 +108,7 @@ impl PendingProposals {
     ) -> Option<oneshot::Receiver<Result<ProposalResult, Unavailable>>> {
         let (answer, answered) = oneshot::channel();
         let mut waiting = self.lock();
-        if waiting.by_number.len() >= MOST_WAITING || waiting.bytes + intent.len() > MOST_WAITING_BYTES {
+        if waiting.by_number.len() >= MAX_WAITING || waiting.bytes + intent.len() > MAX_WAITING_BYTES {
             return None;
         }
         waiting.bytes += intent.len();

@@ -8,12 +8,12 @@ use quartermaster_core::domain::record::{Outcome, Record};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use super::batcher::INTENT_BYTES;
+use super::batcher::MAX_INTENT_BYTES;
 use super::pending::{ProposalProgress, ProposalResult};
-use crate::apply::journal::FULL_TAIL_BYTES;
+use crate::apply::journal::MAX_TAIL_BYTES;
 use crate::metrics;
 use crate::shared::Shared;
-use crate::{Answer, SubmitWhen, Unavailable, View};
+use crate::{Reply, SubmitWhen, Unavailable, View};
 
 /// Removes a waiter when its caller stops waiting, also by cancellation.
 struct Waiting<'a> {
@@ -56,7 +56,7 @@ pub(crate) fn submit_request<'a>(
     key: Option<&IdempotencyKey>,
     command: &Command,
     deadline: Instant,
-) -> impl Future<Output = Result<Answer, Unavailable>> + use<'a> {
+) -> impl Future<Output = Result<Reply, Unavailable>> + use<'a> {
     let proposed = propose(shared, origin, actor, key, command, SubmitWhen::Serving);
     async move { proposed?.answered(deadline).await }
 }
@@ -72,7 +72,7 @@ pub(crate) fn submit<'a>(
     command: &Command,
     deadline: Instant,
     when: SubmitWhen,
-) -> impl Future<Output = Result<Answer, Unavailable>> + use<'a> {
+) -> impl Future<Output = Result<Reply, Unavailable>> + use<'a> {
     let proposed = propose(shared, None, actor, key, command, when);
     async move { proposed?.answered(deadline).await }
 }
@@ -92,10 +92,10 @@ fn propose<'a>(
     let id = shared.waiters.next_id();
     let rules = shared.published.newest().state.rules;
     let intent = Intent::encode_parts(rules, id, actor, key, command, origin);
-    if intent.len() > INTENT_BYTES {
-        return Err(Unavailable::TooLarge { bytes: intent.len(), most: INTENT_BYTES });
+    if intent.len() > MAX_INTENT_BYTES {
+        return Err(Unavailable::TooLarge { bytes: intent.len(), most: MAX_INTENT_BYTES });
     }
-    if shared.journal.tail_bytes() > FULL_TAIL_BYTES || (when == SubmitWhen::Serving && shared.busy.get()) {
+    if shared.journal.tail_bytes() > MAX_TAIL_BYTES || (when == SubmitWhen::Serving && shared.busy.get()) {
         return Err(Unavailable::Busy);
     }
     let (begun, applied) = (Instant::now(), shared.counters.log_bytes());
@@ -106,7 +106,7 @@ fn propose<'a>(
 }
 
 impl Proposed<'_> {
-    async fn answered(self, deadline: Instant) -> Result<Answer, Unavailable> {
+    async fn answered(self, deadline: Instant) -> Result<Reply, Unavailable> {
         let Proposed { waiting, mut answered, begun, applied } = self;
         let shared = waiting.shared;
         let done = match timeout_at(deadline, &mut answered).await {
@@ -141,18 +141,18 @@ fn check_phase(shared: &Shared, when: SubmitWhen) -> Result<(), Unavailable> {
     if ready { Ok(()) } else { Err(Unavailable::NotServing(phase.to_string())) }
 }
 
-fn answer(shared: &Shared, done: ProposalResult) -> Result<Answer, Unavailable> {
+fn answer(shared: &Shared, done: ProposalResult) -> Result<Reply, Unavailable> {
     let ProposalResult { record, intent, published } = done;
     let view = View::new(&published, std::time::Duration::ZERO);
     let Outcome::Repeated { seq } = record.outcome else {
-        return Ok(Answer { seq: record.seq, at: record.at, outcome: record.outcome, repeated: false, view, intent });
+        return Ok(Reply { seq: record.seq, at: record.at, outcome: record.outcome, repeated: false, view, intent });
     };
     // The command was carried out before, so return the original record.
     let stored = shared.journal.get(seq).map_err(|error| Unavailable::NotServing(error.to_string()))?;
     let first = stored.and_then(|stored| Record::decode(&stored.bytes).ok());
     let first =
         first.ok_or_else(|| Unavailable::NotServing(format!("record {seq}, which answered this request, is gone")))?;
-    Ok(Answer { seq: first.seq, at: first.at, outcome: first.outcome, repeated: true, view, intent })
+    Ok(Reply { seq: first.seq, at: first.at, outcome: first.outcome, repeated: true, view, intent })
 }
 
 #[cfg(test)]

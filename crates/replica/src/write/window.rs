@@ -12,7 +12,7 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use tokio::time::{Instant, sleep_until};
 
-use super::batcher::BATCH_BYTES;
+use super::batcher::MAX_BATCH_BYTES;
 
 /// How many batches begin within one long round. A request then waits for a small part of a round.
 const BATCHES_PER_ROUND: u32 = 24;
@@ -77,7 +77,7 @@ impl<'a> Window<'a> {
         // More bytes would only queue up on a narrow link.
         let bytes: usize = self.under_way.values().map(|(_, bytes)| bytes).sum();
         let is_long = self.round >= 2 * SHORTEST_GAP;
-        (is_long && bytes < BATCH_BYTES && due < *oldest + OVERDUE_ROUNDS * self.round).then_some(due)
+        (is_long && bytes < MAX_BATCH_BYTES && due < *oldest + OVERDUE_ROUNDS * self.round).then_some(due)
     }
 
     fn note(&mut self, (number, is_committed): (u64, bool)) {
@@ -114,7 +114,7 @@ mod tests {
         assert_eq!(starts((1, true), 240, 100, true).await, [0, 240, 250, 260]);
         assert_eq!(starts((240, false), 240, 100, true).await, [0, 240, 250, 260]);
         assert_eq!(starts((240, true), 240, 100, false).await, [0, 240, 480, 720]);
-        assert_eq!(starts((240, true), 240, BATCH_BYTES / 2, true).await, [0, 10, 240, 250]);
+        assert_eq!(starts((240, true), 240, MAX_BATCH_BYTES / 2, true).await, [0, 10, 240, 250]);
     }
 
     #[tokio::test(start_paused = true)]

@@ -56,7 +56,7 @@ pub fn any_license() -> impl Strategy<Value = License> {
             license
         });
     let limits = (1_u64..3, 0_u64..2).prop_map(|(users, holds)| {
-        let limits = SeatLimits { product: "review".into(), users: Some(users), holds: Some(holds) };
+        let limits = SeatLimits { seat_type: "review".into(), users: Some(users), holds: Some(holds) };
         License { terms: vec![Term::SeatLimits(limits)], ..crate::world::license("limits", 0) }
     });
     prop_oneof![accounts, limits]

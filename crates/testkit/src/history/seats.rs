@@ -7,7 +7,7 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::License;
 use quartermaster_core::domain::name::{Map, Name, Set, sha256};
 use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
-use quartermaster_core::domain::seat::{Checkout, Overask, SeatCommand};
+use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::time::Moment;
 
 use crate::history::{Step, USERS, Who};
@@ -17,7 +17,7 @@ use crate::world::DAY_MS;
 const PRODUCTS: [&str; 3] = ["review", "studio", "nothing"];
 const ADDRESSES: [&str; 2] = ["::1", "10.0.0.7"];
 
-fn product() -> impl Strategy<Value = Name> {
+fn seat_type() -> impl Strategy<Value = Name> {
     prop::sample::select(&PRODUCTS).prop_map(Name::from)
 }
 
@@ -29,8 +29,8 @@ fn principal() -> impl Strategy<Value = Principal> {
 /// A license of seats, for one of two types, with or without workers, with or without an end.
 pub fn license() -> impl Strategy<Value = License> {
     (0_u8..4, prop::sample::select(vec!["review", "studio"]), 1_u64..4, 0_u64..5, any::<bool>(), 0_u64..5).prop_map(
-        |(number, product, count, workers, choose, days)| {
-            let mut license = crate::world::seats(&format!("seats {number}"), product, count, workers);
+        |(number, seat_type, count, workers, choose, days)| {
+            let mut license = crate::world::seats(&format!("seats {number}"), seat_type, count, workers);
             if days < 4 {
                 license.expires = Moment(crate::world::START + days * DAY_MS + 99);
             }
@@ -48,12 +48,12 @@ fn checkout() -> impl Strategy<Value = SeatCommand> {
     let workers = prop_oneof![2 => Just(None), 3 => (0_u64..6).prop_map(Some)];
     let token = prop::option::weighted(0.7, any::<[u8; 2]>());
     let address = prop::sample::select(&ADDRESSES).prop_map(Name::from);
-    (prop::option::weighted(0.9, product()), workers, any::<bool>(), token, any::<bool>(), address).prop_map(
-        |(product, workers, clamp, token, queue, address)| {
+    (prop::option::weighted(0.9, seat_type()), workers, any::<bool>(), token, any::<bool>(), address).prop_map(
+        |(seat_type, workers, clamp, token, queue, address)| {
             SeatCommand::Checkout(Checkout {
-                product,
+                seat_type,
                 workers,
-                overask: if clamp { Overask::Clamp } else { Overask::Refuse },
+                overflow_policy: if clamp { OverflowPolicy::Clamp } else { OverflowPolicy::Refuse },
                 hash: token.map(hash),
                 queue,
                 address,
@@ -104,10 +104,10 @@ pub fn command() -> impl Strategy<Value = Command> {
         4 => id().prop_map(|id| SeatCommand::Return { id }),
         1 => (id(), any::<bool>()).prop_map(|(id, even_borrowed)| SeatCommand::Release { id, even_borrowed }),
         2 => (id(), 1_000_u64..2 * DAY_MS).prop_map(|(id, for_ms)| SeatCommand::Borrow { id, for_ms }),
-        2 => (product(), principal(), 0_u64..4)
-            .prop_map(|(product, principal, seats)| SeatCommand::Reserve { product, principal, seats }),
-        3 => (product(), rules())
-            .prop_map(|(product, changes)| SeatCommand::SetRules { product, changes: Box::new(changes) }),
+        2 => (seat_type(), principal(), 0_u64..4)
+            .prop_map(|(seat_type, principal, seats)| SeatCommand::Reserve { seat_type, principal, seats }),
+        3 => (seat_type(), rules())
+            .prop_map(|(seat_type, changes)| SeatCommand::SetRules { seat_type, changes: Box::new(changes) }),
     ];
     seat.prop_map(Command::Seat)
 }
@@ -121,7 +121,7 @@ pub fn history() -> impl Strategy<Value = Vec<Step>> {
         });
         let license = Command::InstallLicense(Box::new(crate::world::seats("begin", "review", 2, 3)));
         let changes = ChangeSeatRules { borrow_seats: Some(1), ..ChangeSeatRules::default() };
-        let borrowable = SeatCommand::SetRules { product: "review".into(), changes: Box::new(changes) };
+        let borrowable = SeatCommand::SetRules { seat_type: "review".into(), changes: Box::new(changes) };
         let first = users.into_iter().chain([license, Command::Seat(borrowable)]);
         let first = first.map(|command| (Who::Admin, None, command));
         Step { clock: 0, intents: first.collect(), again: false }

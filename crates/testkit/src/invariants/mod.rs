@@ -10,10 +10,10 @@ use quartermaster_core::domain::account::user_group::UserGroups;
 use quartermaster_core::domain::license::in_force;
 use quartermaster_core::domain::license::stack;
 use quartermaster_core::domain::license::warning;
-use quartermaster_core::domain::license::{Format, License, Standing, Term};
+use quartermaster_core::domain::license::{Format, License, LicenseStatus, Term};
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::pool::Quota;
-use quartermaster_core::domain::slave::{EPOCHS, MISSING_RANGES};
+use quartermaster_core::domain::slave::{MAX_MISSING_RANGES, MAX_OPEN_EPOCHS};
 use quartermaster_core::domain::state::{RULES_7, State};
 use quartermaster_core::domain::usage::day;
 use quartermaster_core::projection;
@@ -40,11 +40,11 @@ fn offenders(state: &State) {
 /// One license in force of each product that has one at a time; nothing that was revoked, and no issue below the
 /// highest of its license.
 fn licenses(state: &State) {
-    for product in [Format::Elastic, Format::Redis] {
-        let of_product = |license: &&std::sync::Arc<License>| in_force::product_of(license) == Some(product);
+    for seat_type in [Format::Elastic, Format::Redis] {
+        let of_product = |license: &&std::sync::Arc<License>| in_force::product_of(license) == Some(seat_type);
         assert!(
             state.licensing.licenses.values().filter(of_product).count() <= 1,
-            "two licenses of {product:?} in force"
+            "two licenses of {seat_type:?} in force"
         );
     }
     for license in state.licensing.licenses.values() {
@@ -122,7 +122,7 @@ fn stacks(state: &State) {
     }
     let mut sums: BTreeMap<&Name, Vec<u64>> = BTreeMap::new();
     for license in
-        state.licensing.licenses.values().filter(|license| license.standing(state, state.now) == Standing::Valid)
+        state.licensing.licenses.values().filter(|license| license.standing(state, state.now) == LicenseStatus::Valid)
     {
         assert!(
             license.key.as_ref().is_none_or(|key| state.licensing.keys[key].distrusted.is_none()),
@@ -173,8 +173,8 @@ fn slaves(state: &State) {
     let mut placed: BTreeMap<u64, u64> = BTreeMap::new();
     for slave in state.slaves.values() {
         *placed.entry(slave.placement).or_default() += 1;
-        assert!(slave.epochs.len() <= EPOCHS);
-        assert!(slave.epochs.iter().all(|epoch| epoch.missing.len() <= MISSING_RANGES));
+        assert!(slave.epochs.len() <= MAX_OPEN_EPOCHS);
+        assert!(slave.epochs.iter().all(|epoch| epoch.missing.len() <= MAX_MISSING_RANGES));
         assert_eq!(state.placements.orphans.contains(&slave.id), slave.pool.is_none());
         assert_eq!(state.usage.slaves_with_gauges.contains(&slave.id), !slave.levels.is_empty());
     }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use quartermaster_core::domain::account::user::TokenKind;
-use quartermaster_core::domain::license::Standing;
+use quartermaster_core::domain::license::LicenseStatus;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::seat::state::{Seats, Tally};
 use quartermaster_core::domain::state::State;
@@ -25,9 +25,9 @@ pub(crate) fn check(state: &State) {
 fn types(state: &State) {
     let mut sums: BTreeMap<&Name, (u64, u64)> = BTreeMap::new();
     for license in state.licensing.licenses.values() {
-        let counts = u64::from(license.standing(state, state.now) == Standing::Valid);
+        let counts = u64::from(license.standing(state, state.now) == LicenseStatus::Valid);
         for grant in license.seat_grants() {
-            let sum = sums.entry(&grant.product).or_default();
+            let sum = sums.entry(&grant.seat_type).or_default();
             *sum = (sum.0 + counts * grant.count, sum.1 + counts * grant.workers);
         }
     }
@@ -40,28 +40,28 @@ fn types(state: &State) {
 fn tallies(seats: &Seats) {
     let mut counted: BTreeMap<&Name, Tally> = BTreeMap::new();
     for session in seats.sessions.values() {
-        let tally = counted.entry(&session.product).or_default();
+        let tally = counted.entry(&session.seat_type).or_default();
         tally.held += 1;
         tally.workers += session.workers;
         tally.borrowed += u64::from(session.borrowed);
     }
     for entry in seats.queue_entries.values() {
-        counted.entry(&entry.product).or_default().waiting += 1;
+        counted.entry(&entry.seat_type).or_default().waiting += 1;
     }
-    for (product, tally) in &seats.tallies {
-        let counted = counted.remove(product).unwrap_or_default();
-        let kept: u64 = seats.reservations_of(product).map(|(_, reservation)| reservation.left()).sum();
+    for (seat_type, tally) in &seats.tallies {
+        let counted = counted.remove(seat_type).unwrap_or_default();
+        let kept: u64 = seats.reservations_of(seat_type).map(|(_, reservation)| reservation.left()).sum();
         assert_eq!((tally.held, tally.workers, tally.borrowed), (counted.held, counted.workers, counted.borrowed));
-        assert_eq!((tally.waiting, tally.held_back), (counted.waiting, kept), "{product}");
-        assert!(tally.held == 0 || seats.types.contains_key(product), "what is held has its type");
+        assert_eq!((tally.waiting, tally.held_back), (counted.waiting, kept), "{seat_type}");
+        assert!(tally.held == 0 || seats.types.contains_key(seat_type), "what is held has its type");
     }
     assert!(counted.is_empty());
 }
 
 fn reservations(seats: &Seats) {
-    for ((product, principal), reservation) in &seats.reservations {
+    for ((seat_type, principal), reservation) in &seats.reservations {
         let on_it = |session: &&std::sync::Arc<quartermaster_core::domain::seat::Session>| {
-            session.product == *product && session.reservation.as_ref() == Some(principal)
+            session.seat_type == *seat_type && session.reservation.as_ref() == Some(principal)
         };
         assert_eq!(reservation.used, seats.sessions.values().filter(on_it).count() as u64);
         assert!(reservation.seats > 0 || reservation.used > 0, "no leftovers");

@@ -95,7 +95,11 @@ async fn a_token_is_restricted_unless_the_password_is_given() {
 #[tokio::test]
 async fn before_rules_8_the_form_says_that_a_token_is_unrestricted() {
     let cluster = super::Cluster::new();
-    let mut desk = Desk { console: super::Console::new(cluster.context.clone()), cluster, cookie: String::new() };
+    let mut desk = Desk {
+        console: super::Console::new(cluster.context.clone(), super::Manual::default()),
+        cluster,
+        cookie: String::new(),
+    };
     desk.sign_in("admin").await;
     let form = desk.get("/ui/do/create-token").await;
     form.is(200, "This token will be unrestricted");

@@ -12,9 +12,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use hyper::HeaderMap;
-use quartermaster::api::reply::Content;
 use quartermaster::api::request::{Head, Raw, Request};
-use quartermaster::console::Console;
+use quartermaster::api::response::Content;
+use quartermaster::console::{Console, Manual};
 use quartermaster::domain::license::Format;
 use quartermaster::domain::time::Moment;
 use quartermaster::signing::claims::ClaimsFile;
@@ -112,7 +112,8 @@ impl Desk {
         let cluster = Cluster::new();
         cluster.upgrade();
         cluster.begin();
-        let mut desk = Desk { console: Console::new(cluster.context.clone()), cluster, cookie: String::new() };
+        let mut desk =
+            Desk { console: Console::new(cluster.context.clone(), Manual::default()), cluster, cookie: String::new() };
         desk.sign_in("admin").await;
         desk.act("trust-key", &[("public_key", &issuer().public().expect("is a key").to_pem()), ("label", "issuer")])
             .await;
@@ -140,15 +141,15 @@ impl Desk {
 
     async fn ask(&self, method: &str, target: &str, headers: Pairs<'_>, body: &str) -> Answer {
         let head = Arc::new(head(method, target, &[headers, &[("cookie", &self.cookie)]].concat()));
-        let reply = self.console.serve(Request { head, body: Bytes::from(body.to_owned()).into() }).await;
-        let bytes = match reply.body {
+        let response = self.console.serve(Request { head, body: Bytes::from(body.to_owned()).into() }).await;
+        let bytes = match response.body {
             Content::Whole(bytes) => bytes.to_vec(),
-            Content::Stream(pieces) => {
-                pieces.map(|piece| piece.expect("comes whole")).collect::<Vec<_>>().await.concat()
+            Content::Stream(chunks) => {
+                chunks.map(|chunk| chunk.expect("comes whole")).collect::<Vec<_>>().await.concat()
             }
         };
-        let (headers, text) = (reply.headers.into_iter().collect(), String::from_utf8(bytes).expect("is text"));
-        Answer { target: target.to_owned(), status: reply.status.as_u16(), headers, text }
+        let (headers, text) = (response.headers.into_iter().collect(), String::from_utf8(bytes).expect("is text"));
+        Answer { target: target.to_owned(), status: response.status.as_u16(), headers, text }
     }
 
     async fn get(&self, target: &str) -> Answer {

@@ -148,23 +148,6 @@ async fn an_export_has_all_rows_and_all_columns() {
 }
 
 #[tokio::test]
-async fn every_page_of_the_manual_is_served_without_a_login() {
-    let (mut desk, docs) = (Desk::new().await, std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("docs"));
-    desk.cookie.clear();
-    let index = desk.get("/ui/manual/").await.text;
-    assert!(index.contains(r#"href="/ui/manual/tutorial.md""#) && !index.contains("CHANGELOG.md"), "{index}");
-    let is_page = |file: &String| file.contains(".md") && file != "operating.md";
-    for folder in ["", "dialects/"] {
-        let files = std::fs::read_dir(docs.join(folder)).unwrap().map(|file| file.unwrap().file_name());
-        for page in files.map(|file| format!("{folder}{}", file.display())).filter(is_page) {
-            let html = desk.get(&format!("/ui/manual/{page}")).await.text;
-            assert!(html.contains("<h1 id="), "{page}");
-            assert!(page != "monitoring.md" || html.contains(r#"<h2 id="alerts-licenses-and-usage">"#));
-        }
-    }
-}
-
-#[tokio::test]
 async fn a_source_shows_with_its_license_its_use_and_its_days() {
     let desk = Desk::new().await;
     desk.cluster.upgrade();

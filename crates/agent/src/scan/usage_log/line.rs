@@ -10,7 +10,7 @@
 use chrono::NaiveDate;
 use memchr::memmem;
 
-use crate::config::LABEL_BYTES;
+use crate::config::MAX_LABEL_BYTES;
 use crate::spool::state::Label;
 
 /// What precedes the fields of a line that counts. Before it stands the component, and perhaps a thread's name.
@@ -93,7 +93,7 @@ fn is_end(text: &str) -> bool {
 }
 
 fn shortened(text: &str) -> String {
-    text[..text.floor_char_boundary(LABEL_BYTES)].to_owned()
+    text[..text.floor_char_boundary(MAX_LABEL_BYTES)].to_owned()
 }
 
 /// The time at the beginning of a line, such as `09-18-2020 10:02:11.793 +0100`.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use super::line;
 use crate::scan::result::weight;
-use crate::scan::{REPORT_BYTES, REPORT_ROWS, SLOT_MS};
+use crate::scan::{MAX_REPORT_BYTES, MAX_REPORT_ROWS, SLOT_MS};
 use crate::spool::seen::hash;
 use crate::spool::state::{Label, Step};
 
@@ -68,17 +68,17 @@ impl Sums {
                     steps.push(Step::For { slave: indexer.clone(), step: Box::new(step) });
                 }
             };
-            let (mut piece, mut size) = (Vec::new(), 0);
+            let (mut chunk, mut size) = (Vec::new(), 0);
             for (label, bytes) in rows {
                 let weight = weight(label, u64::MAX);
-                if size + weight > REPORT_BYTES || piece.len() == REPORT_ROWS {
-                    report(&mut piece, size);
+                if size + weight > MAX_REPORT_BYTES || chunk.len() == MAX_REPORT_ROWS {
+                    report(&mut chunk, size);
                     size = 0;
                 }
-                piece.push((label.clone(), bytes));
+                chunk.push((label.clone(), bytes));
                 size += weight;
             }
-            report(&mut piece, size);
+            report(&mut chunk, size);
         }
         steps
     }

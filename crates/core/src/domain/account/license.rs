@@ -11,14 +11,14 @@ use super::user::{Right, User};
 use crate::domain::event::Event;
 use crate::domain::evolve;
 use crate::domain::license::validity::sum_now;
-use crate::domain::license::{License, LicenseId, Standing};
-use crate::domain::name::{Map, NAME_CHARS, Name, check_range, check_text};
+use crate::domain::license::{License, LicenseId, LicenseStatus};
+use crate::domain::name::{MAX_NAME_CHARS, Map, Name, check_range, check_text};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 
 /// Most seats of one license. The sum over a thousand licenses still stays far below 64 bits.
-pub const SEATS: u64 = 1 << 40;
+pub const MAX_ACCOUNT_SEATS: u64 = 1 << 40;
 /// Longest notice, in characters: a few lines on a login page.
 const NOTICE_CHARS: usize = 2_000;
 /// Most features, and most handlers, of one license.
@@ -110,11 +110,11 @@ pub struct Seats {
 
 /// Checks what a license grants to accounts.
 pub(in crate::domain) fn check(state: &State, license: &License, grant: &AccountGrant) -> Result<(), Refusal> {
-    check_range("seats", grant.seats, 0, SEATS)?;
-    check_range("soft seats", grant.soft_seats, 0, SEATS)?;
+    check_range("seats", grant.seats, 0, MAX_ACCOUNT_SEATS)?;
+    check_range("soft seats", grant.soft_seats, 0, MAX_ACCOUNT_SEATS)?;
     for switches in [&grant.features, &grant.handlers] {
         check_range("features or handlers", switches.len() as u64, 0, SWITCHES as u64)?;
-        switches.keys().try_for_each(|name| check_text("feature or handler", name, NAME_CHARS))?;
+        switches.keys().try_for_each(|name| check_text("feature or handler", name, MAX_NAME_CHARS))?;
     }
     check_text("notice", &grant.notice, NOTICE_CHARS)?;
     check_text("notice", &grant.notice_on_expire, NOTICE_CHARS)?;
@@ -145,7 +145,8 @@ pub fn seats(state: &State) -> Option<Seats> {
     if state.accounts.licenses.installed().is_empty() {
         return None;
     }
-    let valid = || installed(state).filter(|(_, license, _)| license.standing(state, state.now) == Standing::Valid);
+    let valid =
+        || installed(state).filter(|(_, license, _)| license.standing(state, state.now) == LicenseStatus::Valid);
     Some(Seats {
         hard: sum_now(state, valid().map(|(_, license, grant)| license.grant(grant.seats))),
         total: sum_now(state, valid().map(|(_, license, grant)| license.grant(grant.seats + grant.soft_seats))),
@@ -204,9 +205,9 @@ pub fn is_shut_out(state: &State, name: &str, user: &User) -> bool {
     let mut ended = false;
     for (_, license, grant) in installed(state) {
         match license.standing(state, state.now) {
-            Standing::Valid => return false,
-            Standing::Expired => ended |= grant.hard_expiration,
-            Standing::NotYetValid | Standing::Untrusted => {}
+            LicenseStatus::Valid => return false,
+            LicenseStatus::Expired => ended |= grant.hard_expiration,
+            LicenseStatus::NotYetValid | LicenseStatus::Untrusted => {}
         }
     }
     ended && is_licensed(state, name, user)
@@ -216,9 +217,9 @@ pub fn is_shut_out(state: &State, name: &str, user: &User) -> bool {
 #[must_use]
 pub fn notices(state: &State) -> Vec<Name> {
     let texts = installed(state).map(|(_, license, grant)| match license.standing(state, state.now) {
-        Standing::Valid => grant.notice.clone(),
-        Standing::Expired => grant.notice_on_expire.clone(),
-        Standing::NotYetValid | Standing::Untrusted => Name::default(),
+        LicenseStatus::Valid => grant.notice.clone(),
+        LicenseStatus::Expired => grant.notice_on_expire.clone(),
+        LicenseStatus::NotYetValid | LicenseStatus::Untrusted => Name::default(),
     });
     texts.filter(|notice| !notice.is_empty()).collect()
 }

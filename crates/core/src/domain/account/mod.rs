@@ -22,7 +22,7 @@ use user::{Credential, Right, Role, Token, TokenKind, User, UserCommand};
 use super::command::Intent;
 use super::deduplication;
 use super::event::Event;
-use super::name::{Hash, NAME_CHARS, Name, Set, SlaveId, check_new_name, check_range, check_text, is_name};
+use super::name::{Hash, MAX_NAME_CHARS, Name, Set, SlaveId, check_new_name, check_range, check_text, is_name};
 use super::refusal::Refusal;
 use super::slave::spelling::known_as;
 use super::state::{FIRST_RULES, RULES_6, RULES_7, RULES_8, State};
@@ -30,19 +30,19 @@ use super::time::Moment;
 use super::{evolve, seat};
 
 /// Most users: each change that could take the last administrator's right walks them all.
-pub const USERS: usize = 10_000;
+pub const MAX_USERS: usize = 10_000;
 /// Most roles.
-pub const ROLES: usize = 1_000;
+pub const MAX_ROLES: usize = 1_000;
 /// Most roles that one user has, or one group gives.
-pub const ROLES_PER_USER: usize = 100;
+pub const MAX_ROLES_PER_USER: usize = 100;
 /// Most tokens in the cluster.
-pub const TOKENS: usize = 1_000_000;
+pub const MAX_TOKENS: usize = 1_000_000;
 /// Most tokens of one user. A further login ends the oldest one. Deleting a user ends all of them at once.
-pub const TOKENS_PER_USER: usize = 1_000;
+pub const MAX_TOKENS_PER_USER: usize = 1_000;
 /// Longest life of a token: a year, as long as a machine's credential should last.
 const TOKEN_MS: u64 = 366 * 24 * 3_600_000;
 /// Most lock-outs: an attacker with many addresses must not fill the memory.
-pub const LOCKS: usize = 100_000;
+pub const MAX_LOCKOUTS: usize = 100_000;
 /// Longest lock-out.
 const LOCK_MS: u64 = 24 * 3_600_000;
 /// Longest password hash in PHC form.
@@ -157,10 +157,10 @@ fn create_user(
     if state.accounts.users.contains_key(name) {
         return Err(Refusal::UserExists { user: name.clone() });
     }
-    if state.accounts.users.len() >= USERS {
-        return Err(Refusal::TooMany { what: "users".into(), limit: USERS as u64 });
+    if state.accounts.users.len() >= MAX_USERS {
+        return Err(Refusal::TooMany { what: "users".into(), limit: MAX_USERS as u64 });
     }
-    check_range("roles", roles.len() as u64, 0, ROLES_PER_USER as u64)?;
+    check_range("roles", roles.len() as u64, 0, MAX_ROLES_PER_USER as u64)?;
     check_roles(state, intent, roles)?;
     let slave = slave.map(|slave| known_as(state, slave));
     check_slave(slave.as_ref())?;
@@ -199,7 +199,7 @@ fn edit_user(
     check_not_above(state, intent, name, before)?;
     let mut user = before.clone();
     if let Some(roles) = roles {
-        check_range("roles", roles.len() as u64, 0, ROLES_PER_USER as u64)?;
+        check_range("roles", roles.len() as u64, 0, MAX_ROLES_PER_USER as u64)?;
         check_roles(state, intent, roles.iter().filter(|role| !before.roles.contains(*role)))?;
         user.roles = roles.clone();
     }
@@ -280,8 +280,8 @@ fn put_role(state: &State, intent: &Intent, name: &Name, rights: &Set<Right>) ->
             check_within_own(state, &intent.actor, &role.rights)?;
             check_still_managed(state, name, rights)?;
         }
-        None if state.accounts.roles.len() >= ROLES => {
-            return Err(Refusal::TooMany { what: "roles".into(), limit: ROLES as u64 });
+        None if state.accounts.roles.len() >= MAX_ROLES => {
+            return Err(Refusal::TooMany { what: "roles".into(), limit: MAX_ROLES as u64 });
         }
         None => {}
     }
@@ -326,7 +326,7 @@ fn create_token(state: &State, intent: &Intent, request: &TokenRequest<'_>) -> R
     if *request.user != intent.actor.user {
         check_not_above(state, intent, request.user, user)?;
     }
-    check_text("label", request.label, NAME_CHARS)?;
+    check_text("label", request.label, MAX_NAME_CHARS)?;
     check_range("ttl_ms", request.ttl_ms, 1_000, TOKEN_MS)?;
     if state.accounts.tokens.with_hash(&request.hash).is_some() {
         return Err(Refusal::BadName { what: "token hash".into(), name: Name::default() });
@@ -337,16 +337,16 @@ fn create_token(state: &State, intent: &Intent, request: &TokenRequest<'_>) -> R
         let token = Token { version: before.version + 1, hash: request.hash, expires, ..before.clone() };
         return Ok(vec![Event::TokenPut { token }]);
     }
-    if state.accounts.tokens.len() >= TOKENS {
-        return Err(Refusal::TooMany { what: "tokens".into(), limit: TOKENS as u64 });
+    if state.accounts.tokens.len() >= MAX_TOKENS {
+        return Err(Refusal::TooMany { what: "tokens".into(), limit: MAX_TOKENS as u64 });
     }
     let mut events = Vec::new();
     // Seat tokens are not counted here: they end with their seat, and seats have a limit of their own.
-    if state.accounts.tokens.count_of(request.user) >= TOKENS_PER_USER {
+    if state.accounts.tokens.count_of(request.user) >= MAX_TOKENS_PER_USER {
         let oldest = state.accounts.tokens.of_user(request.user).find(|token| token.kind == TokenKind::Session);
         let oldest = oldest.filter(|_| request.kind == TokenKind::Session || state.rules >= RULES_7);
         let Some(oldest) = oldest else {
-            return Err(Refusal::TooMany { what: "tokens of one user".into(), limit: TOKENS_PER_USER as u64 });
+            return Err(Refusal::TooMany { what: "tokens of one user".into(), limit: MAX_TOKENS_PER_USER as u64 });
         };
         events.push(Event::TokensEnded { ids: vec![oldest.id] });
     }
@@ -372,12 +372,16 @@ fn revoke_token(state: &State, id: u64) -> Result<Vec<Event>, Refusal> {
 }
 
 fn lock_out(state: &State, user: &Name, address: &Name, for_ms: u64) -> Result<Vec<Event>, Refusal> {
-    check_text("user", user, NAME_CHARS)?;
-    check_text("address", address, NAME_CHARS)?;
+    check_text("user", user, MAX_NAME_CHARS)?;
+    check_text("address", address, MAX_NAME_CHARS)?;
     check_range("for_ms", for_ms, 1, LOCK_MS)?;
     let known = state.accounts.locks.get(user, address).is_some();
     // Anybody can make up names: they must leave room for the lock-outs that protect accounts.
-    let most = if state.rules >= RULES_8 && !state.accounts.users.contains_key(user) { LOCKS / 2 } else { LOCKS };
+    let most = if state.rules >= RULES_8 && !state.accounts.users.contains_key(user) {
+        MAX_LOCKOUTS / 2
+    } else {
+        MAX_LOCKOUTS
+    };
     if !known && state.accounts.locks.len() >= most {
         return Err(Refusal::TooMany { what: "lock-outs".into(), limit: most as u64 });
     }

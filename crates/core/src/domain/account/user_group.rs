@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::license;
 use super::right::{check_within_own, rights_of};
-use super::{ROLES_PER_USER, USERS};
+use super::{MAX_ROLES_PER_USER, MAX_USERS};
 use crate::domain::command::Intent;
 use crate::domain::event::Event;
 use crate::domain::name::{Map, Name, Set, check_new_name, check_range};
@@ -15,15 +15,15 @@ use crate::domain::refusal::Refusal;
 use crate::domain::state::{FIRST_RULES, State};
 
 /// Most groups.
-pub const GROUPS: usize = 1_000;
+pub const MAX_USER_GROUPS: usize = 1_000;
 /// Most members of a group: each is visited when the group is deleted.
-pub const MEMBERS: usize = 5_000;
+pub const MAX_GROUP_MEMBERS: usize = 5_000;
 /// Most groups that one user is in: every check of the user's rights reads all of them.
 const GROUPS_PER_USER: usize = 100;
 /// Most members that one command adds or removes: the rights of each are compared with the actor's.
-pub const CHANGES: usize = 1_000;
+pub const MAX_MEMBER_CHANGES: usize = 1_000;
 // A membership change visits every member and every user who may manage users, so both numbers have to be limited.
-const _: () = assert!(MEMBERS <= USERS);
+const _: () = assert!(MAX_GROUP_MEMBERS <= MAX_USERS);
 
 /// A group of users.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -112,9 +112,9 @@ pub(in crate::domain) fn put(
 ) -> Result<Vec<Event>, Refusal> {
     let known = state.accounts.user_groups.get(name);
     check_new_name(if known.is_some() { FIRST_RULES } else { state.rules }, "user group", name)?;
-    check_range("roles", roles.len() as u64, 0, ROLES_PER_USER as u64)?;
-    if known.is_none() && state.accounts.user_groups.by_name().len() >= GROUPS {
-        return Err(Refusal::TooMany { what: "user groups".into(), limit: GROUPS as u64 });
+    check_range("roles", roles.len() as u64, 0, MAX_ROLES_PER_USER as u64)?;
+    if known.is_none() && state.accounts.user_groups.by_name().len() >= MAX_USER_GROUPS {
+        return Err(Refusal::TooMany { what: "user groups".into(), limit: MAX_USER_GROUPS as u64 });
     }
     let before = known.cloned().unwrap_or_default();
     super::check_roles(state, intent, &before.roles)?;
@@ -178,8 +178,8 @@ struct MemberChange {
 /// the actor lacks.
 fn change_members(state: &State, intent: &Intent, name: &Name, change: MemberChange) -> Result<Option<Event>, Refusal> {
     let MemberChange { joined, left, members_before } = change;
-    check_range("changed members", (joined.len() + left.len()) as u64, 0, CHANGES as u64)?;
-    check_range("members", (members_before + joined.len() - left.len()) as u64, 0, MEMBERS as u64)?;
+    check_range("changed members", (joined.len() + left.len()) as u64, 0, MAX_MEMBER_CHANGES as u64)?;
+    check_range("members", (members_before + joined.len() - left.len()) as u64, 0, MAX_GROUP_MEMBERS as u64)?;
     for user in joined.iter().chain(&left) {
         let account = state.accounts.users.get(user).ok_or_else(|| Refusal::NoSuchUser { user: user.clone() })?;
         check_within_own(state, &intent.actor, &rights_of(state, user, account))?;

@@ -24,7 +24,7 @@ const KEPT: u32 = 14;
 /// The longest error that is recorded, in characters.
 const ERROR_CHARS: usize = 300;
 /// A backup that was begun longer ago than this has failed without a word: its node went down.
-pub const LONGEST_MS: u64 = 6 * 3_600_000;
+pub const MAX_BACKUP_MS: u64 = 6 * 3_600_000;
 
 /// When scheduled backups are made, and what became of the last ones.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,7 +92,7 @@ impl Backups {
     /// The node that makes a backup now; `None` if it has taken too long.
     #[must_use]
     pub fn running(&self, now: Moment) -> Option<u64> {
-        self.running.filter(|(_, began)| now < began.plus_ms(LONGEST_MS)).map(|(node, _)| node)
+        self.running.filter(|(_, began)| now < began.plus_ms(MAX_BACKUP_MS)).map(|(node, _)| node)
     }
 }
 

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::domain::event::Event;
-use crate::domain::name::{Hash, Map, NAME_CHARS, Name, check_name, check_range, check_text};
+use crate::domain::name::{Hash, MAX_NAME_CHARS, Map, Name, check_name, check_range, check_text};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
@@ -108,15 +108,15 @@ pub struct JoinNode {
 }
 
 /// Most tickets that are open at once.
-pub const TICKETS: usize = 100;
+pub const MAX_TICKETS: usize = 100;
 /// Longest life of a ticket: a week.
-pub const TICKET_MS: u64 = 7 * 24 * 3_600_000;
+pub const MAX_TICKET_MS: u64 = 7 * 24 * 3_600_000;
 
 /// Creates a ticket for the next node id. The id is used up even if no node joins.
 pub(in crate::domain) fn create_ticket(state: &State, create: &CreateTicket) -> Result<Vec<Event>, Refusal> {
-    check_range("ttl_ms", create.ttl_ms, 1_000, TICKET_MS)?;
-    if state.nodes.tickets.len() >= TICKETS {
-        return Err(Refusal::TooMany { what: "tickets".into(), limit: TICKETS as u64 });
+    check_range("ttl_ms", create.ttl_ms, 1_000, MAX_TICKET_MS)?;
+    if state.nodes.tickets.len() >= MAX_TICKETS {
+        return Err(Refusal::TooMany { what: "tickets".into(), limit: MAX_TICKETS as u64 });
     }
     let ticket = Ticket { node: state.nodes.next, hash: create.hash, expires: state.now.plus_ms(create.ttl_ms) };
     Ok(vec![Event::TicketCreated { ticket }])
@@ -145,8 +145,8 @@ pub(in crate::domain) fn tickets_ended(state: &mut State, nodes: &[u64]) {
 pub(in crate::domain) fn join(state: &State, join: &JoinNode) -> Result<Vec<Event>, Refusal> {
     let node = join.node;
     check_name("node", &join.address.name)?;
-    check_text("address", &join.address.peer, 2 * NAME_CHARS)?;
-    check_text("address", &join.address.api, 2 * NAME_CHARS)?;
+    check_text("address", &join.address.peer, 2 * MAX_NAME_CHARS)?;
+    check_text("address", &join.address.api, 2 * MAX_NAME_CHARS)?;
     let known = state.nodes.by_id.get(&node);
     if known.is_some_and(|known| known.removed.is_some()) {
         return Err(Refusal::NodeWasRemoved { node });

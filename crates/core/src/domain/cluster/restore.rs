@@ -77,9 +77,9 @@ pub(in crate::domain) fn restored(state: &mut State, restored: &RestoreCluster) 
     // The clients could not send heartbeats: they get one more lease to do so.
     let seats = Arc::clone(&state.seats);
     let held = seats.sessions.iter().filter(|(_, session)| !session.borrowed);
-    let held = held.map(|(id, session)| (*id, session.ends, seats.rules_of(&session.product).lease_ms));
+    let held = held.map(|(id, session)| (*id, session.ends, seats.rules_of(&session.seat_type).lease_ms));
     let waiting =
-        seats.queue_entries.iter().map(|(id, entry)| (*id, entry.ends, seats.rules_of(&entry.product).place_ms));
+        seats.queue_entries.iter().map(|(id, entry)| (*id, entry.ends, seats.rules_of(&entry.seat_type).place_ms));
     for (id, ends, lease_ms) in held.chain(waiting) {
         let until = ends.max(now.plus_ms(lease_ms));
         seat::evolve(state, &seat::event::SeatEvent::Kept { id, until });

@@ -78,7 +78,7 @@ impl Default for Settings {
 }
 
 /// Longest retention: a little over a year, so that every window and a yearly report fit.
-pub const RETENTION_DAYS: u32 = 400;
+pub const MAX_RETENTION_DAYS: u32 = 400;
 /// A day in milliseconds: no repeating interval may be longer.
 const DAY_MS: u64 = 24 * 3_600_000;
 
@@ -104,7 +104,7 @@ fn check(settings: &Settings) -> Result<(), Refusal> {
     if settings.zone.split('/').any(|part| check_name("zone", part).is_err()) {
         return Err(Refusal::BadName { what: "zone".into(), name: settings.zone.clone() });
     }
-    check_range("retention_days", u64::from(settings.retention_days), 4, u64::from(RETENTION_DAYS))?;
+    check_range("retention_days", u64::from(settings.retention_days), 4, u64::from(MAX_RETENTION_DAYS))?;
     check_range("retention_bytes", settings.retention_bytes, 64 << 20, 1 << 50)?;
     check_range("report_interval_ms", settings.report_interval_ms, 1_000, 3_600_000)?;
     check_range("silent_after_ms", settings.silent_after_ms, 1_000, 30 * DAY_MS)?;

@@ -19,7 +19,7 @@ use crate::domain::seat::{QueueEntry, Session, cover, history, outage};
 use crate::domain::slave::REPORT_ID_MEMORY_MS;
 use crate::domain::source;
 use crate::domain::state::{RULES_7, State};
-use crate::domain::time::{Calendar, LATE_DAYS, Moment, NEVER, WrongDays};
+use crate::domain::time::{Calendar, MAX_LATE_DAYS, Moment, NEVER, WrongDays};
 use crate::domain::usage::day;
 
 /// Sets cluster time.
@@ -35,7 +35,7 @@ pub struct SetTime {
 /// closed.
 pub(in crate::domain) fn set(state: &State, set: &SetTime) -> Result<Vec<Event>, Refusal> {
     let SetTime { to, calendar } = *set;
-    check_range("time", to.0, calendar.starts[LATE_DAYS].0, calendar.ends.0.saturating_sub(1))?;
+    check_range("time", to.0, calendar.starts[MAX_LATE_DAYS].0, calendar.ends.0.saturating_sub(1))?;
     let by = state.calendar.today.0.saturating_sub(calendar.today.0);
     if to >= state.now || by == 0 {
         let set = Event::TimeSet { to, calendar: state.calendar, wrong: None };
@@ -115,8 +115,8 @@ fn days_back(state: &mut State, wrong: WrongDays) {
     }
     state.placements.histories.redate(wrong);
     let jobs = Arc::make_mut(&mut state.jobs);
-    for product in names(&jobs.audited) {
-        if let Some((day, _)) = jobs.audited.get_mut(&product) {
+    for seat_type in names(&jobs.audited) {
+        if let Some((day, _)) = jobs.audited.get_mut(&seat_type) {
             *day = wrong.right_date(*day);
         }
     }
@@ -188,8 +188,8 @@ fn credentials_back(state: &mut State, back: Back) {
 
 fn seats_back(state: &mut State, back: Back) {
     let seats = Arc::make_mut(&mut state.seats);
-    for product in names(&seats.tallies) {
-        if let Some(tally) = seats.tallies.get_mut(&product) {
+    for seat_type in names(&seats.tallies) {
+        if let Some(tally) = seats.tallies.get_mut(&seat_type) {
             tally.last_freed = back.moment(tally.last_freed);
         }
     }
@@ -206,7 +206,7 @@ fn seats_back(state: &mut State, back: Back) {
     for id in names(&seats.sessions) {
         let extended_at = if seats.outages.silent.contains(&id) { extended_at } else { Moment(0) };
         let renewed = |session: &Session| session.last_heartbeat.max(extended_at);
-        let longest = seats.sessions.get(&id).map_or(0, |session| seats.rules_of(&session.product).borrow_ms);
+        let longest = seats.sessions.get(&id).map_or(0, |session| seats.rules_of(&session.seat_type).borrow_ms);
         let Some(session) = seats.sessions.get_mut(&id).filter(|session| renewed(session) > back.to) else {
             continue;
         };

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::codec;
 use crate::domain::account::binding::is_bound;
 use crate::domain::command::{Class, CommandKind};
-use crate::domain::deadline::PER_BATCH;
+use crate::domain::deadline::MAX_DEADLINES_PER_BATCH;
 use crate::domain::event::Event;
 use crate::domain::name::{Name, blake3};
 use crate::domain::record::{Outcome, RECORD_FORMAT, Record};
@@ -46,8 +46,8 @@ pub(super) type RefusalKey = (Name, CommandKind, u32, Name);
 
 impl RefusalCount {
     pub(super) fn key(&self) -> RefusalKey {
-        let product = refused_type(&self.refusal).cloned().unwrap_or_default();
-        (self.user.clone(), self.kind, variant(&self.refusal), product)
+        let seat_type = refused_type(&self.refusal).cloned().unwrap_or_default();
+        (self.user.clone(), self.kind, variant(&self.refusal), seat_type)
     }
 }
 
@@ -62,7 +62,7 @@ fn variant(refusal: &Refusal) -> u32 {
 enum Likeness<'a> {
     Refused {
         variant: u32,
-        product: Option<&'a Name>,
+        seat_type: Option<&'a Name>,
         object: Option<&'a Name>,
     },
     Repeated,
@@ -79,7 +79,7 @@ impl<'a> Likeness<'a> {
             Outcome::Refused(refusal) => {
                 let asked = record.details.as_ref().and_then(|details| details.refused_request.as_ref());
                 let object = asked.map(|asked| &asked.object);
-                Some(Likeness::Refused { variant: variant(refusal), product: refused_type(refusal), object })
+                Some(Likeness::Refused { variant: variant(refusal), seat_type: refused_type(refusal), object })
             }
             Outcome::Repeated { .. } => Some(Likeness::Repeated),
             Outcome::Done(events) => match events.first() {
@@ -135,7 +135,7 @@ pub(super) fn count(state: &mut State, record: &Record, size: u64) {
 /// The events of the next record that counts demoted refusals; `None` when all are counted. It names people, so it is
 /// not a part of the record that closes the day, which true-up reports show.
 pub(in crate::domain) fn next_counts(state: &State) -> Option<Vec<Event>> {
-    let counts = state.fair_use.unlisted().take(PER_BATCH);
+    let counts = state.fair_use.unlisted().take(MAX_DEADLINES_PER_BATCH);
     let events: Vec<Event> = counts.map(|count| Event::RefusalsCounted(Box::new(count.clone()))).collect();
     (!events.is_empty()).then_some(events)
 }

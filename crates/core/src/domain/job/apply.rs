@@ -13,11 +13,11 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &JobEvent) {
     let now = state.now;
     if let JobEvent::Asked { job } = event
         && job.kind == Kind::Processing
-        && state.seats.types.get(&job.product).is_some_and(|kind| kind.audited)
+        && state.seats.types.get(&job.seat_type).is_some_and(|kind| kind.audited)
     {
-        let (today, read) = (state.calendar.today, limits::audited(state, &job.product));
+        let (today, read) = (state.calendar.today, limits::audited(state, &job.seat_type));
         let read = read.saturating_add(job.bytes);
-        Arc::make_mut(&mut state.jobs).audited.insert(job.product.clone(), (today, read));
+        Arc::make_mut(&mut state.jobs).audited.insert(job.seat_type.clone(), (today, read));
     }
     let jobs = Arc::make_mut(&mut state.jobs);
     match event {
@@ -98,7 +98,7 @@ pub(in crate::domain) fn put(jobs: &mut Jobs, job: Job) {
     jobs.keys.insert(job.key.clone(), job.id);
     jobs.by_session.insert((job.session, job.id));
     jobs.deadlines.extend(deadline(&job).map(|at| (at, job.id)));
-    add(&mut jobs.holds, &job.product, i64::from(is_hold(&job)));
+    add(&mut jobs.holds, &job.seat_type, i64::from(is_hold(&job)));
     add(&mut jobs.per_user, &job.user, 1);
     jobs.jobs.insert(job.id, Arc::new(job));
 }
@@ -110,7 +110,7 @@ fn take(jobs: &mut Jobs, id: u64) -> Option<Job> {
     if let Some(at) = deadline(&job) {
         jobs.deadlines.remove(&(at, id));
     }
-    add(&mut jobs.holds, &job.product, -i64::from(is_hold(&job)));
+    add(&mut jobs.holds, &job.seat_type, -i64::from(is_hold(&job)));
     add(&mut jobs.per_user, &job.user, -1);
     Some(job)
 }

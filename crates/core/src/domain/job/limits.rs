@@ -5,17 +5,17 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::{Kind, NewJob};
-use crate::domain::license::{License, Standing};
+use crate::domain::license::{License, LicenseStatus};
 use crate::domain::name::{Name, Set, check_name, check_range};
 use crate::domain::refusal::Refusal;
-use crate::domain::seat::{SEATS_PER_TERM, Session};
+use crate::domain::seat::{MAX_SEATS_PER_TERM, Session};
 use crate::domain::state::State;
 
 /// Limits that a license sets for a seat type. If several licenses do, the smallest limit applies.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SeatLimits {
     /// The seat type.
-    pub product: Name,
+    pub seat_type: Name,
     /// Most users that hold a seat or wait for one at once, however many each holds.
     pub users: Option<u64>,
     /// Most legal holds that run or wait at once.
@@ -24,26 +24,29 @@ pub struct SeatLimits {
 
 /// Checks what a license limits.
 pub(in crate::domain) fn check_term(limits: &SeatLimits) -> Result<(), Refusal> {
-    check_name("seat type", &limits.product)?;
-    check_range("concurrent users", limits.users.unwrap_or(1), 1, SEATS_PER_TERM)?;
-    check_range("legal holds", limits.holds.unwrap_or(0), 0, SEATS_PER_TERM)
+    check_name("seat type", &limits.seat_type)?;
+    check_range("concurrent users", limits.users.unwrap_or(1), 1, MAX_SEATS_PER_TERM)?;
+    check_range("legal holds", limits.holds.unwrap_or(0), 0, MAX_SEATS_PER_TERM)
 }
 
 /// Recomputes the limits that a license names.
 pub(in crate::domain) fn refresh(state: &mut State, license: &License) {
-    let products: Set<Name> = license.seat_limits().map(|limits| limits.product.clone()).collect();
-    for product in products {
-        let valid =
-            state.licensing.licenses.values().filter(|license| license.standing(state, state.now) == Standing::Valid);
-        let of_type = valid.flat_map(|license| license.seat_limits()).filter(|limits| limits.product == product);
+    let seat_types: Set<Name> = license.seat_limits().map(|limits| limits.seat_type.clone()).collect();
+    for seat_type in seat_types {
+        let valid = state
+            .licensing
+            .licenses
+            .values()
+            .filter(|license| license.standing(state, state.now) == LicenseStatus::Valid);
+        let of_type = valid.flat_map(|license| license.seat_limits()).filter(|limits| limits.seat_type == seat_type);
         let all: Vec<&SeatLimits> = of_type.collect();
         let least = |limit: fn(&SeatLimits) -> Option<u64>| all.iter().filter_map(|limits| limit(limits)).min();
         let (users, holds) = (least(|limits| limits.users), least(|limits| limits.holds));
         let jobs = Arc::make_mut(&mut state.jobs);
         if users.is_none() && holds.is_none() {
-            jobs.limits.remove(&product);
+            jobs.limits.remove(&seat_type);
         } else {
-            jobs.limits.insert(product.clone(), SeatLimits { product, users, holds });
+            jobs.limits.insert(seat_type.clone(), SeatLimits { seat_type, users, holds });
         }
     }
 }
@@ -58,38 +61,38 @@ pub(in crate::domain) fn refresh_of_key(state: &mut State, key: &Name) {
 
 /// Refuses a seat or a queue entry beyond the concurrent users that a license allows. A user who already has one may
 /// have more.
-pub(in crate::domain) fn check_user(state: &State, product: &Name, user: &Name) -> Result<(), Refusal> {
-    let Some(limit) = state.jobs.limits.get(product).and_then(|limits| limits.users) else { return Ok(()) };
-    let is_in = state.seats.per_user.contains_key(&(user.clone(), product.clone()));
-    let users = state.seats.user_counts.get(product).copied().unwrap_or(0);
+pub(in crate::domain) fn check_user(state: &State, seat_type: &Name, user: &Name) -> Result<(), Refusal> {
+    let Some(limit) = state.jobs.limits.get(seat_type).and_then(|limits| limits.users) else { return Ok(()) };
+    let is_in = state.seats.per_user.contains_key(&(user.clone(), seat_type.clone()));
+    let users = state.seats.user_counts.get(seat_type).copied().unwrap_or(0);
     if is_in || users < limit {
         return Ok(());
     }
-    Err(Refusal::ConcurrentUsers { product: product.clone(), users, limit })
+    Err(Refusal::ConcurrentUsers { seat_type: seat_type.clone(), users, limit })
 }
 
 /// Refuses a legal hold beyond the limit. For an audited seat type it also refuses jobs that do not say how much they
 /// read, and jobs that would exceed the audit threshold of the open license day.
 pub(super) fn check(state: &State, session: &Session, new_job: &NewJob) -> Result<(), Refusal> {
-    let (jobs, product) = (&*state.jobs, &session.product);
+    let (jobs, seat_type) = (&*state.jobs, &session.seat_type);
     if new_job.kind == Kind::LegalHold {
-        let Some(limit) = jobs.limits.get(product).and_then(|limits| limits.holds) else { return Ok(()) };
-        let holds = jobs.holds.get(product).copied().unwrap_or(0);
+        let Some(limit) = jobs.limits.get(seat_type).and_then(|limits| limits.holds) else { return Ok(()) };
+        let holds = jobs.holds.get(seat_type).copied().unwrap_or(0);
         let fits = holds < limit;
-        return if fits { Ok(()) } else { Err(Refusal::LegalHolds { product: product.clone(), holds, limit }) };
+        return if fits { Ok(()) } else { Err(Refusal::LegalHolds { seat_type: seat_type.clone(), holds, limit }) };
     }
-    let Some(kind) = state.seats.types.get(product).filter(|kind| kind.audited) else { return Ok(()) };
+    let Some(kind) = state.seats.types.get(seat_type).filter(|kind| kind.audited) else { return Ok(()) };
     check_range("bytes of audited work", new_job.bytes, 1, u64::MAX / 2)?;
-    let (read, threshold) = (audited(state, product), kind.audit_threshold_bytes);
+    let (read, threshold) = (audited(state, seat_type), kind.audit_threshold_bytes);
     if threshold > 0 && read.saturating_add(new_job.bytes) > threshold {
-        return Err(Refusal::AuditThreshold { product: product.clone(), read, asked: new_job.bytes, threshold });
+        return Err(Refusal::AuditThreshold { seat_type: seat_type.clone(), read, asked: new_job.bytes, threshold });
     }
     Ok(())
 }
 
 /// Bytes that audited jobs of a type have read on the open license day.
 #[must_use]
-pub fn audited(state: &State, product: &str) -> u64 {
-    let (day, bytes) = state.jobs.audited.get(product).copied().unwrap_or_default();
+pub fn audited(state: &State, seat_type: &str) -> u64 {
+    let (day, bytes) = state.jobs.audited.get(seat_type).copied().unwrap_or_default();
     if day == state.calendar.today { bytes } else { 0 }
 }

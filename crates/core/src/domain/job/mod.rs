@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::account::user::{Actor, Credential};
 use super::command::CommandKind;
 use super::event::Event;
-use super::name::{NAME_CHARS, Name, check_name, check_range, check_text};
+use super::name::{MAX_NAME_CHARS, Name, check_name, check_range, check_text};
 use super::refusal::Refusal;
 use super::seat::Session;
 use super::seat::event::{EndCause, SeatEvent};
@@ -22,14 +22,14 @@ use super::state::{RULES_8, State};
 use super::time::Moment;
 
 /// Most running and queued jobs of a session: each change of one job visits the others.
-pub const PER_SESSION: usize = 100;
+pub const MAX_JOBS_PER_SESSION: usize = 100;
 /// The maximum number of jobs of one account, including ended ones whose result is remembered. Before rules 8, of all
 /// accounts together.
-pub const JOBS: usize = 100_000;
+pub const MAX_JOBS_PER_ACCOUNT: usize = 100_000;
 /// The maximum number of jobs in the cluster since rules 8, so that one account leaves room for the others.
-pub const MAX_JOBS: usize = 2 * JOBS;
+pub const MAX_JOBS: usize = 2 * MAX_JOBS_PER_ACCOUNT;
 /// Longest run of a job, in milliseconds: a day, like the longest repeating interval.
-pub const RUN_MS: u64 = 24 * 3_600_000;
+pub const MAX_RUN_MS: u64 = 24 * 3_600_000;
 /// How long the result of an ended job is kept, in milliseconds. The time is from the product's documentation.
 pub const RESULT_MS: u64 = 5 * 60_000;
 
@@ -67,7 +67,7 @@ pub struct Job {
     /// The session's holder.
     pub user: Name,
     /// The session's seat type.
-    pub product: Name,
+    pub seat_type: Name,
     /// What kind it is.
     pub kind: Kind,
     /// What people call it.
@@ -190,8 +190,8 @@ fn own_session<'a>(state: &'a State, actor: &Actor, id: u64) -> Result<&'a Sessi
 fn submit(state: &State, actor: &Actor, new_job: &NewJob) -> Result<Vec<Event>, Refusal> {
     let session = own_session(state, actor, new_job.session)?;
     check_name("key", &new_job.key)?;
-    check_text("label", &new_job.label, NAME_CHARS)?;
-    check_range("run_ms", new_job.run_ms, 1, RUN_MS)?;
+    check_text("label", &new_job.label, MAX_NAME_CHARS)?;
+    check_range("run_ms", new_job.run_ms, 1, MAX_RUN_MS)?;
     let jobs = &*state.jobs;
     if jobs.closing.contains_key(&session.id) {
         return Err(Refusal::SessionClosing { session: session.id });
@@ -200,18 +200,18 @@ fn submit(state: &State, actor: &Actor, new_job: &NewJob) -> Result<Vec<Event>, 
         return Err(Refusal::BadName { what: "key".into(), name: new_job.key.clone() });
     }
     let open = jobs.open_of(session.id).count();
-    if open >= PER_SESSION {
+    if open >= MAX_JOBS_PER_SESSION {
         return Err(Refusal::TooMany {
             what: "running and waiting work of one session".into(),
-            limit: PER_SESSION as u64,
+            limit: MAX_JOBS_PER_SESSION as u64,
         });
     }
-    let most = if state.rules >= RULES_8 { MAX_JOBS } else { JOBS };
+    let most = if state.rules >= RULES_8 { MAX_JOBS } else { MAX_JOBS_PER_ACCOUNT };
     if jobs.jobs.len() >= most {
         return Err(Refusal::TooMany { what: "work".into(), limit: most as u64 });
     }
-    if jobs.per_user.get(&session.user).is_some_and(|own| *own >= JOBS as u64) {
-        return Err(Refusal::TooMany { what: "jobs of one user".into(), limit: JOBS as u64 });
+    if jobs.per_user.get(&session.user).is_some_and(|own| *own >= MAX_JOBS_PER_ACCOUNT as u64) {
+        return Err(Refusal::TooMany { what: "jobs of one user".into(), limit: MAX_JOBS_PER_ACCOUNT as u64 });
     }
     limits::check(state, session, new_job)?;
     let runs = (open as u64) < session.workers.max(1);
@@ -221,7 +221,7 @@ fn submit(state: &State, actor: &Actor, new_job: &NewJob) -> Result<Vec<Event>, 
         key: new_job.key.clone(),
         session: session.id,
         user: session.user.clone(),
-        product: session.product.clone(),
+        seat_type: session.seat_type.clone(),
         kind: new_job.kind,
         label: new_job.label.clone(),
         bytes: new_job.bytes,
@@ -238,7 +238,7 @@ fn submit(state: &State, actor: &Actor, new_job: &NewJob) -> Result<Vec<Event>, 
 
 /// Extends a session's lease until one lease after the end of its job: nobody loses a seat during a job.
 fn extend_lease(state: &State, session: &Session, ends: Moment) -> Option<Event> {
-    let until = ends.plus_ms(state.seats.rules_of(&session.product).lease_ms);
+    let until = ends.plus_ms(state.seats.rules_of(&session.seat_type).lease_ms);
     let longer = !session.borrowed && until > session.ends;
     longer.then_some(Event::Seat(SeatEvent::Kept { id: session.id, until }))
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::stack::POOLABLE_GROUP;
 use super::validity::{Grant, day_sum, end_of};
-use super::{LICENSES, License, Meter};
+use super::{License, MAX_LICENSES, Meter};
 use crate::domain::account::license::{AccountGrant, Seats};
 use crate::domain::name::Name;
 use crate::domain::state::State;
@@ -75,10 +75,10 @@ impl<'a> Entitlement<'a> {
         let mut types: BTreeMap<&Name, Vec<Grant>> = BTreeMap::new();
         for license in &self.licenses {
             for seats in license.seat_grants() {
-                types.entry(&seats.product).or_default().push(license.grant(seats.count));
+                types.entry(&seats.seat_type).or_default().push(license.grant(seats.count));
             }
         }
-        types.into_iter().map(|(product, grants)| (product.clone(), self.sum(&grants))).collect()
+        types.into_iter().map(|(seat_type, grants)| (seat_type.clone(), self.sum(&grants))).collect()
     }
 
     /// How many people may have an account; `None` without a license for accounts.
@@ -102,5 +102,5 @@ impl<'a> Entitlement<'a> {
 #[must_use]
 pub fn kept_after_removal(state: &State, license: &License, kept: &[Arc<License>]) -> Option<Arc<License>> {
     let expired_today = license.expires <= state.now && end_of(license.expires) > state.calendar.starts[0];
-    (expired_today && kept.len() < LICENSES).then(|| Arc::new(License { text: "".into(), ..license.clone() }))
+    (expired_today && kept.len() < MAX_LICENSES).then(|| Arc::new(License { text: "".into(), ..license.clone() }))
 }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::domain::event::Event;
 use crate::domain::license;
-use crate::domain::name::{NAME_CHARS, Name, check_text, hex, sha256};
+use crate::domain::name::{MAX_NAME_CHARS, Name, check_text, hex, sha256};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
@@ -36,7 +36,7 @@ pub struct TrustedKey {
 }
 
 /// Most keys that are kept, distrusted ones too: an operator has a handful.
-pub const KEYS: usize = 1_000;
+pub const MAX_ISSUER_KEYS: usize = 1_000;
 /// Longest public key: an RSA-2048 key in DER is 294 bytes.
 const PUBLIC_BYTES: usize = 1_024;
 
@@ -52,14 +52,14 @@ pub fn key_id(algorithm: Algorithm, public: &[u8]) -> Name {
 
 /// Trusts a key. One that was distrusted may be trusted again; its licenses count again.
 pub(in crate::domain) fn trust(state: &State, key: &TrustedKey) -> Result<Vec<Event>, Refusal> {
-    check_text("label", &key.label, NAME_CHARS)?;
+    check_text("label", &key.label, MAX_NAME_CHARS)?;
     if key.public.len() > PUBLIC_BYTES || key.id != key_id(key.algorithm, &key.public) {
         return Err(Refusal::BadName { what: "key".into(), name: key.id.clone() });
     }
     match state.licensing.keys.get(&key.id) {
         Some(known) if known.distrusted.is_none() => return Err(Refusal::KeyExists { key: key.id.clone() }),
-        None if state.licensing.keys.len() >= KEYS => {
-            return Err(Refusal::TooMany { what: "keys".into(), limit: KEYS as u64 });
+        None if state.licensing.keys.len() >= MAX_ISSUER_KEYS => {
+            return Err(Refusal::TooMany { what: "keys".into(), limit: MAX_ISSUER_KEYS as u64 });
         }
         Some(_) | None => {}
     }

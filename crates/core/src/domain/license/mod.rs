@@ -27,7 +27,7 @@ use term::{IssueOrder, LevelLimit};
 use super::account::license::{self, AccountGrant};
 use super::event::Event;
 use super::job::limits::SeatLimits;
-use super::name::{Hash, NAME_CHARS, Name, Set, check_range, check_text, hex};
+use super::name::{Hash, MAX_NAME_CHARS, Name, Set, check_range, check_text, hex};
 use super::refusal::Refusal;
 use super::state::{RULES_7, State};
 use super::time::{Moment, NEVER};
@@ -151,7 +151,7 @@ pub struct Meter {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SeatGrant {
     /// The short name of the type that it adds to.
-    pub product: Name,
+    pub seat_type: Name,
     /// What the type is, in words.
     pub description: Name,
     /// How many seats.
@@ -168,7 +168,7 @@ pub struct SeatGrant {
 
 /// Whether a license counts, and if not, why.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Standing {
+pub enum LicenseStatus {
     /// It counts.
     Valid,
     /// It has expired.
@@ -180,16 +180,16 @@ pub enum Standing {
 }
 
 /// Most licenses that are installed at once, because a stack is recomputed from all of them.
-pub const LICENSES: usize = 1_000;
+pub const MAX_LICENSES: usize = 1_000;
 /// Longest document, in bytes.
-pub const TEXT_BYTES: usize = 256 << 10;
+pub const MAX_LICENSE_BYTES: usize = 256 << 10;
 /// Most terms in a license.
 const TERMS: usize = 64;
 const TERMS_BEFORE_RULES_7: usize = 16;
 /// Most features, and most sourcetypes, in a term.
-pub(super) const NAMES_PER_TERM: usize = 1_000;
+pub(super) const MAX_NAMES_PER_TERM: usize = 1_000;
 /// Longest window of warnings, in days: a leap year.
-pub const WINDOW_DAYS: u32 = 366;
+pub const MAX_WINDOW_DAYS: u32 = 366;
 /// The feature of a license that forgives warnings.
 pub const RESET_FEATURE: &str = "ResetWarnings";
 
@@ -240,15 +240,15 @@ impl License {
 
     /// Whether it counts at this moment.
     #[must_use]
-    pub fn standing(&self, state: &State, at: Moment) -> Standing {
+    pub fn standing(&self, state: &State, at: Moment) -> LicenseStatus {
         if self.ends(state) <= at && self.expires != NEVER {
-            Standing::Expired
+            LicenseStatus::Expired
         } else if !self.is_trusted(state) {
-            Standing::Untrusted
+            LicenseStatus::Untrusted
         } else if self.starts > at {
-            Standing::NotYetValid
+            LicenseStatus::NotYetValid
         } else {
-            Standing::Valid
+            LicenseStatus::Valid
         }
     }
 }
@@ -287,13 +287,13 @@ pub(super) fn checked(state: &State, license: &License) -> Result<License, Refus
         return Err(Refusal::KeyDistrusted { key, since });
     }
     revocation::check(state, license)?;
-    check_range("license bytes", license.text.len() as u64, 1, TEXT_BYTES as u64)?;
+    check_range("license bytes", license.text.len() as u64, 1, MAX_LICENSE_BYTES as u64)?;
     let terms = if state.rules >= RULES_7 { TERMS } else { TERMS_BEFORE_RULES_7 };
     check_range("terms", license.terms.len() as u64, 0, terms as u64)?;
     for (what, text) in
         [("label", &license.label), ("owner", &license.owner), ("kind", &license.kind), ("issue", &license.issue)]
     {
-        check_text(what, text, 2 * NAME_CHARS)?;
+        check_text(what, text, 2 * MAX_NAME_CHARS)?;
     }
     let before = license;
     let mut license = License { installed: state.now, expired: false, ..license.clone() };
@@ -327,8 +327,8 @@ pub(super) fn add(state: &State, license: License, leaving: usize) -> Result<Vec
     if state.licensing.licenses.contains_key(&license.id) {
         return Err(Refusal::LicenseExists { license: license.id });
     }
-    if state.licensing.licenses.len() - leaving >= LICENSES {
-        return Err(Refusal::TooMany { what: "licenses".into(), limit: LICENSES as u64 });
+    if state.licensing.licenses.len() - leaving >= MAX_LICENSES {
+        return Err(Refusal::TooMany { what: "licenses".into(), limit: MAX_LICENSES as u64 });
     }
     let mut events = vec![Event::LicenseInstalled { license: Box::new(license.clone()) }];
     let stacks: Set<&Name> = license.meters().map(|meter| &meter.stack).collect();
@@ -465,7 +465,7 @@ pub(super) fn due(state: &State, to: Moment, now: Moment) -> Option<Vec<Event>> 
         return Some(vec![Event::LicenseExpired { license: id }]);
     }
     let mut events = vec![Event::LicenseStarted { license: id }];
-    if license.standing(state, now) == Standing::Valid {
+    if license.standing(state, now) == LicenseStatus::Valid {
         events.extend(consequences(state, license));
     }
     Some(events)

@@ -5,13 +5,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Format, License, Standing, TERMS_BEFORE_RULES_7, Term};
+use super::{Format, License, LicenseStatus, TERMS_BEFORE_RULES_7, Term};
 use crate::domain::name::{Hash, Name};
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 
 /// Most sites of one license.
-pub const SITES: usize = 100;
+pub const MAX_SITES: usize = 100;
 
 /// Where and how a vendor's program may run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,14 +55,19 @@ impl License {
 }
 
 /// The licenses with seats of a type that have this standing now.
-pub fn of_type<'a>(state: &'a State, product: &'a Name, standing: Standing) -> impl Iterator<Item = &'a License> {
+pub fn of_type<'a>(
+    state: &'a State,
+    seat_type: &'a Name,
+    standing: LicenseStatus,
+) -> impl Iterator<Item = &'a License> {
     state.licensing.licenses.values().map(AsRef::as_ref).filter(move |license: &&License| {
-        license.seat_grants().any(|grant| grant.product == *product) && license.standing(state, state.now) == standing
+        license.seat_grants().any(|grant| grant.seat_type == *seat_type)
+            && license.standing(state, state.now) == standing
     })
 }
 
 /// The longest borrow that the vendor of a seat type allows; `None` if no valid license of it is bound to a site.
 #[must_use]
-pub fn longest_borrow_ms(state: &State, product: &Name) -> Option<u64> {
-    of_type(state, product, Standing::Valid).filter_map(License::program).map(|terms| terms.borrow_ms).min()
+pub fn longest_borrow_ms(state: &State, seat_type: &Name) -> Option<u64> {
+    of_type(state, seat_type, LicenseStatus::Valid).filter_map(License::program).map(|terms| terms.borrow_ms).min()
 }

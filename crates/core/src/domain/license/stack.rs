@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::entitlement::Entitlement;
-use super::{License, Meter, Standing};
+use super::{License, LicenseStatus, Meter};
 use crate::domain::event::Event;
 use crate::domain::name::{Name, Set};
 use crate::domain::refusal::Refusal;
@@ -140,7 +140,8 @@ pub(in crate::domain) fn warnings_reset(state: &mut State, stack: &Name, through
 /// in another group.
 pub(in crate::domain) fn group_counts(state: &State, group: &str) -> bool {
     state.licensing.licenses.values().filter(|license| license.expires > state.now).any(|license| {
-        license.meters().any(|meter| *meter.group == *group) && license.standing(state, state.now) == Standing::Valid
+        license.meters().any(|meter| *meter.group == *group)
+            && license.standing(state, state.now) == LicenseStatus::Valid
     })
 }
 
@@ -173,7 +174,7 @@ pub(in crate::domain) fn refresh_quotas(state: &mut State) {
 fn recompute(state: &mut State, id: &Name) {
     let mut installed: Vec<(&License, &Meter, bool)> = Vec::new();
     for license in state.licensing.licenses.values() {
-        let counts = license.standing(state, state.now) == Standing::Valid;
+        let counts = license.standing(state, state.now) == LicenseStatus::Valid;
         installed
             .extend(license.meters().filter(|meter| meter.stack == *id).map(|meter| (license.as_ref(), meter, counts)));
     }

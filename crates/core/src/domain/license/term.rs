@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::program::SITES;
+use super::program::MAX_SITES;
 use super::stack::{self, POOLABLE_GROUP};
-use super::{License, Meter, NAMES_PER_TERM, Term, WINDOW_DAYS};
+use super::{License, MAX_NAMES_PER_TERM, MAX_WINDOW_DAYS, Meter, Term};
 use crate::domain::account::license;
 use crate::domain::job;
-use crate::domain::name::{NAME_CHARS, Name, check_name, check_range, check_text};
+use crate::domain::name::{MAX_NAME_CHARS, Name, check_name, check_range, check_text};
 use crate::domain::refusal::Refusal;
 use crate::domain::seat;
 use crate::domain::state::State;
@@ -39,16 +39,16 @@ pub(in crate::domain) fn check(state: &State, license: &License, term: &mut Term
         Term::SeatLimits(limits) => job::limits::check_term(limits),
         Term::Level(level) => check_name("level", &level.level),
         Term::Features(features) => {
-            check_range("features", features.len() as u64, 0, NAMES_PER_TERM as u64)?;
-            features.iter().try_for_each(|word| check_text("feature", word, 2 * NAME_CHARS))
+            check_range("features", features.len() as u64, 0, MAX_NAMES_PER_TERM as u64)?;
+            features.iter().try_for_each(|word| check_text("feature", word, 2 * MAX_NAME_CHARS))
         }
         Term::Cluster(cluster) if *cluster == state.cluster_name => Ok(()),
         Term::Cluster(cluster) => {
-            check_text("cluster", cluster, 2 * NAME_CHARS)?;
+            check_text("cluster", cluster, 2 * MAX_NAME_CHARS)?;
             Err(Refusal::OtherCluster { license: cluster.clone(), cluster: state.cluster_name.clone() })
         }
-        Term::Issue(issue) => check_text("series", &issue.series, 2 * NAME_CHARS),
-        Term::Program(terms) => check_range("sites", terms.sites.len() as u64, 1, SITES as u64),
+        Term::Issue(issue) => check_text("series", &issue.series, 2 * MAX_NAME_CHARS),
+        Term::Program(terms) => check_range("sites", terms.sites.len() as u64, 1, MAX_SITES as u64),
     }
 }
 
@@ -63,11 +63,11 @@ fn check_meter(state: &State, meter: &mut Meter) -> Result<(), Refusal> {
         Some(group) if group == expected_group && installed => meter.group = group.into(),
         Some(_) | None => return Err(bad),
     }
-    check_range("window_days", u64::from(meter.window_days), 1, u64::from(WINDOW_DAYS))?;
-    check_range("features", meter.features.len() as u64, 0, NAMES_PER_TERM as u64)?;
-    check_range("sourcetypes", meter.sourcetypes.len() as u64, 0, NAMES_PER_TERM as u64)?;
+    check_range("window_days", u64::from(meter.window_days), 1, u64::from(MAX_WINDOW_DAYS))?;
+    check_range("features", meter.features.len() as u64, 0, MAX_NAMES_PER_TERM as u64)?;
+    check_range("sourcetypes", meter.sourcetypes.len() as u64, 0, MAX_NAMES_PER_TERM as u64)?;
     for word in meter.features.iter().chain(&meter.sourcetypes) {
-        check_text("feature or sourcetype", word, 2 * NAME_CHARS)?;
+        check_text("feature or sourcetype", word, 2 * MAX_NAME_CHARS)?;
     }
     let others = state.licensing.licenses.values().flat_map(|license| license.meters());
     let sum = others

@@ -72,7 +72,7 @@ fn put_token(state: &mut State, session: &Session, version: u32, hash: Option<Ha
         user: session.user.clone(),
         hash,
         kind: TokenKind::Seat,
-        label: session.product.clone(),
+        label: session.seat_type.clone(),
         created: state.now,
         expires: session.ends,
     };
@@ -127,9 +127,9 @@ pub(super) fn fold(seats: &mut Seats, event: &SeatEvent, now: Moment, today: Day
             }
         }
         SeatEvent::Borrowed { id, until } => borrowed(seats, *id, *until, now, today),
-        SeatEvent::Reserved { product, principal, seats: kept } => reserved(seats, product, principal, *kept),
-        SeatEvent::RulesSet { product, rules } => {
-            seats.rules.insert(product.clone(), Arc::new((**rules).clone()));
+        SeatEvent::Reserved { seat_type, principal, seats: kept } => reserved(seats, seat_type, principal, *kept),
+        SeatEvent::RulesSet { seat_type, rules } => {
+            seats.rules.insert(seat_type.clone(), Arc::new((**rules).clone()));
         }
         SeatEvent::OutageEnded { began, ended } => {
             seats.outages.last = Some(outage::Outage { began: *began, ended: *ended, next: Some(0) });
@@ -140,17 +140,17 @@ pub(super) fn fold(seats: &mut Seats, event: &SeatEvent, now: Moment, today: Day
 }
 
 fn taken(seats: &mut Seats, session: &Session, today: Day) {
-    let product = &session.product;
+    let seat_type = &session.seat_type;
     let queue_entry = seats.queue_entries.get(&session.id).cloned();
     match &queue_entry {
         Some(entry) => leave_queue(seats, entry),
-        None => count_in(seats, &session.user, product, &session.address, session.id),
+        None => count_in(seats, &session.user, seat_type, &session.address, session.id),
     }
-    let tally = seats.tallies.entry(product.clone()).or_default();
+    let tally = seats.tallies.entry(seat_type.clone()).or_default();
     tally.held += 1;
     tally.workers += session.workers;
     if let Some(principal) = &session.reservation
-        && let Some(reservation) = seats.reservations.get_mut(&(product.clone(), principal.clone()))
+        && let Some(reservation) = seats.reservations.get_mut(&(seat_type.clone(), principal.clone()))
     {
         let before = reservation.left();
         reservation.used += 1;
@@ -162,41 +162,41 @@ fn taken(seats: &mut Seats, session: &Session, today: Day) {
     seats.last = seats.last.max(session.id);
     seats.deadlines.insert((session.ends, session.id));
     seats.sessions.insert(session.id, Arc::new(session.clone()));
-    let day = history::day_entry(seats, today, product);
+    let day = history::day_entry(seats, today, seat_type);
     if queue_entry.is_some() {
         day.served += 1;
         day.waited_ms = day.waited_ms.saturating_add(session.waited_ms);
     } else {
         day.granted += 1;
     }
-    update_ready(seats, product);
+    update_ready(seats, seat_type);
 }
 
 fn queued(seats: &mut Seats, entry: &QueueEntry, today: Day) {
-    let (product, id) = (&entry.product, entry.id);
-    count_in(seats, &entry.user, product, &entry.address, id);
-    seats.queue.insert((product.clone(), entry.rank, id));
+    let (seat_type, id) = (&entry.seat_type, entry.id);
+    count_in(seats, &entry.user, seat_type, &entry.address, id);
+    seats.queue.insert((seat_type.clone(), entry.rank, id));
     for principal in &entry.principals {
-        seats.reservation_queues.insert((product.clone(), principal.clone(), entry.rank, id));
+        seats.reservation_queues.insert((seat_type.clone(), principal.clone(), entry.rank, id));
     }
-    seats.tallies.entry(product.clone()).or_default().waiting += 1;
+    seats.tallies.entry(seat_type.clone()).or_default().waiting += 1;
     seats.last = seats.last.max(id);
     seats.deadlines.insert((entry.ends, id));
     seats.queue_entries.insert(id, Arc::new(entry.clone()));
-    history::day_entry(seats, today, product).queued += 1;
-    update_ready(seats, product);
+    history::day_entry(seats, today, seat_type).queued += 1;
+    update_ready(seats, seat_type);
 }
 
 fn leave_queue(seats: &mut Seats, entry: &QueueEntry) {
-    let (product, id) = (&entry.product, entry.id);
+    let (seat_type, id) = (&entry.seat_type, entry.id);
     seats.queue_entries.remove(&id);
     seats.outages.silent.remove(&id);
     seats.deadlines.remove(&(entry.ends, id));
-    seats.queue.remove(&(product.clone(), entry.rank, id));
+    seats.queue.remove(&(seat_type.clone(), entry.rank, id));
     for principal in &entry.principals {
-        seats.reservation_queues.remove(&(product.clone(), principal.clone(), entry.rank, id));
+        seats.reservation_queues.remove(&(seat_type.clone(), principal.clone(), entry.rank, id));
     }
-    seats.tallies.entry(product.clone()).or_default().waiting -= 1;
+    seats.tallies.entry(seat_type.clone()).or_default().waiting -= 1;
 }
 
 fn kept(seats: &mut Seats, id: u64, until: Moment, now: Moment, today: Day) {
@@ -205,8 +205,8 @@ fn kept(seats: &mut Seats, id: u64, until: Moment, now: Moment, today: Day) {
         let session = Arc::make_mut(session);
         session.last_heartbeat = now;
         session.ends = until;
-        let product = session.product.clone();
-        history::day_entry(seats, today, &product);
+        let seat_type = session.seat_type.clone();
+        history::day_entry(seats, today, &seat_type);
     } else if let Some(entry) = seats.queue_entries.get_mut(&id) {
         seats.deadlines.remove(&(entry.ends, id));
         Arc::make_mut(entry).ends = until;
@@ -222,33 +222,33 @@ fn borrowed(seats: &mut Seats, id: u64, until: Moment, now: Moment, today: Day) 
     let Some(session) = seats.sessions.get_mut(&id) else { return };
     let first = !session.borrowed;
     Arc::make_mut(session).borrowed = true;
-    let product = session.product.clone();
+    let seat_type = session.seat_type.clone();
     if first {
-        seats.tallies.entry(product.clone()).or_default().borrowed += 1;
+        seats.tallies.entry(seat_type.clone()).or_default().borrowed += 1;
     }
-    history::day_entry(seats, today, &product).borrowed += 1;
+    history::day_entry(seats, today, &seat_type).borrowed += 1;
 }
 
 fn ended(seats: &mut Seats, id: u64, cause: EndCause, now: Moment, today: Day) {
     if let Some(entry) = seats.queue_entries.get(&id).cloned() {
         leave_queue(seats, &entry);
-        count_out(seats, &entry.user, &entry.product, &entry.address, id);
-        history::day_of_end(seats, today, &entry.product, cause, None).unserved += 1;
-        forget_unlicensed(seats, &entry.product);
-        update_ready(seats, &entry.product);
+        count_out(seats, &entry.user, &entry.seat_type, &entry.address, id);
+        history::day_of_end(seats, today, &entry.seat_type, cause, None).unserved += 1;
+        forget_unlicensed(seats, &entry.seat_type);
+        update_ready(seats, &entry.seat_type);
         return;
     }
     let Some(session) = seats.sessions.remove(&id) else { return };
-    let product = &session.product;
+    let seat_type = &session.seat_type;
     seats.deadlines.remove(&(session.ends, id));
     seats.outages.silent.remove(&id);
     if let Some(token) = session.token {
         seats.tokens.remove(&token);
     }
-    count_out(seats, &session.user, product, &session.address, id);
-    let day = history::day_of_end(seats, today, product, cause, Some(session.workers));
+    count_out(seats, &session.user, seat_type, &session.address, id);
+    let day = history::day_of_end(seats, today, seat_type, cause, Some(session.workers));
     history::count_end(day, cause, now.0.saturating_sub(session.since.0));
-    let tally = seats.tallies.entry(product.clone()).or_default();
+    let tally = seats.tallies.entry(seat_type.clone()).or_default();
     tally.held -= 1;
     tally.workers -= session.workers;
     tally.borrowed -= u64::from(session.borrowed);
@@ -261,24 +261,24 @@ fn ended(seats: &mut Seats, id: u64, cause: EndCause, now: Moment, today: Day) {
     };
     tally.last_freed = now;
     give_up_reservation(seats, &session);
-    forget_unlicensed(seats, product);
-    update_ready(seats, product);
+    forget_unlicensed(seats, seat_type);
+    update_ready(seats, seat_type);
 }
 
 fn give_up_reservation(seats: &mut Seats, session: &Session) {
     let Some(principal) = &session.reservation else { return };
-    let key = (session.product.clone(), principal.clone());
+    let key = (session.seat_type.clone(), principal.clone());
     let Some(reservation) = seats.reservations.get_mut(&key) else { return };
     let before = reservation.left();
     reservation.used -= 1;
-    seats.tallies.entry(session.product.clone()).or_default().held_back += reservation.left() - before;
+    seats.tallies.entry(session.seat_type.clone()).or_default().held_back += reservation.left() - before;
     if reservation.seats == 0 && reservation.used == 0 {
         seats.reservations.remove(&key);
     }
 }
 
-fn reserved(seats: &mut Seats, product: &Name, principal: &Principal, kept: u64) {
-    let key = (product.clone(), principal.clone());
+fn reserved(seats: &mut Seats, seat_type: &Name, principal: &Principal, kept: u64) {
+    let key = (seat_type.clone(), principal.clone());
     let reservation = seats.reservations.entry(key.clone()).or_default();
     let before = reservation.left();
     reservation.seats = kept;
@@ -286,51 +286,51 @@ fn reserved(seats: &mut Seats, product: &Name, principal: &Principal, kept: u64)
     if gone {
         seats.reservations.remove(&key);
     }
-    let tally = seats.tallies.entry(product.clone()).or_default();
+    let tally = seats.tallies.entry(seat_type.clone()).or_default();
     tally.held_back = tally.held_back + after - before;
-    update_ready(seats, product);
+    update_ready(seats, seat_type);
 }
 
 /// Removes a type that no license names once its last session and queue entry have ended.
-pub(super) fn forget_unlicensed(seats: &mut Seats, product: &Name) {
-    let tally = seats.tally(product);
-    let unlicensed = seats.types.get(product).is_some_and(|kind| !kind.licensed);
+pub(super) fn forget_unlicensed(seats: &mut Seats, seat_type: &Name) {
+    let tally = seats.tally(seat_type);
+    let unlicensed = seats.types.get(seat_type).is_some_and(|kind| !kind.licensed);
     if unlicensed && tally.held == 0 && tally.waiting == 0 {
-        seats.types.remove(product);
+        seats.types.remove(seat_type);
     }
 }
 
 /// Updates whether a type's queue can advance.
-pub(super) fn update_ready(seats: &mut Seats, product: &Name) {
-    let can = seats.tally(product).waiting > 0 && queue::next(seats, product, Moment(0)).is_some();
+pub(super) fn update_ready(seats: &mut Seats, seat_type: &Name) {
+    let can = seats.tally(seat_type).waiting > 0 && queue::next(seats, seat_type, Moment(0)).is_some();
     if can {
-        seats.ready.insert(product.clone());
+        seats.ready.insert(seat_type.clone());
     } else {
-        seats.ready.remove(product);
+        seats.ready.remove(seat_type);
     }
 }
 
-pub(super) fn count_in(seats: &mut Seats, user: &Name, product: &Name, address: &Name, id: u64) {
+pub(super) fn count_in(seats: &mut Seats, user: &Name, seat_type: &Name, address: &Name, id: u64) {
     seats.by_user.insert((user.clone(), id));
-    let mine = seats.per_user.entry((user.clone(), product.clone())).or_default();
+    let mine = seats.per_user.entry((user.clone(), seat_type.clone())).or_default();
     *mine += 1;
     if *mine == 1 {
-        *seats.user_counts.entry(product.clone()).or_default() += 1;
+        *seats.user_counts.entry(seat_type.clone()).or_default() += 1;
     }
-    *seats.per_address.entry((product.clone(), address.clone())).or_default() += 1;
+    *seats.per_address.entry((seat_type.clone(), address.clone())).or_default() += 1;
 }
 
-fn count_out(seats: &mut Seats, user: &Name, product: &Name, address: &Name, id: u64) {
+fn count_out(seats: &mut Seats, user: &Name, seat_type: &Name, address: &Name, id: u64) {
     seats.by_user.remove(&(user.clone(), id));
-    if decrement(&mut seats.per_user, (user.clone(), product.clone())) {
-        let users = seats.user_counts.get(product).map_or(0, |users| users.saturating_sub(1));
+    if decrement(&mut seats.per_user, (user.clone(), seat_type.clone())) {
+        let users = seats.user_counts.get(seat_type).map_or(0, |users| users.saturating_sub(1));
         if users == 0 {
-            seats.user_counts.remove(product);
+            seats.user_counts.remove(seat_type);
         } else {
-            seats.user_counts.insert(product.clone(), users);
+            seats.user_counts.insert(seat_type.clone(), users);
         }
     }
-    decrement(&mut seats.per_address, (product.clone(), address.clone()));
+    decrement(&mut seats.per_address, (seat_type.clone(), address.clone()));
 }
 
 /// Decrements a counter and removes it at 0. Returns whether it was removed.
@@ -347,7 +347,7 @@ fn decrement(counts: &mut Map<(Name, Name), u32>, key: (Name, Name)) -> bool {
 impl Seats {
     /// Loads a session of a checkpoint and updates the indexes.
     pub(in crate::domain) fn load_session(&mut self, session: Arc<Session>) {
-        count_in(self, &session.user, &session.product, &session.address, session.id);
+        count_in(self, &session.user, &session.seat_type, &session.address, session.id);
         self.deadlines.insert((session.ends, session.id));
         if let Some(token) = session.token {
             self.tokens.insert(token, session.id);
@@ -359,18 +359,18 @@ impl Seats {
     pub(in crate::domain) fn finish_loading(&mut self) {
         let waited_for: Vec<Name> =
             self.tallies.iter().filter(|(_, tally)| tally.waiting > 0).map(|(name, _)| name.clone()).collect();
-        for product in &waited_for {
-            update_ready(self, product);
+        for seat_type in &waited_for {
+            update_ready(self, seat_type);
         }
     }
 
     /// Loads a queue entry of a checkpoint and updates the indexes.
     pub(in crate::domain) fn load_queue_entry(&mut self, entry: Arc<QueueEntry>) {
-        count_in(self, &entry.user, &entry.product, &entry.address, entry.id);
+        count_in(self, &entry.user, &entry.seat_type, &entry.address, entry.id);
         self.deadlines.insert((entry.ends, entry.id));
-        self.queue.insert((entry.product.clone(), entry.rank, entry.id));
+        self.queue.insert((entry.seat_type.clone(), entry.rank, entry.id));
         for principal in &entry.principals {
-            self.reservation_queues.insert((entry.product.clone(), principal.clone(), entry.rank, entry.id));
+            self.reservation_queues.insert((entry.seat_type.clone(), principal.clone(), entry.rank, entry.id));
         }
         self.queue_entries.insert(entry.id, entry);
     }

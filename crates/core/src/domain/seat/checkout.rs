@@ -6,13 +6,14 @@ use super::rules::{Principal, SeatRules};
 use super::state::Seats;
 use super::types::SeatType;
 use super::{
-    Checkout, Need, Overask, QUEUE, QueueEntry, SEATS_PER_TERM, SEATS_PER_USER, SESSIONS, Session, lease, principals,
+    Checkout, MAX_QUEUE_LENGTH, MAX_SEATS_PER_TERM, MAX_SEATS_PER_USER, MAX_SESSIONS, Need, OverflowPolicy, QueueEntry,
+    Session, lease, principals,
 };
-use crate::domain::account::TOKENS;
+use crate::domain::account::MAX_TOKENS;
 use crate::domain::command::Intent;
 use crate::domain::deduplication;
 use crate::domain::job;
-use crate::domain::name::{Hash, NAME_CHARS, Name, check_range, check_text};
+use crate::domain::name::{Hash, MAX_NAME_CHARS, Name, check_range, check_text};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::RULES_6;
 use crate::domain::state::State;
@@ -26,15 +27,15 @@ pub(super) struct Allocation {
 
 /// Decides a checkout: a seat, a queue entry, or a refusal.
 pub(super) fn decide(state: &State, intent: &Intent, request: &Checkout) -> Result<SeatEvent, Refusal> {
-    check_text("address", &request.address, NAME_CHARS)?;
-    check_text("client", &request.client, NAME_CHARS)?;
+    check_text("address", &request.address, MAX_NAME_CHARS)?;
+    check_text("client", &request.client, MAX_NAME_CHARS)?;
     if let Some(id) = earlier_checkout(state, intent, request) {
         return lease::repeat_checkout(state, &intent.actor, id, request.hash);
     }
-    if request.product.is_none() && state.rules >= RULES_6 {
+    if request.seat_type.is_none() && state.rules >= RULES_6 {
         return of_any_type(state, intent, request);
     }
-    of_type(state, intent, request, kind_of(&state.seats, request.product.as_ref())?)
+    of_type(state, intent, request, kind_of(&state.seats, request.seat_type.as_ref())?)
 }
 
 /// Decides a checkout that names no type: the first type, by name, that has a free seat for this user. If none has, the
@@ -54,7 +55,7 @@ fn of_any_type(state: &State, intent: &Intent, request: &Checkout) -> Result<Sea
         }
     }
     if refusals.is_empty() {
-        return Err(Refusal::NoSuchSeatType { product: Name::default() });
+        return Err(Refusal::NoSuchSeatType { seat_type: Name::default() });
     }
     // a full type can have a seat later; one that has ended, or is not for this user, will not
     let is_full = |refusal: &Refusal| matches!(refusal, Refusal::NoSeatLeft { .. } | Refusal::NoWorkersLeft { .. });
@@ -65,28 +66,28 @@ fn of_any_type(state: &State, intent: &Intent, request: &Checkout) -> Result<Sea
 /// Decides a checkout of this type.
 fn of_type(state: &State, intent: &Intent, request: &Checkout, kind: &SeatType) -> Result<SeatEvent, Refusal> {
     let seats = &*state.seats;
-    let (product, user) = (&kind.name, &intent.actor.user);
-    let (who, rules) = (principals(state, user), seats.rules_of(product));
+    let (seat_type, user) = (&kind.name, &intent.actor.user);
+    let (who, rules) = (principals(state, user), seats.rules_of(seat_type));
     if kind.count == 0 {
-        return Err(Refusal::SeatTypeExpired { product: product.clone(), expired: kind.expires });
+        return Err(Refusal::SeatTypeExpired { seat_type: seat_type.clone(), expired: kind.expires });
     }
     check_hash(state, request.hash)?;
-    check_limits(state, &rules, product, user, &request.address)?;
-    job::limits::check_user(state, product, user)?;
+    check_limits(state, &rules, seat_type, user, &request.address)?;
+    job::limits::check_user(state, seat_type, user)?;
     if !rules.admits(&who) {
-        return Err(Refusal::SeatNotAllowed { product: product.clone(), user: user.clone() });
+        return Err(Refusal::SeatNotAllowed { seat_type: seat_type.clone(), user: user.clone() });
     }
     let need = need_of(kind, request)?;
     let rank = rules.rank(&who);
     let allocation = allocate_behind_queue(seats, kind, &who, need, rank);
     let id = seats.last + 1;
-    let (product, user) = (product.clone(), user.clone());
+    let (seat_type, user) = (seat_type.clone(), user.clone());
     let (address, client) = (request.address.clone(), request.client.clone());
     match allocation {
         Ok(Allocation { workers, reservation }) => {
             let session = Session {
                 id,
-                product,
+                seat_type,
                 user,
                 address,
                 client,
@@ -102,13 +103,13 @@ fn of_type(state: &State, intent: &Intent, request: &Checkout, kind: &SeatType) 
             Ok(SeatEvent::Taken { session: Box::new(session), hash: request.hash })
         }
         Err(refusal) if !request.queue || need.least > kind.workers => Err(refusal),
-        Err(_) if seats.tally(&product).waiting >= QUEUE => {
-            Err(Refusal::TooMany { what: "clients in line for one type".into(), limit: QUEUE })
+        Err(_) if seats.tally(&seat_type).waiting >= MAX_QUEUE_LENGTH => {
+            Err(Refusal::TooMany { what: "clients in line for one type".into(), limit: MAX_QUEUE_LENGTH })
         }
         Err(_) => {
             let ends = state.now.plus_ms(rules.place_ms);
             let since = state.now;
-            let entry = QueueEntry { id, product, user, address, client, need, rank, principals: who, since, ends };
+            let entry = QueueEntry { id, seat_type, user, address, client, need, rank, principals: who, since, ends };
             Ok(SeatEvent::Queued { entry: Box::new(entry) })
         }
     }
@@ -128,42 +129,48 @@ fn check_hash(state: &State, hash: Option<Hash>) -> Result<(), Refusal> {
     if hash.is_some_and(|hash| state.accounts.tokens.with_hash(&hash).is_some()) {
         return Err(Refusal::BadName { what: "token hash".into(), name: Name::default() });
     }
-    if hash.is_some() && state.accounts.tokens.len() >= TOKENS {
-        return Err(Refusal::TooMany { what: "tokens".into(), limit: TOKENS as u64 });
+    if hash.is_some() && state.accounts.tokens.len() >= MAX_TOKENS {
+        return Err(Refusal::TooMany { what: "tokens".into(), limit: MAX_TOKENS as u64 });
     }
     Ok(())
 }
 
 /// The requested type; without a name, under the first rules, the first one.
-fn kind_of<'a>(seats: &'a Seats, product: Option<&Name>) -> Result<&'a SeatType, Refusal> {
-    let found = match product {
-        Some(product) => seats.types.get(product),
+fn kind_of<'a>(seats: &'a Seats, seat_type: Option<&Name>) -> Result<&'a SeatType, Refusal> {
+    let found = match seat_type {
+        Some(seat_type) => seats.types.get(seat_type),
         None => seats.types.get_min().map(|(_, kind)| kind),
     };
     found.ok_or_else(|| {
-        let product: Name =
-            product.map_or_else(Name::default, |name| name.chars().take(NAME_CHARS).collect::<String>().into());
-        Refusal::NoSuchSeatType { product }
+        let seat_type: Name =
+            seat_type.map_or_else(Name::default, |name| name.chars().take(MAX_NAME_CHARS).collect::<String>().into());
+        Refusal::NoSuchSeatType { seat_type }
     })
 }
 
-fn check_limits(state: &State, rules: &SeatRules, product: &Name, user: &Name, address: &Name) -> Result<(), Refusal> {
+fn check_limits(
+    state: &State,
+    rules: &SeatRules,
+    seat_type: &Name,
+    user: &Name,
+    address: &Name,
+) -> Result<(), Refusal> {
     let seats = &*state.seats;
-    if seats.sessions.len() + seats.queue_entries.len() >= SESSIONS {
-        return Err(Refusal::TooMany { what: "sessions".into(), limit: SESSIONS as u64 });
+    if seats.sessions.len() + seats.queue_entries.len() >= MAX_SESSIONS {
+        return Err(Refusal::TooMany { what: "sessions".into(), limit: MAX_SESSIONS as u64 });
     }
-    if seats.count_of_user(user) >= SEATS_PER_USER {
-        return Err(Refusal::TooMany { what: "seats and places of one user".into(), limit: SEATS_PER_USER as u64 });
+    if seats.count_of_user(user) >= MAX_SEATS_PER_USER {
+        return Err(Refusal::TooMany { what: "seats and places of one user".into(), limit: MAX_SEATS_PER_USER as u64 });
     }
-    let has = seats.per_user.get(&(user.clone(), product.clone())).copied().unwrap_or(0);
+    let has = seats.per_user.get(&(user.clone(), seat_type.clone())).copied().unwrap_or(0);
     if let Some(limit) = rules.per_user.filter(|limit| has >= *limit) {
-        return Err(Refusal::SeatsPerUser { product: product.clone(), user: user.clone(), limit });
+        return Err(Refusal::SeatsPerUser { seat_type: seat_type.clone(), user: user.clone(), limit });
     }
-    let has = |address: &Name| seats.per_address.get(&(product.clone(), address.clone())).copied().unwrap_or(0);
+    let has = |address: &Name| seats.per_address.get(&(seat_type.clone(), address.clone())).copied().unwrap_or(0);
     // Sessions from before these rules may have the same address in its long form.
     let old = || if state.rules >= RULES_6 { has(&format!("::ffff:{address}").into()) } else { 0 };
     match rules.per_address.filter(|limit| has(address) + old() >= *limit) {
-        Some(limit) => Err(Refusal::SeatsPerAddress { product: product.clone(), address: address.clone(), limit }),
+        Some(limit) => Err(Refusal::SeatsPerAddress { seat_type: seat_type.clone(), address: address.clone(), limit }),
         None => Ok(()),
     }
 }
@@ -171,16 +178,16 @@ fn check_limits(state: &State, rules: &SeatRules, product: &Name, user: &Name, a
 /// The range of workers that a checkout accepts. A type without workers gives none, one with a fixed number gives that.
 fn need_of(kind: &SeatType, request: &Checkout) -> Result<Need, Refusal> {
     if let Some(asked) = request.workers {
-        check_range("workers", asked, u64::from(kind.workers > 0), SEATS_PER_TERM)?;
+        check_range("workers", asked, u64::from(kind.workers > 0), MAX_SEATS_PER_TERM)?;
     }
     let asked = request.workers.unwrap_or(u64::from(kind.workers > 0));
     if kind.workers > 0 && !kind.can_choose_workers {
         let fixed = kind.fixed_workers();
         return Ok(Need { least: fixed, most: fixed });
     }
-    let least = match request.overask {
-        Overask::Clamp => asked.min(u64::from(kind.workers > 0)),
-        Overask::Refuse => asked,
+    let least = match request.overflow_policy {
+        OverflowPolicy::Clamp => asked.min(u64::from(kind.workers > 0)),
+        OverflowPolicy::Refuse => asked,
     };
     Ok(Need { least, most: asked.min(kind.workers.max(least)) })
 }
@@ -198,12 +205,12 @@ fn allocate_behind_queue(
         Some(principal) => seats
             .reservation_queues
             .get_next(&(kind.name.clone(), principal.clone(), 0, 0))
-            .filter(|(product, of, ..)| *product == kind.name && of == principal)
+            .filter(|(seat_type, of, ..)| *seat_type == kind.name && of == principal)
             .map(|(.., rank, _)| *rank),
         None => seats
             .queue
             .get_next(&(kind.name.clone(), 0, 0))
-            .filter(|(product, ..)| *product == kind.name)
+            .filter(|(seat_type, ..)| *seat_type == kind.name)
             .map(|(_, rank, _)| *rank),
     };
     match first {
@@ -227,8 +234,13 @@ pub(super) fn allocate(seats: &Seats, kind: &SeatType, who: &[Principal], need: 
     }
     let free = kind.workers.saturating_sub(tally.workers);
     if need.least > free {
-        let product = kind.name.clone();
-        return Err(Refusal::NoWorkersLeft { product, asked: need.most.max(need.least), free, workers: kind.workers });
+        let seat_type = kind.name.clone();
+        return Err(Refusal::NoWorkersLeft {
+            seat_type,
+            asked: need.most.max(need.least),
+            free,
+            workers: kind.workers,
+        });
     }
     Ok(Allocation { workers: need.most.min(free), reservation: kept.cloned() })
 }
@@ -236,7 +248,7 @@ pub(super) fn allocate(seats: &Seats, kind: &SeatType, who: &[Principal], need: 
 fn no_seat(seats: &Seats, kind: &SeatType) -> Refusal {
     let tally = seats.tally(&kind.name);
     Refusal::NoSeatLeft {
-        product: kind.name.clone(),
+        seat_type: kind.name.clone(),
         count: kind.count,
         held: tally.held,
         kept: tally.held_back,

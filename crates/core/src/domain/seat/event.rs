@@ -90,7 +90,7 @@ pub enum SeatEvent {
     /// The reservation of a user or group was set.
     Reserved {
         /// Of which type.
-        product: Name,
+        seat_type: Name,
         /// For whom.
         principal: Principal,
         /// How many seats are reserved; 0 removes the reservation.
@@ -99,7 +99,7 @@ pub enum SeatEvent {
     /// The rules of a type were set.
     RulesSet {
         /// Which type.
-        product: Name,
+        seat_type: Name,
         /// All of them.
         rules: Box<SeatRules>,
     },

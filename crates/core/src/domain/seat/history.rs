@@ -17,9 +17,9 @@ use crate::domain::state::{RULES_7, State};
 use crate::domain::time::Day;
 
 /// How many days are kept: thirteen months, so that a month can be compared with the one a year before.
-pub const DAYS: u32 = 400;
+pub const MAX_HISTORY_DAYS: u32 = 400;
 /// Most entries that are removed when a day closes.
-const FORGET: usize = 2 * super::TYPES;
+const FORGET: usize = 2 * super::MAX_SEAT_TYPES;
 
 /// One day of one type.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,9 +63,9 @@ pub struct SeatDay {
 }
 
 /// The entry of a day and type, with its peaks updated from current use.
-pub(super) fn day_entry<'a>(seats: &'a mut Seats, today: Day, product: &Name) -> &'a mut SeatDay {
-    let (tally, count) = (seats.tally(product), seats.types.get(product).map_or(0, |kind| kind.count));
-    let day = seats.days.entry((today, product.clone())).or_default();
+pub(super) fn day_entry<'a>(seats: &'a mut Seats, today: Day, seat_type: &Name) -> &'a mut SeatDay {
+    let (tally, count) = (seats.tally(seat_type), seats.types.get(seat_type).map_or(0, |kind| kind.count));
+    let day = seats.days.entry((today, seat_type.clone())).or_default();
     day.count = count;
     day.peak_held = day.peak_held.max(tally.held);
     day.peak_workers = day.peak_workers.max(tally.workers);
@@ -75,9 +75,9 @@ pub(super) fn day_entry<'a>(seats: &'a mut Seats, today: Day, product: &Name) ->
 
 /// Counts what is held and who waits on the open day, so that it has its peaks even if nothing happens on it.
 pub(in crate::domain) fn carry_over(state: &mut State) {
-    for (product, tally) in state.seats.tallies.clone() {
+    for (seat_type, tally) in state.seats.tallies.clone() {
         if tally.held > 0 || tally.waiting > 0 {
-            day_entry(Arc::make_mut(&mut state.seats), state.calendar.today, &product);
+            day_entry(Arc::make_mut(&mut state.seats), state.calendar.today, &seat_type);
         }
     }
 }
@@ -99,19 +99,19 @@ pub(in crate::domain) fn keep_counts(state: &mut State) {
 pub(super) fn day_of_end<'a>(
     seats: &'a mut Seats,
     today: Day,
-    product: &Name,
+    seat_type: &Name,
     cause: EndCause,
     workers: Option<u64>,
 ) -> &'a mut SeatDay {
     if cause != EndCause::LeaseEndedEarlier {
-        return day_entry(seats, today, product);
+        return day_entry(seats, today, seat_type);
     }
-    let open = day_entry(seats, today, product);
+    let open = day_entry(seats, today, seat_type);
     let peak = if workers.is_some() { &mut open.peak_held } else { &mut open.peak_waiting };
     *peak = peak.saturating_sub(1);
     open.peak_workers = open.peak_workers.saturating_sub(workers.unwrap_or(0));
     let last = seats.days.get_prev(&(today, Name::default())).map_or(today, |((day, _), _)| *day);
-    seats.days.entry((last, product.clone())).or_default()
+    seats.days.entry((last, seat_type.clone())).or_default()
 }
 
 /// Counts the end of a session.
@@ -133,14 +133,14 @@ type Counter = fn(&mut SeatDay) -> &mut u64;
 #[expect(clippy::wildcard_enum_match_arm, reason = "other refusals are not about how many seats there are")]
 fn counter_of(refusal: &Refusal) -> Option<(&Name, Counter)> {
     let found: (&Name, Counter) = match refusal {
-        Refusal::NoSeatLeft { product, .. } | Refusal::ConcurrentUsers { product, .. } => {
-            (product, |day| &mut day.no_seats)
+        Refusal::NoSeatLeft { seat_type, .. } | Refusal::ConcurrentUsers { seat_type, .. } => {
+            (seat_type, |day| &mut day.no_seats)
         }
-        Refusal::NoWorkersLeft { product, .. } => (product, |day| &mut day.no_workers),
-        Refusal::SeatTypeExpired { product, .. } => (product, |day| &mut day.expired),
-        Refusal::SeatNotAllowed { product, .. }
-        | Refusal::SeatsPerUser { product, .. }
-        | Refusal::SeatsPerAddress { product, .. } => (product, |day| &mut day.by_rule),
+        Refusal::NoWorkersLeft { seat_type, .. } => (seat_type, |day| &mut day.no_workers),
+        Refusal::SeatTypeExpired { seat_type, .. } => (seat_type, |day| &mut day.expired),
+        Refusal::SeatNotAllowed { seat_type, .. }
+        | Refusal::SeatsPerUser { seat_type, .. }
+        | Refusal::SeatsPerAddress { seat_type, .. } => (seat_type, |day| &mut day.by_rule),
         _other => return None,
     };
     Some(found)
@@ -148,7 +148,7 @@ fn counter_of(refusal: &Refusal) -> Option<(&Name, Counter)> {
 
 /// The seat type for which a refusal is counted, if any.
 pub(in crate::domain) fn refused_type(refusal: &Refusal) -> Option<&Name> {
-    counter_of(refusal).map(|(product, _)| product)
+    counter_of(refusal).map(|(seat_type, _)| seat_type)
 }
 
 /// Counts refusals of this kind of command, if they are refused checkouts. A refusal has no events that could do it.
@@ -156,14 +156,14 @@ pub fn count_refusals(state: &mut State, kind: CommandKind, refusal: &Refusal, c
     if kind != CommandKind::TakeSeat || (state.rules < RULES_7 && matches!(refusal, Refusal::ConcurrentUsers { .. })) {
         return;
     }
-    if let Some((product, counter)) = counter_of(refusal) {
-        *counter(day_entry(Arc::make_mut(&mut state.seats), state.calendar.today, product)) += count;
+    if let Some((seat_type, counter)) = counter_of(refusal) {
+        *counter(day_entry(Arc::make_mut(&mut state.seats), state.calendar.today, seat_type)) += count;
     }
 }
 
 /// Removes days that are too old.
 pub(super) fn drop_old_days(seats: &mut Seats, today: Day) {
-    let oldest = today.back(DAYS);
+    let oldest = today.back(MAX_HISTORY_DAYS);
     for _ in 0..FORGET {
         let Some((key, _)) = seats.days.get_min().filter(|((day, _), _)| *day < oldest) else { return };
         let key = key.clone();

@@ -59,8 +59,8 @@ pub(super) fn heartbeat(state: &State, actor: &Actor, id: u64) -> Result<Option<
     let held = find_own(state, actor, id)?;
     let until = match held {
         Held::Session(session) if session.borrowed => return Ok(None),
-        Held::Session(session) => state.now.plus_ms(state.seats.rules_of(&session.product).lease_ms),
-        Held::QueueEntry(entry) => state.now.plus_ms(state.seats.rules_of(&entry.product).place_ms),
+        Held::Session(session) => state.now.plus_ms(state.seats.rules_of(&session.seat_type).lease_ms),
+        Held::QueueEntry(entry) => state.now.plus_ms(state.seats.rules_of(&entry.seat_type).place_ms),
     };
     Ok(Some(SeatEvent::Kept { id, until }))
 }
@@ -73,14 +73,14 @@ pub(super) fn repeat_checkout(state: &State, actor: &Actor, id: u64, hash: Optio
             Ok(SeatEvent::Kept { id, until: session.ends.max(lease_end(state, session)) })
         }
         (Held::QueueEntry(entry), _) => {
-            let until = state.now.plus_ms(state.seats.rules_of(&entry.product).place_ms);
+            let until = state.now.plus_ms(state.seats.rules_of(&entry.seat_type).place_ms);
             Ok(SeatEvent::Kept { id, until })
         }
     }
 }
 
 fn lease_end(state: &State, session: &Session) -> Moment {
-    state.now.plus_ms(state.seats.rules_of(&session.product).lease_ms)
+    state.now.plus_ms(state.seats.rules_of(&session.seat_type).lease_ms)
 }
 
 /// Replaces a session's token. A token that was issued for something else is refused.
@@ -120,24 +120,24 @@ pub(super) fn release(state: &State, id: u64, even_borrowed: bool) -> Result<Sea
 /// licenses and their renewals.
 pub(super) fn borrow(state: &State, stamp: &Stamp, actor: &Actor, id: u64, for_ms: u64) -> Result<SeatEvent, Refusal> {
     let Held::Session(session) = find_own(state, actor, id)? else { return Err(Refusal::SeatNotGranted { id }) };
-    let product = &session.product;
-    let rules = state.seats.rules_of(product);
-    let borrowed = state.seats.tally(product).borrowed + proofs::without_seat(state, product);
+    let seat_type = &session.seat_type;
+    let rules = state.seats.rules_of(seat_type);
+    let borrowed = state.seats.tally(seat_type).borrowed + proofs::without_seat(state, seat_type);
     if !session.borrowed && borrowed >= rules.borrow_seats {
-        return Err(Refusal::BorrowBeyondLimit { product: product.clone(), borrowed, limit: rules.borrow_seats });
+        return Err(Refusal::BorrowBeyondLimit { seat_type: seat_type.clone(), borrowed, limit: rules.borrow_seats });
     }
     crate::domain::name::check_range("for_ms", for_ms, 1_000, rules.borrow_ms)?;
     let wanted = stamp.at.plus_ms(for_ms);
-    if cover::decides_borrows(state, product) {
+    if cover::decides_borrows(state, seat_type) {
         return Ok(SeatEvent::Borrowed { id, until: cover::borrow_until(state, session, wanted)? });
     }
-    if let Some(longest_ms) = program::longest_borrow_ms(state, product).filter(|longest_ms| for_ms > *longest_ms) {
-        return Err(Refusal::BorrowBeyondLicense { product: product.clone(), longest_ms });
+    if let Some(longest_ms) = program::longest_borrow_ms(state, seat_type).filter(|longest_ms| for_ms > *longest_ms) {
+        return Err(Refusal::BorrowBeyondLicense { seat_type: seat_type.clone(), longest_ms });
     }
-    let kind = state.seats.types.get(product).filter(|kind| kind.count > 0);
+    let kind = state.seats.types.get(seat_type).filter(|kind| kind.count > 0);
     let Some(kind) = kind else {
-        let expired = state.seats.types.get(product).map_or(stamp.at, |kind| kind.expires);
-        return Err(Refusal::SeatTypeExpired { product: product.clone(), expired });
+        let expired = state.seats.types.get(seat_type).map_or(stamp.at, |kind| kind.expires);
+        return Err(Refusal::SeatTypeExpired { seat_type: seat_type.clone(), expired });
     };
     let licensed = match state.rules {
         RULES_8.. => licensed_until(state, session, state.now.plus_ms(1), wanted),
@@ -156,14 +156,14 @@ fn licensed_until(state: &State, session: &Session, from: Moment, wanted: Moment
     let grants = |amount: fn(&SeatGrant) -> u64| {
         let mut grants: Vec<Grant> = Vec::new();
         for license in state.licensing.licenses.values().filter(|license| license.is_trusted(state)) {
-            let of_type = license.seat_grants().filter(|seats| seats.product == session.product);
+            let of_type = license.seat_grants().filter(|seats| seats.seat_type == session.seat_type);
             grants.extend(of_type.map(|seats| license.grant(amount(seats))));
         }
         grants
     };
     let (seat_grants, worker_grants) = (grants(|grant| grant.count), grants(|grant| grant.workers));
-    let tally = state.seats.tally(&session.product);
-    let is_rival = |other: &Session| other.borrowed && other.product == session.product && other.id != session.id;
+    let tally = state.seats.tally(&session.seat_type);
+    let is_rival = |other: &Session| other.borrowed && other.seat_type == session.seat_type && other.id != session.id;
     let has_room = |at: Moment| {
         let seats = sum_at(&seat_grants, at);
         let workers = if state.rules >= RULES_8 && session.workers > 0 { sum_at(&worker_grants, at) } else { u64::MAX };

@@ -32,19 +32,19 @@ use super::state::State;
 use super::time::{Moment, Stamp};
 
 /// Most sessions at a time in the cluster: a quarter of a million are about 150 MB.
-pub const SESSIONS: usize = 250_000;
+pub const MAX_SESSIONS: usize = 250_000;
 /// Most sessions and queue entries of one user: deleting a user ends them all at once.
-pub const SEATS_PER_USER: usize = 1_000;
+pub const MAX_SEATS_PER_USER: usize = 1_000;
 /// Most clients that wait for one seat type: a longer queue would not be served within a working day.
-pub const QUEUE: u64 = 20_000;
+pub const MAX_QUEUE_LENGTH: u64 = 20_000;
 /// Most seat types: each license change recomputes those that it names.
-pub const TYPES: usize = 1_000;
+pub const MAX_SEAT_TYPES: usize = 1_000;
 /// Most seats, and most workers, that one license grants of a type: sums over all licenses stay far within 64 bits.
-pub const SEATS_PER_TERM: u64 = 1_000_000_000;
+pub const MAX_SEATS_PER_TERM: u64 = 1_000_000_000;
 
 /// What to do when fewer workers are free than a checkout asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Overask {
+pub enum OverflowPolicy {
     /// Take the free ones, at least one.
     Clamp,
     /// Refuse the checkout.
@@ -55,11 +55,11 @@ pub enum Overask {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checkout {
     /// Which type; `None`: the first one, by name, that has a free seat for the actor.
-    pub product: Option<Name>,
+    pub seat_type: Option<Name>,
     /// How many workers; `None`: one, or the type's fixed number.
     pub workers: Option<u64>,
     /// What to do when fewer workers are free.
-    pub overask: Overask,
+    pub overflow_policy: OverflowPolicy,
     /// SHA-256 of a new token that is valid as long as the session lives; `None`: no token is needed.
     pub hash: Option<Hash>,
     /// Whether to wait in the queue when no seat is free.
@@ -112,7 +112,7 @@ pub enum SeatCommand {
     /// Reserves seats of a type for a user or a group; 0 removes the reservation.
     Reserve {
         /// The type.
-        product: Name,
+        seat_type: Name,
         /// For whom.
         principal: Principal,
         /// How many.
@@ -121,7 +121,7 @@ pub enum SeatCommand {
     /// Changes the rules of a type; absent fields stay.
     SetRules {
         /// The type.
-        product: Name,
+        seat_type: Name,
         /// What changes.
         changes: Box<ChangeSeatRules>,
     },
@@ -150,7 +150,7 @@ pub struct Session {
     /// Counts up within the cluster. Sessions and queue entries share one sequence.
     pub id: u64,
     /// The seat's type.
-    pub product: Name,
+    pub seat_type: Name,
     /// Who holds it.
     pub user: Name,
     /// From which address it was taken.
@@ -190,7 +190,7 @@ pub struct QueueEntry {
     /// Counts up within the cluster. The session that it becomes has the same id.
     pub id: u64,
     /// The requested seat type.
-    pub product: Name,
+    pub seat_type: Name,
     /// Who waits.
     pub user: Name,
     /// From which address.
@@ -227,10 +227,10 @@ pub(super) fn decide(
         SeatCommand::Return { id } => lease::give_back(state, actor, *id)?,
         SeatCommand::Release { id, even_borrowed } => lease::release(state, *id, *even_borrowed)?,
         SeatCommand::Borrow { id, for_ms } => lease::borrow(state, stamp, actor, *id, *for_ms)?,
-        SeatCommand::Reserve { product, principal, seats } => {
-            return rules::reserve(state, product, principal, *seats);
+        SeatCommand::Reserve { seat_type, principal, seats } => {
+            return rules::reserve(state, seat_type, principal, *seats);
         }
-        SeatCommand::SetRules { product, changes } => return rules::change(state, product, changes),
+        SeatCommand::SetRules { seat_type, changes } => return rules::change(state, seat_type, changes),
     };
     Ok(vec![Event::Seat(event)])
 }

@@ -69,10 +69,10 @@ pub(in crate::domain) fn extend(state: &State, budget: usize) -> Option<SeatEven
     let (Outage { began, ended, .. }, from) = unfinished(state).filter(|_| budget > 0)?;
     let seats = &*state.seats;
     let held = seats.sessions.range(from..).map(|(id, session)| {
-        (*id, session.ends, Some(seats.rules_of(&session.product).lease_ms).filter(|_| !session.borrowed))
+        (*id, session.ends, Some(seats.rules_of(&session.seat_type).lease_ms).filter(|_| !session.borrowed))
     });
     let waiting = seats.queue_entries.range(from..);
-    let waiting = waiting.map(|(id, entry)| (*id, entry.ends, Some(seats.rules_of(&entry.product).place_ms)));
+    let waiting = waiting.map(|(id, entry)| (*id, entry.ends, Some(seats.rules_of(&entry.seat_type).place_ms)));
     let most = budget.saturating_add(1);
     let mut found: Vec<_> = held.take(most).chain(waiting.take(most)).collect();
     found.sort_unstable();

@@ -9,8 +9,8 @@ use crate::domain::state::{RULES_7, State};
 
 /// How many proofs of a type are valid although their seats have ended.
 #[must_use]
-pub fn without_seat(state: &State, product: &Name) -> u64 {
-    let of_type = state.seats.proofs.range((product.clone(), 0)..=(product.clone(), u64::MAX));
+pub fn without_seat(state: &State, seat_type: &Name) -> u64 {
+    let of_type = state.seats.proofs.range((seat_type.clone(), 0)..=(seat_type.clone(), u64::MAX));
     of_type.filter(|((_, id), until)| **until > state.now && !state.seats.sessions.contains_key(id)).count() as u64
 }
 
@@ -27,7 +27,7 @@ pub(super) fn remember(state: &mut State, event: &SeatEvent) {
         let Some(session) = state.seats.sessions.get(id).filter(|it| it.borrowed && it.ends > ends).cloned() else {
             continue;
         };
-        let until = Arc::make_mut(&mut state.seats).proofs.entry((session.product.clone(), *id)).or_default();
+        let until = Arc::make_mut(&mut state.seats).proofs.entry((session.seat_type.clone(), *id)).or_default();
         *until = session.ends.max(*until);
     }
 }

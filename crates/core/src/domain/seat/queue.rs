@@ -20,8 +20,8 @@ pub(in crate::domain) fn grants(state: &State, budget: usize) -> Vec<Event> {
     let mut draft = (*state.seats).clone();
     let mut events = Vec::new();
     while events.len() < budget {
-        let Some(product) = draft.ready.get_min().cloned() else { break };
-        let Some(event) = next(&draft, &product, state.now) else { break };
+        let Some(seat_type) = draft.ready.get_min().cloned() else { break };
+        let Some(event) = next(&draft, &seat_type, state.now) else { break };
         apply::fold(&mut draft, &event, state.now, state.calendar.today);
         events.push(Event::Seat(event));
     }
@@ -29,9 +29,9 @@ pub(in crate::domain) fn grants(state: &State, budget: usize) -> Vec<Event> {
 }
 
 /// The next step of a type's queue: an entry is served, or ends because it can never be served.
-pub(super) fn next(seats: &Seats, product: &Name, now: Moment) -> Option<SeatEvent> {
-    let kind = seats.types.get(product).filter(|kind| kind.count > 0)?;
-    let candidate = candidates(seats, product).into_iter().find_map(|id| {
+pub(super) fn next(seats: &Seats, seat_type: &Name, now: Moment) -> Option<SeatEvent> {
+    let kind = seats.types.get(seat_type).filter(|kind| kind.count > 0)?;
+    let candidate = candidates(seats, seat_type).into_iter().find_map(|id| {
         let entry = seats.queue_entries.get(&id)?;
         let hopeless = entry.need.least > kind.workers;
         let allocation = checkout::allocate(seats, kind, &entry.principals, entry.need).ok();
@@ -45,28 +45,28 @@ pub(super) fn next(seats: &Seats, product: &Name, now: Moment) -> Option<SeatEve
 }
 
 /// The first entry of the whole queue, and the first one for each reservation with seats left.
-fn candidates(seats: &Seats, product: &Name) -> Vec<u64> {
+fn candidates(seats: &Seats, seat_type: &Name) -> Vec<u64> {
     let mut first =
-        seats.queue.get_next(&(product.clone(), 0, 0)).filter(|(name, ..)| name == product).map(|(.., id)| *id);
-    let tally = seats.tally(product);
+        seats.queue.get_next(&(seat_type.clone(), 0, 0)).filter(|(name, ..)| name == seat_type).map(|(.., id)| *id);
+    let tally = seats.tally(seat_type);
     let kept = || {
-        let with_some = seats.reservations_of(product).filter(|(_, reservation)| reservation.left() > 0);
-        with_some.filter_map(|(principal, _)| first_of(seats, product, principal)).collect::<Vec<u64>>()
+        let with_some = seats.reservations_of(seat_type).filter(|(_, reservation)| reservation.left() > 0);
+        with_some.filter_map(|(principal, _)| first_of(seats, seat_type, principal)).collect::<Vec<u64>>()
     };
     let kept = if tally.held_back > 0 && first.is_some() { kept() } else { Vec::new() };
     first.take().into_iter().chain(kept).collect()
 }
 
-fn first_of(seats: &Seats, product: &Name, principal: &Principal) -> Option<u64> {
-    let first = seats.reservation_queues.get_next(&(product.clone(), principal.clone(), 0, 0))?;
-    (first.0 == *product && first.1 == *principal).then_some(first.3)
+fn first_of(seats: &Seats, seat_type: &Name, principal: &Principal) -> Option<u64> {
+    let first = seats.reservation_queues.get_next(&(seat_type.clone(), principal.clone(), 0, 0))?;
+    (first.0 == *seat_type && first.1 == *principal).then_some(first.3)
 }
 
 /// The session that a queue entry becomes. Its client has as long to claim it as it had to renew its queue entry.
 fn granted(seats: &Seats, entry: &QueueEntry, allocation: checkout::Allocation, now: Moment) -> Session {
     Session {
         id: entry.id,
-        product: entry.product.clone(),
+        seat_type: entry.seat_type.clone(),
         user: entry.user.clone(),
         address: entry.address.clone(),
         client: entry.client.clone(),
@@ -75,7 +75,7 @@ fn granted(seats: &Seats, entry: &QueueEntry, allocation: checkout::Allocation, 
         since: now,
         waited_ms: now.0.saturating_sub(entry.since.0),
         last_heartbeat: now,
-        ends: now.plus_ms(seats.rules_of(&entry.product).place_ms),
+        ends: now.plus_ms(seats.rules_of(&entry.seat_type).place_ms),
         borrowed: false,
         token: None,
     }
@@ -85,13 +85,13 @@ fn granted(seats: &Seats, entry: &QueueEntry, allocation: checkout::Allocation, 
 /// rules.
 #[must_use]
 pub fn position(seats: &Seats, entry: &QueueEntry) -> u64 {
-    let ahead = seats.queue.range((entry.product.clone(), 0, 0)..(entry.product.clone(), entry.rank, entry.id));
+    let ahead = seats.queue.range((entry.seat_type.clone(), 0, 0)..(entry.seat_type.clone(), entry.rank, entry.id));
     1 + ahead.count() as u64
 }
 
 /// The estimated wait at this position, from how fast seats were returned lately; `None` if none was returned yet.
 #[must_use]
-pub fn estimate_ms(seats: &Seats, product: &str, position: u64) -> Option<u64> {
-    let pace = seats.tally(product).pace_ms;
+pub fn estimate_ms(seats: &Seats, seat_type: &str, position: u64) -> Option<u64> {
+    let pace = seats.tally(seat_type).pace_ms;
     (pace > 0).then(|| pace.saturating_mul(position))
 }

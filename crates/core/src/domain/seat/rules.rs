@@ -22,9 +22,9 @@ const LEAST_MS: u64 = 5_000;
 /// Default for how long a seat may be borrowed: a week, the usual default of license managers.
 const BORROW_MS: u64 = 7 * 24 * 3_600_000;
 /// Most names in a list of a type's rules.
-pub const LISTED: usize = 1_000;
+pub const MAX_LISTED_PRINCIPALS: usize = 1_000;
 /// Most reservations of one type: each change of the free seats visits them all.
-pub const RESERVATIONS: usize = 256;
+pub const MAX_RESERVATIONS: usize = 256;
 
 /// A user, or a group of users. Grows only at the end.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -160,9 +160,9 @@ pub struct ChangeSeatRules {
 }
 
 /// Changes the given rules. Without a change there is no event.
-pub(super) fn change(state: &State, product: &Name, changes: &ChangeSeatRules) -> Result<Vec<Event>, Refusal> {
-    check_type_exists(state, product)?;
-    let now = state.seats.rules_of(product);
+pub(super) fn change(state: &State, seat_type: &Name, changes: &ChangeSeatRules) -> Result<Vec<Event>, Refusal> {
+    check_type_exists(state, seat_type)?;
+    let now = state.seats.rules_of(seat_type);
     let changes = changes.clone();
     let rules = SeatRules {
         allow: changes.allow.unwrap_or_else(|| now.allow.clone()),
@@ -176,7 +176,7 @@ pub(super) fn change(state: &State, product: &Name, changes: &ChangeSeatRules) -
         borrow_ms: changes.borrow_ms.unwrap_or(now.borrow_ms),
     };
     check(&rules)?;
-    let event = SeatEvent::RulesSet { product: product.clone(), rules: Box::new(rules.clone()) };
+    let event = SeatEvent::RulesSet { seat_type: seat_type.clone(), rules: Box::new(rules.clone()) };
     Ok(if rules == *now { vec![] } else { vec![Event::Seat(event)] })
 }
 
@@ -191,7 +191,7 @@ pub fn check(rules: &SeatRules) -> Result<(), Refusal> {
         check_name("user or group", principal.name())?;
         count += 1;
     }
-    check_range("names in the lists", count, 0, LISTED as u64)?;
+    check_range("names in the lists", count, 0, MAX_LISTED_PRINCIPALS as u64)?;
     check_range("lease_ms", rules.lease_ms, LEAST_MS, MOST_MS)?;
     check_range("place_ms", rules.place_ms, LEAST_MS, MOST_MS)?;
     check_range("borrow_ms", rules.borrow_ms, LEAST_MS, MOST_MS)?;
@@ -201,29 +201,39 @@ pub fn check(rules: &SeatRules) -> Result<(), Refusal> {
     Ok(())
 }
 
-fn check_type_exists(state: &State, product: &Name) -> Result<(), Refusal> {
-    let known = state.seats.types.contains_key(product);
-    if known { Ok(()) } else { Err(Refusal::NoSuchSeatType { product: product.clone() }) }
+fn check_type_exists(state: &State, seat_type: &Name) -> Result<(), Refusal> {
+    let known = state.seats.types.contains_key(seat_type);
+    if known { Ok(()) } else { Err(Refusal::NoSuchSeatType { seat_type: seat_type.clone() }) }
 }
 
 /// Reserves seats for a user or group. Refused if all reservations of the type together would exceed its seats.
-pub(super) fn reserve(state: &State, product: &Name, principal: &Principal, seats: u64) -> Result<Vec<Event>, Refusal> {
-    check_type_exists(state, product)?;
+pub(super) fn reserve(
+    state: &State,
+    seat_type: &Name,
+    principal: &Principal,
+    seats: u64,
+) -> Result<Vec<Event>, Refusal> {
+    check_type_exists(state, seat_type)?;
     check_name("user or group", principal.name())?;
-    let kind = &state.seats.types[product];
-    let before = state.seats.reservations.get(&(product.clone(), principal.clone())).map_or(0, |kept| kept.seats);
+    let kind = &state.seats.types[seat_type];
+    let before = state.seats.reservations.get(&(seat_type.clone(), principal.clone())).map_or(0, |kept| kept.seats);
     if seats == before {
         return Ok(vec![]);
     }
     let others: u64 =
-        state.seats.reservations_of(product).filter(|(of, _)| *of != principal).map(|(_, kept)| kept.seats).sum();
+        state.seats.reservations_of(seat_type).filter(|(of, _)| *of != principal).map(|(_, kept)| kept.seats).sum();
     let free = kind.count.saturating_sub(others);
     if seats > before && seats > free {
-        return Err(Refusal::ReservedBeyondCount { product: product.clone(), asked: seats, free, count: kind.count });
+        return Err(Refusal::ReservedBeyondCount {
+            seat_type: seat_type.clone(),
+            asked: seats,
+            free,
+            count: kind.count,
+        });
     }
-    if before == 0 && state.seats.reservations_of(product).count() >= RESERVATIONS {
-        return Err(Refusal::TooMany { what: "reservations of one type".into(), limit: RESERVATIONS as u64 });
+    if before == 0 && state.seats.reservations_of(seat_type).count() >= MAX_RESERVATIONS {
+        return Err(Refusal::TooMany { what: "reservations of one type".into(), limit: MAX_RESERVATIONS as u64 });
     }
-    let event = SeatEvent::Reserved { product: product.clone(), principal: principal.clone(), seats };
+    let event = SeatEvent::Reserved { seat_type: seat_type.clone(), principal: principal.clone(), seats };
     Ok(vec![Event::Seat(event)])
 }

@@ -98,14 +98,14 @@ pub struct Seats {
 impl Seats {
     /// A type's rules, or the defaults.
     #[must_use]
-    pub fn rules_of(&self, product: &str) -> Arc<SeatRules> {
-        self.rules.get(product).cloned().unwrap_or_default()
+    pub fn rules_of(&self, seat_type: &str) -> Arc<SeatRules> {
+        self.rules.get(seat_type).cloned().unwrap_or_default()
     }
 
     /// How much of a type is in use.
     #[must_use]
-    pub fn tally(&self, product: &str) -> Tally {
-        self.tallies.get(product).copied().unwrap_or_default()
+    pub fn tally(&self, seat_type: &str) -> Tally {
+        self.tallies.get(seat_type).copied().unwrap_or_default()
     }
 
     /// Whether there was never any data about seats: then a checkpoint has no chunk for them.
@@ -134,10 +134,10 @@ impl Seats {
     }
 
     /// Reservations of a type.
-    pub fn reservations_of<'a>(&'a self, product: &Name) -> impl Iterator<Item = (&'a Principal, Reservation)> + 'a {
-        let seat_type = product.clone();
+    pub fn reservations_of<'a>(&'a self, seat_type: &Name) -> impl Iterator<Item = (&'a Principal, Reservation)> + 'a {
+        let seat_type = seat_type.clone();
         self.reservations
-            .range((product.clone(), Principal::first())..)
+            .range((seat_type.clone(), Principal::first())..)
             .take_while(move |((name, _), _)| *name == seat_type)
             .map(|((_, principal), reservation)| (principal, *reservation))
     }

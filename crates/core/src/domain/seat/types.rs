@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{SEATS_PER_TERM, TYPES, apply};
+use super::{MAX_SEAT_TYPES, MAX_SEATS_PER_TERM, apply};
 use crate::domain::license::validity::sum_now;
-use crate::domain::license::{License, SeatGrant, Standing};
-use crate::domain::name::{NAME_CHARS, Name, Set, check_name, check_range, check_text};
+use crate::domain::license::{License, LicenseStatus, SeatGrant};
+use crate::domain::name::{MAX_NAME_CHARS, Name, Set, check_name, check_range, check_text};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
@@ -46,74 +46,75 @@ impl SeatType {
 
 /// Checks a license's grant of seats.
 pub(in crate::domain) fn check(state: &State, grant: &SeatGrant) -> Result<(), Refusal> {
-    check_name("seat type", &grant.product)?;
-    check_text("description", &grant.description, 2 * NAME_CHARS)?;
-    check_range("seats", grant.count, 1, SEATS_PER_TERM)?;
-    check_range("workers", grant.workers, 0, SEATS_PER_TERM)?;
+    check_name("seat type", &grant.seat_type)?;
+    check_text("description", &grant.description, 2 * MAX_NAME_CHARS)?;
+    check_range("seats", grant.count, 1, MAX_SEATS_PER_TERM)?;
+    check_range("workers", grant.workers, 0, MAX_SEATS_PER_TERM)?;
     let types = &state.seats.types;
-    if !types.contains_key(&grant.product) && types.len() >= TYPES {
-        return Err(Refusal::TooMany { what: "seat types".into(), limit: TYPES as u64 });
+    if !types.contains_key(&grant.seat_type) && types.len() >= MAX_SEAT_TYPES {
+        return Err(Refusal::TooMany { what: "seat types".into(), limit: MAX_SEAT_TYPES as u64 });
     }
     Ok(())
 }
 
 /// Recomputes the types that a license names.
 pub(in crate::domain) fn refresh_of(state: &mut State, license: &License) {
-    refresh_all(state, license.seat_grants().map(|grant| grant.product.clone()).collect());
+    refresh_all(state, license.seat_grants().map(|grant| grant.seat_type.clone()).collect());
 }
 
 /// Recomputes the types that licenses with this key add to.
 pub(in crate::domain) fn refresh_of_key(state: &mut State, key: &Name) {
     let of_key = state.licensing.licenses.values().filter(|license| license.key.as_ref() == Some(key));
-    let products = of_key.flat_map(|license| license.seat_grants().map(|grant| grant.product.clone())).collect();
-    refresh_all(state, products);
+    let seat_types = of_key.flat_map(|license| license.seat_grants().map(|grant| grant.seat_type.clone())).collect();
+    refresh_all(state, seat_types);
 }
 
 /// A grant of seats, its license, and whether that counts now.
 type Named<'a> = (bool, &'a License, &'a SeatGrant);
 
 /// Visits each license once, however many types there are.
-fn refresh_all(state: &mut State, products: Set<Name>) {
-    if products.is_empty() {
+fn refresh_all(state: &mut State, seat_types: Set<Name>) {
+    if seat_types.is_empty() {
         return;
     }
-    let mut named: BTreeMap<&Name, Vec<Named<'_>>> = products.iter().map(|product| (product, Vec::new())).collect();
+    let mut named: BTreeMap<&Name, Vec<Named<'_>>> =
+        seat_types.iter().map(|seat_type| (seat_type, Vec::new())).collect();
     for license in state.licensing.licenses.values() {
-        let counts = license.standing(state, state.now) == Standing::Valid;
+        let counts = license.standing(state, state.now) == LicenseStatus::Valid;
         for grant in license.seat_grants() {
-            if let Some(grants) = named.get_mut(&grant.product) {
+            if let Some(grants) = named.get_mut(&grant.seat_type) {
                 grants.push((counts, license, grant));
             }
         }
     }
-    let computed: Vec<_> = named.into_iter().map(|(product, named)| compute(state, product, named)).collect();
-    products.iter().zip(computed).for_each(|(product, computed)| store(state, product, computed));
+    let computed: Vec<_> = named.into_iter().map(|(seat_type, named)| compute(state, seat_type, named)).collect();
+    seat_types.iter().zip(computed).for_each(|(seat_type, computed)| store(state, seat_type, computed));
 }
 
-fn store(state: &mut State, product: &Name, computed: Option<SeatType>) {
+fn store(state: &mut State, seat_type: &Name, computed: Option<SeatType>) {
     let seats = Arc::make_mut(&mut state.seats);
     match computed {
         Some(kind) => {
-            seats.types.insert(product.clone(), kind);
+            seats.types.insert(seat_type.clone(), kind);
         }
         None => {
-            if let Some(kind) = seats.types.get_mut(product) {
+            if let Some(kind) = seats.types.get_mut(seat_type) {
                 *kind = SeatType { count: 0, workers: 0, licensed: false, ..kind.clone() };
             }
-            apply::forget_unlicensed(seats, product);
+            apply::forget_unlicensed(seats, seat_type);
         }
     }
-    apply::update_ready(seats, product);
+    apply::update_ready(seats, seat_type);
 }
 
 /// Sums the licenses of a type at the current time; `None` if no license names it.
-fn compute(state: &State, product: &Name, mut named: Vec<Named<'_>>) -> Option<SeatType> {
+fn compute(state: &State, seat_type: &Name, mut named: Vec<Named<'_>>) -> Option<SeatType> {
     named.sort_by_key(|(counts, license, _)| (!counts, license.installed, license.id));
     let (_, _, first) = named.first()?;
     let counting = || named.iter().filter(|(counts, ..)| *counts);
     let ends = |(_, license, _): &Named<'_>| license.expires;
     Some(SeatType {
-        name: product.clone(),
+        name: seat_type.clone(),
         description: first.description.clone(),
         count: sum_now(state, counting().map(|(_, license, grant)| license.grant(grant.count))),
         workers: sum_now(state, counting().map(|(_, license, grant)| license.grant(grant.workers))),

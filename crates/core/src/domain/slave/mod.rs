@@ -13,32 +13,32 @@ use smallvec::SmallVec;
 
 use super::event::Event;
 use super::license::stack::DayCounter;
-use super::name::{NAME_CHARS, Name, SlaveId, check_text};
+use super::name::{MAX_NAME_CHARS, Name, SlaveId, check_text};
 use super::pool::PoolUid;
 use super::refusal::Refusal;
 use super::state::State;
 use super::time::{Day, Moment};
 
 /// Most reports in one intent, so that applying it takes well under 20 ms.
-pub const REPORTS_PER_INTENT: usize = 2_500;
+pub const MAX_REPORTS_PER_INTENT: usize = 2_500;
 /// Most rows in one report.
-pub const ROWS_PER_REPORT: usize = 10_000;
+pub const MAX_ROWS_PER_REPORT: usize = 10_000;
 /// Most bytes in one row: up to here, a client that reads JSON numbers as doubles gets exact values.
-pub const ROW_BYTES: u64 = 1 << 53;
+pub const MAX_ROW_BYTES: u64 = 1 << 53;
 /// Longest sourcetype, host, source or index, in bytes: what a file system allows for a path.
-pub const ROW_NAME_BYTES: usize = 4_096;
+pub const MAX_ROW_NAME_BYTES: usize = 4_096;
 /// Most gauges in one report.
-pub const LEVELS_PER_REPORT: usize = 64;
+pub const MAX_LEVELS_PER_REPORT: usize = 64;
 /// How many missing ranges are kept per slave and epoch before the oldest closes; as many closed ones are remembered.
-pub const MISSING_RANGES: usize = 32;
+pub const MAX_MISSING_RANGES: usize = 32;
 /// How many epochs are kept open per slave.
-pub const EPOCHS: usize = 4;
+pub const MAX_OPEN_EPOCHS: usize = 4;
 /// How many closed epochs are remembered per slave, so that none opens again.
-pub const CLOSED_EPOCHS: usize = 64;
+pub const MAX_CLOSED_EPOCHS: usize = 64;
 /// How long a `report_id` is remembered, in milliseconds of cluster time.
 pub const REPORT_ID_MEMORY_MS: u64 = 3_600_000;
 /// How many report ids are remembered in the whole cluster before rules 8.
-pub const REPORT_IDS: usize = 1_000_000;
+pub const MAX_REPORT_IDS_BEFORE_RULES_8: usize = 1_000_000;
 
 /// Some bytes that a slave indexed. Only `bytes` is required; empty names were not given.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -226,7 +226,7 @@ pub struct EditSlave {
 pub(super) fn edit(state: &State, edit: &EditSlave) -> Result<Vec<Event>, Refusal> {
     let slave = known(state, &edit.slave)?;
     let Some(label) = edit.label.clone().filter(|label| *label != slave.label) else { return Ok(vec![]) };
-    check_text("label", &label, NAME_CHARS)?;
+    check_text("label", &label, MAX_NAME_CHARS)?;
     Ok(vec![Event::SlaveEdited { slave: slave.id.clone(), label }])
 }
 

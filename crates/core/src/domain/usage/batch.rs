@@ -15,7 +15,7 @@ use crate::domain::name::Name;
 use crate::domain::pool::PoolUid;
 use crate::domain::record::RECORD_FORMAT;
 use crate::domain::slave::table::Slot;
-use crate::domain::slave::{REPORTS_PER_INTENT, Report, ReportStatus};
+use crate::domain::slave::{MAX_REPORTS_PER_INTENT, Report, ReportStatus};
 use crate::domain::time::Moment;
 
 /// The format number of an intent or a record whose header is followed by a report batch.
@@ -390,7 +390,7 @@ impl CountedBatch {
         };
         let batch = CountedBatch { written: EncodedReports::take(rest)?, uniform, slots: Vec::new() };
         // No intent has more reports. Without this check, a damaged count could allocate too much memory.
-        let reads = batch.written.count <= REPORTS_PER_INTENT && batch.read().is_some();
+        let reads = batch.written.count <= MAX_REPORTS_PER_INTENT && batch.read().is_some();
         if reads { Ok(batch) } else { Err(malformed()) }
     }
 }

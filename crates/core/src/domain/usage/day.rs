@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::late::{self, DayQuotas};
 use super::report::CountedReport;
 use crate::domain::event::{DayClosed, DayTotals, DayUse, Event};
-use crate::domain::license::WINDOW_DAYS;
+use crate::domain::license::MAX_WINDOW_DAYS;
 use crate::domain::license::{stack, warning};
 use crate::domain::name::{Map, Name, Set, SlaveId};
 use crate::domain::pool::{self, PoolUid};
@@ -96,7 +96,7 @@ fn settled((day, totals): (&Day, &DayTotals)) -> Event {
 }
 
 pub(in crate::domain) fn closed(state: &mut State, closed: &DayClosed) {
-    let horizon = closed.calendar.today.back(WINDOW_DAYS + 1);
+    let horizon = closed.calendar.today.back(MAX_WINDOW_DAYS + 1);
     for (pool, used) in &closed.totals.pools {
         if used.is_over() {
             warn_pool(state, *pool, closed.day);

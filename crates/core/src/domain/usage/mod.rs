@@ -38,7 +38,10 @@ use super::refusal::Refusal;
 use super::slave::pending::{PendingCount, PendingCounts};
 use super::slave::spelling::{is_same, respelled};
 use super::slave::table::{PREFETCHED, SlaveLookup};
-use super::slave::{Epochs, REPORT_ID_MEMORY_MS, REPORT_IDS, REPORTS_PER_INTENT, ReportRefusal, ReportStatus, Slave};
+use super::slave::{
+    Epochs, MAX_REPORT_IDS_BEFORE_RULES_8, MAX_REPORTS_PER_INTENT, REPORT_ID_MEMORY_MS, ReportRefusal, ReportStatus,
+    Slave,
+};
 use super::state::{RULES_6, RULES_8, State};
 use super::time::{Day, Moment};
 
@@ -92,8 +95,8 @@ pub(super) fn count_reports<'a>(
     actor: &Actor,
     reports: &'a ReportBatch,
 ) -> Result<Decided<'a>, Refusal> {
-    if reports.len() > REPORTS_PER_INTENT {
-        return Err(Refusal::TooMany { what: "reports".into(), limit: REPORTS_PER_INTENT as u64 });
+    if reports.len() > MAX_REPORTS_PER_INTENT {
+        return Err(Refusal::TooMany { what: "reports".into(), limit: MAX_REPORTS_PER_INTENT as u64 });
     }
     let mut counted = reports.reports();
     let closed = count_all(state, actor, &mut counted);
@@ -269,7 +272,7 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         if !report.time.as_ref().is_some_and(within) {
             return Err(ReportRefusal::TimeRequired);
         }
-        let most = if state.rules >= RULES_8 { MAX_IDS } else { REPORT_IDS };
+        let most = if state.rules >= RULES_8 { MAX_IDS } else { MAX_REPORT_IDS_BEFORE_RULES_8 };
         if state.report_ids.len() + self.ids.len() >= most && !state.report_ids.has_stale(state.now) {
             return Err(ReportRefusal::TooManyReportIds);
         }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::domain::license::WINDOW_DAYS;
+use crate::domain::license::MAX_WINDOW_DAYS;
 use crate::domain::name::{Map, Set, SlaveId};
 use crate::domain::pool::{Pool, PoolUid};
 use crate::domain::slave::Placement;
@@ -92,7 +92,7 @@ fn steps_after(
     if steps.last().is_none_or(|(_, last)| *last != pool) {
         steps.push((day, pool));
     }
-    let horizon = day.back(WINDOW_DAYS);
+    let horizon = day.back(MAX_WINDOW_DAYS);
     let stale = steps.windows(2).take_while(|pair| pair[1].0 <= horizon).count();
     let surplus = steps.len().saturating_sub(STEPS);
     steps.drain(..stale.max(surplus));

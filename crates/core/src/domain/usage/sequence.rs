@@ -2,7 +2,9 @@
 
 use crate::codec::intern::interned;
 use crate::domain::name::{Name, sha256};
-use crate::domain::slave::{CLOSED_EPOCHS, EPOCHS, Epoch, Epochs, MISSING_RANGES, Range, ReportRefusal};
+use crate::domain::slave::{
+    Epoch, Epochs, MAX_CLOSED_EPOCHS, MAX_MISSING_RANGES, MAX_OPEN_EPOCHS, Range, ReportRefusal,
+};
 use crate::domain::time::Moment;
 
 /// Whether a sequence was counted.
@@ -99,11 +101,11 @@ fn remove_missing(missing: &mut Vec<Range>, sequence: u64) {
 
 /// The gap or epoch that must close, if there are too many.
 pub(in crate::domain) fn surplus(epochs: &[Epoch]) -> Option<Surplus> {
-    if epochs.len() > EPOCHS {
+    if epochs.len() > MAX_OPEN_EPOCHS {
         return epochs.first().map(|epoch| Surplus::Epoch(epoch.name.clone()));
     }
     let latest = epochs.last()?;
-    let over = latest.missing.len() > MISSING_RANGES;
+    let over = latest.missing.len() > MAX_MISSING_RANGES;
     latest.missing.first().filter(|_| over).map(|range| Surplus::Gap(*range))
 }
 
@@ -112,7 +114,7 @@ pub(in crate::domain) fn close_gap(epochs: &mut [Epoch], name: &str, range: Rang
     if let Some(epoch) = epochs.iter_mut().find(|epoch| epoch.is(name)) {
         epoch.missing.retain(|missing| missing.last > range.last);
         epoch.closed.push(range);
-        if epoch.closed.len() > MISSING_RANGES {
+        if epoch.closed.len() > MAX_MISSING_RANGES {
             let forgotten = epoch.closed.remove(0);
             epoch.closed_to = epoch.closed_to.max(Some(forgotten.last));
         }
@@ -122,7 +124,7 @@ pub(in crate::domain) fn close_gap(epochs: &mut [Epoch], name: &str, range: Rang
 /// Closes an epoch. Only its hash is remembered.
 pub(in crate::domain) fn close_epoch(epochs: &mut Epochs, closed: &mut Vec<u64>, name: &str) {
     epochs.retain(|epoch| !epoch.is(name));
-    if closed.len() >= CLOSED_EPOCHS {
+    if closed.len() >= MAX_CLOSED_EPOCHS {
         closed.remove(0);
     }
     closed.push(epoch_hash(name));
@@ -149,7 +151,7 @@ mod tests {
     fn a_closed_gap_is_refused_and_never_counted() {
         let mut epochs = Epochs::new();
         let name = "";
-        for step in 1..=MISSING_RANGES as u64 + 1 {
+        for step in 1..=MAX_MISSING_RANGES as u64 + 1 {
             mark_counted(&mut epochs, name, step * 10, Moment(step));
         }
         let Some(Surplus::Gap(range)) = surplus(&epochs) else { panic!("33 ranges are one too many") };

@@ -3,24 +3,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::report::{CodedText, ReportRef, RowRef, RowRefs};
-use crate::domain::name::{NAME_CHARS, Name, Set, is_name};
-use crate::domain::slave::{LEVELS_PER_REPORT, ROW_BYTES, ROW_NAME_BYTES, ROWS_PER_REPORT, ReportRefusal};
+use crate::domain::name::{MAX_NAME_CHARS, Name, Set, is_name};
+use crate::domain::slave::{
+    MAX_LEVELS_PER_REPORT, MAX_ROW_BYTES, MAX_ROW_NAME_BYTES, MAX_ROWS_PER_REPORT, ReportRefusal,
+};
 
 /// Checks that a report is within its limits. The name of a known slave was already checked with its first report.
 pub(in crate::domain) fn check_shape(is_known: bool, report: &ReportRef<'_>) -> Result<(), ReportRefusal> {
-    let short = |name: CodedText<'_>| name.len() <= ROW_NAME_BYTES;
-    let fits_in = |label: CodedText<'_>| label.len() <= NAME_CHARS || label.chars().count() <= NAME_CHARS;
+    let short = |name: CodedText<'_>| name.len() <= MAX_ROW_NAME_BYTES;
+    let fits_in = |label: CodedText<'_>| label.len() <= MAX_NAME_CHARS || label.chars().count() <= MAX_NAME_CHARS;
     let row = |row: &RowRef<'_>| [row.sourcetype, row.host, row.source, row.index].into_iter().all(short);
     let fits = (is_known || is_name(report.slave))
-        && report.rows.len() <= ROWS_PER_REPORT
-        && report.levels.len() <= LEVELS_PER_REPORT
+        && report.rows.len() <= MAX_ROWS_PER_REPORT
+        && report.levels.len() <= MAX_LEVELS_PER_REPORT
         && report.rows.iter().all(row)
         && report.levels.iter().all(|(name, _)| is_name(name))
         && [report.epoch, report.report_id, report.pool].into_iter().all(fits_in);
     if !fits {
         return Err(ReportRefusal::Malformed);
     }
-    if report.rows.iter().any(|row| row.bytes > ROW_BYTES) { Err(ReportRefusal::Overflow) } else { Ok(()) }
+    if report.rows.iter().any(|row| row.bytes > MAX_ROW_BYTES) { Err(ReportRefusal::Overflow) } else { Ok(()) }
 }
 
 /// Shortens the names of a malformed report, so that megabytes of them are not recorded.
@@ -33,7 +35,7 @@ pub(in crate::domain) fn shorten(report: &mut ReportRef<'_>) {
 }
 
 fn shortened(name: &str) -> &str {
-    name.char_indices().nth(NAME_CHARS).map_or(name, |(end, _)| &name[..end])
+    name.char_indices().nth(MAX_NAME_CHARS).map_or(name, |(end, _)| &name[..end])
 }
 
 pub(in crate::domain) fn sum(rows: &[RowRef<'_>]) -> Option<u64> {

@@ -15,7 +15,7 @@ use crate::domain::time::Day;
 use crate::projection::trail::Trail;
 
 /// Most refused seats that are listed: the newest. All are counted.
-pub const LISTED: usize = 1_000;
+pub const MAX_LISTED_REFUSALS: usize = 1_000;
 
 /// A seat that would have been refused.
 #[derive(Debug, Clone)]
@@ -93,8 +93,8 @@ impl SeatReplay {
         self.trail.apply(record, |state, event| match event {
             Event::Seat(SeatEvent::Taken { session, .. }) => {
                 expected += 1;
-                let (day, really) = (state.calendar.today, state.seats.tally(&session.product));
-                let shrunk = self.types.get_mut(&session.product).filter(|_| day >= self.from);
+                let (day, really) = (state.calendar.today, state.seats.tally(&session.seat_type));
+                let shrunk = self.types.get_mut(&session.seat_type).filter(|_| day >= self.from);
                 if let Some(lacks_workers) = shrunk.and_then(|shrunk| shrunk.refuse(session, really)) {
                     self.refused.push_back(Refused {
                         seq: record.seq,
@@ -107,14 +107,14 @@ impl SeatReplay {
             Event::Seat(SeatEvent::Ended { ids, .. }) => {
                 for session in ids.iter().filter_map(|id| state.seats.sessions.get(id)) {
                     expected -= 1;
-                    if let Some(shrunk) = self.types.get_mut(&session.product) {
+                    if let Some(shrunk) = self.types.get_mut(&session.seat_type) {
                         shrunk.absent_workers -= shrunk.absent.remove(&session.id).unwrap_or(0);
                     }
                 }
             }
             _other => {}
         });
-        self.refused.drain(..self.refused.len().saturating_sub(LISTED));
+        self.refused.drain(..self.refused.len().saturating_sub(MAX_LISTED_REFUSALS));
         // A session also ends with its token or its user, and no event names it then.
         let sessions = &self.trail.state.seats.sessions;
         if sessions.len() != expected {

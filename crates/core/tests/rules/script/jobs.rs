@@ -40,11 +40,11 @@ pub(crate) fn command(now: u64, word: &str, args: &mut ArgumentConsumer<'_>) -> 
         }
         "accounts" => return accounts(now, args).map(Some),
         "limits" => {
-            let (name, product) = (next()?, next()?);
+            let (name, seat_type) = (next()?, next()?);
             let users = args.take_key("users").map(str::parse).transpose()?;
             let holds = args.take_key("holds").map(str::parse).transpose()?;
             let mut license = quartermaster_testkit::world::license(&name, 0);
-            license.terms = vec![Term::SeatLimits(SeatLimits { product, users, holds })];
+            license.terms = vec![Term::SeatLimits(SeatLimits { seat_type, users, holds })];
             return Ok(Some(Command::InstallLicense(Box::new(license))));
         }
         _other => return Ok(None),
@@ -110,7 +110,7 @@ pub(crate) fn events() -> Vec<Event> {
         key: "k".into(),
         session: 7,
         user: "ann".into(),
-        product: "review".into(),
+        seat_type: "review".into(),
         kind: Kind::LegalHold,
         label: "hold".into(),
         bytes: 5,
@@ -120,7 +120,7 @@ pub(crate) fn events() -> Vec<Event> {
         ends: Some(Moment(62)),
         stage: Stage::Running,
     };
-    let limits = SeatLimits { product: "review".into(), users: Some(4), holds: None };
+    let limits = SeatLimits { seat_type: "review".into(), users: Some(4), holds: None };
     let limited =
         License { terms: vec![Term::SeatLimits(limits)], ..quartermaster_testkit::world::license("limits", 0) };
     let installed = [people("people", 20), limited];

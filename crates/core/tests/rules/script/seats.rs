@@ -9,7 +9,7 @@ use quartermaster_core::domain::license::Term;
 use quartermaster_core::domain::name::{Map, Name, Set};
 use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
-use quartermaster_core::domain::seat::{Checkout, Need, Overask, SeatCommand};
+use quartermaster_core::domain::seat::{Checkout, Need, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 
@@ -32,11 +32,11 @@ pub(crate) fn command(
         "release" => SeatCommand::Release { id: id(args)?, even_borrowed: args.take_key("borrowed") == Some("true") },
         "borrow" => SeatCommand::Borrow { id: id(args)?, for_ms: span(args.next_pos().ok_or("for how long?")?)? },
         "reserve" => SeatCommand::Reserve {
-            product: next(args)?,
+            seat_type: next(args)?,
             principal: principal(args.next_pos().ok_or("for whom?")?)?,
             seats: args.next_pos().ok_or("how many?")?.parse()?,
         },
-        "rules" => SeatCommand::SetRules { product: next(args)?, changes: Box::new(changes(args)?) },
+        "rules" => SeatCommand::SetRules { seat_type: next(args)?, changes: Box::new(changes(args)?) },
         _other => return Ok(None),
     };
     Ok(Some(Command::Seat(command)))
@@ -65,10 +65,10 @@ fn principals(text: &str) -> Result<Set<Principal>, Failure> {
 
 /// `seats LICENSE TYPE COUNT`: a license of seats.
 fn license(args: &mut ArgumentConsumer<'_>) -> Result<Command, Failure> {
-    let (name, product) = (next(args)?, next(args)?);
+    let (name, seat_type) = (next(args)?, next(args)?);
     let count = args.next_pos().ok_or("how many?")?.parse()?;
     let workers = args.take_key("workers").map_or(Ok(0), str::parse)?;
-    let mut license = quartermaster_testkit::world::seats(&name, &product, count, workers);
+    let mut license = quartermaster_testkit::world::seats(&name, &seat_type, count, workers);
     if let Some(expires) = args.take_key("expires") {
         license.expires = Moment(quartermaster_testkit::world::START + span(expires)?);
     }
@@ -84,9 +84,13 @@ fn license(args: &mut ArgumentConsumer<'_>) -> Result<Command, Failure> {
 fn take(tokens: &mut u8, args: &mut ArgumentConsumer<'_>) -> Result<SeatCommand, Failure> {
     let token = args.take_key("token") != Some("false");
     Ok(SeatCommand::Checkout(Checkout {
-        product: args.next_pos().map(Name::from),
+        seat_type: args.next_pos().map(Name::from),
         workers: args.take_key("workers").map(str::parse).transpose()?,
-        overask: if args.take_key("over") == Some("refuse") { Overask::Refuse } else { Overask::Clamp },
+        overflow_policy: if args.take_key("over") == Some("refuse") {
+            OverflowPolicy::Refuse
+        } else {
+            OverflowPolicy::Clamp
+        },
         hash: token.then(|| fresh(tokens)),
         queue: args.take_key("queue") == Some("true"),
         address: args.take_key("from").unwrap_or("::1").into(),
@@ -128,12 +132,12 @@ pub(crate) fn fact(event: &SeatEvent) -> String {
                 session.reservation.as_ref().map(|principal| format!(" kept for {principal}")).unwrap_or_default();
             let token = if hash.is_some() { " with a token" } else { "" };
             let waited = if session.waited_ms > 0 { format!(" after {} ms", session.waited_ms) } else { String::new() };
-            let (id, product, user, workers) = (session.id, &session.product, &session.user, session.workers);
-            format!("Taken {id} of {product} by {user}, {workers} workers{reserved}{token}{waited}")
+            let (id, seat_type, user, workers) = (session.id, &session.seat_type, &session.user, session.workers);
+            format!("Taken {id} of {seat_type} by {user}, {workers} workers{reserved}{token}{waited}")
         }
         SeatEvent::Queued { entry } => {
             let Need { least, most } = entry.need;
-            format!("Queued {} for {} by {}, {least} to {most} workers", entry.id, entry.product, entry.user)
+            format!("Queued {} for {} by {}, {least} to {most} workers", entry.id, entry.seat_type, entry.user)
         }
         SeatEvent::Kept { id, .. } => format!("Kept {id}"),
         SeatEvent::Claimed { id, token, version, .. } => format!("Claimed {id} with token {token} version {version}"),
@@ -144,8 +148,10 @@ pub(crate) fn fact(event: &SeatEvent) -> String {
                 until.0.saturating_sub(quartermaster_testkit::world::START) / 3_600_000
             )
         }
-        SeatEvent::Reserved { product, principal, seats } => format!("Reserved {seats} of {product} for {principal}"),
-        SeatEvent::RulesSet { product, rules } => format!("RulesSet for {product}: {rules:?}"),
+        SeatEvent::Reserved { seat_type, principal, seats } => {
+            format!("Reserved {seats} of {seat_type} for {principal}")
+        }
+        SeatEvent::RulesSet { seat_type, rules } => format!("RulesSet for {seat_type}: {rules:?}"),
         SeatEvent::OutageEnded { .. } | SeatEvent::Extended { .. } => format!("{event:?}"),
     }
 }
@@ -163,14 +169,14 @@ pub(crate) fn show(state: &State) -> String {
             tally.held, tally.workers, tally.held_back, tally.borrowed, tally.waiting
         )
         .expect("writing to a string cannot fail");
-        for (_, session) in seats.sessions.iter().filter(|(_, session)| session.product == kind.name) {
+        for (_, session) in seats.sessions.iter().filter(|(_, session)| session.seat_type == kind.name) {
             let left = session.ends.0.saturating_sub(state.now.0) / 1_000;
             writeln!(out, "  {} {} for {left} s", session.id, session.user).expect("writing to a string cannot fail");
         }
-        for (_, _, id) in seats.queue.iter().filter(|(product, ..)| *product == kind.name) {
+        for (_, _, id) in seats.queue.iter().filter(|(seat_type, ..)| *seat_type == kind.name) {
             let place = &seats.queue_entries[id];
             let position = quartermaster_core::domain::seat::queue::position(seats, place);
-            let estimate = quartermaster_core::domain::seat::queue::estimate_ms(seats, &place.product, position);
+            let estimate = quartermaster_core::domain::seat::queue::estimate_ms(seats, &place.seat_type, position);
             writeln!(out, "  {position}. {id} {} in about {estimate:?} ms", place.user)
                 .expect("writing to a string cannot fail");
         }
@@ -180,6 +186,6 @@ pub(crate) fn show(state: &State) -> String {
 
 /// The seat history, by day and type.
 pub(crate) fn days(state: &State) -> String {
-    let day = |((day, product), totals): (&(_, Name), &_)| format!("{day} {product}: {totals:?}\n");
+    let day = |((day, seat_type), totals): (&(_, Name), &_)| format!("{day} {seat_type}: {totals:?}\n");
     state.seats.days.iter().map(day).collect()
 }

@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use super::double::{CLUSTER, Endpoint, Keys, plain, soon};
-use crate::peers::framing::{FRAME_BYTES, GREETING_BYTES, Link, LinkError};
+use crate::peers::framing::{Link, LinkError, MAX_FRAME_BYTES, MAX_GREETING_BYTES};
 use crate::peers::messages::{
     Append, Appended, GREETING_FORMAT, Hello, MAGIC, PeerCall, PeerReply, Purpose, Request, Response, SnapshotAnswer,
     SnapshotPart, WIRE_FORMAT, Welcome,
@@ -124,7 +124,7 @@ async fn garbage_ends_its_connection_and_nothing_else() {
         let cluster = CLUSTER.to_owned();
         frame(&codec::encode(1, &Hello { magic, newest, cluster, node: 1, target: 2, purpose: Purpose::Calls }))
     };
-    let too_long = u32::try_from(GREETING_BYTES + 1).expect("short").to_be_bytes().to_vec();
+    let too_long = u32::try_from(MAX_GREETING_BYTES + 1).expect("short").to_be_bytes().to_vec();
     for garbage in [
         b"GET / HTTP/1.1\r\nHost: x\r\n\r\n".to_vec(),
         vec![0xff; 64],
@@ -159,7 +159,7 @@ async fn garbage_after_the_greeting_ends_its_connection_and_nothing_else() {
 async fn a_frame_that_is_too_long_is_neither_sent_nor_awaited() {
     let two = Endpoint::start(plain(2)).await;
     let one = two.caller(plain(1));
-    let intents = vec![vec![0_u8; FRAME_BYTES].into()];
+    let intents = vec![vec![0_u8; MAX_FRAME_BYTES].into()];
     let failed = one.call(2, PeerCall::Propose { intents }, soon()).await.expect_err("too long");
     assert!(failed.surely_not_sent(), "{failed}");
     assert!(one.call(2, PeerCall::Status, soon()).await.is_ok(), "the connection goes on");
@@ -176,7 +176,7 @@ async fn a_frame_that_is_too_long_is_neither_sent_nor_awaited() {
     let hello = codec::encode(GREETING_FORMAT, &hello);
     stream.write_all(&u32::try_from(hello.len()).expect("short").to_be_bytes()).await.expect("sent");
     stream.write_all(&hello).await.expect("sent");
-    stream.write_all(&u32::try_from(FRAME_BYTES + 1).expect("fits").to_be_bytes()).await.expect("sent");
+    stream.write_all(&u32::try_from(MAX_FRAME_BYTES + 1).expect("fits").to_be_bytes()).await.expect("sent");
     closed(&mut stream).await;
     still_serves(&two, plain(1)).await;
     two.stop().await;

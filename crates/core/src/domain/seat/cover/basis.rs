@@ -4,7 +4,7 @@ use super::held_by_others;
 use super::holds::Amount;
 use super::plan::{Offers, Planner, Stage};
 use crate::domain::license::program::of_type;
-use crate::domain::license::{License, Standing};
+use crate::domain::license::{License, LicenseStatus};
 use crate::domain::seat::{Session, proofs};
 use crate::domain::state::{RULES_8, State};
 use crate::domain::time::{Moment, NEVER};
@@ -29,12 +29,12 @@ pub struct Basis<'a> {
 /// Returns what a proof of this session says now.
 #[must_use]
 pub fn basis<'a>(state: &'a State, session: &'a Session) -> Basis<'a> {
-    let (covers, product) = (&state.seats.covers, &session.product);
+    let (covers, seat_type) = (&state.seats.covers, &session.seat_type);
     let whole = of_whole_type(state, session);
     if state.rules < RULES_8 || whole.licenses.iter().all(|license| license.program().is_none()) {
         return whole;
     }
-    let offers = Offers::new(state, product);
+    let offers = Offers::new(state, seat_type);
     let stages = Planner::new(&offers, &covers.holds, session).keep(covers.stages_of(session.id));
     let Some((first, later)) = stages.split_first() else {
         // Verifiers accept any numbers in a seat's later proofs. Only a seat that has ended stops a running program.
@@ -57,7 +57,7 @@ pub fn basis<'a>(state: &'a State, session: &'a Session) -> Basis<'a> {
         licenses,
         renewals,
         count: first.iter().map(|(id, _)| offers.by_id[id].amount.seats).sum(),
-        held: first.iter().map(|(id, _)| covers.holds.used(product, *id)).fold(Amount::default(), Amount::plus),
+        held: first.iter().map(|(id, _)| covers.holds.used(seat_type, *id)).fold(Amount::default(), Amount::plus),
         ends: session.ends.min(until.unwrap_or(NEVER)),
         until,
     }
@@ -65,16 +65,16 @@ pub fn basis<'a>(state: &'a State, session: &'a Session) -> Basis<'a> {
 
 /// Returns the basis of a seat that counts against all valid licenses of its type together, as before rules 8.
 fn of_whole_type<'a>(state: &'a State, session: &'a Session) -> Basis<'a> {
-    let (product, tally) = (&session.product, state.seats.tally(&session.product));
-    let licenses: Vec<&License> = of_type(state, product, Standing::Valid).collect();
+    let (seat_type, tally) = (&session.seat_type, state.seats.tally(&session.seat_type));
+    let licenses: Vec<&License> = of_type(state, seat_type, LicenseStatus::Valid).collect();
     let grace_ms = licenses.iter().filter_map(|license| Some(license.program()?.grace_ms)).min().unwrap_or(0);
-    let renewals = of_type(state, product, Standing::NotYetValid)
+    let renewals = of_type(state, seat_type, LicenseStatus::NotYetValid)
         .filter(|license| license.is_trusted(state) && license.starts <= session.ends.plus_ms(grace_ms));
     Basis {
         licenses,
         renewals: renewals.collect(),
-        count: state.seats.types.get(product).map_or(0, |kind| kind.count),
-        held: Amount { seats: tally.held + proofs::without_seat(state, product), workers: tally.workers },
+        count: state.seats.types.get(seat_type).map_or(0, |kind| kind.count),
+        held: Amount { seats: tally.held + proofs::without_seat(state, seat_type), workers: tally.workers },
         ends: session.ends,
         until: None,
     }

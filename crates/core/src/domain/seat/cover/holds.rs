@@ -64,13 +64,13 @@ pub(super) struct Holds {
 
 impl Holds {
     /// Returns how much of a license is held.
-    pub(super) fn used(&self, product: &Name, license: LicenseId) -> Amount {
-        self.used.get(&(product.clone(), license)).copied().unwrap_or_default()
+    pub(super) fn used(&self, seat_type: &Name, license: LicenseId) -> Amount {
+        self.used.get(&(seat_type.clone(), license)).copied().unwrap_or_default()
     }
 
     /// Returns the active holds of a session.
-    pub(super) fn of_session(&self, product: &Name, id: u64) -> Vec<(HoldKey, Hold)> {
-        let own = self.active.range((product.clone(), id, [0; 32])..=(product.clone(), id, [u8::MAX; 32]));
+    pub(super) fn of_session(&self, seat_type: &Name, id: u64) -> Vec<(HoldKey, Hold)> {
+        let own = self.active.range((seat_type.clone(), id, [0; 32])..=(seat_type.clone(), id, [u8::MAX; 32]));
         own.map(|(key, hold)| (key.clone(), hold.clone())).collect()
     }
 
@@ -140,15 +140,15 @@ mod tests {
 
     #[test]
     fn only_the_latest_ended_holds_are_remembered() {
-        let (mut holds, product, limit) = (Holds::default(), Name::from("solver"), MAX_ENDED_HOLDS as u64);
+        let (mut holds, seat_type, limit) = (Holds::default(), Name::from("solver"), MAX_ENDED_HOLDS as u64);
         for id in 1..=limit + 1 {
             let hold = Hold { amount: Amount { seats: 1, workers: 2 }, saved_until: Moment(id), ..Hold::default() };
-            holds.add((product.clone(), id, [1; 32]), hold);
+            holds.add((seat_type.clone(), id, [1; 32]), hold);
             holds.expire(Moment(id));
         }
-        assert_eq!(holds.used(&product, [1; 32]), Amount::default());
+        assert_eq!(holds.used(&seat_type, [1; 32]), Amount::default());
         holds.revive(Moment(0));
-        assert_eq!(holds.used(&product, [1; 32]), Amount { seats: limit, workers: 2 * limit });
-        assert!(holds.of_session(&product, 1).is_empty());
+        assert_eq!(holds.used(&seat_type, [1; 32]), Amount { seats: limit, workers: 2 * limit });
+        assert!(holds.of_session(&seat_type, 1).is_empty());
     }
 }

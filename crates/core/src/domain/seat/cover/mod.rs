@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 use super::Session;
 use super::event::SeatEvent;
 use crate::domain::license::program::of_type;
-use crate::domain::license::{License, LicenseId, Standing};
+use crate::domain::license::{License, LicenseId, LicenseStatus};
 use crate::domain::name::{Map, Name};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::{RULES_8, State};
@@ -77,7 +77,7 @@ impl Covers {
 
     /// Gives a session these stages. The licenses that it leaves stay held until its proofs for them have ended.
     fn assign(&mut self, offers: &Offers, session: &Session, stages: Vec<Stage>) {
-        for (key, hold) in self.holds.of_session(&session.product, session.id) {
+        for (key, hold) in self.holds.of_session(&session.seat_type, session.id) {
             if stages.iter().flatten().any(|(license, _)| *license == key.2) {
                 continue;
             }
@@ -90,7 +90,7 @@ impl Covers {
         for &(license, amount) in stages.iter().flatten() {
             let series = offers.by_id[&license].series.clone();
             let hold = Hold { amount, series, grace_ms, live_until: NEVER, saved_until };
-            self.holds.add((session.product.clone(), session.id, license), hold);
+            self.holds.add((session.seat_type.clone(), session.id, license), hold);
         }
         self.holds.expire(offers.now);
         if self.stages.get(&session.id) != Some(&stages) {
@@ -113,10 +113,10 @@ fn bound_licenses(state: &State) -> impl Iterator<Item = &License> {
 pub(super) fn sessions_ending(state: &mut State, ids: &[u64]) {
     for id in ids {
         let session = state.seats.sessions.get(id).filter(|_| state.seats.covers.stages.contains_key(id));
-        let Some(product) = session.map(|session| session.product.clone()) else { continue };
+        let Some(seat_type) = session.map(|session| session.seat_type.clone()) else { continue };
         let covers = covers_mut(state);
         covers.stages.remove(id);
-        for (key, _) in covers.holds.of_session(&product, *id) {
+        for (key, _) in covers.holds.of_session(&seat_type, *id) {
             covers.holds.end_live(key, Moment(0));
         }
     }
@@ -125,10 +125,11 @@ pub(super) fn sessions_ending(state: &mut State, ids: &[u64]) {
 /// Covers a session that an event has begun, renewed or borrowed. Call it after the event is applied.
 #[expect(clippy::wildcard_enum_match_arm, reason = "other events change no lease")]
 pub(super) fn session_changed(state: &mut State, event: &SeatEvent) {
-    let has_type = |license: &License, product: &Name| license.seat_grants().any(|grant| grant.product == *product);
+    let has_type =
+        |license: &License, seat_type: &Name| license.seat_grants().any(|grant| grant.seat_type == *seat_type);
     let id = match event {
         SeatEvent::Taken { session, .. }
-            if state.rules >= RULES_8 && bound_licenses(state).any(|license| has_type(license, &session.product)) =>
+            if state.rules >= RULES_8 && bound_licenses(state).any(|license| has_type(license, &session.seat_type)) =>
         {
             session.id
         }
@@ -140,36 +141,38 @@ pub(super) fn session_changed(state: &mut State, event: &SeatEvent) {
         _other => return,
     };
     let Some(session) = state.seats.sessions.get(&id).cloned() else { return };
-    let offers = Offers::new(state, &session.product);
+    let offers = Offers::new(state, &session.seat_type);
     covers_mut(state).replan(&offers, &session);
 }
 
 /// Covers the sessions anew after a license was installed, has started or has expired.
 pub(in crate::domain) fn license_changed(state: &mut State, license: &License) {
     if state.rules >= RULES_8 && license.program().is_some() {
-        replan_types(state, &license.seat_grants().map(|grant| grant.product.clone()).collect());
+        replan_types(state, &license.seat_grants().map(|grant| grant.seat_type.clone()).collect());
     }
 }
 
 /// Covers the sessions and the saved proofs that exist when rules 8 are adopted.
 pub(in crate::domain) fn adopt(state: &mut State) {
-    let (now, seats, products) = (state.now, Arc::clone(&state.seats), bound_types(state));
-    for product in &products {
-        let offers = Offers::new(state, product);
+    let (now, seats, seat_types) = (state.now, Arc::clone(&state.seats), bound_types(state));
+    for seat_type in &seat_types {
+        let offers = Offers::new(state, seat_type);
         let holds = &mut covers_mut(state).holds;
-        let proofs = seats.proofs.range((product.clone(), 0)..=(product.clone(), u64::MAX));
+        let proofs = seats.proofs.range((seat_type.clone(), 0)..=(seat_type.clone(), u64::MAX));
         for (&(_, id), &ends) in proofs.filter(|(_, ends)| **ends > now) {
             // Older rules did not remember the workers of a seat that has ended.
             let workers = seats.sessions.get(&id).map_or(0, |session| session.workers);
             let stages = Planner { offers: &offers, holds, id, workers, ends, borrowed: true }.plan(&[]);
             for (license, amount) in stages.into_iter().flatten() {
                 let series = offers.by_id[&license].series.clone();
-                holds
-                    .add((product.clone(), id, license), Hold { amount, series, saved_until: ends, ..Hold::default() });
+                holds.add(
+                    (seat_type.clone(), id, license),
+                    Hold { amount, series, saved_until: ends, ..Hold::default() },
+                );
             }
         }
     }
-    replan_types(state, &products);
+    replan_types(state, &seat_types);
 }
 
 /// Counts saved proofs again that had ended only by a wrong clock. They keep their dates, because their verifiers use
@@ -184,32 +187,32 @@ pub(in crate::domain) fn time_back(state: &mut State) {
     for (key, hold) in holds.active.clone().into_iter().filter(|(_, hold)| hold.live_until != NEVER) {
         holds.end_live(key, hold.live_until.min(now.plus_ms(MAX_PROOF_LEASE_MS + hold.grace_ms)));
     }
-    let products = bound_types(state);
-    replan_types(state, &products);
+    let seat_types = bound_types(state);
+    replan_types(state, &seat_types);
 }
 
 fn bound_types(state: &State) -> BTreeSet<Name> {
-    bound_licenses(state).flat_map(License::seat_grants).map(|grant| grant.product.clone()).collect()
+    bound_licenses(state).flat_map(License::seat_grants).map(|grant| grant.seat_type.clone()).collect()
 }
 
 /// Covers all sessions of these types. Borrowed seats come first, and then the oldest.
-fn replan_types(state: &mut State, products: &BTreeSet<Name>) {
+fn replan_types(state: &mut State, seat_types: &BTreeSet<Name>) {
     follow_issues(state);
-    let offers: BTreeMap<&Name, Offers> = products.iter().map(|name| (name, Offers::new(state, name))).collect();
+    let offers: BTreeMap<&Name, Offers> = seat_types.iter().map(|name| (name, Offers::new(state, name))).collect();
     let mut sessions: Vec<Arc<Session>> =
-        state.seats.sessions.values().filter(|session| products.contains(&session.product)).cloned().collect();
+        state.seats.sessions.values().filter(|session| seat_types.contains(&session.seat_type)).cloned().collect();
     sessions.sort_by_key(|session| !session.borrowed);
     let covers = covers_mut(state);
     let is_exceeded = |offers: &Offers| offers.by_id.keys().any(|id| offers.is_exceeded(&covers.holds, *id));
     let is_exceeded = offers.values().any(is_exceeded);
     // The last ones give way until the others fit.
     for session in sessions.iter().rev().filter(|_| is_exceeded) {
-        let offers = &offers[&session.product];
+        let offers = &offers[&session.seat_type];
         let kept = Planner::new(offers, &covers.holds, session).keep(covers.stages_of(session.id));
         covers.assign(offers, session, kept);
     }
     for session in &sessions {
-        covers.replan(&offers[&session.product], session);
+        covers.replan(&offers[&session.seat_type], session);
     }
 }
 
@@ -220,10 +223,10 @@ fn follow_issues(state: &mut State) {
         numbered.filter_map(|license| Some((license.series()?, license.id))).collect();
     let covers = covers_mut(state);
     for (key, hold) in &covers.holds.active.clone() {
-        let (product, id, old) = key.clone();
+        let (seat_type, id, old) = key.clone();
         let Some(&new) = newest.get(&hold.series).filter(|new| **new != old) else { continue };
         covers.holds.remove(key);
-        covers.holds.add((product, id, new), hold.clone());
+        covers.holds.add((seat_type, id, new), hold.clone());
         let Some(stages) = covers.stages.get_mut(&id) else { continue };
         // One issue may replace several licenses of a stage. Such a session is covered anew.
         if stages.iter().flatten().any(|(license, _)| *license == new) {
@@ -234,15 +237,15 @@ fn follow_issues(state: &mut State) {
 }
 
 /// Returns whether covers decide how long a seat of this type can be borrowed: all its valid licenses are site-bound.
-pub(super) fn decides_borrows(state: &State, product: &Name) -> bool {
-    let mut valid = of_type(state, product, Standing::Valid).peekable();
+pub(super) fn decides_borrows(state: &State, seat_type: &Name) -> bool {
+    let mut valid = of_type(state, seat_type, LicenseStatus::Valid).peekable();
     state.rules >= RULES_8 && valid.peek().is_some() && valid.all(|license| license.program().is_some())
 }
 
 /// Returns until when licenses can cover a borrow, at most until `wanted`.
 pub(super) fn borrow_until(state: &State, session: &Session, wanted: Moment) -> Result<Moment, Refusal> {
-    let (covers, product) = (&state.seats.covers, &session.product);
-    let (offers, mut holds, mut ends) = (Offers::new(state, product), covers.holds.clone(), wanted);
+    let (covers, seat_type) = (&state.seats.covers, &session.seat_type);
+    let (offers, mut holds, mut ends) = (Offers::new(state, seat_type), covers.holds.clone(), wanted);
     holds.expire(state.now);
     // A shorter borrow may be planned differently, and the event has to lead to the plan that was checked here.
     loop {
@@ -252,7 +255,7 @@ pub(super) fn borrow_until(state: &State, session: &Session, wanted: Moment) -> 
             return Err(no_room(state, &holds, session));
         };
         if state.now.plus_ms(first.borrow_ms) < ends {
-            return Err(Refusal::BorrowBeyondLicense { product: product.clone(), longest_ms: first.borrow_ms });
+            return Err(Refusal::BorrowBeyondLicense { seat_type: seat_type.clone(), longest_ms: first.borrow_ms });
         }
         if last.ends >= ends {
             return Ok(ends);
@@ -264,19 +267,19 @@ pub(super) fn borrow_until(state: &State, session: &Session, wanted: Moment) -> 
 /// Returns how much of a type's valid licenses is held for the proofs of other sessions.
 fn held_by_others(state: &State, holds: &Holds, session: &Session) -> Amount {
     let of_license = |license: &License| {
-        let own = holds.active.get(&(session.product.clone(), session.id, license.id));
-        holds.used(&session.product, license.id).minus(own.map(|hold| hold.amount).unwrap_or_default())
+        let own = holds.active.get(&(session.seat_type.clone(), session.id, license.id));
+        holds.used(&session.seat_type, license.id).minus(own.map(|hold| hold.amount).unwrap_or_default())
     };
-    of_type(state, &session.product, Standing::Valid).map(of_license).fold(Amount::default(), Amount::plus)
+    of_type(state, &session.seat_type, LicenseStatus::Valid).map(of_license).fold(Amount::default(), Amount::plus)
 }
 
 fn no_room(state: &State, holds: &Holds, session: &Session) -> Refusal {
-    let (product, held) = (session.product.clone(), held_by_others(state, holds, session));
-    let (count, workers) = state.seats.types.get(&product).map_or((0, 0), |kind| (kind.count, kind.workers));
+    let (seat_type, held) = (session.seat_type.clone(), held_by_others(state, holds, session));
+    let (count, workers) = state.seats.types.get(&seat_type).map_or((0, 0), |kind| (kind.count, kind.workers));
     let free = workers.saturating_sub(held.workers);
     if held.seats < count && free < session.workers {
-        return Refusal::NoWorkersLeft { product, asked: session.workers, free, workers };
+        return Refusal::NoWorkersLeft { seat_type, asked: session.workers, free, workers };
     }
-    let waiting = state.seats.tally(&product).waiting;
-    Refusal::NoSeatLeft { product, count, held: held.seats, kept: 0, waiting }
+    let waiting = state.seats.tally(&seat_type).waiting;
+    Refusal::NoSeatLeft { seat_type, count, held: held.seats, kept: 0, waiting }
 }

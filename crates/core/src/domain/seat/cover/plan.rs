@@ -56,9 +56,9 @@ pub(super) struct Offer {
 }
 
 impl Offer {
-    fn new(state: &State, license: &License, product: &Name) -> Option<Offer> {
+    fn new(state: &State, license: &License, seat_type: &Name) -> Option<Offer> {
         let program = license.program()?;
-        let grants = license.seat_grants().filter(|grant| grant.product == *product);
+        let grants = license.seat_grants().filter(|grant| grant.seat_type == *seat_type);
         let amount = grants.map(|grant| Amount { seats: grant.count, workers: grant.workers }).reduce(Amount::plus)?;
         let terms = Terms {
             starts: license.starts,
@@ -75,7 +75,7 @@ impl Offer {
 
 /// The site-bound licenses of a seat type that are valid, or will be.
 pub(super) struct Offers {
-    product: Name,
+    seat_type: Name,
     pub(super) now: Moment,
     pub(super) by_id: BTreeMap<LicenseId, Offer>,
     /// A checkout does not say what its program needs, so it gets the license that allows the most.
@@ -83,16 +83,16 @@ pub(super) struct Offers {
 }
 
 impl Offers {
-    pub(super) fn new(state: &State, product: &Name) -> Offers {
+    pub(super) fn new(state: &State, seat_type: &Name) -> Offers {
         let licenses = state.licensing.licenses.values();
         let by_id: BTreeMap<LicenseId, Offer> =
-            licenses.filter_map(|license| Some((license.id, Offer::new(state, license, product)?))).collect();
+            licenses.filter_map(|license| Some((license.id, Offer::new(state, license, seat_type)?))).collect();
         let mut best_first: Vec<LicenseId> = by_id.keys().copied().collect();
         best_first.sort_by_key(|id| {
             let Terms { ends, features, releases_until, borrow_ms, .. } = &by_id[id].terms;
             Reverse((state.now.min(*releases_until), features.len(), *ends, *borrow_ms, *releases_until))
         });
-        Offers { product: product.clone(), now: state.now, by_id, best_first }
+        Offers { seat_type: seat_type.clone(), now: state.now, by_id, best_first }
     }
 
     /// Returns the terms of a stage, or `None` if one of its licenses has expired or is gone.
@@ -105,7 +105,7 @@ impl Offers {
     /// Returns whether more of a license is held than it grants. That happens when a smaller issue replaces it, or
     /// when time is set back.
     pub(super) fn is_exceeded(&self, holds: &Holds, id: LicenseId) -> bool {
-        let excess = |offer: &Offer| holds.used(&self.product, id).minus(offer.amount);
+        let excess = |offer: &Offer| holds.used(&self.seat_type, id).minus(offer.amount);
         self.by_id.get(&id).is_some_and(|offer| excess(offer) != Amount::default())
     }
 }
@@ -191,9 +191,9 @@ impl<'a> Planner<'a> {
         if self.offers.is_exceeded(self.holds, license) {
             return Amount::default();
         }
-        let product = &self.offers.product;
-        let own = self.holds.active.get(&(product.clone(), self.id, license)).map(|hold| hold.amount);
-        self.offers.by_id[&license].amount.plus(own.unwrap_or_default()).minus(self.holds.used(product, license))
+        let seat_type = &self.offers.seat_type;
+        let own = self.holds.active.get(&(seat_type.clone(), self.id, license)).map(|hold| hold.amount);
+        self.offers.by_id[&license].amount.plus(own.unwrap_or_default()).minus(self.holds.used(seat_type, license))
     }
 
     /// Returns the stage that takes over when the last one ends.

@@ -1,0 +1,63 @@
+//! Creates signed proofs that a seat is borrowed, which can be checked without the cluster.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use quartermaster_core::domain::seat::Session;
+use quartermaster_core::domain::state::State;
+use quartermaster_replica::identity::IdentityError;
+use quartermaster_types::api::BorrowProof;
+use serde::{Deserialize, Serialize};
+
+use super::Context;
+
+/// The name of the proof format.
+pub const FORMAT: &str = "quartermaster-borrow-1";
+
+/// The statement of a proof. The signature covers its JSON, with the fields in this order.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Borrowed {
+    /// The cluster's id.
+    pub cluster: String,
+    /// The session.
+    pub seat: u64,
+    /// The seat's type.
+    #[serde(rename = "type")]
+    pub seat_type: String,
+    /// Who borrowed it.
+    pub user: String,
+    /// The client's name for itself.
+    pub client: String,
+    /// How many workers the session has.
+    pub workers: u64,
+    /// When the proof was made: milliseconds of cluster time since 1970.
+    pub issued_ms: u64,
+    /// When it ends: milliseconds of cluster time since 1970. Never later than the end of the type's licenses.
+    pub until_ms: u64,
+}
+
+/// Creates the proof for a borrowed session; `None` when this node has no certificate to sign with.
+///
+/// # Errors
+/// When signing fails.
+pub fn prove(cx: &Context, state: &State, session: &Session) -> Result<Option<BorrowProof>, IdentityError> {
+    let Some(signer) = &cx.signer else { return Ok(None) };
+    let borrowed = Borrowed {
+        cluster: state.authority().to_string(),
+        seat: session.id,
+        seat_type: session.seat_type.to_string(),
+        user: session.user.to_string(),
+        client: session.client.to_string(),
+        workers: session.workers,
+        issued_ms: state.now.0,
+        until_ms: session.ends.0,
+    };
+    let payload = serde_json::to_vec(&borrowed).expect("plain values are always JSON");
+    let signer = signer.at(state.now.seconds())?;
+    let (signature, certificate) = (signer.sign(&payload)?, signer.certificate().to_owned());
+    Ok(Some(BorrowProof {
+        format: FORMAT.to_owned(),
+        payload: STANDARD.encode(payload),
+        signature: STANDARD.encode(signature),
+        certificate,
+    }))
+}

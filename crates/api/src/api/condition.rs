@@ -1,0 +1,70 @@
+//! Conditional writes (RFC 9110): `ETag`, `If-Match`, and `If-None-Match: *`.
+
+use hyper::header::{IF_MATCH, IF_NONE_MATCH};
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::name::{from_hex, hex};
+use quartermaster_core::domain::state::{RULES_7, State};
+use quartermaster_core::domain::version::{Condition, Conditional, Object, Version};
+
+use super::error::{ApiError, BadRequest};
+use super::request::Head;
+use super::response::Response;
+use super::submit::needs_upgrade;
+
+/// Most tags in `If-Match`.
+const TAGS: usize = 16;
+
+/// An object's entity tag, with its quotation marks; `None` before rules 7.
+pub(super) fn etag(state: &State, object: Object<'_>) -> Option<String> {
+    object.version(state).map(quoted)
+}
+
+pub(super) fn quoted(version: Version) -> String {
+    ["\"", &hex(&version), "\""].concat()
+}
+
+impl Response {
+    /// Adds the header `ETag`, if there is a tag.
+    #[must_use]
+    pub(super) fn with_etag(self, etag: Option<&String>) -> Response {
+        match etag {
+            Some(etag) => self.with("etag", etag),
+            None => self,
+        }
+    }
+}
+
+/// The command under the condition that the request's headers set, if they set one.
+pub(super) fn conditional(head: &Head, rules: u32, command: Command) -> Result<Command, ApiError> {
+    let Some(condition) = condition(head)? else { return Ok(command) };
+    if rules < RULES_7 {
+        return Err(needs_upgrade("a conditional request").into());
+    }
+    Ok(Command::Conditional(Box::new(Conditional { condition, command })))
+}
+
+fn condition(head: &Head) -> Result<Option<Condition>, BadRequest> {
+    let [matching, not_matching] = [IF_MATCH, IF_NONE_MATCH].map(|name| {
+        let lines = head.headers.get_all(name).into_iter().map(|line| line.to_str().unwrap_or_default());
+        lines.flat_map(|line| line.split(',')).map(str::trim).collect::<Vec<_>>()
+    });
+    let bad = |name, what: &str| BadRequest::BadHeader { name, what: what.to_owned() };
+    match (&matching[..], &not_matching[..]) {
+        ([], []) => Ok(None),
+        ([], ["*"]) => Ok(Some(Condition::Absent)),
+        (_, [_, ..]) => Err(bad("If-None-Match", "only *, and not together with If-Match")),
+        (["*"], []) => Ok(Some(Condition::Exists)),
+        (tags, []) => {
+            let texts: Option<Vec<&str>> = tags.iter().map(|tag| opaque(tag)).collect();
+            let texts = texts.filter(|texts| texts.len() <= TAGS);
+            let texts = texts.ok_or_else(|| bad("If-Match", "*, or what ETag said, with its quotation marks"))?;
+            // a tag that we never made matches nothing
+            Ok(Some(Condition::OneOf(texts.into_iter().filter_map(from_hex).collect())))
+        }
+    }
+}
+
+/// What is between a tag's quotation marks. A proxy that compresses a response marks its tag as weak; it is still ours.
+fn opaque(tag: &str) -> Option<&str> {
+    tag.strip_prefix("W/").unwrap_or(tag).strip_prefix('"')?.strip_suffix('"')
+}

@@ -1,0 +1,64 @@
+//! The features that are lost when one license type replaces another, by the product's names.
+
+use quartermaster_core::domain::license::in_force::{Mode, mode_of};
+
+use super::json::{Node, list};
+
+const ALWAYS: [&str; 5] = ["security", "watcher", "monitoring", "logstash", "beats"];
+const HIGHER: [&str; 6] = ["graph", "ml", "sql", "ccr", "enterprise_search", "redact_processor"];
+
+/// The features that are lost in whole or in part, in the product's order.
+fn lost_features(from: &str, to: &str) -> Vec<&'static str> {
+    let from = mode_of(from);
+    let from_high = matches!(from, Some(Mode::Trial | Mode::Platinum | Mode::Enterprise));
+    match mode_of(to) {
+        to if to == from => Vec::new(),
+        Some(Mode::Basic) if from_high => ALWAYS.into_iter().chain(HIGHER).collect(),
+        Some(Mode::Basic) => ALWAYS.to_vec(),
+        Some(Mode::Gold | Mode::Standard) if from_high => ["security"].into_iter().chain(HIGHER).collect(),
+        Some(Mode::Gold | Mode::Standard) => vec!["security"],
+        _no_loss => Vec::new(),
+    }
+}
+
+fn consequence(feature: &str) -> &'static str {
+    match feature {
+        "security" => "Authentication realms, document and field level security, and audit logs of this level end.",
+        "watcher" => "Watcher will be disabled",
+        "monitoring" => "Monitoring of several clusters ends, and data is kept for as long as without a license.",
+        "logstash" => "Logstash will no longer poll for centrally-managed pipelines",
+        "beats" => "Beats will no longer take their configuration from the central place.",
+        "graph" => "Graph will be disabled",
+        "ml" => "Machine learning will be disabled",
+        "sql" => "SQL clients beyond the command line will be refused",
+        "ccr" => "Following indices of other clusters will be disabled",
+        "enterprise_search" => "Search applications will be disabled",
+        _redact => "Pipelines that redact will be disabled",
+    }
+}
+
+/// The `acknowledge` member of a reply: `message`, then `license`, a list that clients require even if it is empty, and
+/// one member for each feature.
+pub(super) fn acknowledge(message: &str, from: &str, to: &str, older: bool) -> Node {
+    let text = "The license that would follow was issued before the one in force.";
+    let license = list(older.then_some(text));
+    let features = lost_features(from, to).into_iter().map(|feature| (feature, list([consequence(feature)])));
+    let members = [("message", message.into()), ("license", license)].into_iter().chain(features);
+    Node::Object(members.map(|(name, value)| (name.to_owned(), value)).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_change_that_loses_features_is_reported() {
+        assert_eq!(lost_features("platinum", "basic").len(), 11);
+        assert_eq!(lost_features("standard", "basic"), ALWAYS);
+        assert_eq!(lost_features("basic", "gold"), ["security"]);
+        assert_eq!(lost_features("trial", "silver").len(), 7);
+        assert_eq!(lost_features("gold", "silver"), [""; 0]);
+        assert_eq!(lost_features("enterprise", "platinum"), [""; 0]);
+        assert_eq!(lost_features("platinum", "trial"), [""; 0]);
+    }
+}

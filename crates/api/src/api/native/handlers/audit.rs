@@ -1,0 +1,128 @@
+//! Evidence for others: signed positions of the journal, and true-up reports.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::stream;
+use quartermaster_core::domain::name::{Name, hex};
+use quartermaster_replica::identity::Signer;
+use quartermaster_replica::{Page, Replica, Unavailable};
+use tokio::sync::mpsc;
+
+use super::{Call, Result, date};
+use crate::api::error::{ApiError, BadRequest};
+use crate::api::native::schema;
+use crate::api::response::Response;
+use crate::api::{Context, refusal_messages};
+use crate::audit::report::{MAX_REPORT_DAYS, Part, Report, Scope};
+use crate::audit::{Chain, Position};
+
+/// How many days before its last one a report begins by default.
+const YEAR: u32 = 364;
+/// How many records go into one piece of a report.
+const CHUNK_RECORDS: usize = 1_000;
+
+pub(in crate::api::native) fn checkpoint(call: &Call) -> Result {
+    let position = Position::of(&call.view().state);
+    Ok(Response::ok(&schema::SignedPosition {
+        text: position.sign(&*signer(&call.cx, position.time.seconds())?).map_err(failed)?,
+        cluster_id: position.cluster.to_string(),
+        seq: position.seq,
+        time: position.time.into(),
+        digest: hex(&position.digest),
+        audit: hex(&position.audit),
+    }))
+}
+
+pub(in crate::api::native) async fn chain(call: &mut Call) -> Result {
+    let Position { cluster, seq: last, .. } = Position::of(&call.view().state);
+    let seq = call.head.number("seq")?.unwrap_or(last).min(last);
+    // While a view is held, state that changes must be copied.
+    call.view = None;
+    let _turn = call.cx.audit_turn.lock().await;
+    let chain = call.cx.replica.fold_audit(seq, Chain::default(), |chain, stored| chain.add(stored).map(drop)).await?;
+    let digest = call.cx.replica.digest_at(seq).await?.map(|digest| hex(&digest));
+    Ok(Response::ok(&schema::JournalChain { cluster_id: cluster.to_string(), seq, audit: hex(&chain.head), digest }))
+}
+
+pub(in crate::api::native) async fn true_up(call: &mut Call) -> Result {
+    let scope = scope(call)?;
+    let file = format!("attachment; filename=\"true-up-{}-{}.tar\"", scope.from, scope.to);
+    let last = call.view().state.heads.seq;
+    let is_short = call.head.flag("short_excerpt")?;
+    let sign = signer(&call.cx, call.view().state.now.seconds())?;
+    let report = Report::new(scope, &call.view().state, |refusal| {
+        let told = refusal_messages::refusal(refusal);
+        (told.numbers.code(), told.message)
+    })
+    .with_short_excerpt(is_short);
+    call.view = None;
+    let turn = call.cx.audit_turn.clone().lock_owned().await;
+    let report = call.cx.replica.fold_audit(last, Box::new(report), |report, stored| report.add(stored)).await?;
+    // The turn goes with the work, which continues if the request is cancelled.
+    let (signed, _turn) = tokio::task::spawn_blocking(move || (report.finish(&sign), turn)).await.map_err(failed)?;
+    let signed = signed.map_err(failed)?;
+    let ((sender, mut chunks), replica) = (mpsc::channel(1), call.cx.replica.clone());
+    tokio::spawn(async move {
+        if let Err(error) = send(&replica, signed.parts, &sender).await {
+            tracing::warn!(%error, "a report was not sent completely");
+            drop(sender.send(Err(std::io::Error::other(error))).await);
+        }
+    });
+    let response = Response::stream("application/x-tar", Box::pin(stream::poll_fn(move |cx| chunks.poll_recv(cx))));
+    Ok(response.with("content-length", &signed.bytes.to_string()).with("content-disposition", &file))
+}
+
+/// Sends a report as fast as its client reads, or until that is gone.
+async fn send(
+    replica: &Replica,
+    parts: Vec<Part>,
+    to: &mpsc::Sender<std::io::Result<Bytes>>,
+) -> std::result::Result<(), Unavailable> {
+    for part in parts {
+        match part {
+            Part::Bytes(bytes) => drop(to.send(Ok(bytes.into())).await),
+            Part::Lines(mut lines) => {
+                while let Some(after) = lines.after().filter(|_| !to.is_closed()) {
+                    let (page, _) = replica.audit_records(Page { after, limit: CHUNK_RECORDS }).await?;
+                    let text = lines.write(&page).map_err(|why| Unavailable::NotServing(why.to_string()))?;
+                    if !text.is_empty() {
+                        drop(to.send(Ok(text.into())).await);
+                    }
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+fn scope(call: &Call) -> Result<Scope> {
+    let bad = |name, what: String| ApiError::from(BadRequest::BadQuery { name, what });
+    let today = call.view().state.calendar.today;
+    let to = date(call, "to")?.unwrap_or(today).min(today);
+    let from = date(call, "from")?.unwrap_or(to.back(YEAR));
+    if from > to {
+        return Err(bad("from", format!("{from} is after the report's last day, {to}")));
+    }
+    if to.0 - from.0 >= MAX_REPORT_DAYS {
+        return Err(bad("from", format!("a report has at most {MAX_REPORT_DAYS} days")));
+    }
+    let named = call.head.query.iter().filter(|(name, _)| name == "person");
+    let people: BTreeSet<Name> = named.map(|(_, person)| person.into()).collect();
+    let is_anonymous = call.head.flag("anonymous")?;
+    if is_anonymous && !people.is_empty() {
+        return Err(bad("person", "an anonymous report names nobody".to_owned()));
+    }
+    Ok(Scope { from, to, people: (is_anonymous || !people.is_empty()).then_some(people) })
+}
+
+/// The node's key, for a statement of this time in seconds since 1970.
+pub(super) fn signer(context: &Context, at: u64) -> Result<Arc<Signer>> {
+    let keyless = || Unavailable::Membership("this node has no certificate to sign with".to_owned());
+    context.signer.as_ref().ok_or_else(keyless)?.at(at).map_err(failed)
+}
+
+pub(super) fn failed(why: impl ToString) -> ApiError {
+    Unavailable::NotServing(why.to_string()).into()
+}

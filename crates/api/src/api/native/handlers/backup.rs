@@ -1,0 +1,103 @@
+//! Backups: streamed to whoever may see everything that is in them.
+
+use std::io::{self, Write};
+
+use bytes::{Bytes, BytesMut};
+use futures_util::stream;
+use quartermaster_core::domain::account::right::has_right;
+use quartermaster_core::domain::account::user::Right;
+use quartermaster_core::domain::cluster::backup::{Backup, BackupCommand};
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::state::RULES_6;
+use tokio::sync::mpsc;
+
+use super::audit::{failed, signer};
+use super::{Call, Result, done};
+use crate::api::error::ApiError;
+use crate::api::native::schema::{self, moment};
+use crate::api::response::Response;
+use crate::api::submit::needs_upgrade;
+use crate::backup::{Head, write};
+
+/// How many bytes are sent at a time.
+const CHUNK_BYTES: usize = 256 << 10;
+/// How many pieces wait for a slow client.
+const CHUNKS_WAITING: usize = 4;
+/// The rights that a backup needs besides that of its route: it has password hashes and license texts.
+const RIGHTS: [Right; 2] = [Right::ManageUsers, Right::ReadLicenseText];
+/// The approximate size of the backup in bytes, for the client's progress.
+const BYTES: &str = "quartermaster-backup-bytes";
+
+/// Sends what is written to it as the pieces of a reply.
+struct Sender {
+    chunks: mpsc::Sender<std::io::Result<Bytes>>,
+    next: BytesMut,
+}
+
+impl Sender {
+    fn send(&mut self) -> io::Result<()> {
+        let chunk = self.next.split().freeze();
+        let gone = |_gone| io::Error::new(io::ErrorKind::BrokenPipe, "the client is gone");
+        if chunk.is_empty() { Ok(()) } else { self.chunks.blocking_send(Ok(chunk)).map_err(gone) }
+    }
+}
+
+impl Write for Sender {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.next.extend_from_slice(bytes);
+        if self.next.len() >= CHUNK_BYTES {
+            self.send()?;
+        }
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.send()
+    }
+}
+
+/// Streams a backup with everything that this node has applied.
+pub(in crate::api::native) async fn get(call: &mut Call) -> Result {
+    call.no_body().await?;
+    let (state, user) = (&call.view().state, &call.caller().actor.user);
+    if let Some(needs) = RIGHTS.into_iter().find(|right| !has_right(state, user, *right)) {
+        return Err(ApiError::Refused(Refusal::NotAllowed { needs }));
+    }
+    let head = Head::new(state, call.cx.replica.status().node);
+    let sign = signer(&call.cx, head.made)?;
+    // not held while the files are copied: state that changes would have to be copied, too
+    call.view = None;
+    let files = call.cx.replica.backup().await?;
+    let head = head.at(files.seq, &files.digest);
+    let measured = tokio::task::spawn_blocking(move || size_of(files.dir()).map(|bytes| (files, bytes)));
+    let (files, bytes) = measured.await.map_err(failed)?.map_err(failed)?;
+    let (chunks, waiting) = mpsc::channel(CHUNKS_WAITING);
+    tokio::task::spawn_blocking(move || {
+        let sender = Sender { chunks: chunks.clone(), next: BytesMut::with_capacity(2 * CHUNK_BYTES) };
+        if let Err(error) = write(&head, files.dir(), &sign, sender) {
+            tracing::warn!(%error, "a backup was not sent completely");
+            // ends the connection, so that the client knows
+            drop(chunks.blocking_send(Err(error)));
+        }
+    });
+    let chunks =
+        stream::unfold(waiting, |mut waiting| async move { waiting.recv().await.map(|chunk| (chunk, waiting)) });
+    Ok(Response::stream("application/x-tar", Box::pin(chunks)).with(BYTES, &bytes.to_string()))
+}
+
+fn size_of(dir: &std::path::Path) -> io::Result<u64> {
+    std::fs::read_dir(dir)?.map(|file| Ok(file?.metadata()?.len())).sum()
+}
+
+/// Notes a backup that its client has saved and read back.
+pub(in crate::api::native) async fn saved(call: &mut Call) -> Result {
+    let (request, body) = call.json::<schema::SavedBackup>().await?;
+    if call.view().state.rules < RULES_6 {
+        return Err(needs_upgrade("noting a backup").into());
+    }
+    let schema::SavedBackup { node, began, seq, bytes } = request;
+    let began = moment(&began).map_err(|error| super::bad_body(error.to_string()))?;
+    let backup = Backup { node, began, ended: began, seq, bytes, error: "".into(), scheduled: false };
+    call.submit(Command::Backup(BackupCommand::End(backup)), &body).await.map(|_| done())
+}

@@ -1,0 +1,55 @@
+//! The forecast, in sentences.
+
+use quartermaster_core::domain::name::hex;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_core::projection::forecast::{Basis, Item, Quota, forecast};
+use quartermaster_types::quantity::human;
+
+use super::{Call, Result};
+use crate::api::native::schema::{self, ForecastKind};
+use crate::api::response::Response;
+
+pub(in crate::api::native) fn get(call: &Call) -> Result {
+    let (state, usage) = (&call.view().state, &call.view().usage);
+    let items = forecast(state, usage).into_iter().map(|found| item(found, state.now)).collect();
+    Ok(Response::ok(&schema::Forecast { day_ends_at: state.calendar.ends.into(), items }))
+}
+
+pub(super) fn item(Item { at, name, basis }: Item<'_>, now: Moment) -> schema::ForecastItem {
+    let left = span(at.0.saturating_sub(now.0));
+    let used_up = |what: &str, quota: Quota| {
+        let [used, quota, pace] = [quota.used_bytes, quota.quota_bytes, quota.bytes_per_hour].map(human);
+        format!("{what} {name} has used {used} of {quota} today, and at {pace} an hour the rest lasts {left}.")
+    };
+    let (kind, text) = match basis {
+        Basis::Stack(quota) => (ForecastKind::Stack, used_up("Stack", quota)),
+        Basis::Pool(quota) => (ForecastKind::Pool, used_up("Pool", quota)),
+        Basis::Warnings { count, limit, days_over } => (
+            ForecastKind::Warnings,
+            format!(
+                "Pool {name} has {count} of {limit} warnings, and will be in violation in {left} if it keeps going \
+                 over its quota on {days_over} of 7 days."
+            ),
+        ),
+        Basis::NoSeats { count, waiting } => {
+            (ForecastKind::Seats, format!("No seat of {name} is free: {count} licensed, {waiting} waiting."))
+        }
+        Basis::Seats { count, peak, peak_before } => (
+            ForecastKind::Seats,
+            format!(
+                "The weekly peak of {name} rose from {peak_before} to {peak} of {count} seats, and at that rate they \
+                 last {left}."
+            ),
+        ),
+        Basis::License(id) => (ForecastKind::License, format!("License {name} ({}) ends in {left}.", hex(&id[..4]))),
+    };
+    let license = if let Basis::License(id) = basis { Some(hex(id)) } else { None };
+    schema::ForecastItem { kind, name: name.to_owned(), license, runs_out_at: at.into(), text }
+}
+
+/// A time span in the largest unit of which it has at least two.
+fn span(ms: u64) -> String {
+    let mut units = [(86_400_000, "days"), (3_600_000, "hours"), (60_000, "minutes")].into_iter();
+    let unit = units.find(|(unit, _)| ms / unit >= 2);
+    unit.map_or_else(|| "less than 2 minutes".to_owned(), |(unit, name)| format!("{} {name}", ms / unit))
+}

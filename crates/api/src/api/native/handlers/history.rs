@@ -1,0 +1,166 @@
+//! Usage history: by hour, and by license day and pool, stack, slave, sourcetype, host, source or index.
+
+use std::cmp::Reverse;
+
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::pool::PoolUid;
+use quartermaster_core::domain::slave::spelling::known_as;
+use quartermaster_core::domain::state::RULES_7;
+use quartermaster_core::domain::time::Day;
+use quartermaster_core::projection::breakdown::{Breakdown, By, Row};
+use quartermaster_core::projection::hours::HOURS;
+use quartermaster_core::projection::select::smallest;
+use quartermaster_core::projection::top;
+use quartermaster_core::projection::usage::totals_on;
+
+use super::{Call, Result, date, missing, slave};
+use crate::api::error::{ApiError, BadRequest};
+use crate::api::native::schema;
+use crate::api::response::Response;
+use crate::api::submit::needs_upgrade;
+
+/// Most days in one reply.
+const DAYS: u32 = 400;
+/// How many days the history has by default, and how far back a day is compared.
+const WEEK: u32 = 7;
+/// Most names for each day.
+const NAMES: u64 = 10_000;
+/// How many changes, or largest users, are listed by default.
+const CHANGES: u64 = 10;
+
+/// Usage by day.
+pub(in crate::api::native) fn days(call: &Call) -> Result {
+    let today = call.view().state.calendar.today;
+    let to = date(call, "to")?.unwrap_or(today).min(today);
+    let from = date(call, "from")?.unwrap_or(to.back(WEEK - 1));
+    let pools = pools(call)?;
+    let breakdown = breakdown(call, pools.as_deref())?;
+    if from > to || to.0 - from.0 >= DAYS {
+        return Err(bad("from", "the first day is not after the last, and at most 400 days before it"));
+    }
+    let limit = limit(call, NAMES)?;
+    let name: Option<Name> = call.head.param("name").map(|name| match breakdown.by {
+        By::Stack => name.to_ascii_lowercase().into(),
+        By::Slave => known_as(breakdown.state, name),
+        By::Pool | By::Dimension(_) => name.into(),
+    });
+    Ok(Response::ok(&schema::UsageHistory {
+        from: from.into(),
+        to: to.into(),
+        by: breakdown.by.name().into(),
+        kept_from: Some(breakdown.kept_from().into()),
+        days: (from.0..=to.0).filter_map(|day| one(breakdown, Day(day), name.as_deref(), limit)).collect(),
+    }))
+}
+
+/// Usage by hour.
+pub(in crate::api::native) fn hours(call: &Call) -> Result {
+    let view = call.view();
+    let hours = view.usage.hours.last(HOURS, &view.state).into_iter().map(|(start, volume)| schema::UsageHour {
+        start: start.into(),
+        bytes: volume.bytes,
+        stacks: volume.stacks.into_iter().map(|(stack, bytes)| (stack.to_string(), bytes)).collect(),
+    });
+    Ok(Response::ok(&schema::UsageHours { hours: hours.collect() }))
+}
+
+/// The largest changes of a day against the same weekday a week before.
+pub(in crate::api::native) fn changes(call: &Call) -> Result {
+    let (day, pools) = (day(call, 1)?, pools(call)?);
+    let (breakdown, limit) = (breakdown(call, pools.as_deref())?, limit(call, CHANGES)?);
+    let (against, kept_from) = (day.back(WEEK), breakdown.kept_from());
+    let largest = if against < kept_from { Vec::new() } else { breakdown.largest_changes([day, against], limit) };
+    let rows = largest.into_iter().map(|(name, [used_bytes, before_bytes])| schema::UsageChange {
+        label: label(breakdown, &name),
+        name,
+        used_bytes,
+        before_bytes,
+    });
+    let [day, against, kept_from] = [day, against, kept_from].map(Into::into);
+    Ok(Response::ok(&schema::UsageChanges { day, against, kept_from, rows: rows.collect() }))
+}
+
+/// The largest users of a day.
+pub(in crate::api::native) fn top(call: &Call) -> Result {
+    let (day, pools) = (day(call, 0)?, pools(call)?);
+    let breakdown = breakdown(call, pools.as_deref())?;
+    let bytes = totals_on(breakdown.state, day).map_or(0, |totals| breakdown.bytes(&totals));
+    let rows = top::top(breakdown, day, limit(call, CHANGES)?).into_iter().map(|row| schema::UsageTopRow {
+        label: label(breakdown, &row.name),
+        used_bytes: row.used_bytes,
+        share_permille: u64::try_from(u128::from(row.used_bytes) * 1_000 / u128::from(bytes.max(1)))
+            .unwrap_or_default(),
+        average_bytes: row.average_bytes(),
+        peak_bytes: row.peak().map(|(_, bytes)| bytes),
+        peak_day: row.peak().map(|(day, _)| day.into()),
+        before_bytes: row.week_before(day),
+        name: row.name,
+    });
+    let (by, kept_from) = (breakdown.by.name().into(), breakdown.kept_from().into());
+    Ok(Response::ok(&schema::UsageTop { day: day.into(), by, bytes, kept_from, rows: rows.collect() }))
+}
+
+/// The parameter `day`; by default so many days before today.
+fn day(call: &Call, ago: u32) -> Result<Day> {
+    let today = call.view().state.calendar.today;
+    let day = Some(date(call, "day")?.unwrap_or(today.back(ago))).filter(|day| *day <= today);
+    day.ok_or_else(|| bad("day", &format!("today is {today}, and no later day has usage")))
+}
+
+/// The numbers of all pools that have or had the name in the parameter `pool`.
+fn pools(call: &Call) -> Result<Option<Vec<PoolUid>>> {
+    let Some(name) = call.head.param("pool").filter(|name| !name.is_empty()) else { return Ok(None) };
+    let state = &call.view().state;
+    if state.rules < RULES_7 {
+        return Err(needs_upgrade("usage within a pool").into());
+    }
+    let named = state.pools.histories.iter().filter(|(_, pool)| pool.name == name);
+    let numbers: Vec<PoolUid> = named.map(|(uid, _)| *uid).collect();
+    if numbers.is_empty() { Err(missing("pool", name)) } else { Ok(Some(numbers)) }
+}
+
+fn label(breakdown: Breakdown<'_>, name: &str) -> Option<String> {
+    if breakdown.by == By::Slave { slave::own_label(breakdown.state, name) } else { None }
+}
+
+fn breakdown<'a>(call: &'a Call, pools: Option<&'a [PoolUid]>) -> Result<Breakdown<'a>> {
+    let by = By::parse(call.head.param("by").unwrap_or(if pools.is_some() { "slave" } else { "pool" }))
+        .ok_or_else(|| bad("by", "pool, stack, slave, sourcetype, host, source or index"))?;
+    if pools.is_some() && !by.is_in_pools() {
+        return Err(bad("by", "within a pool, usage is kept by slave and by sourcetype"));
+    }
+    Ok(Breakdown { state: &call.view().state, usage: &call.view().usage, by, pools })
+}
+
+fn limit(call: &Call, default: u64) -> Result<usize> {
+    let limit = match call.head.number("limit")?.unwrap_or(default) {
+        0 => NAMES,
+        limit => limit.min(NAMES),
+    };
+    Ok(usize::try_from(limit).unwrap_or(usize::MAX))
+}
+
+fn bad(name: &'static str, what: &str) -> ApiError {
+    BadRequest::BadQuery { name, what: what.to_owned() }.into()
+}
+
+fn one(breakdown: Breakdown<'_>, day: Day, name: Option<&str>, limit: usize) -> Option<schema::UsageDay> {
+    let totals = totals_on(breakdown.state, day)?;
+    let rows = breakdown.rows(day, &totals).filter(|row| name.is_none_or(|name| row.name == name));
+    Some(schema::UsageDay {
+        day: day.into(),
+        closed: day < breakdown.state.calendar.today,
+        bytes: breakdown.bytes(&totals),
+        unpooled_bytes: if breakdown.pools.is_some() { 0 } else { totals.unpooled_bytes },
+        reports: totals.reports,
+        rows: smallest(rows, limit).into_iter().map(|found| row(breakdown, found)).collect(),
+    })
+}
+
+fn row(
+    breakdown: Breakdown<'_>,
+    Row { used_bytes: Reverse(used_bytes), name, quota_bytes }: Row<'_>,
+) -> schema::UsageRow {
+    let over = quota_bytes.map(|quota| used_bytes > quota);
+    schema::UsageRow { label: label(breakdown, &name), name: name.into_owned(), used_bytes, quota_bytes, over }
+}

@@ -1,0 +1,263 @@
+//! The journal: pages, filters, long polls, digests.
+
+use std::time::Duration;
+
+use quartermaster_core::domain::command::CommandKind;
+use quartermaster_core::domain::name::hex;
+use quartermaster_core::domain::record::{Record, Stored};
+use quartermaster_core::domain::state::State;
+use quartermaster_replica::{Consistency, Page, PageBack, Unavailable};
+use serde::Serialize;
+use serde_json::json;
+use serde_json::value::{RawValue, to_raw_value};
+use tokio::time::Instant;
+
+use super::journal_filter::Filter;
+use super::{Call, Result, missing};
+use crate::api::error::BadRequest;
+use crate::api::native::{as_of, errors, explain, journal_view, schema};
+use crate::api::response::Response;
+use crate::api::{consistency, shown};
+
+/// Default number of records on a page.
+const PAGE: u64 = 100;
+/// Most records on one page.
+const MOST: u64 = 10_000;
+/// Most records that one request reads when a filter excludes most of them. `next` continues from there.
+const SCANNED: usize = 50_000;
+/// A page ends with the record that brings its JSON to this size. [`MOST`] records of the usual size fit.
+const MAX_PAGE_BYTES: usize = 8 << 20;
+/// Like [`SCANNED`], in stored bytes.
+const MAX_SCANNED_BYTES: usize = 256 << 20;
+/// How many are read from the journal at once.
+const CHUNK: usize = 1_000;
+/// The events of a larger record are decoded only if they are needed: the end of a day may name 10,000 pools.
+const LARGE_BYTES: usize = 1_024;
+/// Longest wait for the next record.
+const WAIT_MS: u64 = 30_000;
+
+/// A [`schema::JournalPage`] that is being filled. Its records are JSON already, so that its size is known.
+#[derive(Default, Serialize)]
+struct Draft {
+    cluster_id: String,
+    records: Vec<Box<RawValue>>,
+    next: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    previous: Option<u64>,
+    #[serde(skip)]
+    limit: usize,
+    #[serde(skip)]
+    bytes: usize,
+    #[serde(skip)]
+    scanned: usize,
+    #[serde(skip)]
+    scanned_bytes: usize,
+}
+
+impl Draft {
+    /// Adds a record if it fits the filter.
+    fn offer(&mut self, stored: &Stored, filter: &Filter, state: &State) -> Result<()> {
+        self.scanned += 1;
+        self.scanned_bytes += stored.bytes.len();
+        if let Some(record) = fitting(stored, filter, state)? {
+            let json = to_raw_value(&record).map_err(|error| Unavailable::NotServing(error.to_string()))?;
+            self.bytes += json.get().len();
+            self.records.push(json);
+        }
+        Ok(())
+    }
+
+    fn is_full(&self) -> bool {
+        self.records.len() >= self.limit || self.bytes >= MAX_PAGE_BYTES
+    }
+
+    /// Whether it is full, or the request has read as much as it may.
+    fn is_done(&self) -> bool {
+        self.is_full() || self.scanned >= SCANNED || self.scanned_bytes >= MAX_SCANNED_BYTES
+    }
+}
+
+/// Returns a page of the journal, up to its end when the caller was authenticated, or waits for the next record. With
+/// `before`, returns the newest records before that position instead.
+pub(in crate::api::native) async fn list(call: &mut Call) -> Result {
+    let after = call.head.number("after")?.unwrap_or(0);
+    let limit = match call.head.number("limit")?.unwrap_or(PAGE) {
+        0 => MOST,
+        limit => limit.min(MOST),
+    };
+    let wait_ms = call.head.number("wait_ms")?.unwrap_or(0);
+    if wait_ms > WAIT_MS {
+        return Err(BadRequest::BadQuery { name: "wait_ms", what: format!("at most {WAIT_MS}") }.into());
+    }
+    if let Some(refusal) = refuse_position(call, after)? {
+        return Ok(refusal);
+    }
+    let (cluster_id, last) = (call.view().state.cluster_id.to_string(), call.view().state.heads.seq);
+    let filter = Filter::of(call).await?;
+    let next = after.max(filter.positions.start - 1);
+    let mut page = Draft { cluster_id, next, limit: usize::try_from(limit).unwrap_or(usize::MAX), ..Draft::default() };
+    if let Some(before) = call.head.number("before")? {
+        page.next = before.saturating_sub(1).min(last);
+        return newest(call, &filter, page).await;
+    }
+    let until = Instant::now() + Duration::from_millis(if filter.then.is_some() { 0 } else { wait_ms });
+    loop {
+        let left =
+            if page.records.is_empty() { until.saturating_duration_since(Instant::now()) } else { Duration::ZERO };
+        let read = fill(call, &filter, &mut page, left).await?;
+        let waiting = page.records.is_empty() && Instant::now() < until;
+        if page.is_done() || (read == 0 && !waiting) {
+            return Ok(Response::ok(&page));
+        }
+        if read == 0 {
+            // The journal's own wait may end early; this keeps an early end from becoming a busy loop.
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+}
+
+/// The reply to a caller that names the cluster of its position, if the position means nothing here. A journal that was
+/// restored ends earlier, and goes on with other records.
+fn refuse_position(call: &Call, after: u64) -> Result<Option<Response>> {
+    let Some(asked) = call.head.param("cluster") else { return Ok(None) };
+    let state = &call.view().state;
+    let (id, last) = (state.cluster_id.as_str(), state.heads.seq);
+    if asked != id {
+        return Ok(Some(errors::conflict(
+            "another_cluster",
+            format!("the position is from the journal of cluster {}, and this is cluster {id}", shown(asked)),
+            json!({"asked": shown(asked), "cluster": id}),
+            "the cluster was restored, or the address leads to another one: find the position in this journal",
+        )));
+    }
+    // a state that may be old does not show where the journal ends
+    if after > last && consistency(&call.head)? == Consistency::Linearizable {
+        return Ok(Some(errors::conflict(
+            "beyond_the_end",
+            format!("the journal ends at record {last}, before position {after}"),
+            json!({"after": after, "last": last}),
+            "give a position up to the last record",
+        )));
+    }
+    Ok(None)
+}
+
+/// The newest records up to `page.next`, in order. Reads at most about [`SCANNED`] records: `previous` continues there.
+async fn newest(call: &Call, filter: &Filter, mut page: Draft) -> Result {
+    let first = filter.positions.start;
+    let mut previous = filter.positions.end.min(page.next + 1);
+    while previous > first && !page.is_done() {
+        let chunk = PageBack { before: previous, limit: CHUNK, audit_only: filter.is_audit_only };
+        let stored = call.cx.replica.journal_back(chunk).await?;
+        let view = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?;
+        if stored.is_empty() {
+            previous = first;
+        }
+        for stored in &stored {
+            if page.is_full() || previous <= first {
+                break;
+            }
+            previous = stored.seq;
+            page.offer(stored, filter, &view.state)?;
+        }
+    }
+    page.records.reverse();
+    page.previous = Some(if previous > first { previous } else { 1 });
+    Ok(Response::ok(&page))
+}
+
+/// Reads the next piece after `page.next`. Returns how many records it read.
+async fn fill(call: &mut Call, filter: &Filter, page: &mut Draft, wait: Duration) -> Result<usize> {
+    // Release the view before waiting: while it is held, state that changes must be copied.
+    call.view = None;
+    let (chunk, last) = (Page { after: page.next, limit: CHUNK }, filter.positions.end - 1);
+    let (stored, searched_to) = if page.next >= last {
+        (Vec::new(), last)
+    } else if filter.is_audit_only {
+        if !wait.is_zero() {
+            call.cx.replica.journal(Page { limit: 1, ..chunk }, wait).await?;
+        }
+        call.cx.replica.audit_records(chunk).await?
+    } else {
+        (call.cx.replica.journal(chunk, wait).await?, page.next)
+    };
+    if stored.is_empty() {
+        page.next = page.next.max(searched_to.min(last));
+    }
+    let view = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?;
+    let state = &call.view.insert(view).state;
+    let mut read = 0;
+    for stored in &stored {
+        if page.is_full() {
+            break;
+        }
+        page.next = stored.seq.min(last);
+        if stored.seq > last {
+            break;
+        }
+        read += 1;
+        page.offer(stored, filter, state)?;
+    }
+    Ok(read)
+}
+
+/// The record as the API shows it, if it fits.
+fn fitting(stored: &Stored, filter: &Filter, state: &State) -> Result<Option<schema::JournalRecord>> {
+    let show = |record: &Record| journal_view::record(stored, record, filter.then.as_deref().unwrap_or(state));
+    let brief = if stored.bytes.len() > LARGE_BYTES { Record::decode_without_events(&stored.bytes) } else { None };
+    match &brief {
+        Some(brief) if !filter.matches_but_for_object(brief) => return Ok(None),
+        Some(brief) if filter.is_brief && filter.matches(brief, state) => return Ok(Some(show(brief))),
+        Some(_) | None => {}
+    }
+    let record = decode(stored)?;
+    if !filter.matches(&record, state) {
+        return Ok(None);
+    }
+    let is_description = record.kind == CommandKind::DescribeSource;
+    let mut shown = show(&brief.filter(|_| filter.is_brief).unwrap_or(record));
+    if filter.is_brief && is_description && stored.bytes.len() > LARGE_BYTES {
+        shown.events.clear();
+    }
+    Ok(Some(shown))
+}
+
+pub(super) fn decode(stored: &Stored) -> Result<Record> {
+    Record::decode(&stored.bytes).map_err(|error| {
+        tracing::error!(seq = stored.seq, %error, "a journal record cannot be read");
+        Unavailable::NotServing(format!("journal record {} cannot be read", stored.seq)).into()
+    })
+}
+
+pub(in crate::api::native) async fn digest(call: &Call) -> Result {
+    let state = &call.view().state;
+    let seq = call.head.number("seq")?.unwrap_or(state.heads.seq);
+    let digest =
+        if seq == state.heads.seq { Some(state.journal_digest()) } else { call.cx.replica.digest_at(seq).await? };
+    let digest = digest.filter(|_| !as_of::is_later(call, seq));
+    let digest = digest.ok_or_else(|| missing("journal position", &seq.to_string()))?;
+    Ok(Response::ok(&schema::Digest { seq, digest: hex(&digest) }))
+}
+
+pub(in crate::api::native) async fn checksums(call: &mut Call) -> Result {
+    // While the state is held, whatever changes in it must be copied.
+    call.view = None;
+    let from = call.head.number("after")?.map_or(0, |after| after.saturating_add(1));
+    let (scrubbed, damaged_files) = call.cx.replica.scrub(from).await?;
+    let next = scrubbed.next.map(|next| next.saturating_sub(1));
+    Ok(Response::ok(&schema::Checksums { bytes: scrubbed.bytes, next, damaged_files }))
+}
+
+pub(in crate::api::native) async fn get(call: &mut Call) -> Result {
+    let seq = call.number()?;
+    let gone = || missing("journal record", &seq.to_string());
+    let after = seq.checked_sub(1).filter(|_| !as_of::is_later(call, seq)).ok_or_else(gone)?;
+    let stored = call.cx.replica.journal(Page { after, limit: 1 }, Duration::ZERO).await?;
+    let stored = stored.first().filter(|stored| stored.seq == seq).ok_or_else(gone)?;
+    let record = decode(stored)?;
+    let mut shown = journal_view::record(stored, &record, &call.view().state);
+    if call.head.flag("explain")? {
+        shown.explanation = Some(explain::explain(call, stored, &record).await?);
+    }
+    Ok(Response::ok(&shown))
+}

@@ -1,0 +1,300 @@
+//! Issuer keys, licenses, groups, stacks.
+
+use hyper::StatusCode;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::license::issuer_key::TrustedKey;
+use quartermaster_core::domain::license::stack::Stack;
+use quartermaster_core::domain::license::{BuiltinGrant, License, LicenseId, LicenseStatus, Term};
+use quartermaster_core::domain::name::{from_hex, hex};
+use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_core::projection::groups::{self, GroupView};
+use quartermaster_core::signing::format_name;
+use quartermaster_core::signing::keys::PublicKey;
+use quartermaster_replica::Reply;
+use quartermaster_types::text;
+
+use super::account::list_after;
+use super::list::{self, Rows};
+use super::{Call, Result, bad_body, done, missing};
+use crate::api::error::ApiError;
+use crate::api::native::journal_view::{algorithm, name_list};
+use crate::api::native::schema::{self, LicenseState};
+use crate::api::response::Response;
+use crate::api::submit::Preview;
+
+pub(in crate::api::native) fn list_keys(call: &Call) -> Result {
+    list::response(call, Some(call.view().state.licensing.keys.len()), |view, after, limit| {
+        let keys = view.state.licensing.keys.range::<_, str>(list_after(after));
+        Rows::collect(keys.map(|(id, key)| (id, Some(self::key(key)))), limit)
+    })
+}
+
+pub(in crate::api::native) fn get_key(call: &Call) -> Result {
+    one_key(&call.view().state, call.name(0), StatusCode::OK)
+}
+
+pub(in crate::api::native) async fn distrust_key(call: &mut Call) -> Result {
+    call.no_body().await?;
+    call.submit(Command::DistrustKey { key: call.name(0).into() }, b"").await.map(|_| done())
+}
+
+pub(in crate::api::native) fn get(call: &Call) -> Result {
+    let state = &call.view().state;
+    Ok(Response::ok(&license(find(state, call.name(0))?, state, true)))
+}
+
+pub(in crate::api::native) async fn remove(call: &mut Call) -> Result {
+    call.no_body().await?;
+    let license = id_in_path(call)?;
+    call.submit(Command::RemoveLicense { license }, b"").await.map(|_| done())
+}
+
+pub(in crate::api::native) fn text(call: &Call) -> Result {
+    let text = find(&call.view().state, call.name(0))?.text.to_string();
+    Ok(Response::of(StatusCode::OK, "text/plain; charset=utf-8", text).with("cache-control", "no-store"))
+}
+
+pub(in crate::api::native) fn list_groups(call: &Call) -> Result {
+    Ok(list::whole(groups::groups(&call.view().state).into_iter().map(group).collect()))
+}
+
+pub(in crate::api::native) fn get_group(call: &Call) -> Result {
+    one_group(&call.view().state, call.name(0))
+}
+
+pub(in crate::api::native) async fn activate_group(call: &mut Call) -> Result {
+    call.no_body().await?;
+    let answer = call.submit(Command::ActivateGroup { group: call.name(0).into() }, b"").await?;
+    one_group(&answer.view.state, call.name(0))
+}
+
+pub(in crate::api::native) fn list_stacks(call: &Call) -> Result {
+    list::response(call, Some(call.view().state.licensing.stacks.len()), |view, after, limit| {
+        let stacks = view.state.licensing.stacks.range::<_, str>(list_after(after));
+        Rows::collect(stacks.map(|(id, stack)| (id, Some(self::stack(stack, &view.state)))), limit)
+    })
+}
+
+pub(in crate::api::native) fn get_stack(call: &Call) -> Result {
+    let (state, id) = (&call.view().state, call.name(0));
+    let found = state.licensing.stacks.get(id.to_lowercase().as_str()).ok_or_else(|| missing("stack", id))?;
+    Ok(Response::ok(&stack(found, state)))
+}
+
+fn key(key: &TrustedKey) -> schema::Key {
+    schema::Key {
+        id: key.id.to_string(),
+        algorithm: algorithm(key.algorithm),
+        label: key.label.to_string(),
+        public_key: PublicKey::from_trusted(key).to_pem(),
+        trusted_since: key.since.into(),
+        distrusted_since: key.distrusted.and_then(Moment::unless_never),
+    }
+}
+
+fn one_key(state: &State, id: &str, status: StatusCode) -> Result {
+    let key = state.licensing.keys.get(id).ok_or_else(|| missing("key", id))?;
+    Ok(Response::json(status, &self::key(key)))
+}
+
+pub(in crate::api::native) async fn trust_key(call: &mut Call) -> Result {
+    let (request, body) = call.json::<schema::NewKey>().await?;
+    let public = PublicKey::parse(&request.public_key).map_err(|error| bad_body(format!("the public key: {error}")))?;
+    let id = public.id();
+    let answer = call.submit(Command::TrustKey(public.trusted(request.label.into())), &body).await?;
+    one_key(&answer.view.state, &id, StatusCode::CREATED)
+}
+
+fn id_in_path(call: &Call) -> Result<LicenseId> {
+    from_hex(call.name(0)).ok_or_else(|| missing("license", call.name(0)))
+}
+
+fn find<'a>(state: &'a State, id: &str) -> Result<&'a License> {
+    let found = from_hex(id).and_then(|id| state.licensing.licenses.get(&id));
+    found.map(AsRef::as_ref).ok_or_else(|| missing("license", id))
+}
+
+pub(in crate::api::native) const fn standing(standing: LicenseStatus) -> LicenseState {
+    match standing {
+        LicenseStatus::Valid => LicenseState::Valid,
+        LicenseStatus::Expired => LicenseState::Expired,
+        LicenseStatus::NotYetValid => LicenseState::NotYetValid,
+        LicenseStatus::Untrusted => LicenseState::Untrusted,
+    }
+}
+
+fn license(license: &License, state: &State, installed: bool) -> schema::License {
+    schema::License {
+        id: hex(&license.id),
+        format: format_name(license.format).into(),
+        state: standing(license.standing(state, state.now)),
+        key: license.key.as_ref().map(ToString::to_string),
+        label: license.label.to_string(),
+        owner: license.owner.to_string(),
+        kind: license.kind.to_string(),
+        issue: license.issue.to_string(),
+        created: license.created.into(),
+        starts: license.starts.into(),
+        expires: license.expires.unless_never(),
+        installed: installed.then(|| license.installed.into()),
+        terms: license.terms.iter().map(term).collect(),
+    }
+}
+
+/// A term as responses have it.
+pub fn term(term: &Term) -> schema::Term {
+    match term {
+        Term::Meter(meter) => schema::Term::Volume {
+            group: meter.group.to_string(),
+            stack: meter.stack.to_string(),
+            quota_bytes: meter.quota_bytes,
+            max_violations: meter.max_violations,
+            window_days: meter.window_days,
+            features: name_list(&meter.features),
+            sourcetypes: name_list(&meter.sourcetypes),
+        },
+        Term::Accounts(grant) => schema::Term::Accounts {
+            accounts: grant.seats,
+            soft_accounts: grant.soft_seats,
+            hard_expiration: grant.hard_expiration,
+            hard_delete: grant.hard_delete,
+            notice: grant.notice.to_string(),
+            notice_on_expire: grant.notice_on_expire.to_string(),
+        },
+        Term::SeatLimits(limits) => schema::Term::Limits {
+            limits_of: limits.seat_type.to_string(),
+            users: limits.users,
+            legal_holds: limits.holds,
+        },
+        Term::Seats(grant) => schema::Term::Seats {
+            seats: grant.seat_type.to_string(),
+            description: grant.description.to_string(),
+            count: grant.count,
+            workers: grant.workers,
+            can_choose_workers: grant.can_choose_workers,
+            audited: grant.audited,
+            audit_threshold_bytes: grant.audit_threshold_bytes,
+        },
+        Term::Level(level) => schema::Term::Level { level: level.level.to_string(), limit: level.limit },
+        Term::Features(features) => schema::Term::Features { features: name_list(features) },
+        Term::Cluster(cluster) => schema::Term::Cluster { cluster: cluster.to_string() },
+        Term::Issue(issue) => schema::Term::Issue { series: issue.series.to_string(), number: issue.number },
+        Term::Program(terms) => schema::Term::Program {
+            sites: terms.sites.iter().map(|site| hex(site)).collect(),
+            releases_until: terms.releases_until.unless_never(),
+            grace_ms: terms.grace_ms,
+            borrow_ms: terms.borrow_ms,
+        },
+    }
+}
+
+pub(in crate::api::native) fn list_licenses(call: &Call) -> Result {
+    let stack = call.head.param("stack").map(str::to_lowercase);
+    let expected = call.head.param("state").map(str::to_owned);
+    let search = list::search(call);
+    let all = stack.is_none() && expected.is_none() && search.is_empty();
+    let total = all.then(|| call.view().state.licensing.licenses.len());
+    list::response(call, total, move |view, after, limit| {
+        let after = after.and_then(from_hex);
+        let begin = after.map_or(std::ops::Bound::Unbounded, std::ops::Bound::Excluded);
+        let walk = view.state.licensing.licenses.range((begin, std::ops::Bound::Unbounded)).map(|(id, found)| {
+            let (id, state) = (hex(id), standing(found.standing(&view.state, view.state.now)));
+            let in_stack = stack.as_deref().is_none_or(|stack| found.meters().any(|meter| *meter.stack == *stack));
+            let is_found = [&*found.label, &found.owner, &found.kind, &id].iter().any(|text| search.is_in(text));
+            let fits = in_stack && is_found && expected.as_deref().is_none_or(|expected| expected == state.as_str());
+            (id, fits.then(|| license(found, &view.state, true)))
+        });
+        Rows::collect(walk, limit)
+    })
+}
+
+/// Installs a license. A preview also succeeds for a license that is already installed.
+pub(in crate::api::native) async fn install(call: &mut Call) -> Result {
+    let body = call.body.read(&call.head, call.cx.limits.license_bytes).await?;
+    let text = &text::decode(&body).map_err(|error| bad_body(format!("a license is text, and this is {error}")))?;
+    if call.head.dry_run {
+        let found = call.read_license(text).await?;
+        return match call.submit(Command::InstallLicense(Box::new(found.clone())), b"").await {
+            Ok(_) | Err(ApiError::Refused(Refusal::LicenseExists { .. })) => {
+                let view = call.view();
+                let starts = Some(found.starts).filter(|starts| *starts > view.state.now);
+                call.head
+                    .preview
+                    .get_or_init(|| Box::new(Preview { before: view.clone(), after: view.clone(), starts }));
+                Ok(Response::ok(&license(&found, &view.state, false)))
+            }
+            Err(error) => Err(error),
+        };
+    }
+    let (answer, id) = call.install_license("native", text, &body).await?;
+    installed_license(&answer, &id)
+}
+
+fn installed_license(answer: &Reply, id: &LicenseId) -> Result {
+    let state = &answer.view.state;
+    let found = state.licensing.licenses.get(id).ok_or_else(|| missing("license", &hex(id)))?;
+    Ok(Response::json(StatusCode::CREATED, &license(found, state, true)))
+}
+
+/// Revokes a license, installed or not; with `?series=true` every issue of an installed one.
+pub(in crate::api::native) async fn revoke(call: &mut Call) -> Result {
+    let series = call.head.flag("series")?;
+    call.no_body().await?;
+    let license = id_in_path(call)?;
+    call.submit(Command::RevokeLicense { license, series }, b"").await.map(|_| done())
+}
+
+pub(in crate::api::native) async fn grant(call: &mut Call) -> Result {
+    let (request, body) = call.json::<schema::GrantRequest>().await?;
+    let known = BuiltinGrant::ALL.into_iter().find(|grant| grant.name() == request.grant);
+    let names = || BuiltinGrant::ALL.map(BuiltinGrant::name).join(", ");
+    let grant = known.ok_or_else(|| bad_body(format!("grant is one of {}", names())))?;
+    let answer = call.submit(Command::GrantBuiltin { grant }, &body).await?;
+    installed_license(&answer, &grant.id())
+}
+
+fn group(view: GroupView) -> schema::Group {
+    let stacks = view.stacks.iter().map(ToString::to_string).collect();
+    schema::Group { name: view.name.to_owned(), active: view.is_active, stacks }
+}
+
+fn one_group(state: &State, name: &str) -> Result {
+    let found = groups::group(state, name).ok_or_else(|| missing("group", name))?;
+    Ok(Response::ok(&group(found)))
+}
+
+fn stack(stack: &Stack, state: &State) -> schema::Stack {
+    let counts = |license: &License| {
+        license.meters().any(|meter| meter.stack == stack.id)
+            && license.standing(state, state.now) == LicenseStatus::Valid
+    };
+    schema::Stack {
+        id: stack.id.to_string(),
+        group: stack.group.to_string(),
+        active: stack.group == state.licensing.active_group,
+        label: stack.label.to_string(),
+        kind: stack.kind.to_string(),
+        quota_bytes: stack.quota_bytes,
+        used_bytes: stack.used.on(state.calendar.today),
+        max_violations: stack.max_violations,
+        window_days: stack.window_days,
+        features: name_list(&stack.features),
+        sourcetypes: stack.sourcetypes.as_ref().map(name_list),
+        pools: state
+            .pools
+            .by_name
+            .values()
+            .filter(|pool| pool.stack == stack.id)
+            .map(|pool| pool.name.to_string())
+            .collect(),
+        licenses: state
+            .licensing
+            .licenses
+            .iter()
+            .filter(|(_, license)| counts(license))
+            .map(|(id, _)| hex(id))
+            .collect(),
+    }
+}

@@ -1,0 +1,195 @@
+//! Lists with filters, returned in pages or as a whole. A whole list is streamed from one unchanging state.
+
+use bytes::Bytes;
+use futures_util::stream;
+use quartermaster_core::domain::name::hex;
+use quartermaster_core::projection::select::Search;
+use quartermaster_replica::View;
+use serde::Serialize;
+
+use super::{Call, Result};
+use crate::api::error::BadRequest;
+use crate::api::native::schema::Page;
+use crate::api::request::Head;
+use crate::api::response::Response;
+
+/// Default number of items on a page.
+const PAGE: usize = 100;
+/// Most items on one page.
+const MOST: usize = 10_000;
+/// How many items are in one piece of a streamed list.
+const CHUNK: usize = 1_000;
+
+/// Some rows of a list, and the cursor for the next ones.
+pub(super) struct Rows<T> {
+    pub(super) items: Vec<T>,
+    pub(super) next: Option<String>,
+}
+
+impl<T> Rows<T> {
+    /// Takes up to `limit` rows of an ordered iterator that begins after the cursor. `None` is a row that the filter
+    /// excludes.
+    pub(super) fn collect<K: ToString>(iterator: impl Iterator<Item = (K, Option<T>)>, limit: usize) -> Rows<T> {
+        let mut rows = Rows { items: Vec::new(), next: None };
+        let mut last = None;
+        for (key, row) in iterator {
+            let Some(row) = row else { continue };
+            if rows.items.len() == limit {
+                rows.next = last.map(|key: K| key.to_string());
+                return rows;
+            }
+            rows.items.push(row);
+            last = Some(key);
+        }
+        rows
+    }
+}
+
+/// The query parameters of a list.
+struct ListQuery {
+    limit: Option<usize>,
+    after: Option<String>,
+}
+
+fn list_query(head: &Head) -> Result<ListQuery> {
+    let all = head.flag("all")?;
+    let limit = match head.number("limit")? {
+        Some(0) => None,
+        Some(limit) => match usize::try_from(limit).ok().filter(|limit| *limit <= MOST) {
+            Some(limit) => Some(limit),
+            None => {
+                return Err(
+                    BadRequest::BadQuery { name: "limit", what: format!("at most {MOST}, or 0 for all") }.into()
+                );
+            }
+        },
+        None if all => None,
+        None => Some(PAGE),
+    };
+    Ok(ListQuery { limit, after: head.param("after").filter(|after| !after.is_empty()).map(position) })
+}
+
+/// The part of a name that a list is searched for.
+pub(super) fn search(call: &Call) -> Search {
+    Search::new(call.head.param("search").unwrap_or_default())
+}
+
+/// How many rows are wanted, if the list is asked for in the one other order that it has. Such a list has no next page.
+pub(super) fn sorted(call: &Call, order: &str) -> Result<Option<usize>> {
+    let Some(asked) = call.head.param("sort").filter(|asked| !asked.is_empty()) else { return Ok(None) };
+    let query = list_query(&call.head)?;
+    if asked != order {
+        return Err(BadRequest::BadQuery { name: "sort", what: format!("the only order is {order}") }.into());
+    }
+    if query.after.is_some() {
+        return Err(BadRequest::BadQuery { name: "after", what: "a sorted list has one page".to_owned() }.into());
+    }
+    Ok(Some(query.limit.unwrap_or(MOST)))
+}
+
+/// The reply with the first rows of a sorted list.
+pub(super) fn top<T: Serialize>(items: impl Iterator<Item = T>, total: usize) -> Response {
+    Response::ok(&Page { items: items.collect(), next: None, total: Some(total) })
+}
+
+/// The reply with a list that is always short. Its items have their fields in alphabetical order.
+pub(super) fn whole<T: Serialize>(items: Vec<T>) -> Response {
+    Response::ok(&serde_json::json!(Page { total: Some(items.len()), items, next: None }))
+}
+
+/// How a cursor begins that holds the hex digits of a name.
+const HEX: &str = "0x";
+
+/// The cursor after the row with this key. It has letters and digits only, so that a client that does not encode it
+/// still sends it unchanged.
+pub(super) fn cursor(key: &str) -> String {
+    let plain = key.bytes().all(|byte| byte.is_ascii_alphanumeric()) && !key.starts_with(HEX);
+    if plain { key.to_owned() } else { format!("{HEX}{}", hex(key.as_bytes())) }
+}
+
+/// The key in a cursor. Any other text is a key itself.
+pub(super) fn position(cursor: &str) -> String {
+    let digits = cursor
+        .strip_prefix(HEX)
+        .filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()))
+        .map(str::as_bytes);
+    let bytes = digits.and_then(|digits| {
+        let (pairs, rest) = digits.as_chunks::<2>();
+        let byte = |pair: &[u8; 2]| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok();
+        rest.is_empty().then(|| pairs.iter().map(byte).collect::<Option<Vec<u8>>>()).flatten()
+    });
+    bytes.and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_else(|| cursor.to_owned())
+}
+
+/// The reply with a list. `rows` returns the rows after a cursor; `total` is `None` where a filter makes it unknown.
+pub(super) fn response<T: Serialize + 'static>(
+    call: &Call,
+    total: Option<usize>,
+    rows: impl Fn(&View, Option<&str>, usize) -> Rows<T> + Send + Sync + 'static,
+) -> Result {
+    let query = list_query(&call.head)?;
+    let view = call.view().clone();
+    match query.limit {
+        Some(limit) => {
+            let Rows { items, next } = rows(&view, query.after.as_deref(), limit);
+            Ok(Response::ok(&Page { items, next: next.as_deref().map(cursor), total }))
+        }
+        None => Ok(stream_list(view, query.after, total, rows)),
+    }
+}
+
+enum Step {
+    Begin(Option<String>),
+    More(String),
+    End,
+    Over,
+}
+
+fn stream_list<T: Serialize + 'static>(
+    view: View,
+    after: Option<String>,
+    total: Option<usize>,
+    rows: impl Fn(&View, Option<&str>, usize) -> Rows<T> + Send + Sync + 'static,
+) -> Response {
+    let total = total.map_or_else(|| "null".to_owned(), |total| total.to_string());
+    let chunks = stream::unfold(Step::Begin(after), move |step| {
+        let chunk = match step {
+            Step::Begin(after) => Some(chunk(&rows(&view, after.as_deref(), CHUNK), b"{\"items\":[")),
+            Step::More(after) => Some(chunk(&rows(&view, Some(&after), CHUNK), b",")),
+            Step::End => Some((Ok(Bytes::from(format!("],\"next\":null,\"total\":{total}}}\n"))), Step::Over)),
+            Step::Over => None,
+        };
+        std::future::ready(chunk)
+    });
+    Response::stream("application/json", Box::pin(chunks))
+}
+
+fn chunk<T: Serialize>(rows: &Rows<T>, before: &[u8]) -> (std::io::Result<Bytes>, Step) {
+    let mut chunk = before.to_vec();
+    for (at, item) in rows.items.iter().enumerate() {
+        if at > 0 {
+            chunk.push(b',');
+        }
+        if let Err(error) = serde_json::to_writer(&mut chunk, item) {
+            return (Err(error.into()), Step::Over);
+        }
+    }
+    let next = rows.next.clone().map_or(Step::End, Step::More);
+    (Ok(chunk.into()), next)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cursor_survives_a_url_that_nobody_encoded() {
+        for key in ["ann", "ann+1@corp", "4F2C-1", "a b&c=%41", "S\u{f6}hne", "0x61", "x"] {
+            let cursor = cursor(key);
+            assert!(cursor.bytes().all(|byte| byte.is_ascii_alphanumeric()), "{cursor}");
+            assert_eq!(position(&cursor), key);
+        }
+        assert_eq!(position("ann+1@corp"), "ann+1@corp", "a name is a position, too");
+        assert_eq!(position("0x6"), "0x6");
+    }
+}

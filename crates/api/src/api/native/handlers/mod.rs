@@ -1,0 +1,101 @@
+//! The handlers of `/api/v1`. They translate requests into commands or queries, and the results into replies.
+
+pub(super) mod account;
+pub(super) mod attention;
+pub(super) mod audit;
+pub(super) mod backup;
+pub(super) mod cluster;
+pub(super) mod dry_run;
+pub(super) mod forecast;
+pub(super) mod history;
+pub(super) mod journal;
+mod journal_filter;
+pub(super) mod license;
+mod list;
+pub(super) mod pool;
+pub(super) mod replay;
+pub(super) mod seat;
+pub(super) mod seat_proof;
+pub(super) mod session;
+pub(super) mod settings;
+pub(super) mod slave;
+pub(super) mod source;
+mod source_attention;
+mod token_attention;
+pub(super) mod usage;
+mod usage_stream;
+pub(super) mod user_group;
+
+use hyper::StatusCode;
+use quartermaster_core::domain::time::Day;
+use quartermaster_replica::Consistency;
+use serde::de::DeserializeOwned;
+
+use super::schema;
+use crate::api::error::{ApiError, BadRequest};
+use crate::api::request::check_encoding;
+use crate::api::response::Response;
+use crate::api::router::Result;
+use crate::api::{Call, consistency, shown};
+
+/// The query parameter that asks for texts that are meant for people alone.
+pub(super) const PLAIN: &str = "plain";
+
+/// The OpenAPI document of this API.
+pub(super) fn openapi(_call: &Call) -> Result {
+    Ok(Response::ok(&super::openapi::document()))
+}
+
+/// Adds the age of the state to a stale reply.
+pub(super) fn with_age(call: &Call, response: Response) -> Result {
+    match &call.view {
+        Some(view) if consistency(&call.head)? == Consistency::Stale => {
+            Ok(response.with("quartermaster-age-ms", &view.age.as_millis().to_string()))
+        }
+        Some(_) | None => Ok(response),
+    }
+}
+
+impl Call {
+    /// The body as JSON, and the bytes that the idempotency key is bound to.
+    async fn json<T: DeserializeOwned>(&mut self) -> Result<(T, bytes::Bytes)> {
+        let body = self.body.read(&self.head, self.cx.limits.body_bytes).await?;
+        Ok((schema::read(&body)?, body))
+    }
+
+    /// The body as JSON, if there is one.
+    async fn json_or_none<T: DeserializeOwned>(&mut self) -> Result<(Option<T>, bytes::Bytes)> {
+        let body = self.body.read(&self.head, self.cx.limits.body_bytes).await?;
+        if body.is_empty() { Ok((None, body)) } else { Ok((Some(schema::read(&body)?), body)) }
+    }
+
+    /// Reads and ignores the body of a request that needs none, such as `{}`. Refuses one that is compressed or too
+    /// large.
+    async fn no_body(&mut self) -> Result<()> {
+        check_encoding(&self.head)?;
+        self.body.read(&self.head, self.cx.limits.login_bytes).await?;
+        Ok(())
+    }
+}
+
+/// The reply to a successful request that has no result.
+fn done() -> Response {
+    Response::empty(StatusCode::NO_CONTENT)
+}
+
+fn missing(what: &'static str, name: &str) -> ApiError {
+    ApiError::NotFound { what, name: name.to_owned() }
+}
+
+fn bad_body(what: impl Into<String>) -> ApiError {
+    BadRequest::BadBody { what: what.into() }.into()
+}
+
+/// A query parameter with a date, as a day.
+fn date(call: &Call, name: &'static str) -> Result<Option<Day>> {
+    let Some(text) = call.head.param(name) else { return Ok(None) };
+    let bad = || BadRequest::BadQuery { name, what: format!("{:?} is no date such as 2026-11-22", shown(text)) };
+    let date = text.parse::<chrono::NaiveDate>().map_err(|_no_date| bad())?;
+    let days = date.signed_duration_since(chrono::NaiveDate::default()).num_days();
+    Ok(Some(Day(u32::try_from(days).map_err(|_before_1970| bad())?)))
+}

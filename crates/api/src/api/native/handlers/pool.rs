@@ -1,0 +1,157 @@
+//! Pools.
+
+use std::collections::BTreeMap;
+
+use hyper::StatusCode;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::name::SlaveId;
+use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, MoveSlaves, Pool, Quota};
+use quartermaster_core::domain::state::{RULES_7, State};
+use quartermaster_core::domain::version::Object;
+use quartermaster_core::projection::pools::{self, PoolView};
+use quartermaster_types::quantity;
+
+use super::account::list_after;
+use super::list::{self, Rows};
+use super::{Call, Result, bad_body, done, missing, slave};
+use crate::api::condition::etag;
+use crate::api::native::journal_view::members;
+use crate::api::native::schema::{self, QuotaWord};
+use crate::api::response::Response;
+use crate::api::submit::needs_upgrade;
+
+/// Most slaves in the `slaves_used_bytes` of one reply.
+const SLAVES: usize = 10_000;
+
+pub(in crate::api::native) fn list(call: &Call) -> Result {
+    let stack = call.head.param("stack").map(str::to_lowercase);
+    let (state, search) = (&call.view().state, list::search(call));
+    let total = (stack.is_none() && search.is_empty()).then(|| state.pools.by_name.len());
+    let fits =
+        move |pool: &&Pool| stack.as_deref().is_none_or(|stack| *pool.stack == *stack) && search.is_in(&pool.name);
+    if let Some(limit) = list::sorted(call, "fullest")? {
+        let fitting: Vec<&Pool> = state.pools.by_name.values().filter(fits).collect();
+        let fullest = pools::views(state, pools::fullest(state, &fitting, limit));
+        return Ok(list::top(fullest.map(|view| pool(state, &view)), fitting.len()));
+    }
+    list::response(call, total, move |view, after, limit| {
+        let later = view.state.pools.by_name.range::<_, str>(list_after(after));
+        let Rows { items, next } = Rows::collect(later.map(|(name, pool)| (name, Some(pool).filter(&fits))), limit);
+        Rows { items: pools::views(&view.state, items).map(|found| pool(&view.state, &found)).collect(), next }
+    })
+}
+
+pub(in crate::api::native) fn get(call: &Call) -> Result {
+    let after = call.head.param("slaves_after").map(list::position);
+    one(&call.view().state, call.name(0), after.as_deref(), StatusCode::OK)
+}
+
+pub(in crate::api::native) async fn delete(call: &mut Call) -> Result {
+    call.no_body().await?;
+    call.submit(Command::DeletePool { pool: call.name(0).into() }, b"").await.map(|_| done())
+}
+
+fn quota(value: &QuotaWord) -> Result<Quota> {
+    match value {
+        QuotaWord::Bytes(bytes) => Ok(Quota::Bytes(*bytes)),
+        QuotaWord::Text(text) if text.trim().eq_ignore_ascii_case("max") => Ok(Quota::Max),
+        QuotaWord::Text(text) => {
+            let wanted = || format!("quota is a number of bytes, \"50MB\" or \"MAX\", not {text:?}");
+            quantity::bytes(text).map(Quota::Bytes).map_err(|_reason| bad_body(wanted()))
+        }
+    }
+}
+
+/// The members of a pool: `*` means all slaves. GUIDs are kept as they are written.
+fn slaves(names: &[String]) -> Members {
+    let named = names.iter().filter(|name| *name != "*").map(|name| SlaveId::from(name.trim()));
+    Members { all: names.iter().any(|name| name == "*"), named: named.collect() }
+}
+
+pub(in crate::api::native) async fn create(call: &mut Call) -> Result {
+    let (request, body) = call.json::<schema::NewPool>().await?;
+    let name = request.name.trim();
+    let command = CreatePool {
+        pool: name.into(),
+        stack: request.stack.to_lowercase().into(),
+        quota: quota(&request.quota)?,
+        members: slaves(&request.slaves),
+        description: request.description.into(),
+    };
+    let answer = call.submit(Command::CreatePool(command), &body).await?;
+    one(&answer.view.state, name, None, StatusCode::CREATED)
+}
+
+pub(in crate::api::native) async fn edit(call: &mut Call) -> Result {
+    let name = call.name(0).to_owned();
+    let (request, body) = call.json::<schema::PoolChanges>().await?;
+    let command = EditPool {
+        pool: name.as_str().into(),
+        quota: request.quota.as_ref().map(quota).transpose()?,
+        members: request.slaves.as_deref().map(slaves),
+        append: request.append_slaves,
+        description: request.description.map(Into::into),
+    };
+    let answer = call.submit(Command::EditPool(command), &body).await?;
+    one(&answer.view.state, &name, None, StatusCode::OK)
+}
+
+pub(in crate::api::native) async fn move_slaves(call: &mut Call) -> Result {
+    let (request, body) = call.json::<schema::MovedSlaves>().await?;
+    if call.view().state.rules < RULES_7 {
+        return Err(needs_upgrade("moving slaves").into());
+    }
+    let slaves = request.slaves.iter().map(|slave| slave.trim().into()).collect();
+    let answer = call.submit(Command::MoveSlaves(MoveSlaves { pool: call.name(0).into(), slaves }), &body).await?;
+    one(&answer.view.state, call.name(0), None, StatusCode::OK)
+}
+
+fn one(state: &State, name: &str, after: Option<&str>, status: StatusCode) -> Result {
+    let view = pools::pool(state, name).ok_or_else(|| missing("pool", name))?;
+    let mut answer = pool(state, &view);
+    let (used, next) = slaves_used(state, view.pool, after);
+    answer.slaves_used_bytes = Some(used);
+    answer.slaves_next = Some(next.as_deref().map(list::cursor));
+    let named = view.pool.members.named.iter();
+    answer.slave_labels = named.filter_map(|id| Some((id.to_string(), slave::own_label(state, id)?))).collect();
+    Ok(Response::json(status, &answer).with_etag(answer.etag.as_ref()))
+}
+
+/// One page of the bytes that each slave used of a pool today.
+fn slaves_used(state: &State, pool: &Pool, after: Option<&str>) -> (BTreeMap<String, u64>, Option<String>) {
+    let mut used = BTreeMap::new();
+    let mut last = None;
+    for (slave, bytes) in pools::slaves_used(state, pool, after).filter(|(_, bytes)| *bytes > 0) {
+        if used.len() == SLAVES {
+            return (used, last);
+        }
+        used.insert(slave.to_string(), bytes);
+        last = Some(slave.to_string());
+    }
+    (used, None)
+}
+
+fn pool(state: &State, view: &PoolView<'_>) -> schema::Pool {
+    let pool = view.pool;
+    schema::Pool {
+        name: pool.name.to_string(),
+        stack: pool.stack.to_string(),
+        active: view.is_active,
+        quota_bytes: view.quota_bytes,
+        effective_quota_bytes: view.effective_quota_bytes,
+        used_bytes: view.used_bytes,
+        slaves: members(&pool.members),
+        slaves_used_bytes: None,
+        slaves_next: None,
+        description: pool.description.to_string(),
+        fixed: pool.fixed,
+        warning_count: view.days_over.len() as u64,
+        warning_days: view.days_over.iter().map(|&day| day.into()).collect(),
+        in_violation: view.in_violation,
+        slave_count: view.warnings.slaves,
+        violating_slaves: view.warnings.violating,
+        created: pool.created.into(),
+        slave_labels: BTreeMap::new(),
+        etag: etag(state, Object::Pool(&pool.name)),
+    }
+}

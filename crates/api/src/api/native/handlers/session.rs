@@ -1,0 +1,398 @@
+//! Sessions: taking a seat, waiting for one, keeping, claiming, borrowing and giving it back.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use ::metrics::{counter, histogram};
+use hyper::StatusCode;
+use quartermaster_core::domain::account::user::Right;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::name::{Hash, Name};
+use quartermaster_core::domain::origin::client_address;
+use quartermaster_core::domain::record::Outcome;
+use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::seat::event::SeatEvent;
+use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, QueueEntry, SeatCommand, Session};
+use quartermaster_core::domain::state::State;
+use quartermaster_core::projection::seats::{self, SeatView};
+use quartermaster_replica::metrics;
+use quartermaster_replica::{Consistency, View};
+use tokio::time::{Instant, sleep};
+
+use super::audit::failed;
+use super::list::{self, Rows};
+use super::seat::{may_see, requested_type};
+use super::usage::with_cluster;
+use super::{Call, Result, bad_body, done, missing};
+use crate::api::error::ApiError;
+use crate::api::native::schema::{self, SeatState};
+use crate::api::request::Head;
+use crate::api::response::Response;
+use crate::api::{borrow_proof, submit};
+use crate::auth::token;
+
+/// Longest wait for a seat. A long poll may continue after the request's own deadline, which leaves time for the claim.
+const WAIT_MS: u64 = 20_000;
+/// Least time for the claim after a wait, because the request's own deadline may have passed by then.
+const CLAIM: Duration = Duration::from_secs(5);
+/// How often a waiting request checks whether it has its seat, while few requests wait on this node.
+const CHECK_MS: u64 = 20;
+/// How many checks all waiting requests of a node make together in a millisecond. More would be noticeable.
+const CHECKS_PER_MS: u64 = 50;
+
+/// How many requests wait on this node.
+static WAITING: AtomicU64 = AtomicU64::new(0);
+
+/// Returns the caller's own seat.
+pub(in crate::api::native) async fn give_back(call: &mut Call) -> Result {
+    let id = call.number()?;
+    call.no_body().await?;
+    end(call, id, SeatCommand::Return { id }, b"").await
+}
+
+/// Releases another user's seat.
+pub(in crate::api::native) async fn release(call: &mut Call) -> Result {
+    let id = call.number()?;
+    let (request, body) = call.json_or_none::<schema::ReleaseRequest>().await?;
+    let even_borrowed = request.unwrap_or_default().even_borrowed;
+    end(call, id, SeatCommand::Release { id, even_borrowed }, &body).await
+}
+
+/// A session or queue entry as the API shows it.
+pub(super) fn seat(state: &State, view: &SeatView<'_>) -> schema::Seat {
+    match view {
+        SeatView::Session(session) => schema::Seat {
+            seat: session.id,
+            state: state_of(session),
+            product: session.seat_type.to_string(),
+            user: session.user.to_string(),
+            address: session.address.to_string(),
+            client: session.client.to_string(),
+            workers: session.workers,
+            reservation: session.reservation.as_ref().map(ToString::to_string),
+            since: session.since.into(),
+            waited_ms: Some(session.waited_ms),
+            last_beat: Some(session.last_heartbeat.into()),
+            ends: session.ends.unless_never(),
+            next_beat_in_ms: (!session.borrowed).then(|| {
+                let next = state.seats.rules_of(&session.seat_type).next_heartbeat_ms(session.id);
+                next.min(session.ends.0.saturating_sub(session.last_heartbeat.0) / 2)
+            }),
+            position: None,
+            estimate_ms: None,
+            unlicensed_seats: unlicensed(state, &session.seat_type),
+        },
+        SeatView::QueueEntry { entry, position, estimate_ms } => schema::Seat {
+            seat: entry.id,
+            state: SeatState::Waiting,
+            product: entry.seat_type.to_string(),
+            user: entry.user.to_string(),
+            address: entry.address.to_string(),
+            client: entry.client.to_string(),
+            workers: entry.need.most,
+            reservation: None,
+            since: entry.since.into(),
+            waited_ms: None,
+            last_beat: None,
+            ends: entry.ends.unless_never(),
+            next_beat_in_ms: Some(state.seats.rules_of(&entry.seat_type).place_ms / 3),
+            position: Some(*position),
+            estimate_ms: *estimate_ms,
+            unlicensed_seats: None,
+        },
+    }
+}
+
+fn unlicensed(state: &State, seat_type: &Name) -> Option<u64> {
+    let licensed = state.seats.types.get(seat_type).map_or(0, |kind| kind.count);
+    state.seats.tally(seat_type).held.checked_sub(licensed).filter(|seats| *seats > 0)
+}
+
+const fn state_of(session: &Session) -> SeatState {
+    if session.borrowed { SeatState::Borrowed } else { SeatState::Held }
+}
+
+fn one(state: &State, id: u64) -> Result<schema::Seat> {
+    let found = seats::seat(state, id).ok_or(ApiError::Refused(Refusal::SeatEnded { id }))?;
+    Ok(seat(state, &found))
+}
+
+/// Lists the caller's own sessions and queue entries; with the right to view the cluster, everybody's.
+pub(in crate::api::native) fn list(call: &Call) -> Result {
+    may_see(call)?;
+    let param = |name| call.head.param(name).map(Name::from);
+    let (seat_type, state, address) = (param("type"), param("state"), param("address"));
+    let mine = (!call.caller().may(Right::View)).then(|| call.caller().actor.user.clone());
+    let user = mine.or_else(|| param("user"));
+    let search = list::search(call);
+    let all = seat_type.is_none() && state.is_none() && address.is_none() && user.is_none() && search.is_empty();
+    let held = &call.view().state.seats;
+    let total = all.then(|| held.sessions.len() + held.queue_entries.len());
+    list::response(call, total, move |view, after, limit| {
+        let frozen = &view.state;
+        let after = after.and_then(|after| after.parse().ok()).map_or(0, |after: u64| after.saturating_add(1));
+        let fits = |expected: &Option<Name>, found: &str| expected.as_ref().is_none_or(|expected| **expected == *found);
+        let row = |found: Listed<'_>| {
+            let fits = fits(&seat_type, found.seat_type)
+                && fits(&state, found.state.as_str())
+                && fits(&address, found.address)
+                && [found.user, found.seat_type, found.address, found.client].iter().any(|text| search.is_in(text));
+            (found.id, fits.then(|| one(frozen, found.id).ok()).flatten())
+        };
+        let (sessions, entries) = (&frozen.seats.sessions, &frozen.seats.queue_entries);
+        match &user {
+            Some(user) => {
+                let ids = frozen.seats.by_user.range((user.clone(), after)..=(user.clone(), u64::MAX));
+                let listed =
+                    |id: &u64| sessions.get(id).map(Listed::held).or_else(|| entries.get(id).map(Listed::waiting));
+                Rows::collect(ids.filter_map(|(_, id)| listed(id)).map(row), limit)
+            }
+            None => {
+                let held = sessions.range(after..).map(|(_, session)| Listed::held(session));
+                let waiting = entries.range(after..).map(|(_, entry)| Listed::waiting(entry));
+                Rows::collect(merge(held, waiting).map(row), limit)
+            }
+        }
+    })
+}
+
+/// What the list's filters read of a session or queue entry. Its row costs more: a place in the queue is counted.
+struct Listed<'a> {
+    id: u64,
+    state: SeatState,
+    seat_type: &'a str,
+    user: &'a str,
+    address: &'a str,
+    client: &'a str,
+}
+
+impl<'a> Listed<'a> {
+    fn held(session: &'a Arc<Session>) -> Listed<'a> {
+        let Session { id, seat_type, user, address, client, .. } = &**session;
+        Listed { id: *id, state: state_of(session), seat_type, user, address, client }
+    }
+
+    fn waiting(entry: &'a Arc<QueueEntry>) -> Listed<'a> {
+        let QueueEntry { id, seat_type, user, address, client, .. } = &**entry;
+        Listed { id: *id, state: SeatState::Waiting, seat_type, user, address, client }
+    }
+}
+
+/// Merges two iterators that are sorted by id into one.
+fn merge<'a>(
+    left: impl Iterator<Item = Listed<'a>>,
+    right: impl Iterator<Item = Listed<'a>>,
+) -> impl Iterator<Item = Listed<'a>> {
+    let (mut left, mut right) = (left.peekable(), right.peekable());
+    std::iter::from_fn(move || match (left.peek(), right.peek()) {
+        (Some(a), Some(b)) if a.id > b.id => right.next(),
+        (None, Some(_)) => right.next(),
+        (Some(_), _) => left.next(),
+        (None, None) => None,
+    })
+}
+
+pub(in crate::api::native) fn get(call: &Call) -> Result {
+    let id = call.number()?;
+    may_see(call)?;
+    let state = &call.view().state;
+    let found = seats::seat(state, id).map(|found| seat(state, &found));
+    let mine = |seat: &schema::Seat| call.caller().may(Right::View) || *seat.user == *call.caller().actor.user;
+    Ok(Response::ok(&found.filter(mine).ok_or_else(|| missing("seat or place in line", &id.to_string()))?))
+}
+
+fn wait_time(wait_ms: u64) -> Result<Duration> {
+    if wait_ms > WAIT_MS {
+        return Err(bad_body(format!("wait_ms is at most {WAIT_MS}; ask again to wait longer, the place is kept")));
+    }
+    Ok(Duration::from_millis(wait_ms))
+}
+
+/// Takes a seat, or waits for one.
+pub(in crate::api::native) async fn checkout(call: &mut Call) -> Result {
+    let (request, body) = call.json::<schema::CheckoutRequest>().await?;
+    let wait = wait_time(request.wait_ms)?;
+    let over = match request.over.as_deref() {
+        None | Some("clamp") => OverflowPolicy::Clamp,
+        Some("refuse") => OverflowPolicy::Refuse,
+        Some(_) => return Err(bad_body("over is clamp or refuse")),
+    };
+    let token = if request.token && !call.head.dry_run { Some(new_token()?) } else { None };
+    let command = Checkout {
+        seat_type: requested_type(request.product),
+        workers: request.workers,
+        overflow_policy: over,
+        hash: token.as_ref().map(|(_, hash)| *hash),
+        queue: request.queue,
+        address: client_address(call.view().state.rules, call.head.peer),
+        client: request.client.into(),
+    };
+    let seat_type = command.seat_type.clone();
+    let submitted = call.submit(Command::Seat(SeatCommand::Checkout(command)), &body).await;
+    let answer = match submitted {
+        Ok(answer) => answer,
+        Err(error) => {
+            if let Ok(here) = call.cx.replica.view(Consistency::Stale, call.head.deadline).await {
+                count_denied(&call.head, &here.state, seat_type.as_ref(), &error);
+            }
+            return Err(error);
+        }
+    };
+    let id = seat_of(&answer.outcome).ok_or_else(|| missing("seat or place in line", "of this request"))?;
+    let state = wait_for_seat(call, answer.view, id, wait).await?.state;
+    let held = state.seats.sessions.get(&id);
+    if let Some(session) = held {
+        count(&call.head, &session.seat_type, "granted", "ok");
+    }
+    let has = |hash: &Hash| {
+        held.and_then(|session| state.accounts.tokens.get(session.token?)).is_some_and(|at| at.hash == *hash)
+    };
+    match token {
+        Some((token, hash)) if has(&hash) => seat_reply(&state, id, Some(token)),
+        Some((token, hash)) if held.is_some() => set_token(call, id, token, hash).await,
+        Some(_) | None => seat_reply(&state, id, None),
+    }
+}
+
+fn new_token() -> Result<(String, Hash)> {
+    Ok(token::fresh()?)
+}
+
+fn seat_reply(state: &State, id: u64, token: Option<String>) -> Result {
+    let seat = one(state, id)?;
+    let status = if seat.state == SeatState::Waiting { StatusCode::ACCEPTED } else { StatusCode::CREATED };
+    Ok(Response::json(status, &schema::SeatAnswer { token, seat }).with("cache-control", "no-store"))
+}
+
+/// Gives the session this token. The caller's idempotency key is not used, because it belongs to the checkout.
+async fn set_token(call: &Call, id: u64, token: String, hash: Hash) -> Result {
+    let command = Command::Seat(SeatCommand::Claim { id, hash });
+    let mut head = Head::clone(&call.head);
+    head.deadline = head.deadline.max(Instant::now() + CLAIM);
+    let answer = submit(&call.cx, &head, &call.caller().actor, None, &command).await?;
+    call.head.record.set(answer.seq);
+    seat_reply(&answer.view.state, id, (!call.head.dry_run).then_some(token))
+}
+
+/// The id of the seat or queue entry that a checkout resulted in.
+fn seat_of(outcome: &Outcome) -> Option<u64> {
+    let Outcome::Done(events) = outcome else { return None };
+    events.iter().find_map(|event| match event {
+        Event::Seat(SeatEvent::Taken { session, .. }) => Some(session.id),
+        Event::Seat(SeatEvent::Queued { entry }) => Some(entry.id),
+        Event::Seat(SeatEvent::Kept { id, .. } | SeatEvent::Claimed { id, .. }) => Some(*id),
+        _other => None,
+    })
+}
+
+/// Counts as a waiting request on this node until it is dropped.
+struct Waiting;
+
+impl Waiting {
+    fn begin() -> Waiting {
+        WAITING.fetch_add(1, Ordering::Relaxed);
+        Waiting
+    }
+
+    /// How long until the next check. It grows with the number of waiting requests, so that all checks together cost
+    /// the same.
+    fn pause(&self) -> Duration {
+        Duration::from_millis(CHECK_MS.max(WAITING.load(Ordering::Relaxed) / CHECKS_PER_MS))
+    }
+}
+
+impl Drop for Waiting {
+    fn drop(&mut self) {
+        WAITING.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// Waits until an entry has left the queue, for at most half of the time that the entry is kept. This node's state is
+/// enough, because the log brings the change to every node.
+async fn wait_for_seat(call: &Call, now: View, id: u64, most: Duration) -> Result<View> {
+    // no other state has the entry of a dry run
+    let entry = now.state.seats.queue_entries.get(&id).filter(|_| !call.head.dry_run);
+    let Some(entry) = entry else { return Ok(now) };
+    let kept = Duration::from_millis(now.state.seats.rules_of(&entry.seat_type).place_ms / 2);
+    let until = Instant::now() + most.min(kept);
+    let (mut view, waiting) = (now, Waiting::begin());
+    while view.state.seats.queue_entries.contains_key(&id) && Instant::now() < until {
+        drop(view);
+        sleep(waiting.pause().min(until.saturating_duration_since(Instant::now()))).await;
+        view = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?;
+    }
+    Ok(view)
+}
+
+/// Renews a session, or renews a queue entry and waits for its seat.
+pub(in crate::api::native) async fn heartbeat(call: &mut Call) -> Result {
+    let id = call.number()?;
+    let (request, body) = call.json_or_none::<schema::BeatRequest>().await?;
+    let wait = wait_time(request.unwrap_or_default().wait_ms)?;
+    let answer = call.submit(Command::Seat(SeatCommand::Heartbeat { id }), &body).await?;
+    let view = wait_for_seat(call, answer.view, id, wait).await?;
+    Ok(with_cluster(Response::ok(&one(&view.state, id)?), &call.head, &view.state))
+}
+
+pub(in crate::api::native) async fn claim(call: &mut Call) -> Result {
+    let id = call.number()?;
+    call.no_body().await?;
+    let (token, hash) = new_token()?;
+    set_token(call, id, token, hash).await
+}
+
+pub(in crate::api::native) async fn borrow(call: &mut Call) -> Result {
+    let id = call.number()?;
+    let (request, body) = call.json::<schema::BorrowRequest>().await?;
+    if let Some(signer) = &call.cx.signer {
+        // no seat is borrowed that could get no proof
+        signer.at(call.view().state.now.seconds()).map_err(failed)?;
+    }
+    let answer = call.submit(Command::Seat(SeatCommand::Borrow { id, for_ms: request.for_ms }), &body).await?;
+    let state = &answer.view.state;
+    let session = state.seats.sessions.get(&id).ok_or(ApiError::Refused(Refusal::SeatEnded { id }))?;
+    let prove = || borrow_proof::prove(&call.cx, state, session).map_err(failed);
+    let proof = if call.head.dry_run { None } else { prove()? };
+    let shortened = session.ends < answer.at.plus_ms(request.for_ms);
+    Ok(Response::ok(&schema::BorrowAnswer { seat: one(state, id)?, proof, shortened }))
+}
+
+/// Ends a session or a queue entry.
+async fn end(call: &mut Call, id: u64, command: SeatCommand, body: &[u8]) -> Result {
+    let held = call.view().state.seats.sessions.get(&id).cloned();
+    let answer = call.submit(Command::Seat(command), body).await?;
+    if let Some(session) = held.filter(|_| !answer.repeated && !call.head.dry_run) {
+        let seconds = answer.at.0.saturating_sub(session.since.0) / 1_000;
+        histogram!(metrics::SESSION_DURATION, "product" => session.seat_type.to_string())
+            .record(metrics::value(seconds));
+    }
+    Ok(done())
+}
+
+fn count(head: &Head, seat_type: &str, result: &'static str, reason: &'static str) {
+    if !head.dry_run {
+        counter!(metrics::SEAT_CHECKOUTS, "product" => seat_type.to_owned(), "result" => result, "reason" => reason)
+            .increment(1);
+    }
+}
+
+/// Counts a failed checkout. Only types that exist have series of their own, because a client can send any text.
+fn count_denied(head: &Head, state: &State, seat_type: Option<&Name>, error: &ApiError) {
+    let (result, reason) = match error {
+        ApiError::Refused(Refusal::NoSeatLeft { .. } | Refusal::ConcurrentUsers { .. }) => ("denied", "no_seats"),
+        ApiError::Refused(Refusal::NoWorkersLeft { .. }) => ("denied", "no_workers"),
+        ApiError::Refused(Refusal::SeatTypeExpired { .. }) => ("denied", "expired"),
+        ApiError::Refused(Refusal::NoSuchSeatType { .. }) => ("denied", "unknown_product"),
+        ApiError::Refused(_) => ("denied", "rules"),
+        ApiError::Unavailable(_) | ApiError::TooLate { .. } => ("error", "no_quorum"),
+        _other => ("error", "other"),
+    };
+    let types = &state.seats.types;
+    let seat_type = match seat_type {
+        Some(seat_type) => types.get(seat_type).map(|kind| &kind.name),
+        None => types.get_min().map(|(name, _)| name),
+    };
+    count(head, seat_type.map_or("unknown", |name| name), result, reason);
+}

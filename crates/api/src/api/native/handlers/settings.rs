@@ -1,0 +1,123 @@
+//! The cluster's settings, and the choices for its policies.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quartermaster_core::domain::cluster::backup::ChangeSchedule;
+use quartermaster_core::domain::cluster::policy::{self, Choice, Policy};
+use quartermaster_core::domain::cluster::settings::{ChangeSettings, Settings};
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::state::RULES_6;
+use quartermaster_core::domain::state::{RULES_7, State};
+use quartermaster_core::domain::version::Object;
+use quartermaster_replica::{Consistency, is_zone};
+use tokio::time::{Instant, sleep};
+
+use super::{Call, Result, bad_body, missing};
+use crate::api::condition::etag;
+use crate::api::native::schema;
+use crate::api::response::Response;
+use crate::api::submit::needs_upgrade;
+
+/// How long the answer to a new time zone may wait for the new end of the open day.
+const DAY_MOVES: Duration = Duration::from_millis(500);
+/// How often it looks.
+const LOOK_AGAIN: Duration = Duration::from_millis(10);
+
+pub(in crate::api::native) fn get(call: &Call) -> Result {
+    Ok(response(&all(&call.view().state)))
+}
+
+pub(in crate::api::native) async fn set_policy(call: &mut Call) -> Result {
+    let (request, body) = call.json::<schema::NewChoice>().await?;
+    let policy = Policy::named(call.name(0)).ok_or_else(|| missing("policy", call.name(0)))?;
+    let names = || policy.choices().iter().map(|choice| choice.name()).collect::<Vec<_>>().join(" or ");
+    let choice = Choice::named(&request.choice).ok_or_else(|| bad_body(format!("choice is {}", names())))?;
+    let answer = call.submit(Command::SetPolicy { policy, choice }, &body).await?;
+    Ok(response(&all(&answer.view.state)))
+}
+
+pub(in crate::api::native) async fn change(call: &mut Call) -> Result {
+    let (request, body) = call.json::<schema::SettingsChanges>().await?;
+    if let Some(zone) = request.zone.as_ref().filter(|zone| !is_zone(zone)) {
+        return Err(bad_body(format!("no such zone: {zone:?}; write an IANA zone such as Europe/Berlin")));
+    }
+    let before = call.view().state.calendar;
+    // Since rules 7, the open day keeps its end.
+    let moves = call.view().state.rules < RULES_7
+        && request.zone.as_ref().is_some_and(|zone| **zone != *call.view().state.settings.zone);
+    let schedule = ChangeSchedule { every_ms: request.backup_every_ms, keep: request.backup_keep };
+    let settings = ChangeSettings {
+        zone: request.zone.map(Into::into),
+        retention_days: request.retention_days,
+        retention_bytes: request.retention_bytes,
+        report_interval_ms: request.report_interval_ms,
+        silent_after_ms: request.silent_after_ms,
+        squash_threshold: request.squash_threshold,
+        lockout_failures: request.lockout_failures,
+        lockout_ms: request.lockout_ms,
+        session_ms: request.session_ms,
+    };
+    let command = if schedule == ChangeSchedule::default() {
+        Command::ChangeSettings(settings)
+    } else if call.view().state.rules < RULES_6 {
+        return Err(needs_upgrade("scheduling backups").into());
+    } else {
+        Command::ChangeSchedule { settings, schedule }
+    };
+    let mut view = call.submit(command, &body).await?.view;
+    // The leader moves the open day's end right after. It stays where both zones have the same midnight.
+    let end = Instant::now() + DAY_MOVES;
+    while moves && !call.head.dry_run && view.state.calendar == before && Instant::now() < end {
+        sleep(LOOK_AGAIN).await;
+        view = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?;
+    }
+    let mut settings = all(&view.state);
+    if moves && call.head.dry_run {
+        // only the leader knows it, once it has moved
+        settings.day_ends = None;
+    }
+    Ok(response(&settings))
+}
+
+fn response(settings: &schema::Settings) -> Response {
+    Response::ok(settings).with_etag(settings.etag.as_ref())
+}
+
+/// The settings of a new cluster.
+pub fn default_settings() -> schema::Settings {
+    all(&State::default())
+}
+
+/// All settings, with the current choice for each policy.
+fn all(state: &State) -> schema::Settings {
+    let current = |policy: Policy| (policy.name().into(), policy::current_choice(state, policy).name().into());
+    schema::Settings {
+        policies: Policy::ALL.into_iter().map(current).collect(),
+        day_ends: Some(state.calendar.ends.into()),
+        backup_every_ms: Some(state.backups.every_ms),
+        backup_keep: Some(state.backups.keep),
+        etag: etag(state, Object::Settings),
+        ..settings(&state.settings)
+    }
+}
+
+/// Settings as the API and the journal show them, without the policies.
+pub(in crate::api::native) fn settings(settings: &Settings) -> schema::Settings {
+    schema::Settings {
+        zone: settings.zone.to_string(),
+        retention_days: settings.retention_days,
+        retention_bytes: settings.retention_bytes,
+        report_interval_ms: settings.report_interval_ms,
+        silent_after_ms: settings.silent_after_ms,
+        squash_threshold: settings.squash_threshold,
+        lockout_failures: settings.lockout_failures,
+        lockout_ms: settings.lockout_ms,
+        session_ms: settings.session_ms,
+        policies: BTreeMap::new(),
+        day_ends: None,
+        backup_every_ms: None,
+        backup_keep: None,
+        etag: None,
+    }
+}

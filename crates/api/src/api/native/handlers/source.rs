@@ -1,0 +1,266 @@
+//! Sources: what agents read of other license servers.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use hyper::StatusCode;
+use quartermaster_core::domain::account::binding::own_source;
+use quartermaster_core::domain::account::user::Right;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::source::{
+    Description, Meter, Reading, Source, SourceCommand, SourceEvent, SourceLicense,
+};
+use quartermaster_core::domain::state::{RULES_7, State};
+use quartermaster_core::domain::time::{Day, Moment, NEVER};
+use quartermaster_core::projection::sources::{current, expiries, is_silent, meter_named};
+use quartermaster_replica::Consistency;
+
+use super::list::{self, Rows};
+use super::{Call, Result, bad_body, date, done, missing};
+use crate::api::native::schema::{self, SourceKind, SourceProblem, SourceState};
+use crate::api::response::Response;
+use crate::api::submit::needs_upgrade;
+use crate::api::{refusal_messages, shown};
+
+/// How many days of history a request gets that names no first one.
+const DAYS: u32 = 30;
+
+pub(in crate::api::native) async fn report(call: &mut Call) -> Result {
+    let (report, body) = call.json::<schema::SourceReport>().await?;
+    if report.kind == SourceKind::Other {
+        return Err(bad_body(format!("kind is one of {}", SourceKind::WORDS.join(", "))));
+    }
+    let description = match (&report.licenses, &report.meters, report.problem) {
+        (Some(licenses), Some(meters), _) => Some(description(licenses, meters)),
+        (None, None, Some(_)) => None,
+        _ => return Err(bad_body("give both licenses and meters, or neither and a problem")),
+    };
+    upgraded(call)?;
+    if let Some(refusal) = refuse_other_source(call).await? {
+        return Ok(refusal);
+    }
+    let (source, state) = (Name::from(call.name(0)), &call.view().state);
+    let known = state.sources.get(&source).map(|known| &*known.description);
+    let description = description.filter(|new| known != Some(new)).map(Arc::new);
+    let values = report.meters.iter().flatten().filter_map(|meter| Some((meter.name.as_str().into(), meter.used?)));
+    let reading = Reading {
+        kind: report.kind.as_str().into(),
+        day: report.day.map(|day| Day(u32::try_from(day.0.to_epoch_days()).unwrap_or(0))),
+        values: values.collect(),
+        problem: report.problem.map_or("", SourceProblem::as_str).into(),
+    };
+    call.submit(Command::Source(SourceCommand::Report { source, description, reading }), &body).await.map(|_| done())
+}
+
+/// The reply to an account that is bound to another source. Nothing is proposed, because an agent that is set up
+/// wrongly would leave a record every minute.
+async fn refuse_other_source(call: &mut Call) -> Result<Option<Response>> {
+    let (user, asked) = (call.caller().actor.user.clone(), Name::from(call.name(0)));
+    let other = |state: &State| own_source(state, &user).filter(|own| **own != asked).cloned();
+    if other(&call.view().state).is_none() {
+        return Ok(None);
+    }
+    // The binding may just have been corrected on another node.
+    let fresh = call.cx.replica.view(Consistency::Linearizable, call.head.deadline).await?;
+    let Some(own) = other(&fresh.state) else { return Ok(None) };
+    // Released agents expect the code that the rules give.
+    let numbers = refusal_messages::refusal(&Refusal::NotAllowed { needs: Right::ReportUsage }).numbers;
+    let error = schema::ErrorDetail {
+        code: numbers.code().into(),
+        message: format!("this user is bound to {}, and may not report on the source {}", shown(&own), shown(&asked)),
+        numbers: numbers.numbers(),
+        hint: "bind the user to this source: `quartermaster user edit USER --source NAME`".to_owned(),
+        done: schema::Done::No,
+    };
+    Ok(Some(Response::json(StatusCode::FORBIDDEN, &schema::ErrorResponse { error })))
+}
+
+pub(in crate::api::native) async fn forget(call: &mut Call) -> Result {
+    call.no_body().await?;
+    upgraded(call)?;
+    call.submit(Command::Source(SourceCommand::Forget { source: call.name(0).into() }), b"").await.map(|_| done())
+}
+
+fn upgraded(call: &Call) -> Result<&State> {
+    let state = &*call.view().state;
+    if state.rules < RULES_7 { Err(needs_upgrade("a source").into()) } else { Ok(state) }
+}
+
+fn description(licenses: &[schema::SourceLicense], meters: &[schema::SourceMeter]) -> Description {
+    let license = |one: &schema::SourceLicense| SourceLicense {
+        id: one.id.as_str().into(),
+        label: one.label.as_str().into(),
+        kind: one.kind.as_str().into(),
+        starts: one.starts.map_or(Moment(0), |time| Moment(time.millis())),
+        expires: one.expires.map_or(NEVER, |time| Moment(time.millis())),
+        meter: one.meter.as_str().into(),
+        amount: one.amount,
+        unit: one.unit.as_str().into(),
+    };
+    let meter = |one: &schema::SourceMeter| Meter {
+        name: one.name.as_str().into(),
+        unit: one.unit.as_str().into(),
+        daily: one.daily,
+        limit: one.limit,
+    };
+    let mut all =
+        Description { licenses: licenses.iter().map(license).collect(), meters: meters.iter().map(meter).collect() };
+    // Another order is no change.
+    all.licenses.sort_by(|one, other| one.id.cmp(&other.id));
+    all.meters.sort_by(|one, other| one.name.cmp(&other.name));
+    all
+}
+
+pub(in crate::api::native) fn list(call: &Call) -> Result {
+    let search = list::search(call);
+    let total = search.is_empty().then(|| call.view().state.sources.len());
+    list::response(call, total, move |view, after, limit| {
+        let later = view.state.sources.iter().filter(|(name, _)| after.is_none_or(|after| name.as_str() > after));
+        Rows::collect(
+            later.map(|(name, one)| (name, search.is_in(name).then(|| source(name, one, view.state.now)))),
+            limit,
+        )
+    })
+}
+
+pub(in crate::api::native) fn get(call: &Call) -> Result {
+    Ok(Response::ok(&source(call.name(0), named(call)?, call.view().state.now)))
+}
+
+fn named(call: &Call) -> Result<&Source> {
+    call.view().state.sources.get(call.name(0)).map(Arc::as_ref).ok_or_else(|| missing("source", call.name(0)))
+}
+
+pub(in crate::api::native) fn days(call: &Call) -> Result {
+    let source = named(call)?;
+    let from = date(call, "from")?.unwrap_or(call.view().state.calendar.today.back(DAYS - 1));
+    let (wanted, mut rows) = (from..=date(call, "to")?.unwrap_or(Day(u32::MAX)), Vec::new());
+    for (name, series) in &source.series {
+        if call.head.param("meter").is_some_and(|meter| !meter.is_empty() && meter != name) {
+            continue;
+        }
+        let unit = meter_named(source, name).map_or("", |meter| &meter.unit);
+        rows.extend(series.days.iter().filter(|one| wanted.contains(&one.day)).map(|one| schema::SourceDay {
+            day: one.day.into(),
+            meter: name.to_string(),
+            unit: unit.to_owned(),
+            used: one.used,
+            limit: one.limit,
+        }));
+    }
+    let total = rows.len();
+    Ok(list::top(rows.into_iter(), total))
+}
+
+/// Each license once, however many sources have it. Copies that differ are listed apart, so that no source can hide
+/// what another one says of a license.
+pub(in crate::api::native) fn licenses(call: &Call) -> Result {
+    let total = watched(&call.view().state).len();
+    list::response(call, Some(total), |view, after, limit| {
+        let later = watched(&view.state).into_iter().filter(|(key, _)| after.is_none_or(|after| key.as_str() > after));
+        Rows::collect(later.map(|(key, copies)| (key, Some(watched_license(&copies, view.state.now)))), limit)
+    })
+}
+
+/// A source by name, and one of its licenses.
+type Held<'a> = (&'a Name, &'a Source, &'a SourceLicense);
+
+/// The equal copies of each license, by their cursor: the license's id, followed by the first of their sources if
+/// an earlier source has a different copy.
+fn watched(state: &State) -> BTreeMap<String, Vec<Held<'_>>> {
+    let mut equal: BTreeMap<_, Vec<Held<'_>>> = BTreeMap::new();
+    for (name, source) in &state.sources {
+        for own in &source.description.licenses {
+            let SourceLicense { id, label, kind, starts, expires, meter: _, amount, unit } = own;
+            equal.entry((id, expires, starts, amount, unit, kind, label)).or_default().push((name, source, own));
+        }
+    }
+    let mut groups: Vec<_> = equal.into_values().collect();
+    groups.sort_by_key(|copies| copies[0].0);
+    let mut all = BTreeMap::new();
+    for copies in groups {
+        let (name, _, SourceLicense { id, .. }) = copies[0];
+        // No id has this control character, so the keys are unique.
+        let key = if all.contains_key(id.as_str()) { format!("{id}\u{1}{name}") } else { id.to_string() };
+        all.insert(key, copies);
+    }
+    all
+}
+
+fn watched_license(copies: &[Held<'_>], now: Moment) -> schema::WatchedLicense {
+    let mut one =
+        schema::WatchedLicense { license: license(copies[0].2), sources: Vec::new(), used: Some(0), limit: None };
+    for (name, source, own) in copies {
+        let meter = meter_named(source, &own.meter).filter(|_| (own.starts..own.expires).contains(&now));
+        let used = meter.and_then(|meter| current(source, meter, now));
+        one.sources.push(name.to_string());
+        one.used = one.used.zip(used).map(|(sum, used)| sum.saturating_add(used));
+        one.limit = one.limit.max(meter.and_then(|meter| meter.limit));
+    }
+    one
+}
+
+fn source(name: &str, source: &Source, now: Moment) -> schema::Source {
+    let with_value = |one: &Meter| {
+        let series = source.series.get(&one.name);
+        schema::SourceMeter { used: series.map(|it| it.latest), read_at: series.map(|it| it.at.into()), ..meter(one) }
+    };
+    schema::Source {
+        name: name.to_owned(),
+        kind: source.kind.as_str().into(),
+        state: match problem(&source.problem) {
+            _ if is_silent(source, now) => SourceState::Silent,
+            Some(_) => SourceState::Failing,
+            None => SourceState::Ok,
+        },
+        problem: problem(&source.problem),
+        tried_at: source.tried.into(),
+        read_at: source.read.map(Into::into),
+        next_expiry: expiries(source, now).map(|license| license.expires).min().map(Into::into),
+        licenses: source.description.licenses.iter().map(license).collect(),
+        meters: source.description.meters.iter().map(with_value).collect(),
+    }
+}
+
+fn problem(word: &str) -> Option<SourceProblem> {
+    (!word.is_empty()).then(|| word.into())
+}
+
+fn license(license: &SourceLicense) -> schema::SourceLicense {
+    schema::SourceLicense {
+        id: license.id.to_string(),
+        label: license.label.to_string(),
+        kind: license.kind.to_string(),
+        starts: (license.starts > Moment(0)).then(|| license.starts.into()),
+        expires: license.expires.unless_never(),
+        meter: license.meter.to_string(),
+        amount: license.amount,
+        unit: license.unit.to_string(),
+    }
+}
+
+fn meter(Meter { name, unit, daily, limit }: &Meter) -> schema::SourceMeter {
+    let (name, unit) = (name.to_string(), unit.to_string());
+    schema::SourceMeter { name, unit, daily: *daily, limit: *limit, used: None, read_at: None }
+}
+
+/// An event, as the journal shows it.
+pub(in crate::api::native) fn event(event: SourceEvent) -> schema::Event {
+    let source = event.source().to_string();
+    match event {
+        SourceEvent::Described { description, .. } => schema::Event::SourceDescribed {
+            source,
+            licenses: description.licenses.iter().map(license).collect(),
+            meters: description.meters.iter().map(meter).collect(),
+        },
+        SourceEvent::Read { reading, .. } => schema::Event::SourceRead {
+            source,
+            day: reading.day.map(Into::into),
+            problem: (!reading.problem.is_empty()).then(|| reading.problem.to_string()),
+            values: reading.values.into_iter().map(|(meter, value)| (meter.into(), value)).collect(),
+        },
+        SourceEvent::Forgotten { .. } => schema::Event::SourceForgotten { source },
+    }
+}

@@ -1,0 +1,90 @@
+//! What needs attention on sources.
+
+use quartermaster_core::domain::source::Source;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_core::projection::sources::{current, expiries, is_due, is_silent, one_line};
+use quartermaster_types::duration::rough;
+
+use crate::api::native::schema::{AttentionItem, Severity, Topic, amount_text};
+use crate::health::{Advice as _, item, with_name};
+
+/// From which share of its limit a meter is nearly full, in percent.
+const NEARLY_FULL: u128 = 90;
+/// After how long without a reading a source is listed, so that a single failure is not.
+const UNREAD_MS: u64 = 3 * 60_000;
+
+/// At most `per_kind` items of each kind, and one for the rest. Without a leader no reading arrives, which says nothing
+/// of the sources.
+pub(super) fn items(state: &State, has_leader: bool, per_kind: usize) -> Vec<AttentionItem> {
+    let mut all = Vec::new();
+    for (name, source) in &state.sources {
+        all.extend(of_licenses(name, source, state.now).chain(of_meters(name, source, state.now)));
+        all.extend(unread(name, source, state.now).filter(|_| has_leader));
+    }
+    all.sort_by(|(rank, one), (other_rank, other)| (&one.kind, rank).cmp(&(&other.kind, other_rank)));
+    let mut items = Vec::new();
+    for alike in all.chunk_by(|(_, one), (_, other)| one.kind == other.kind) {
+        items.extend(alike.iter().take(per_kind).map(|(_, one)| one.clone()));
+        items.extend(alike.get(per_kind).map(|(_, next)| {
+            let text = format!("{} more like this on sources", alike.len() - per_kind);
+            item(next.severity, Topic::Source, &next.kind, text).next("see all sources", "source list")
+        }));
+    }
+    items
+}
+
+/// An item, and its place among those of its kind.
+type Ranked = (u64, AttentionItem);
+
+fn about(name: &str, severity: Severity, kind: &str, text: &str, step: &str) -> AttentionItem {
+    let command = with_name("source show", name, "");
+    item(severity, Topic::Source, kind, format!("source {name}: {}", one_line(text))).next(step, &command).about(name)
+}
+
+fn span(from: Moment, to: Moment) -> String {
+    rough(from.seconds().abs_diff(to.seconds()))
+}
+
+fn of_licenses(name: &str, source: &Source, now: Moment) -> impl Iterator<Item = Ranked> {
+    expiries(source, now).filter(move |license| is_due(license, now)).map(move |license| {
+        let (label, span) = (&license.label, span(now, license.expires));
+        let (severity, kind, text) = if license.expires <= now {
+            (Severity::Error, "source_license_expired", format!("license {label} expired {span} ago"))
+        } else {
+            (Severity::Warn, "source_license_expiring", format!("license {label} expires in {span}"))
+        };
+        (license.expires.0, about(name, severity, kind, &text, "install a renewal on that server"))
+    })
+}
+
+fn of_meters(name: &str, source: &Source, now: Moment) -> impl Iterator<Item = Ranked> {
+    source.description.meters.iter().filter_map(move |meter| {
+        let (used, limit) = current(source, meter, now).zip(meter.limit)?;
+        let percent = u128::from(used) * 100 / u128::from(limit.max(1));
+        let (severity, kind) = match percent {
+            _ if used > limit => (Severity::Warn, "source_over_limit"),
+            // A gauge may stay at its limit for good.
+            NEARLY_FULL.. if meter.daily => (Severity::Warn, "source_runs_out"),
+            NEARLY_FULL.. => (Severity::Info, "source_near_limit"),
+            _ => return None,
+        };
+        let [used, limit] = [used, limit].map(|amount| amount_text(amount, &meter.unit));
+        let text = format!("{} is at {used} of {limit}", meter.name);
+        let rank = u64::MAX - u64::try_from(percent).unwrap_or(u64::MAX);
+        Some((rank, about(name, severity, kind, &text, "use less there, or raise the limit")))
+    })
+}
+
+fn unread(name: &str, source: &Source, now: Moment) -> Option<Ranked> {
+    let found = if is_silent(source, now) {
+        let text = format!("no agent has reported on it for {}", span(source.tried, now));
+        about(name, Severity::Warn, "source_silent", &text, "start its agent, or forget the source")
+    } else if !source.problem.is_empty() && source.read.is_none_or(|read| read.plus_ms(UNREAD_MS) < now) {
+        let text = format!("it cannot be read ({})", source.problem.replace('_', " "));
+        about(name, Severity::Warn, "source_failing", &text, "run `source check` on its agent's machine")
+    } else {
+        return None;
+    };
+    Some((0, found))
+}

@@ -1,0 +1,264 @@
+//! Events, as the journal API shows them. There is no `_` arm.
+
+#![deny(clippy::wildcard_enum_match_arm)]
+
+use quartermaster_core::domain::account::user::{Token, TokenKind, User};
+use quartermaster_core::domain::cluster::backup::BackupEvent;
+use quartermaster_core::domain::event::{DayTotals, DayUse, Event, ReportCounted};
+use quartermaster_core::domain::license::{License, Term};
+use quartermaster_core::domain::name::{Name, hex};
+use quartermaster_core::domain::pool::{PoolUid, Quota};
+use quartermaster_core::domain::slave::Row;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::signing::format_name;
+
+use super::{algorithm, backup, job, members, name_list, pool_name, report_status, seat, token_kind};
+use crate::api::native::handlers::settings::settings;
+use crate::api::native::handlers::source;
+use crate::api::native::schema::{self, Event as Shown, EventTerm};
+use crate::api::refusal_messages;
+
+/// The names of pools are taken from `state`.
+#[expect(clippy::too_many_lines, reason = "one arm for each event, and no `_` arm")]
+pub(super) fn event(event: Event, state: &State) -> Shown {
+    let texts = |names: Vec<Name>| names.into_iter().map(Into::into).collect();
+    match event {
+        Event::ClusterInitialized { cluster_id, name, settings: all, calendar, rules } => Shown::ClusterInitialized {
+            cluster_id: cluster_id.into(),
+            name: name.into(),
+            settings: settings(&all),
+            day: calendar.today.into(),
+            rules,
+        },
+        Event::SettingsChanged { settings: all } => Shown::SettingsChanged { settings: settings(&all) },
+        Event::RulesAdopted { rules } => Shown::RulesAdopted { rules },
+        Event::KeyTrusted { key } => Shown::KeyTrusted {
+            key: schema::EventKey { id: key.id.into(), algorithm: algorithm(key.algorithm), label: key.label.into() },
+        },
+        Event::KeyDistrusted { key } => Shown::KeyDistrusted { key: key.into() },
+        Event::LicenseInstalled { license } => Shown::LicenseInstalled { license: self::license(&license) },
+        Event::LicenseRemoved { license } => Shown::LicenseRemoved { license: hex(&license) },
+        Event::LicenseStarted { license } => Shown::LicenseStarted { license: hex(&license) },
+        Event::LicenseExpired { license } => Shown::LicenseExpired { license: hex(&license) },
+        Event::WarningsReset { stack, through } => {
+            Shown::WarningsReset { stack: stack.into(), through: through.into() }
+        }
+        Event::GroupActivated { group } => Shown::GroupActivated { group: group.into() },
+        Event::PoolCreated { uid, name, stack, quota, members: slaves, description, fixed } => Shown::PoolCreated {
+            pool: name.into(),
+            number: uid,
+            stack: stack.into(),
+            quota_bytes: bytes(quota),
+            slaves: members(&slaves),
+            description: description.into(),
+            fixed,
+        },
+        Event::PoolEdited { name, quota, members: slaves, description } => Shown::PoolEdited {
+            pool: name.into(),
+            quota_bytes: bytes(quota),
+            slaves: members(&slaves),
+            description: description.into(),
+        },
+        Event::PoolDeleted { name } => Shown::PoolDeleted { pool: name.into() },
+        Event::ReportCounted(counted) => report(counted, state),
+        Event::DayClosed(closed) => Shown::DayClosed {
+            day: closed.day.into(),
+            totals: totals(&closed.totals, state),
+            bulk_head: hex(&closed.bulk_head),
+            next_day: closed.calendar.today.into(),
+        },
+        Event::DaySettled { day, totals: all } => Shown::DaySettled { day: day.into(), totals: totals(&all, state) },
+        Event::SlaveEdited { slave, label } => Shown::SlaveEdited { slave: slave.into(), label: label.into() },
+        Event::SlaveForgotten { slave } => Shown::SlaveForgotten { slave: slave.into() },
+        Event::Source(event) => source::event(event),
+        Event::RefusalsCounted(counted) => {
+            let first = refusal_messages::refusal(&counted.refusal);
+            Shown::RefusalsCounted {
+                user: counted.user.into(),
+                command: counted.kind.name().into(),
+                code: first.numbers.code().into(),
+                message: first.message,
+                count: counted.count,
+            }
+        }
+        Event::UserPut { name, user } => Shown::UserPut { user: name.into(), account: account(user) },
+        Event::UserBound { name, source } => Shown::UserBound { user: name.into(), source: source.map(Into::into) },
+        Event::UserDeleted { name } => Shown::UserDeleted { user: name.into() },
+        Event::RolePut { name, rights, builtin } => Shown::RolePut {
+            role: name.into(),
+            builtin,
+            rights: rights.iter().map(|right| right.name().into()).collect(),
+        },
+        Event::RoleDeleted { name } => Shown::RoleDeleted { role: name.into() },
+        Event::TokenPut { token } => Shown::TokenPut { token: self::token(token) },
+        Event::TokensEnded { ids } => Shown::TokensEnded { ids },
+        Event::TokensUsed { ids } => Shown::TokensUsed { ids },
+        Event::LockedOut { user, address, until } => {
+            Shown::LockedOut { user: user.into(), address: address.into(), until: until.into() }
+        }
+        Event::LocksEnded { locks } => {
+            let lock = |(user, address): (Name, Name)| schema::Lock { user: user.into(), address: address.into() };
+            Shown::LocksEnded { locks: locks.into_iter().map(lock).collect() }
+        }
+        Event::AdminReset { request } => Shown::AdminReset { request: hex(&request) },
+        Event::UserUnlocked { name } => Shown::UserUnlocked { user: name.into() },
+        Event::TicketCreated { ticket } => Shown::TicketCreated { node: ticket.node, expires: ticket.expires.into() },
+        Event::TicketsEnded { nodes } => Shown::TicketsEnded { nodes },
+        Event::NodeJoined { node, address } => {
+            Shown::NodeJoined { node, name: address.name.into(), peer: address.peer.into(), api: address.api.into() }
+        }
+        Event::NodeRemoved { node } => Shown::NodeRemoved { node },
+        Event::GapClosed { slave, epoch, range } => {
+            Shown::GapClosed { slave: slave.into(), epoch: epoch.into(), first: range.first, last: range.last }
+        }
+        Event::EpochClosed { slave, epoch } => Shown::EpochClosed { slave: slave.into(), epoch: epoch.into() },
+        Event::CalendarChanged { calendar } => {
+            Shown::CalendarChanged { day: calendar.today.into(), ends: calendar.ends.into() }
+        }
+        Event::StateMarked => Shown::StateMarked {},
+        Event::Seat(event) => seat::event(event),
+        Event::UserGroupPut { name, roles } => Shown::UserGroupPut { group: name.into(), roles: name_list(&roles) },
+        Event::UserGroupMembers { name, joined, left } => {
+            Shown::UserGroupMembers { group: name.into(), joined: texts(joined), left: texts(left) }
+        }
+        Event::UserGroupDeleted { name } => Shown::UserGroupDeleted { group: name.into() },
+        Event::Job(event) => job::event(event),
+        Event::LicenseRevoked { license, series } => Shown::LicenseRevoked {
+            license: hex(&license),
+            series: series
+                .map(|(format, issue)| schema::Series { format: format_name(format).into(), issue: issue.into() }),
+        },
+        Event::PolicySet { policy, choice } => {
+            Shown::PolicySet { policy: policy.name().into(), choice: choice.name().into() }
+        }
+        Event::TimeSet { to, calendar, wrong: _ } => {
+            Shown::TimeSet { to: to.into(), day: calendar.today.into(), ends: calendar.ends.into() }
+        }
+        Event::Backup(BackupEvent::Scheduled { every_ms, keep }) => Shown::BackupsScheduled { every_ms, keep },
+        Event::Backup(BackupEvent::Began { node }) => Shown::BackupBegan { node },
+        Event::Backup(BackupEvent::Ended(ended)) => Shown::BackupEnded { backup: backup(&ended) },
+        Event::ClusterRestored(restored) => Shown::ClusterRestored {
+            from: restored.from.into(),
+            seq: restored.seq,
+            cluster_id: restored.cluster_id.into(),
+            node: restored.node,
+            name: restored.address.name.into(),
+            peer: restored.address.peer.into(),
+            api: restored.address.api.into(),
+            tokens_ended: restored.end_tokens,
+        },
+    }
+}
+
+const fn bytes(quota: Quota) -> Option<u64> {
+    match quota {
+        Quota::Max => None,
+        Quota::Bytes(bytes) => Some(bytes),
+    }
+}
+
+fn license(license: &License) -> schema::EventLicense {
+    schema::EventLicense {
+        id: hex(&license.id),
+        format: format_name(license.format).into(),
+        key: license.key.clone().map(Into::into),
+        label: license.label.to_string(),
+        owner: license.owner.to_string(),
+        kind: license.kind.to_string(),
+        issue: license.issue.to_string(),
+        created: license.created.into(),
+        starts: license.starts.into(),
+        expires: license.expires.unless_never(),
+        terms: license.terms.iter().cloned().map(term).collect(),
+    }
+}
+
+fn term(term: Term) -> EventTerm {
+    match term {
+        Term::Accounts(grant) => EventTerm::Accounts {
+            accounts: grant.seats,
+            soft_accounts: grant.soft_seats,
+            hard_expiration: grant.hard_expiration,
+            hard_delete: grant.hard_delete,
+        },
+        Term::SeatLimits(limits) => {
+            EventTerm::Limits { limits_of: limits.seat_type.into(), users: limits.users, legal_holds: limits.holds }
+        }
+        Term::Seats(grant) => EventTerm::Seats {
+            seats: grant.seat_type.into(),
+            count: grant.count,
+            workers: grant.workers,
+            can_choose_workers: grant.can_choose_workers,
+        },
+        Term::Meter(meter) => EventTerm::Volume {
+            group: meter.group.into(),
+            stack: meter.stack.into(),
+            quota_bytes: meter.quota_bytes,
+            max_violations: meter.max_violations,
+            window_days: meter.window_days,
+        },
+        Term::Level(level) => EventTerm::Level { level: level.level.into(), limit: level.limit },
+        Term::Features(features) => EventTerm::Features { features: name_list(&features) },
+        Term::Cluster(cluster) => EventTerm::Cluster { cluster: cluster.into() },
+        Term::Issue(issue) => EventTerm::Issue { series: issue.series.into(), number: issue.number },
+        Term::Program(terms) => EventTerm::Program { sites: terms.sites.iter().map(|site| hex(site)).collect() },
+    }
+}
+
+fn account(user: User) -> schema::EventAccount {
+    schema::EventAccount {
+        roles: name_list(&user.roles),
+        disabled: user.disabled,
+        slave: user.slave.map(Into::into),
+        password_version: user.password_version,
+    }
+}
+
+fn token(token: Token) -> schema::EventToken {
+    schema::EventToken {
+        id: token.id,
+        version: token.version,
+        user: token.user.into(),
+        kind: token_kind(token.kind),
+        label: token.label.into(),
+        expires: token.expires.unless_never(),
+        restricted: token.kind == TokenKind::Restricted,
+    }
+}
+
+fn report(counted: ReportCounted, state: &State) -> Shown {
+    let (status, reason, day) = report_status(&counted.status);
+    let row = |row: Row| schema::EventRow {
+        bytes: row.bytes,
+        sourcetype: row.sourcetype.into(),
+        host: row.host.into(),
+        source: row.source.into(),
+        index: row.index.into(),
+    };
+    Shown::ReportJudged {
+        slave: counted.slave.into(),
+        sequence: counted.sequence,
+        epoch: counted.epoch.into(),
+        report_id: counted.report_id.into(),
+        status: status.into(),
+        reason: reason.map(Into::into),
+        day: day.map(Into::into),
+        pool: counted.pool.and_then(|uid| pool_name(state, uid)).map(ToString::to_string),
+        stack: counted.stack.into(),
+        bytes: counted.bytes,
+        rows: counted.rows.into_iter().map(row).collect(),
+        levels: counted.levels.into_iter().map(|level| (level.name.into(), level.value)).collect(),
+    }
+}
+
+fn totals(totals: &DayTotals, state: &State) -> schema::DayTotals {
+    let shown = |&DayUse { used_bytes, quota_bytes }| schema::DayUse { used_bytes, quota_bytes };
+    let name = |uid: PoolUid| pool_name(state, uid).map_or_else(|| format!("#{uid}"), ToString::to_string);
+    schema::DayTotals {
+        bytes: totals.bytes,
+        unpooled_bytes: totals.unpooled_bytes,
+        reports: totals.reports,
+        pools: totals.pools.iter().map(|(uid, used)| (name(*uid), shown(used))).collect(),
+        stacks: totals.stacks.iter().map(|(stack, used)| (stack.to_string(), shown(used))).collect(),
+    }
+}

@@ -1,0 +1,68 @@
+//! Events about seats, as the journal API shows them. A token is shown only by its id. There is no `_` arm.
+
+#![deny(clippy::wildcard_enum_match_arm)]
+
+use quartermaster_core::domain::name::Set;
+use quartermaster_core::domain::seat::event::SeatEvent;
+use quartermaster_core::domain::seat::rules::{Principal, SeatRules};
+
+use crate::api::native::schema::{self, Event};
+
+pub(super) fn event(event: SeatEvent) -> Event {
+    match event {
+        SeatEvent::Taken { session, .. } => Event::SeatTaken {
+            seat: session.id,
+            r#type: session.seat_type.to_string(),
+            user: session.user.to_string(),
+            address: session.address.to_string(),
+            client: session.client.to_string(),
+            workers: session.workers,
+            reservation: session.reservation.as_ref().map(ToString::to_string),
+            waited_ms: session.waited_ms,
+            token_id: session.token,
+            until: session.ends.into(),
+        },
+        SeatEvent::Queued { entry } => Event::SeatQueued {
+            seat: entry.id,
+            r#type: entry.seat_type.to_string(),
+            user: entry.user.to_string(),
+            address: entry.address.to_string(),
+            client: entry.client.to_string(),
+            workers: entry.need.most,
+            priority: u8::MAX - entry.rank,
+            until: entry.ends.into(),
+        },
+        SeatEvent::Kept { id, until } => Event::SeatKept { seat: id, until: until.into() },
+        SeatEvent::Claimed { id, token, version, until, .. } => {
+            Event::SeatClaimed { seat: id, token_id: token, token_version: version, until: until.into() }
+        }
+        SeatEvent::Ended { ids, cause } => Event::SeatsEnded { seats: ids, cause: cause.name().into() },
+        SeatEvent::OutageEnded { began, ended } => Event::OutageEnded { began: began.into(), ended: ended.into() },
+        SeatEvent::Extended { leases, .. } => {
+            Event::SeatsExtended { seats: leases.iter().map(|(id, _)| *id).collect() }
+        }
+        SeatEvent::Borrowed { id, until } => Event::SeatBorrowed { seat: id, until: until.unless_never() },
+        SeatEvent::Reserved { seat_type, principal, seats } => {
+            Event::SeatsReserved { r#type: seat_type.into(), r#for: principal.to_string(), seats }
+        }
+        SeatEvent::RulesSet { seat_type, rules } => {
+            Event::SeatRulesSet { r#type: seat_type.into(), rules: self::rules(&rules) }
+        }
+    }
+}
+
+/// A type's rules, as responses have them.
+pub fn rules(rules: &SeatRules) -> schema::SeatRules {
+    let names = |names: &Set<Principal>| names.iter().map(ToString::to_string).collect();
+    schema::SeatRules {
+        allow: rules.allow.as_ref().map(names),
+        deny: names(&rules.deny),
+        per_user: rules.per_user,
+        per_address: rules.per_address,
+        priorities: rules.priorities.iter().map(|(principal, priority)| (principal.to_string(), *priority)).collect(),
+        lease_ms: rules.lease_ms,
+        place_ms: rules.place_ms,
+        borrow_seats: rules.borrow_seats,
+        borrow_ms: rules.borrow_ms,
+    }
+}

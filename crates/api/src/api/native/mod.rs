@@ -1,0 +1,77 @@
+//! Our own API, `/api/v1`: JSON over HTTP. It is a dialect, so that it has the same trait, errors, metrics and tests as
+//! the APIs of the products.
+
+mod as_of;
+mod errors;
+mod explain;
+mod fast_json;
+mod handlers;
+pub mod journal_view;
+pub mod openapi;
+pub mod routes;
+pub mod schema;
+mod times;
+
+pub use handlers::license::term;
+pub use handlers::settings::default_settings;
+use hyper::StatusCode;
+pub use journal_view::seat::rules as seat_rules;
+
+use super::error::ApiError;
+use super::request::Head;
+use super::response::Response;
+use super::router::{self, Result, Route, Router, Template};
+use super::{Call, Context, Dialect};
+
+/// The path segment after `/api/v1` that requests a preview. The first release replies to such a path with 404, so a
+/// client that uses it never changes anything there. `dry_run=true` would.
+const DRY_RUN: &str = "dry-run";
+
+/// The dialect of `/api/v1`.
+pub struct Native;
+
+static OPTIONS: Route = router::options(|call| Ok(Response::empty(StatusCode::NO_CONTENT).with("allow", call.name(0))));
+
+impl Dialect for Native {
+    const NAME: &'static str = "native";
+    const PREFIXES: &'static [&'static str] = &["api"];
+    const OPTIONS: Option<&'static Route> = Some(&OPTIONS);
+
+    fn router() -> &'static Router {
+        &routes::ROUTER
+    }
+
+    fn allow(template: &Template) -> String {
+        router::allow_with_head_and_options(template)
+    }
+
+    fn prepare(_cx: &Context, head: &mut Head) -> Result<()> {
+        if head.path.get(2).is_some_and(|segment| segment == DRY_RUN) {
+            head.path.remove(2);
+            head.dry_run = true;
+        }
+        let writes = !matches!(head.method.as_str(), "GET" | "HEAD");
+        head.dry_run = writes && (head.dry_run || head.flag("dry_run")?);
+        Ok(())
+    }
+
+    fn is_long(head: &Head) -> bool {
+        as_of::is_asked(head) || (head.dry_run && handlers::replay::is_asked(head))
+    }
+
+    async fn answer(call: &mut Call) -> Result {
+        // The rare ways are boxed, so that they do not enlarge the future of every request.
+        let response = if as_of::is_asked(&call.head) {
+            Box::pin(as_of::answer(call)).await?
+        } else if call.head.dry_run || handlers::replay::is_asked(&call.head) {
+            Box::pin(handlers::dry_run::answer(call)).await?
+        } else {
+            call.handle().await?
+        };
+        handlers::with_age(call, response)
+    }
+
+    fn error(head: &Head, error: &ApiError) -> Response {
+        errors::response(head, error)
+    }
+}

@@ -1,0 +1,456 @@
+//! The route table of `/api/v1`: one route for each endpoint.
+
+use std::sync::LazyLock;
+
+use hyper::StatusCode;
+use quartermaster_core::domain::account::user::Right;
+
+use super::handlers::{
+    account, attention, audit, backup, cluster, forecast, history, journal, license, openapi, pool, seat, seat_proof,
+    session, settings, slave, source, usage, user_group,
+};
+use super::schema;
+use crate::api::Needs;
+use crate::api::router::{Route, Router, Shape, later, now, one, one_or_lines, page};
+
+const PUBLIC: Needs = Needs::Public;
+const AUTHENTICATED: Needs = Needs::Authenticated;
+const EDIT_POOLS: Needs = Needs::Right(Right::EditPools);
+const INSTALL_LICENSES: Needs = Needs::Right(Right::InstallLicenses);
+const MANAGE_CLUSTER: Needs = Needs::Right(Right::ManageCluster);
+const MANAGE_SEATS: Needs = Needs::Right(Right::ManageSeats);
+const MANAGE_TRUST: Needs = Needs::Right(Right::ManageTrust);
+const MANAGE_USERS: Needs = Needs::Right(Right::ManageUsers);
+const READ_JOURNAL: Needs = Needs::Right(Right::ReadJournal);
+const READ_LICENSE_TEXT: Needs = Needs::Right(Right::ReadLicenseText);
+const REPORT_USAGE: Needs = Needs::Right(Right::ReportUsage);
+const TAKE_SEATS: Needs = Needs::Right(Right::TakeSeats);
+const VIEW: Needs = Needs::Right(Right::View);
+
+const CREATED: &[StatusCode] = &[StatusCode::CREATED];
+
+/// How many first segments all paths share.
+const SHARED: usize = 2;
+
+pub(super) static ROUTER: LazyLock<Router> = LazyLock::new(|| Router::new(ROUTES, SHARED));
+
+/// Every route.
+pub static ROUTES: &[Route] = &[
+    later("POST", "/api/v1/login", PUBLIC, |call| Box::pin(account::login(call)))
+        .operation("login", "A token for a name and a password")
+        .request(one::<schema::LoginRequest>())
+        .response(one::<schema::LoginAnswer>()),
+    later("POST", "/api/v1/logout", AUTHENTICATED, |call| Box::pin(account::logout(call)))
+        .operation("logout", "Revoke the token that the request came with"),
+    now("GET", "/api/v1/whoami", AUTHENTICATED, account::who_am_i)
+        .operation("whoami", "Who the credential belongs to, and what it may do")
+        .response(one::<schema::Identity>()),
+    now("GET", "/api/v1/users", MANAGE_USERS, account::list_users)
+        .operation("listUsers", "List users")
+        .response(page::<schema::User>())
+        .query(&["limit", "after", "all", "search"]),
+    later("POST", "/api/v1/users", MANAGE_USERS, |call| Box::pin(account::create_user(call)))
+        .operation("createUser", "Create a user")
+        .request(one::<schema::NewUser>())
+        .response(one::<schema::User>())
+        .statuses(CREATED),
+    now("GET", "/api/v1/users/{name}", AUTHENTICATED, account::get_user)
+        .operation("getUser", "Show a user; anybody may see themselves")
+        .versioned()
+        .response(one::<schema::User>()),
+    later("PATCH", "/api/v1/users/{name}", MANAGE_USERS, |call| Box::pin(account::edit_user(call)))
+        .operation("editUser", "Change a user's roles, slave, or whether it is disabled")
+        .versioned()
+        .request(one::<schema::UserChanges>())
+        .response(one::<schema::User>()),
+    later("DELETE", "/api/v1/users/{name}", MANAGE_USERS, |call| Box::pin(account::delete_user(call)))
+        .operation("deleteUser", "Delete a user and its tokens")
+        .versioned(),
+    later("PUT", "/api/v1/users/{name}/password", AUTHENTICATED, |call| Box::pin(account::set_password(call)))
+        .operation("setPassword", "Set a password: one's own, or anybody's with the right manage_users")
+        .request(one::<schema::NewPassword>()),
+    later("POST", "/api/v1/users/{name}/unlock", MANAGE_USERS, |call| Box::pin(account::unlock_user(call)))
+        .operation("unlockUser", "Lift a user's lock-outs, and have every node forget its failed logins")
+        .response(one::<schema::User>()),
+    now("GET", "/api/v1/users/{name}/rights", AUTHENTICATED, user_group::user_rights)
+        .operation("getUserRights", "What a user may do, in our words and in each product's")
+        .response(one::<schema::Rights>()),
+    now("GET", "/api/v1/rights", AUTHENTICATED, user_group::list_rights)
+        .operation("listRights", "List rights, and what each product calls them")
+        .response(page::<schema::KnownRight>()),
+    now("GET", "/api/v1/user-groups", MANAGE_USERS, user_group::list)
+        .operation("listUserGroups", "List groups of users; without their members")
+        .response(page::<schema::UserGroup>())
+        .query(&["limit", "after", "all", "search"]),
+    now("GET", "/api/v1/user-groups/{name}", MANAGE_USERS, user_group::get)
+        .operation("getUserGroup", "Show a group of users")
+        .versioned()
+        .response(one::<schema::UserGroup>()),
+    later("PUT", "/api/v1/user-groups/{name}", MANAGE_USERS, |call| Box::pin(user_group::put(call)))
+        .operation("putUserGroup", "Create or replace a group of users")
+        .versioned()
+        .request(one::<schema::NewUserGroup>())
+        .response(one::<schema::UserGroup>()),
+    later("PATCH", "/api/v1/user-groups/{name}", MANAGE_USERS, |call| Box::pin(user_group::edit(call)))
+        .operation("editUserGroup", "Take users into a group and out of it")
+        .versioned()
+        .request(one::<schema::UserGroupChanges>())
+        .response(one::<schema::UserGroup>()),
+    later("DELETE", "/api/v1/user-groups/{name}", MANAGE_USERS, |call| Box::pin(user_group::delete(call)))
+        .operation("deleteUserGroup", "Delete a group of users; its members stay")
+        .versioned(),
+    now("GET", "/api/v1/roles", VIEW, account::list_roles)
+        .operation("listRoles", "List roles")
+        .response(page::<schema::Role>())
+        .query(&["limit", "after", "all"]),
+    now("GET", "/api/v1/roles/{name}", VIEW, account::get_role)
+        .operation("getRole", "Show a role")
+        .versioned()
+        .response(one::<schema::Role>()),
+    later("PUT", "/api/v1/roles/{name}", MANAGE_USERS, |call| Box::pin(account::put_role(call)))
+        .operation("putRole", "Create or replace a role")
+        .versioned()
+        .request(one::<schema::RoleRights>())
+        .response(one::<schema::Role>()),
+    later("DELETE", "/api/v1/roles/{name}", MANAGE_USERS, |call| Box::pin(account::delete_role(call)))
+        .operation("deleteRole", "Delete a role that nobody has")
+        .versioned(),
+    now("GET", "/api/v1/tokens", AUTHENTICATED, account::list_tokens)
+        .operation("listTokens", "List one's own tokens; with manage_users, everybody's")
+        .response(page::<schema::Token>())
+        .query(&["limit", "after", "all", "user", "search"]),
+    later("POST", "/api/v1/tokens", AUTHENTICATED, |call| Box::pin(account::create_token(call)))
+        .operation("createToken", "Create an API token; it is shown once")
+        .request(one::<schema::NewToken>())
+        .response(one::<schema::TokenAnswer>())
+        .statuses(CREATED),
+    later("DELETE", "/api/v1/tokens/{id}", AUTHENTICATED, |call| Box::pin(account::delete_token(call)))
+        .operation("deleteToken", "Revoke a token"),
+    now("GET", "/api/v1/keys", VIEW, license::list_keys)
+        .operation("listKeys", "List trusted issuer keys")
+        .response(page::<schema::Key>())
+        .query(&["limit", "after", "all"]),
+    later("POST", "/api/v1/keys", MANAGE_TRUST, |call| Box::pin(license::trust_key(call)))
+        .operation("trustKey", "Trust an issuer's public key")
+        .request(one::<schema::NewKey>())
+        .response(one::<schema::Key>())
+        .statuses(CREATED),
+    now("GET", "/api/v1/keys/{id}", VIEW, license::get_key)
+        .operation("getKey", "Show an issuer key")
+        .response(one::<schema::Key>()),
+    later("DELETE", "/api/v1/keys/{id}", MANAGE_TRUST, |call| Box::pin(license::distrust_key(call)))
+        .operation("distrustKey", "Trust a key no longer; what it signed stops counting"),
+    now("GET", "/api/v1/licenses", VIEW, license::list_licenses)
+        .operation("listLicenses", "List installed licenses")
+        .response(page::<schema::License>())
+        .query(&["limit", "after", "all", "stack", "state", "search"]),
+    later("POST", "/api/v1/licenses", INSTALL_LICENSES, |call| Box::pin(license::install(call)))
+        .operation("installLicense", "Install a license; with dry_run=true only check it")
+        .query(&["replay", "instead_of"])
+        .request(Shape::License)
+        .response(one::<schema::License>())
+        .statuses(CREATED),
+    now("GET", "/api/v1/licenses/{id}", VIEW, license::get)
+        .operation("getLicense", "Show a license without its document")
+        .response(one::<schema::License>()),
+    later("DELETE", "/api/v1/licenses/{id}", INSTALL_LICENSES, |call| Box::pin(license::remove(call)))
+        .operation("removeLicense", "Remove a license")
+        .query(&["replay"]),
+    later("POST", "/api/v1/licenses/{id}/revoke", INSTALL_LICENSES, |call| Box::pin(license::revoke(call)))
+        .operation(
+            "revokeLicense",
+            "Revoke a license permanently, installed or not; with series=true every issue of it",
+        )
+        .query(&["series", "replay"]),
+    now("GET", "/api/v1/licenses/{id}/text", READ_LICENSE_TEXT, license::text)
+        .operation("getLicenseText", "A license's document, byte for byte")
+        .response(Shape::Text),
+    later("POST", "/api/v1/grants", INSTALL_LICENSES, |call| Box::pin(license::grant(call)))
+        .operation("grant", "Create a license that needs no issuer")
+        .request(one::<schema::GrantRequest>())
+        .response(one::<schema::License>())
+        .statuses(CREATED),
+    now("GET", "/api/v1/groups", VIEW, license::list_groups)
+        .operation("listGroups", "List license groups")
+        .response(page::<schema::Group>()),
+    now("GET", "/api/v1/groups/{name}", VIEW, license::get_group)
+        .operation("getGroup", "Show a license group")
+        .response(one::<schema::Group>()),
+    later("POST", "/api/v1/groups/{name}/activate", EDIT_POOLS, |call| Box::pin(license::activate_group(call)))
+        .operation("activateGroup", "Make a group the active one")
+        .response(one::<schema::Group>()),
+    now("GET", "/api/v1/stacks", VIEW, license::list_stacks)
+        .operation("listStacks", "List stacks")
+        .response(page::<schema::Stack>())
+        .query(&["limit", "after", "all"]),
+    now("GET", "/api/v1/stacks/{id}", VIEW, license::get_stack)
+        .operation("getStack", "Show a stack")
+        .response(one::<schema::Stack>()),
+    now("GET", "/api/v1/pools", VIEW, pool::list)
+        .operation("listPools", "List pools")
+        .response(page::<schema::Pool>())
+        .query(&["limit", "after", "all", "stack", "search", "sort"]),
+    later("POST", "/api/v1/pools", EDIT_POOLS, |call| Box::pin(pool::create(call)))
+        .operation("createPool", "Create a pool")
+        .query(&["replay"])
+        .request(one::<schema::NewPool>())
+        .response(one::<schema::Pool>())
+        .statuses(CREATED),
+    now("GET", "/api/v1/pools/{name}", VIEW, pool::get)
+        .operation("getPool", "Show a pool and what each slave used of it today")
+        .versioned()
+        .response(one::<schema::Pool>())
+        .query(&["slaves_after"])
+        .quick(),
+    later("PATCH", "/api/v1/pools/{name}", EDIT_POOLS, |call| Box::pin(pool::edit(call)))
+        .operation("editPool", "Change a pool; absent fields stay")
+        .versioned()
+        .query(&["replay"])
+        .request(one::<schema::PoolChanges>())
+        .response(one::<schema::Pool>())
+        .quick(),
+    later("DELETE", "/api/v1/pools/{name}", EDIT_POOLS, |call| Box::pin(pool::delete(call)))
+        .operation("deletePool", "Delete a pool")
+        .versioned()
+        .query(&["replay"]),
+    later("POST", "/api/v1/pools/{name}/slaves", EDIT_POOLS, |call| Box::pin(pool::move_slaves(call)))
+        .operation("moveSlaves", "Move slaves into a pool, out of the pools that name them")
+        .query(&["replay"])
+        .request(one::<schema::MovedSlaves>())
+        .response(one::<schema::Pool>()),
+    now("GET", "/api/v1/slaves", VIEW, slave::list)
+        .operation("listSlaves", "List slaves")
+        .response(page::<schema::Slave>())
+        .query(&["limit", "after", "all", "pool", "state", "search", "name", "sort"]),
+    now("GET", "/api/v1/slaves/{guid}", VIEW, slave::get)
+        .operation("getSlave", "Show a slave")
+        .versioned()
+        .response(one::<schema::Slave>())
+        .quick(),
+    later("PATCH", "/api/v1/slaves/{guid}", EDIT_POOLS, |call| Box::pin(slave::edit(call)))
+        .operation("editSlave", "Label a slave")
+        .versioned()
+        .request(one::<schema::SlaveChanges>())
+        .response(one::<schema::Slave>()),
+    later("DELETE", "/api/v1/slaves/{guid}", EDIT_POOLS, |call| Box::pin(slave::forget(call)))
+        .operation("forgetSlave", "Forget a slave that will not come back")
+        .versioned(),
+    now("GET", "/api/v1/sources", VIEW, source::list)
+        .operation("listSources", "List the other license servers that agents watch")
+        .response(page::<schema::Source>())
+        .query(&["limit", "after", "all", "search"]),
+    now("GET", "/api/v1/sources/{name}", VIEW, source::get)
+        .operation("getSource", "Show a source with its licenses and meters")
+        .response(one::<schema::Source>()),
+    later("DELETE", "/api/v1/sources/{name}", EDIT_POOLS, |call| Box::pin(source::forget(call)))
+        .operation("forgetSource", "Forget a source and its history"),
+    later("POST", "/api/v1/sources/{name}/readings", REPORT_USAGE, |call| Box::pin(source::report(call)))
+        .operation("reportSource", "Report what was read of a source")
+        .request(one::<schema::SourceReport>()),
+    now("GET", "/api/v1/sources/{name}/days", VIEW, source::days)
+        .operation("sourceDays", "The values of a source's meters by day")
+        .response(page::<schema::SourceDay>())
+        .query(&["from", "to", "meter"]),
+    now("GET", "/api/v1/source-licenses", VIEW, source::licenses)
+        .operation("listSourceLicenses", "List the licenses of all sources, each once, with their use")
+        .response(page::<schema::WatchedLicense>())
+        .query(&["limit", "after", "all"]),
+    now("GET", "/api/v1/messages", VIEW, slave::list_messages)
+        .operation("listMessages", "List messages that stand now")
+        .response(page::<schema::Message>())
+        .query(&["limit", "after", "all", "category", "severity", "sort", "plain"]),
+    now("GET", "/api/v1/messages/{id}", VIEW, slave::get_message)
+        .operation("getMessage", "Show a message")
+        .response(one::<schema::Message>())
+        .query(&["plain"]),
+    later("POST", "/api/v1/usage", REPORT_USAGE, |call| Box::pin(usage::report(call)))
+        .operation("reportUsage", "Report usage: one report, many, or a stream of lines (application/x-ndjson)")
+        .request(one_or_lines::<schema::UsageRequest>())
+        .response(one_or_lines::<schema::UsageAnswer>())
+        .quick()
+        .long(),
+    now("GET", "/api/v1/usage/days", VIEW, history::days)
+        .operation("usageDays", "Usage by license day and dimension")
+        .response(one::<schema::UsageHistory>())
+        .query(&["from", "to", "by", "limit", "name", "pool"]),
+    now("GET", "/api/v1/usage/top", VIEW, history::top)
+        .operation("usageTop", "The largest users of a day: share, average, peak, and the same weekday a week before")
+        .response(one::<schema::UsageTop>())
+        .query(&["by", "day", "limit", "pool"]),
+    now("GET", "/api/v1/usage/hours", VIEW, history::hours)
+        .operation("usageHours", "Usage of the last 48 hours, by stack")
+        .response(one::<schema::UsageHours>()),
+    now("GET", "/api/v1/usage/changes", VIEW, history::changes)
+        .operation("usageChanges", "The largest changes of a day's usage against the same weekday a week before")
+        .response(one::<schema::UsageChanges>())
+        .query(&["by", "day", "limit", "pool"]),
+    now("GET", "/api/v1/attention", VIEW, attention::get)
+        .operation("getAttention", "What needs attention, the worst first, each with its next step")
+        .response(one::<schema::Attention>()),
+    now("GET", "/api/v1/forecast", VIEW, forecast::get)
+        .operation("getForecast", "When today's quotas, the warnings left, seats and licenses run out")
+        .response(one::<schema::Forecast>()),
+    now("GET", "/api/v1/seats", AUTHENTICATED, seat::list_types)
+        .operation("listSeatTypes", "List seat types: what licenses give, what is held, kept, borrowed and waited for")
+        .response(page::<schema::SeatType>())
+        .query(&["limit", "after", "all"]),
+    now("GET", "/api/v1/seats/{type}", AUTHENTICATED, seat::get_type)
+        .operation("getSeatType", "Show a seat type with its rules and reservations")
+        .versioned()
+        .response(one::<schema::SeatType>()),
+    later("PATCH", "/api/v1/seats/{type}", MANAGE_SEATS, |call| Box::pin(seat::set_rules(call)))
+        .operation("setSeatRules", "Change who may have how much of a seat type; absent fields stay")
+        .versioned()
+        .request(one::<schema::SeatRulesChanges>())
+        .response(one::<schema::SeatType>()),
+    later("PUT", "/api/v1/seats/{type}/reservations/{for}", MANAGE_SEATS, |call| Box::pin(seat::reserve(call)))
+        .operation("reserveSeats", "Keep seats for user:NAME or group:NAME; 0 removes it")
+        .versioned()
+        .request(one::<schema::NewReservation>())
+        .response(one::<schema::SeatType>()),
+    now("GET", "/api/v1/seats/{type}/queue", AUTHENTICATED, seat::queue)
+        .operation("listSeatLine", "List who waits for a seat type, in order; without the right view, one's own places")
+        .response(page::<schema::Seat>())
+        .query(&["limit", "after", "all"]),
+    now("GET", "/api/v1/seats/{type}/history", AUTHENTICATED, seat::days)
+        .operation("seatDays", "Use, peaks and denials of a seat type by day")
+        .response(page::<schema::SeatDay>())
+        .query(&["from", "to"]),
+    now("GET", "/api/v1/sessions", AUTHENTICATED, session::list)
+        .operation("listSessions", "List sessions and queue entries; without the right view, one's own")
+        .response(page::<schema::Seat>())
+        .query(&["limit", "after", "all", "type", "user", "address", "state", "search"]),
+    later("POST", "/api/v1/sessions", TAKE_SEATS, |call| Box::pin(session::checkout(call)))
+        .operation("checkout", "Take a seat and workers, or wait in the queue for them; 202 while waiting")
+        .request(one::<schema::CheckoutRequest>())
+        .response(one::<schema::SeatAnswer>())
+        .quick()
+        .long()
+        .statuses(&[StatusCode::CREATED, StatusCode::ACCEPTED]),
+    now("GET", "/api/v1/sessions/{id}", AUTHENTICATED, session::get)
+        .operation("getSession", "Show a session or a queue entry")
+        .response(one::<schema::Seat>())
+        .quick(),
+    later("DELETE", "/api/v1/sessions/{id}", AUTHENTICATED, |call| Box::pin(session::give_back(call)))
+        .operation("returnSession", "Give back one's own seat, or leave the queue")
+        .quick(),
+    later("POST", "/api/v1/sessions/{id}/beat", TAKE_SEATS, |call| Box::pin(session::heartbeat(call)))
+        .operation("beatSession", "Keep one's own session, or one's place and wait for its turn")
+        .request(one::<schema::BeatRequest>())
+        .response(one::<schema::Seat>())
+        .quick()
+        .long(),
+    later("POST", "/api/v1/sessions/{id}/claim", TAKE_SEATS, |call| Box::pin(session::claim(call)))
+        .operation("claimSession", "Give one's own session a fresh token, in place of the one it had")
+        .response(one::<schema::SeatAnswer>())
+        .quick()
+        .statuses(CREATED),
+    later("POST", "/api/v1/sessions/{id}/borrow", TAKE_SEATS, |call| Box::pin(session::borrow(call)))
+        .operation(
+            "borrowSession",
+            "Take one's own seat along for offline use, until a fixed time, with a signed proof",
+        )
+        .request(one::<schema::BorrowRequest>())
+        .response(one::<schema::BorrowAnswer>()),
+    now("GET", "/api/v1/sessions/{id}/proof", TAKE_SEATS, seat_proof::get)
+        .operation("proveSession", "Prove to a vendor's program that one's own seat is held under its licenses")
+        .response(one::<schema::SeatProof>())
+        .query(&["nonce"]),
+    later("POST", "/api/v1/sessions/{id}/release", MANAGE_SEATS, |call| Box::pin(session::release(call)))
+        .operation("releaseSession", "Take somebody's seat or place away")
+        .request(one::<schema::ReleaseRequest>()),
+    now("GET", "/api/v1/settings", VIEW, settings::get)
+        .operation("getSettings", "Show the cluster's settings")
+        .versioned()
+        .response(one::<schema::Settings>()),
+    later("PATCH", "/api/v1/settings", MANAGE_CLUSTER, |call| Box::pin(settings::change(call)))
+        .operation("changeSettings", "Change the cluster's settings; absent fields stay")
+        .versioned()
+        .request(one::<schema::SettingsChanges>())
+        .response(one::<schema::Settings>()),
+    later("PUT", "/api/v1/settings/policies/{name}", MANAGE_CLUSTER, |call| Box::pin(settings::set_policy(call)))
+        .operation("setPolicy", "Choose for one policy, where a product and its documentation differ")
+        .versioned()
+        .request(one::<schema::NewChoice>())
+        .response(one::<schema::Settings>()),
+    later("GET", "/api/v1/reports/true-up", READ_JOURNAL, |call| Box::pin(audit::true_up(call)))
+        .operation("trueUpReport", "What was owned and used in a period, as a signed file")
+        .response(Shape::Archive)
+        .query(&["from", "to", "person", "anonymous", "short_excerpt"])
+        .long(),
+    later("GET", "/api/v1/backup", MANAGE_CLUSTER, |call| Box::pin(backup::get(call)))
+        .operation("getBackup", "Stream a backup; also needs the rights manage_users and read_license_text")
+        .response(Shape::Archive)
+        .long(),
+    later("POST", "/api/v1/backup", MANAGE_CLUSTER, |call| Box::pin(backup::saved(call)))
+        .operation("savedBackup", "Tell the cluster that a backup was saved and read back")
+        .request(one::<schema::SavedBackup>()),
+    now("GET", "/api/v1/cluster", VIEW, cluster::get)
+        .operation("getCluster", "The cluster, its members, and how far this node is")
+        .response(one::<schema::Cluster>()),
+    later("POST", "/api/v1/cluster/tickets", MANAGE_CLUSTER, |call| Box::pin(cluster::create_ticket(call)))
+        .operation("createTicket", "Create a one-time ticket to join")
+        .request(one::<schema::NewTicket>())
+        .response(one::<schema::Ticket>())
+        .statuses(CREATED),
+    later("DELETE", "/api/v1/cluster/tickets/{node}", MANAGE_CLUSTER, |call| Box::pin(cluster::revoke_ticket(call)))
+        .operation("revokeTicket", "Revoke an unused ticket"),
+    later("POST", "/api/v1/cluster/members/{id}/promote", MANAGE_CLUSTER, |call| Box::pin(cluster::promote(call)))
+        .operation("promote", "Promote a learner that has caught up to a voter")
+        .response(one::<schema::Cluster>()),
+    later("PATCH", "/api/v1/cluster/members/{id}", MANAGE_CLUSTER, |call| Box::pin(cluster::update_member(call)))
+        .operation("updateMember", "Change a member's addresses; absent ones stay")
+        .request(one::<schema::MemberAddresses>())
+        .response(one::<schema::Cluster>()),
+    later("DELETE", "/api/v1/cluster/members/{id}", MANAGE_CLUSTER, |call| Box::pin(cluster::remove_member(call)))
+        .operation("removeMember", "Remove a member permanently; its id is never used again"),
+    later("POST", "/api/v1/cluster/leader", MANAGE_CLUSTER, |call| Box::pin(cluster::transfer_leader(call)))
+        .operation("transferLeader", "Hand leadership to a voter")
+        .request(one::<schema::NewLeader>())
+        .response(one::<schema::Cluster>()),
+    later("POST", "/api/v1/cluster/upgrade", MANAGE_CLUSTER, |call| Box::pin(cluster::upgrade_rules(call)))
+        .operation(
+            "upgradeRules",
+            "Adopt the newest rules that all members know; older builds cannot take part any more",
+        )
+        .response(one::<schema::Cluster>()),
+    later("POST", "/api/v1/cluster/time", MANAGE_CLUSTER, |call| Box::pin(cluster::set_time(call)))
+        .operation("setTime", "Set cluster time by the clocks of a majority of nodes")
+        .response(one::<schema::Cluster>()),
+    later("GET", "/api/v1/journal", READ_JOURNAL, |call| Box::pin(journal::list(call)))
+        .operation(
+            "listJournal",
+            "Records of the journal in order; with wait_ms, wait for the next one; with before, the newest before it",
+        )
+        .response(one::<schema::JournalPage>())
+        .query(&[
+            "after", "before", "limit", "kind", "actor", "outcome", "wait_ms", "cluster", "from", "to", "object",
+            "audit", "brief", "search",
+        ])
+        .long(),
+    now("GET", "/api/v1/journal/checkpoint", VIEW, audit::checkpoint)
+        .operation("signPosition", "Where the journal stands, signed by this node")
+        .response(one::<schema::SignedPosition>()),
+    later("GET", "/api/v1/journal/chain", READ_JOURNAL, |call| Box::pin(audit::chain(call)))
+        .operation("journalChain", "Compute the audit chain again up to a position, to compare it with a signed one")
+        .response(one::<schema::JournalChain>())
+        .query(&["seq"])
+        .long(),
+    later("GET", "/api/v1/journal/digest", VIEW, |call| Box::pin(journal::digest(call)))
+        .operation("journalDigest", "The journal's digest at a position")
+        .response(one::<schema::Digest>())
+        .query(&["seq"]),
+    later("GET", "/api/v1/journal/checksums", VIEW, |call| Box::pin(journal::checksums(call)))
+        .operation("verifyChecksums", "Verify the checksums of this node's next files")
+        .response(one::<schema::Checksums>())
+        .query(&["after"])
+        .long(),
+    later("GET", "/api/v1/journal/{seq}", READ_JOURNAL, |call| Box::pin(journal::get(call)))
+        .operation("getRecord", "One record of the journal")
+        .response(one::<schema::JournalRecord>())
+        .query(&["explain", "plain"])
+        .long(),
+    now("GET", "/api/v1/openapi.json", AUTHENTICATED, openapi)
+        .operation("openapi", "This document")
+        .response(Shape::OpenApi),
+];

@@ -1,0 +1,65 @@
+//! The licensing part of the Nuix RESTful Service, after its documentation: license types, login, which checks out a
+//! seat, logout, which returns it, and the functions that keep a session from ending.
+//!
+//! `docs/dialects/nuix.md` has a row for each route, which a test checks, and the differences from the product.
+
+mod errors;
+mod handlers;
+mod jobs;
+pub mod routes;
+mod schema;
+mod session;
+
+use std::borrow::Cow;
+
+use super::error::{ApiError, BadRequest};
+use super::request::Head;
+use super::response::Response;
+use super::router::{Result, Router};
+use super::{Call, Dialect};
+use crate::auth::{AuthError, Credentials};
+
+/// The header with the session token; newer services also accept Bearer.
+const TOKEN_HEADER: &str = "nuix-auth-token";
+
+/// The dialect.
+pub struct Nuix;
+
+impl Dialect for Nuix {
+    const NAME: &'static str = "nuix";
+    const PREFIXES: &'static [&'static str] = &["svc", "nuix-restful-service"];
+
+    fn router() -> &'static Router {
+        &routes::ROUTER
+    }
+
+    fn path(head: &Head) -> std::result::Result<Cow<'_, [String]>, BadRequest> {
+        routes::without_base(&head.path).map(Cow::Owned).ok_or(BadRequest::UnknownPath)
+    }
+
+    fn credentials(head: &Head) -> std::result::Result<Credentials, AuthError> {
+        let mut tokens = head.headers.get_all(TOKEN_HEADER).iter();
+        match (tokens.next(), tokens.next()) {
+            (None, _) => Credentials::from_headers(&head.headers),
+            (Some(token), None) => match token.to_str().map(str::trim) {
+                Ok(token) if !token.is_empty() => Ok(Credentials::Token(token.to_owned())),
+                Ok(_) | Err(_) => Err(AuthError::Unreadable),
+            },
+            (Some(_), Some(_)) => Err(AuthError::Unreadable),
+        }
+    }
+
+    /// Handles a request, which also renews the caller's seat.
+    async fn answer(call: &mut Call) -> Result {
+        schema::Media::accepted(&call.head)?;
+        let response = call.handle().await?;
+        if call.caller.is_some() {
+            session::heartbeat(call).await;
+        }
+        Ok(response)
+    }
+
+    fn error(head: &Head, error: &ApiError) -> Response {
+        errors::response(head, error)
+    }
+}

@@ -1,0 +1,145 @@
+//! Runs work that may take long on another runtime. A node with few cores serves connections on the replica's own
+//! thread, which must not be blocked by a long list or a certificate.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::{StreamExt as _, stream};
+use tokio::runtime::Handle;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::task::JoinError;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::response::{BodyStream, Content, Response};
+
+/// How many pieces of a streamed body are made in advance: one is sent while the next is made.
+const CHUNKS_AHEAD: usize = 1;
+
+/// Most requests of medium length that run on the replica's thread at a time. If all are ready at once, they take about
+/// 20 ms.
+const MEDIUM_REQUESTS: usize = 64;
+
+/// The runtime for such work.
+#[derive(Debug, Clone)]
+pub struct Offload {
+    runtime: Handle,
+    room_here: Arc<Semaphore>,
+}
+
+impl Offload {
+    /// Uses this runtime.
+    #[must_use]
+    pub fn new(runtime: Handle) -> Offload {
+        Offload { runtime, room_here: Arc::new(Semaphore::new(MEDIUM_REQUESTS)) }
+    }
+
+    /// A permit for a request of medium length to run on the current thread, until the permit is dropped. `None`: too
+    /// many such requests are running.
+    #[must_use]
+    pub fn room_here(&self) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.room_here).try_acquire_owned().ok()
+    }
+
+    /// Starts the work on the runtime at once. The work is cancelled when this future is dropped. A panic in it is
+    /// raised again here.
+    pub fn run<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> impl Future<Output = T> + Send + 'static {
+        let task = AbortOnDropHandle::new(self.runtime.spawn(work));
+        async move {
+            task.await.unwrap_or_else(|error: JoinError| match error.try_into_panic() {
+                Ok(panic) => std::panic::resume_unwind(panic),
+                Err(error) => panic!("the task was cancelled: {error}"),
+            })
+        }
+    }
+
+    /// Returns the same reply, but with the pieces of its body made on the runtime.
+    #[must_use]
+    pub fn offload_body(&self, response: Response) -> Response {
+        match response.body {
+            Content::Whole(_) => response,
+            Content::Stream(chunks) => Response { body: Content::Stream(self.chunks(chunks)), ..response },
+        }
+    }
+
+    fn chunks(&self, mut chunks: BodyStream) -> BodyStream {
+        let (sender, receiver) = mpsc::channel::<std::io::Result<Bytes>>(CHUNKS_AHEAD);
+        let task = AbortOnDropHandle::new(self.runtime.spawn(async move {
+            while let Some(chunk) = chunks.next().await
+                && sender.send(chunk).await.is_ok()
+            {}
+        }));
+        Box::pin(stream::unfold((receiver, task), |(mut receiver, task)| async move {
+            let chunk = receiver.recv().await?;
+            Some((chunk, (receiver, task)))
+        }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::thread;
+
+    use hyper::StatusCode;
+    use tokio::runtime::{Builder, Runtime};
+
+    use super::*;
+
+    fn runtime() -> Runtime {
+        Builder::new_multi_thread().worker_threads(1).thread_name("offload").build().expect("a runtime")
+    }
+
+    fn here() -> Option<String> {
+        thread::current().name().map(str::to_owned)
+    }
+
+    fn alone<T>(work: impl Future<Output = T>) -> T {
+        Builder::new_current_thread().build().expect("a runtime").block_on(work)
+    }
+
+    #[test]
+    fn work_and_pieces_are_made_aside() {
+        let runtime = runtime();
+        let offload = Offload::new(runtime.handle().clone());
+        assert_eq!(alone(offload.run(async { here() })).as_deref(), Some("offload"));
+        let named = stream::iter(0..3).map(|at| Ok(Bytes::from(format!("{at} {}", here().unwrap_or_default()))));
+        let response = offload.offload_body(Response::stream("text/plain", Box::pin(named)));
+        assert_eq!(response.status, StatusCode::OK);
+        let Content::Stream(chunks) = response.body else { panic!("it stays in pieces") };
+        let all: Vec<_> = alone(chunks.map(Result::unwrap).collect());
+        assert_eq!(all, ["0 offload", "1 offload", "2 offload"].map(Bytes::from));
+    }
+
+    #[test]
+    fn the_number_of_medium_requests_on_the_request_thread_is_limited() {
+        let runtime = runtime();
+        let offload = Offload::new(runtime.handle().clone());
+        let mut here: Vec<_> = std::iter::from_fn(|| offload.clone().room_here()).take(MEDIUM_REQUESTS + 1).collect();
+        assert_eq!(here.len(), MEDIUM_REQUESTS);
+        here.pop();
+        assert!(offload.room_here().is_some());
+    }
+
+    #[test]
+    fn work_ends_with_whoever_waits_for_it() {
+        let runtime = runtime();
+        let offload = Offload::new(runtime.handle().clone());
+        let (held, gone) = tokio::sync::oneshot::channel::<()>();
+        alone(async {
+            drop(offload.run(async move {
+                let _held = held;
+                std::future::pending::<()>().await;
+            }));
+            assert!(gone.await.is_err(), "the work was cancelled");
+        });
+    }
+
+    #[test]
+    #[should_panic(expected = "a rule of thumb")]
+    fn a_panic_comes_back() {
+        let runtime = runtime();
+        alone(Offload::new(runtime.handle().clone()).run(async { panic!("a rule of thumb") }));
+    }
+}

@@ -1,0 +1,252 @@
+//! The request pipeline: finds the route, authenticates the caller, calls the handler, formats errors and counts.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ::metrics::counter;
+use hyper::header::HeaderName;
+use hyper::{Method, StatusCode};
+use quartermaster_core::domain::fair_use;
+use quartermaster_replica::metrics;
+use quartermaster_replica::{Consistency, View};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::{Instant, timeout_at};
+
+use super::error::{ApiError, BadRequest};
+use super::offload::Offload;
+use super::request::{Body, Head, Request};
+use super::response::Response;
+use super::router::{Names, Route};
+use super::{Call, Context, Dialect, Needs, request_metrics};
+use crate::auth::{AuthError, Caller, Credentials};
+
+/// Longest body of a request that runs on the thread that received it: about twenty reports. A few connections with a
+/// thousand reports each would keep the replica from its peers for longer than they wait for their leader.
+const QUICK_BYTES: u64 = 4 << 10;
+/// Longest body of a request of medium length, which runs on that thread only while few others do: about two hundred
+/// reports, which take a third of a millisecond.
+const MEDIUM_BYTES: u64 = 32 << 10;
+
+/// The reply header with the request's id.
+pub(super) const REQUEST_ID: HeaderName = HeaderName::from_static("quartermaster-request-id");
+/// The reply header with the position of the record that answers the request, if there is one.
+const RECORD: HeaderName = HeaderName::from_static("quartermaster-record");
+/// The reply header that marks a preview, which changes nothing.
+const DRY_RUN: HeaderName = HeaderName::from_static("quartermaster-dry-run");
+
+/// Finds the route of a request, and the values of its path variables.
+fn find<D: Dialect>(head: &Head) -> Result<(&'static Route, Names), BadRequest> {
+    let path = D::path(head)?;
+    let (template, names) = D::router().find(&path, head.method.as_str()).ok_or(BadRequest::UnknownPath)?;
+    let same = template.route(head.method.as_str());
+    let route = same.or_else(|| template.route("GET").filter(|_| D::HEAD_IS_GET && head.method == Method::HEAD));
+    if let Some(route) = route {
+        return Ok((route, names));
+    }
+    let allow = D::allow(template);
+    match D::OPTIONS {
+        Some(options) if head.method == Method::OPTIONS => Ok((options, [allow].into_iter().collect())),
+        Some(_) | None => Err(BadRequest::WrongMethod { allow }),
+    }
+}
+
+/// Handles a request.
+pub(super) async fn serve<D: Dialect>(cx: Arc<Context>, request: Request) -> Response {
+    let started = Instant::now();
+    let Request { mut head, body } = request;
+    let found = D::prepare(&cx, Arc::make_mut(&mut head)).and_then(|()| Ok(find::<D>(&head)?));
+    let counters = Arc::clone(&cx);
+    let (path, result, mut rest) = match found {
+        Ok((route, names)) => {
+            let (is_long, is_quick) = if D::is_long(&head) { (true, false) } else { (route.is_long, route.is_quick) };
+            let deadline = head.deadline + if is_long { cx.limits.stream } else { Duration::ZERO };
+            let write = head.method != Method::GET && head.method != Method::HEAD;
+            let (offload, _permit) = choose_runtime(&cx, &head, &body, is_quick);
+            // Boxed, because the surrounding futures would otherwise move all of it several times in each request.
+            let handling = Box::pin(authenticate_and_handle::<D>(cx, Arc::clone(&head), (route, names), body));
+            let outcome = match &offload {
+                None if is_quick => Ok(handling.await),
+                None => timeout_at(deadline, handling).await,
+                Some(offload) => timeout_at(deadline, offload.run(handling)).await,
+            };
+            match outcome {
+                Ok((result, rest)) => match &offload {
+                    None => (route.path, result, rest),
+                    Some(offload) => (route.path, result.map(|response| offload.offload_body(response)), rest),
+                },
+                Err(_elapsed) => (route.path, Err(ApiError::TooLate { write }), Body::empty()),
+            }
+        }
+        Err(error) => ("other", Err(error), body),
+    };
+    let mut response = match result {
+        Ok(response) => response,
+        Err(error) => {
+            Box::pin(rest.drain()).await;
+            count_error(D::NAME, &error);
+            D::error(&head, &error)
+        }
+    };
+    if head.dry_run {
+        preview(&mut response);
+    }
+    let kind = request_metrics::Kind {
+        dialect: D::NAME,
+        route: path,
+        method: method_label(&head.method),
+        code: response.status.as_u16(),
+    };
+    counters.request_metrics.record_request(kind, started.elapsed());
+    response.headers.push((REQUEST_ID, head.id.clone()));
+    if let Some(seq) = head.record.get() {
+        response.headers.push((RECORD, seq.into()));
+    }
+    response
+}
+
+/// Marks the reply to a dry run. 201 and 202 become 200, because nothing was created or queued.
+fn preview(response: &mut Response) {
+    if matches!(response.status, StatusCode::CREATED | StatusCode::ACCEPTED) {
+        response.status = StatusCode::OK;
+    }
+    response.headers.push((DRY_RUN, hyper::header::HeaderValue::from_static("true")));
+}
+
+/// Chooses where a request runs: on this thread if it is quick, otherwise on the offload runtime. A quick request with
+/// a body of medium length runs on this thread while few others do.
+fn choose_runtime(
+    cx: &Context,
+    head: &Head,
+    body: &Body,
+    is_quick: bool,
+) -> (Option<Offload>, Option<OwnedSemaphorePermit>) {
+    let Some(offload) = &cx.offload else { return (None, None) };
+    if is_quick && body.is_short(head, QUICK_BYTES) {
+        return (None, None);
+    }
+    let permit = if is_quick && body.is_short(head, MEDIUM_BYTES) { offload.room_here() } else { None };
+    (permit.is_none().then(|| offload.clone()), permit)
+}
+
+/// The method as a metric label. Unknown methods share one label, because a client can send any text.
+fn method_label(method: &Method) -> &'static str {
+    [Method::GET, Method::HEAD, Method::POST, Method::PUT, Method::PATCH, Method::DELETE, Method::OPTIONS]
+        .iter()
+        .zip(["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"])
+        .find_map(|(known, label)| (known == method).then_some(label))
+        .unwrap_or("other")
+}
+
+/// Counts authentication errors and rate limits.
+pub(super) fn count_error(dialect: &'static str, error: &ApiError) {
+    if let ApiError::AuthError(auth_error) = error {
+        counter!(metrics::AUTH_FAILURES, "dialect" => dialect, "reason" => auth_error.reason()).increment(1);
+        if matches!(auth_error, AuthError::LockedOut { .. } | AuthError::Busy) {
+            counter!(metrics::RATE_LIMITED, "dialect" => dialect).increment(1);
+        }
+    }
+}
+
+/// Authenticates the caller and calls the route's handler.
+async fn authenticate_and_handle<D: Dialect>(
+    cx: Arc<Context>,
+    head: Arc<Head>,
+    (route, names): (&'static Route, Names),
+    body: Body,
+) -> (Result<Response, ApiError>, Body) {
+    let known = match route.needs {
+        Needs::Public => Ok(None),
+        Needs::Authenticated | Needs::Right(_) | Needs::Job => match D::credentials(&head) {
+            Ok(credentials) => {
+                caller(&cx, &head, &credentials, route.needs).await.map(|known| Some((known, credentials)))
+            }
+            Err(error) => Err(error.into()),
+        },
+    };
+    match known {
+        Ok(known) => {
+            if let Some(((caller, view), _)) = &known
+                && head.method != Method::GET
+                && head.method != Method::HEAD
+                && let Err(refusal) = fair_use::check_journal(&view.state, &caller.actor.user)
+            {
+                return (Err(refusal.into()), body);
+            }
+            let (known, credentials) = known.unzip();
+            let (caller, view) = known.unzip();
+            let mut call = Call { cx, head, route, names, body, caller, credentials, view };
+            let result = D::answer(&mut call).await;
+            (result, call.body)
+        }
+        Err(error) => (Err(error), body),
+    }
+}
+
+/// Authenticates the caller and checks its right. A read uses the same view for this and for its reply. A write uses
+/// this node's state and, if that refuses the caller, the newest state of the cluster. `decide` checks the caller again
+/// anyway.
+async fn caller(
+    cx: &Context,
+    head: &Head,
+    credentials: &Credentials,
+    needs: Needs,
+) -> Result<(Caller, View), ApiError> {
+    let reads = head.method == Method::GET || head.method == Method::HEAD;
+    let stale = !reads || consistency(head)? == Consistency::Stale;
+    let view =
+        cx.replica.view(if stale { Consistency::Stale } else { Consistency::Linearizable }, head.deadline).await?;
+    let first = admit(cx, credentials, &view, head, needs).await;
+    match first {
+        Ok(caller) => Ok((caller, view)),
+        Err(error @ (AuthError::Busy | AuthError::LockedOut { .. })) => Err(error.into()),
+        Err(error) if reads => Err(error.into()),
+        Err(error) => {
+            let fresh = cx.replica.view(Consistency::Linearizable, head.deadline).await?;
+            // A token may have been judged by this node's clock alone; now the others were asked.
+            if fresh.state.heads.seq == view.state.heads.seq && !matches!(credentials, Credentials::Token(_)) {
+                return Err(error.into());
+            }
+            if let (AuthError::Wrong, Credentials::Password { user, .. }) = (error, credentials) {
+                let version =
+                    |view: &View| view.state.accounts.users.get(user.as_str()).map(|user| user.password_version);
+                if version(&fresh) == version(&view) {
+                    return Err(error.into());
+                }
+            }
+            let caller = admit(cx, credentials, &fresh, head, needs).await?;
+            Ok((caller, fresh))
+        }
+    }
+}
+
+async fn admit(
+    cx: &Context,
+    credentials: &Credentials,
+    view: &View,
+    head: &Head,
+    needs: Needs,
+) -> Result<Caller, AuthError> {
+    let caller = cx.access.authenticate(credentials, &view.state, head.peer).await?;
+    if caller.closing && needs != Needs::Job {
+        return Err(AuthError::Wrong);
+    }
+    if let Needs::Right(right) = needs {
+        caller.must(right)?;
+    }
+    Ok(caller)
+}
+
+/// How fresh a read must be. `?consistency=stale` is for clients that prefer an old answer to none.
+///
+/// # Errors
+/// When the parameter is neither `stale` nor `linearizable`.
+pub fn consistency(head: &Head) -> Result<Consistency, BadRequest> {
+    match head.param("consistency") {
+        None | Some("linearizable" | "") => Ok(Consistency::Linearizable),
+        Some("stale") => Ok(Consistency::Stale),
+        Some(other) => {
+            let what = format!("{other:?} is neither linearizable nor stale");
+            Err(BadRequest::BadQuery { name: "consistency", what })
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! Metrics of handled requests. Looking up a series by its labels costs more than counting, so each series is looked up
+//! once and cached.
+
+use std::collections::{BTreeMap, HashMap};
+use std::hash::Hash;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{PoisonError, RwLock};
+use std::time::Duration;
+
+use ::metrics::{Counter, Histogram, counter, histogram};
+use quartermaster_core::domain::pool::{PoolUid, Pools};
+use quartermaster_replica::metrics;
+
+/// The labels of a handled request. There are as many kinds as routes, methods and status codes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct Kind {
+    pub dialect: &'static str,
+    /// The path's template.
+    pub route: &'static str,
+    /// The method, from a bounded set.
+    pub method: &'static str,
+    /// The status.
+    pub code: u16,
+}
+
+/// The series that were used before.
+#[derive(Default)]
+pub struct RequestMetrics {
+    requests: SeriesCache<Kind, (Counter, Histogram)>,
+    reports: SeriesCache<&'static str, Counter>,
+    /// With the names of stack and pool. Not in the registry, which would keep the series of deleted pools.
+    bytes: SeriesCache<Option<PoolUid>, ((String, String), AtomicU64)>,
+}
+
+struct SeriesCache<K, V>(RwLock<HashMap<K, V>>);
+
+impl<K, V> Default for SeriesCache<K, V> {
+    fn default() -> SeriesCache<K, V> {
+        SeriesCache(RwLock::default())
+    }
+}
+
+impl<K: Hash + Eq, V> SeriesCache<K, V> {
+    /// Counts with the series for `key`, which is created at its first use.
+    fn with(&self, key: K, make: impl FnOnce() -> V, count: impl FnOnce(&V)) {
+        if let Some(series) = self.0.read().unwrap_or_else(PoisonError::into_inner).get(&key) {
+            return count(series);
+        }
+        count(self.0.write().unwrap_or_else(PoisonError::into_inner).entry(key).or_insert_with(make));
+    }
+}
+
+impl RequestMetrics {
+    /// Counts a request and records how long it took.
+    pub fn record_request(&self, kind: Kind, took: Duration) {
+        let make = || {
+            let Kind { dialect, route, method, code } = kind;
+            let code = code.to_string();
+            (
+                counter!(
+                    metrics::HTTP_REQUESTS,
+                    "dialect" => dialect, "route" => route, "method" => method, "code" => code
+                ),
+                histogram!(metrics::HTTP_REQUEST_DURATION, "dialect" => dialect, "route" => route),
+            )
+        };
+        self.requests.with(kind, make, |(requests, duration)| {
+            requests.increment(1);
+            duration.record(took.as_secs_f64());
+        });
+    }
+
+    /// Counts usage reports with the same result.
+    pub fn record_reports(&self, result: &'static str, count: usize) {
+        let make = || counter!(metrics::USAGE_REPORTS, "result" => result);
+        self.reports.with(result, make, |reports| reports.increment(count as u64));
+    }
+
+    /// Counts bytes in a pool, or in none. `names` returns the names of stack and pool, which never change for a pool.
+    pub fn record_bytes(&self, pool: Option<PoolUid>, bytes: u64, names: impl FnOnce() -> (String, String)) {
+        self.bytes.with(
+            pool,
+            || (names(), AtomicU64::new(0)),
+            |(_, sum)| {
+                sum.fetch_add(bytes, Ordering::Relaxed);
+            },
+        );
+    }
+
+    /// The counted bytes by stack and pool. Forgets the pools that were deleted.
+    pub fn bytes_by_pool(&self, pools: &Pools) -> BTreeMap<Vec<String>, f64> {
+        let exists = |uid| uid >= pools.next || pools.names.contains_key(&uid);
+        self.bytes.0.write().unwrap_or_else(PoisonError::into_inner).retain(|pool, _| pool.is_none_or(exists));
+        let mut sums = BTreeMap::new();
+        for ((stack, pool), sum) in self.bytes.0.read().unwrap_or_else(PoisonError::into_inner).values() {
+            *sums.entry(vec![stack.clone(), pool.clone()]).or_default() += metrics::value(sum.load(Ordering::Relaxed));
+        }
+        sums
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_series_of_a_pool_ends_with_it() {
+        let metrics = RequestMetrics::default();
+        for (uid, name) in [(None, ""), (Some(1), "deleted"), (Some(2), "kept"), (Some(2), "kept"), (Some(3), "new")] {
+            metrics.record_bytes(uid, 5, || (String::new(), name.to_owned()));
+        }
+        let mut pools = Pools { next: 3, ..Pools::default() };
+        pools.names.insert(2, "kept".into());
+        let series = metrics.bytes_by_pool(&pools).into_iter().map(|(labels, bytes)| format!("{} {bytes}", labels[1]));
+        assert_eq!(series.collect::<Vec<_>>(), [" 5", "kept 10", "new 5"]);
+    }
+}

@@ -1,0 +1,172 @@
+//! The parts of feeds and entries. Values have the types of JSON; XML writes each as text.
+
+use std::collections::BTreeMap;
+
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::pool::PoolUid;
+
+/// A value of an entry's content.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in crate::api::splunk) enum Value {
+    /// Text; also a quota of `MAX`.
+    Text(Name),
+    /// A whole number: bytes, seconds since 1970, counts.
+    Number(u64),
+    /// A Boolean: `1` or `0` in XML.
+    Flag(bool),
+    /// An empty dict: nothing in XML, `null` in JSON.
+    Nothing,
+    /// A list; may be empty.
+    List(Vec<Name>),
+    /// A dict.
+    Dict(Vec<(Name, Value)>),
+    /// What each slave used of a pool today. It is written straight from the state, because it may be longer than all
+    /// else.
+    UsedBy(PoolUid),
+}
+
+impl Value {
+    /// A text value.
+    pub(in crate::api::splunk) fn text(text: impl Into<Name>) -> Value {
+        Value::Text(text.into())
+    }
+
+    /// A list of names.
+    pub(in crate::api::splunk) fn list<'a>(names: impl IntoIterator<Item = &'a Name>) -> Value {
+        Value::List(names.into_iter().cloned().collect())
+    }
+
+    /// Whether one of the texts in the value matches.
+    pub(in crate::api::splunk) fn any(&self, fits: &dyn Fn(&str) -> bool) -> bool {
+        match self {
+            Value::Text(text) => fits(text),
+            Value::Number(number) => fits(&number.to_string()),
+            Value::Flag(yes) => fits(if *yes { "1" } else { "0" }) || fits(if *yes { "true" } else { "false" }),
+            Value::Nothing | Value::UsedBy(_) => false,
+            Value::List(items) => items.iter().any(|item| fits(item)),
+            Value::Dict(pairs) => pairs.iter().any(|(_, value)| value.any(fits)),
+        }
+    }
+
+    /// The text that a list is sorted by.
+    pub(in crate::api::splunk) fn sorted_by(&self) -> String {
+        match self {
+            Value::Text(text) => text.to_string(),
+            Value::Number(number) => number.to_string(),
+            Value::Flag(yes) => u8::from(*yes).to_string(),
+            Value::List(items) => items.join(","),
+            Value::Nothing | Value::UsedBy(_) | Value::Dict(_) => String::new(),
+        }
+    }
+}
+
+/// An entry's content: sorted by key, as in every captured reply of the product.
+pub(in crate::api::splunk) type Content = BTreeMap<&'static str, Value>;
+
+/// Which arguments an endpoint takes, for `eai:attributes`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(in crate::api::splunk) struct Fields {
+    /// Required arguments.
+    pub(in crate::api::splunk) required: Vec<&'static str>,
+    /// Optional arguments.
+    pub(in crate::api::splunk) optional: Vec<&'static str>,
+}
+
+/// Who may do what with an entry.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in crate::api::splunk) struct Acl {
+    /// Its owner: `nobody` where links have a namespace, else `system`.
+    pub(in crate::api::splunk) owner: &'static str,
+    /// Its app: `system` where links have a namespace, else none.
+    pub(in crate::api::splunk) app: &'static str,
+    /// Whether the caller may change it.
+    pub(in crate::api::splunk) can_write: bool,
+    /// Roles that may see it.
+    pub(in crate::api::splunk) read: Vec<Name>,
+    /// Roles that may change it.
+    pub(in crate::api::splunk) write: Vec<Name>,
+}
+
+/// One entry of a feed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in crate::api::splunk) struct Entry {
+    /// Its name, which is its title.
+    pub(in crate::api::splunk) name: Name,
+    /// Its path, encoded.
+    pub(in crate::api::splunk) path: String,
+    /// Relations beyond `alternate`: `list`, `_reload`, `edit`, `remove`.
+    pub(in crate::api::splunk) links: Vec<&'static str>,
+    /// Who may do what.
+    pub(in crate::api::splunk) acl: Acl,
+    /// Its arguments; on single entries only.
+    pub(in crate::api::splunk) fields: Option<Fields>,
+    /// Its content.
+    pub(in crate::api::splunk) content: Content,
+}
+
+/// All of a feed but its entries.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in crate::api::splunk) struct Feed {
+    /// Its title.
+    pub(in crate::api::splunk) title: &'static str,
+    /// The base URL of all links.
+    pub(in crate::api::splunk) base: String,
+    /// Its own path.
+    pub(in crate::api::splunk) path: String,
+    /// Cluster time of the state that the reply shows.
+    pub(in crate::api::splunk) updated: String,
+    /// Relations of the collection: `create`, `_reload`.
+    pub(in crate::api::splunk) links: Vec<&'static str>,
+    /// How many entries there are, after the filter and before the page.
+    pub(in crate::api::splunk) total: usize,
+    /// The requested page size; never 0.
+    pub(in crate::api::splunk) per_page: usize,
+    /// Where the page begins.
+    pub(in crate::api::splunk) offset: usize,
+}
+
+impl Feed {
+    /// The path that a relation of the collection links to.
+    pub(in crate::api::splunk) fn link(&self, relation: &str) -> String {
+        let word = if relation == "create" { "_new" } else { relation };
+        format!("{}/{word}", self.path)
+    }
+}
+
+impl Entry {
+    /// The path that a relation of the entry links to.
+    pub(in crate::api::splunk) fn link(&self, relation: &str) -> String {
+        if relation == "_reload" { format!("{}/_reload", self.path) } else { self.path.clone() }
+    }
+}
+
+/// A name as a path segment: everything but letters, digits and `-._~` is percent-encoded; a space is `%20`, never `+`.
+pub(in crate::api::splunk) fn encoded(name: &str) -> String {
+    use std::fmt::Write as _;
+    name.bytes().fold(String::with_capacity(name.len()), |mut out, byte| {
+        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+            out.push(char::from(byte));
+        } else {
+            write!(out, "%{byte:02X}").expect("writing to a string cannot fail");
+        }
+        out
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_blank_in_a_link_is_percent_encoded() {
+        assert_eq!(encoded("two words+1/2"), "two%20words%2B1%2F2");
+        assert_eq!(encoded("ä"), "%C3%A4");
+    }
+
+    #[test]
+    fn a_flag_is_found_by_both_of_its_spellings() {
+        let is = |text: &'static str| move |found: &str| found == text;
+        assert!(Value::Flag(true).any(&is("1")) && Value::Flag(true).any(&is("true")));
+        assert!(!Value::Flag(false).any(&is("1")));
+    }
+}

@@ -1,0 +1,47 @@
+//! Computes the audit chain again from the bytes of its records.
+
+use quartermaster_core::domain::command::Class;
+use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::name::Hash;
+use quartermaster_core::domain::record::{Record, Stored};
+use quartermaster_core::domain::state::Heads;
+
+use super::{VerifyError, invalid};
+
+/// The audit chain up to some record.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Chain {
+    /// The position of that record.
+    pub seq: u64,
+    /// The chain's head after it.
+    pub head: Hash,
+    /// The rules after it.
+    pub rules: u32,
+}
+
+impl Chain {
+    /// Adds the next audit record, and returns it decoded.
+    ///
+    /// # Errors
+    /// When its bytes are not the record of that position.
+    pub fn add(&mut self, stored: &Stored) -> Result<Record, VerifyError> {
+        let record = decode(stored.seq, &stored.bytes)?;
+        for event in record.outcome.events().iter() {
+            if let Event::ClusterInitialized { rules, .. } | Event::RulesAdopted { rules } = event {
+                self.rules = *rules;
+            }
+        }
+        self.head = Heads { audit: self.head, ..Heads::default() }.after(self.rules, Class::Audit, &stored.bytes).audit;
+        self.seq = stored.seq;
+        Ok(record)
+    }
+}
+
+/// Decodes the audit record of a position.
+pub(super) fn decode(seq: u64, bytes: &[u8]) -> Result<Record, VerifyError> {
+    let record = Record::decode(bytes).map_err(|error| invalid(format!("record {seq} cannot be read: {error}")))?;
+    if record.seq != seq || record.class() != Class::Audit {
+        return Err(invalid(format!("record {seq} is out of place")));
+    }
+    Ok(record)
+}

@@ -1,0 +1,95 @@
+//! Days that were recorded with another quota than their licenses gave, under the rules before 7. They stay as
+//! recorded, and the report lists them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::license::License;
+use quartermaster_core::domain::license::entitlement::{Entitlement, kept_after_removal};
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::{Day, Moment};
+
+use super::days::Period;
+use super::table::Table;
+use super::{Scope, columns};
+
+/// What licenses gave on a day.
+struct Licensed {
+    quotas: BTreeMap<Name, u64>,
+    seats: BTreeMap<Name, u64>,
+    accounts: u64,
+}
+
+/// Collects what licenses gave on each closed day, whatever rules were in force.
+#[derive(Default)]
+pub(super) struct Corrections {
+    removed_today: Vec<Arc<License>>,
+    days: BTreeMap<Day, Licensed>,
+}
+
+impl Corrections {
+    /// Takes an event, with the state before it.
+    pub(super) fn before(&mut self, scope: &Scope, state: &State, event: &Event) {
+        match event {
+            Event::LicenseRemoved { license } => {
+                let license = state.licensing.licenses.get(license);
+                let kept = license.and_then(|license| kept_after_removal(state, license, &self.removed_today));
+                self.removed_today.extend(kept);
+            }
+            Event::DayClosed(closed) => {
+                // Before rules 7, a new time zone moved the day's end without an audit record.
+                let moved = closed.calendar.late_days().filter(|(day, ..)| *day == closed.day).map(|(.., ends)| ends);
+                let open = (closed.day, state.calendar.starts[0], moved.fold(state.calendar.ends, Moment::max));
+                let skipped = closed.calendar.late_days().filter(|(day, ..)| *day > closed.day);
+                for (day, starts, ends) in skipped.chain([open]).filter(|(day, ..)| scope.has(*day)) {
+                    self.add(state, day, starts, ends);
+                }
+                self.removed_today.clear();
+            }
+            // The report has a note of its own on days with a wrong time.
+            Event::TimeSet { wrong: Some(wrong), .. } => self.days.retain(|day, _| *day < wrong.right_date(wrong.from)),
+            _other => {}
+        }
+    }
+
+    fn add(&mut self, state: &State, day: Day, starts: Moment, ends: Moment) {
+        let licenses = Entitlement::new(state, &self.removed_today, starts, ends);
+        let accounts = licenses.accounts().map_or(0, |seats| seats.hard);
+        self.days.insert(day, Licensed { quotas: licenses.quotas(), seats: licenses.seats(), accounts });
+    }
+
+    /// A row for each amount of the period that differs from what licenses gave, and a note if there is any.
+    pub(super) fn table(&self, period: &Period) -> (Table, Option<String>) {
+        let (mut table, mut days) = (Table::new(&columns::CORRECTIONS), BTreeSet::new());
+        for (day, facts) in &period.days {
+            let Some(licensed) = self.days.get(day) else { continue };
+            let mut compare = |of: &str, unit: &str, used: u64, recorded: u64, licensed: Option<&u64>| {
+                let licensed = licensed.copied().unwrap_or(0);
+                if recorded != licensed {
+                    let numbers = [used, recorded, licensed, used.saturating_sub(licensed)].map(|n| n.to_string());
+                    table.push([day.to_string(), of.into(), unit.into()].into_iter().chain(numbers).collect());
+                    days.insert(day);
+                }
+            };
+            for (stack, used) in facts.stacks() {
+                compare(stack, "bytes", used.used_bytes, used.quota_bytes, licensed.quotas.get(stack));
+            }
+            for (seat_type, used) in &facts.seats {
+                compare(seat_type, "seats", used.peak_held, used.seats, licensed.seats.get(seat_type));
+            }
+            if let Some(seats) = facts.account_seats {
+                compare("accounts", "seats", facts.peak_accounts, seats.hard, Some(&licensed.accounts));
+            }
+        }
+        let note = days.first().map(|first| {
+            format!(
+                "Earlier rules recorded a wrong quota or number of seats for {} of these days, first for {first}. The \
+                 other tables show them as recorded: corrections.csv has the right figures.",
+                days.len()
+            )
+        });
+        (table, note)
+    }
+}

@@ -1,0 +1,115 @@
+//! The printable page of a report. It needs no other file, no script and no network.
+
+use askama::Template;
+use quartermaster_core::domain::event::DayUse;
+use quartermaster_core::domain::name::hex;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::Day;
+use quartermaster_types::quantity::human;
+
+use super::days::Period;
+use super::table::Table;
+use super::{Scope, summary};
+use crate::audit::Position;
+
+/// Most stacks that get a chart.
+const CHARTS: usize = 8;
+/// The height of a chart in its own units. A day is one unit wide.
+const HEIGHT: u128 = 1_000;
+/// How many digits of a license's id are printed.
+const ID_DIGITS: usize = 12;
+
+#[derive(Template)]
+#[template(path = "report.html")]
+struct Page<'a> {
+    name: &'a str,
+    zone: &'a str,
+    scope: &'a Scope,
+    position: &'a Position,
+    digest: String,
+    notes: &'a [String],
+    charts: Vec<Chart<'a>>,
+    sections: Vec<Section<'a>>,
+}
+
+struct Section<'a> {
+    table: &'a Table,
+    heads: Vec<Cell>,
+    definitions: Vec<(String, &'static str)>,
+    rows: Vec<Vec<Cell>>,
+}
+
+struct Cell {
+    text: String,
+    class: &'static str,
+}
+
+/// A stack's days, as paths of SVG.
+#[derive(Default)]
+struct Chart<'a> {
+    stack: &'a str,
+    top: String,
+    view: String,
+    within: String,
+    over: String,
+    quota: String,
+}
+
+pub(super) fn render(
+    state: &State,
+    (scope, position): (&Scope, &Position),
+    period: &Period,
+    tables: &[Table],
+    notes: &[String],
+) -> askama::Result<String> {
+    let used = summary::by_stack(period).into_iter().filter(|(_, days)| days.iter().any(|(_, day)| day.used_bytes > 0));
+    let charts = used.take(CHARTS).map(|(stack, days)| chart(scope, stack, &days)).collect();
+    let sections = tables.iter().filter(|table| !table.printed.is_empty()).map(section).collect();
+    let (name, zone, digest) = (&state.cluster_name, &state.settings.zone, hex(&position.digest));
+    Page { name, zone, scope, position, digest, notes, charts, sections }.render()
+}
+
+fn chart<'a>(scope: &Scope, stack: &'a str, days: &[(Day, DayUse)]) -> Chart<'a> {
+    let top = days.iter().map(|(_, day)| day.used_bytes.max(day.quota_bytes)).fold(1, u64::max);
+    let y = |bytes: u64| HEIGHT - u128::from(bytes) * HEIGHT / u128::from(top);
+    let view = format!("0 0 {} {HEIGHT}", scope.to.0 - scope.from.0 + 1);
+    let mut chart = Chart { stack, top: human(top), view, ..Chart::default() };
+    for (day, used) in days {
+        let x = day.0 - scope.from.0;
+        let bars = if used.is_over() { &mut chart.over } else { &mut chart.within };
+        *bars += &format!("M{x}.1 {}h.8V{HEIGHT}h-.8z", y(used.used_bytes));
+        chart.quota += &format!("M{x} {}h1", y(used.quota_bytes));
+    }
+    chart
+}
+
+fn section(table: &Table) -> Section<'_> {
+    let columns = table.layout.columns;
+    let title = |name: &str| name.trim_end_matches("_bytes").replace('_', " ");
+    let class = |nth: usize| match columns[nth].0 {
+        "label" | "owner" | "message" | "user" | "object" | "of" | "stack" | "type" | "key" => "words",
+        "record" | "ended" | "until" => "",
+        _ if table.printed.iter().all(|row| row[nth].bytes().all(|byte| byte.is_ascii_digit())) => "number",
+        _ => "",
+    };
+    let heads: Vec<Cell> =
+        (0..columns.len()).map(|nth| Cell { text: title(columns[nth].0), class: class(nth) }).collect();
+    let cell = |row: &[String], nth: usize| {
+        let (name, text) = (columns[nth].0, &row[nth]);
+        let is_bytes = name.ends_with("_bytes")
+            || (name == "amount" && row[nth + 1].starts_with("bytes"))
+            || (matches!(name, "used" | "recorded" | "licensed" | "over") && row[2] == "bytes");
+        let is_bad = matches!(name, "over_bytes" | "days_over" | "true_denials") && text != "0";
+        let text = match (name, text.parse()) {
+            (_, Ok(bytes)) if is_bytes => human(bytes),
+            ("license", _) => text.chars().take(ID_DIGITS).collect(),
+            ("unit", _) => text.trim_start_matches("bytes ").to_owned(),
+            ("time" | "from" | "until", _) => text.split('.').next().unwrap_or_default().replace('T', "\n"),
+            _ => text.clone(),
+        };
+        Cell { text, class: if is_bad { "number bad" } else { heads[nth].class } }
+    };
+    let rows = table.printed.iter().map(|row| (0..row.len()).map(|nth| cell(row, nth)).collect()).collect();
+    let definitions = columns.iter().map(|(name, says)| (title(name), *says)).collect();
+    Section { table, heads, definitions, rows }
+}

@@ -1,0 +1,92 @@
+//! What a report says about its period as a whole.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use quartermaster_core::domain::event::DayUse;
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::time::Day;
+
+use super::days::{Period, SeatUse, Status};
+use super::table::Table;
+use super::{Scope, columns};
+
+/// The days of each stack.
+pub(super) fn by_stack(period: &Period) -> BTreeMap<&Name, Vec<(Day, DayUse)>> {
+    let mut stacks: BTreeMap<&Name, Vec<(Day, DayUse)>> = BTreeMap::new();
+    for (day, facts) in &period.days {
+        for (stack, used) in facts.stacks() {
+            stacks.entry(stack).or_default().push((*day, used));
+        }
+    }
+    stacks
+}
+
+pub(super) fn stacks(period: &Period) -> Table {
+    let mut table = Table::new(&columns::STACKS);
+    for (stack, days) in by_stack(period) {
+        let Some((peak_day, peak)) = days.iter().min_by_key(|(_, used)| Reverse(used.used_bytes)) else { continue };
+        let sum = |of: fn(DayUse) -> u64| days.iter().map(|(_, used)| u128::from(of(*used))).sum::<u128>().to_string();
+        table.push(vec![
+            stack.to_string(),
+            sum(|used| used.used_bytes),
+            peak_day.to_string(),
+            peak.used_bytes.to_string(),
+            peak.quota_bytes.to_string(),
+            sum(|used| u64::from(used.is_over())),
+            sum(|used| used.used_bytes.saturating_sub(used.quota_bytes)),
+        ]);
+    }
+    table
+}
+
+pub(super) fn seats(period: &Period) -> Table {
+    let mut types: BTreeMap<&Name, (Day, SeatUse)> = BTreeMap::new();
+    for (day, facts) in &period.days {
+        for (seat_type, used) in &facts.seats {
+            let Some((peak_day, sum)) = types.get_mut(seat_type) else {
+                types.insert(seat_type, (*day, *used));
+                continue;
+            };
+            if used.peak_held > sum.peak_held {
+                *peak_day = *day;
+            }
+            sum.add(used);
+        }
+    }
+    let mut table = Table::new(&columns::SEATS);
+    for (seat_type, (peak_day, sum)) in types {
+        table.push([vec![seat_type.to_string(), peak_day.to_string()], sum.cells()].concat());
+    }
+    table
+}
+
+/// What the tables lack, and what can still change.
+pub(super) fn notes(period: &Period, scope: &Scope) -> Vec<String> {
+    let mut notes = Vec::new();
+    let with = |status| period.days.iter().filter(move |(_, facts)| facts.status == status).map(|(day, _)| day);
+    if let Some(day) = with(Status::Provisional).chain(with(Status::Open)).next() {
+        notes.push(format!("Volume from {day} on is not final: these days still take reports."));
+    }
+    if let Some(day) = with(Status::AsClosed).next_back() {
+        notes.push(format!("Days marked as_closed, the last on {day}, lack any reports that came after their end."));
+    }
+    let missing = (scope.from.0..=scope.to.0).map(Day).filter(|day| !period.days.contains_key(day));
+    let (lost, down): (Vec<Day>, Vec<Day>) = missing.partition(|day| period.lost.iter().any(|days| days.contains(day)));
+    if !lost.is_empty() {
+        notes.push(format!("A restore lost whatever was used on {} of these days. They have no rows.", lost.len()));
+    }
+    if !down.is_empty() {
+        notes.push(format!("The cluster did not run on {} of these days. They have no rows.", down.len()));
+    }
+    let unpooled: u128 = period.days.values().map(|facts| u128::from(facts.totals.unpooled_bytes)).sum();
+    if unpooled > 0 {
+        notes.push(format!("{unpooled} bytes came from slaves in no pool, and count against no stack: see days.csv."));
+    }
+    match &scope.people {
+        Some(people) if people.is_empty() => notes.push("Refusals are counted, but none is listed.".to_owned()),
+        Some(_) => notes.push("All refusals are counted, but only those of chosen people are listed.".to_owned()),
+        None => {}
+    }
+    notes
+}

@@ -1,0 +1,51 @@
+//! Collects the uses of tokens that this node sees, and records them in batches, so that a request writes nothing.
+
+use std::collections::BTreeSet;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use quartermaster_core::domain::account::token_use::{MAX_USES, is_due};
+use quartermaster_core::domain::account::user::{Actor, Credential, Token, UserCommand};
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::state::State;
+use quartermaster_replica::{Consistency, Replica, Unavailable};
+use tokio::time::Instant;
+
+/// The ids of the tokens whose use is not recorded yet. There are at most as many as there are tokens.
+#[derive(Debug, Default)]
+pub(super) struct PendingUses(Mutex<BTreeSet<u64>>);
+
+impl PendingUses {
+    fn lock(&self) -> MutexGuard<'_, BTreeSet<u64>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn note(&self, state: &State, token: &Token) {
+        if is_due(state, token) {
+            self.lock().insert(token.id);
+        }
+    }
+
+    /// Records what was noted. Whatever cannot be recorded stays for the next call.
+    pub(super) async fn record(&self, replica: &Replica, deadline: Instant) -> Result<(), Unavailable> {
+        let noted: Vec<u64> = self.lock().iter().copied().collect();
+        let actor = Actor { user: "system".into(), credential: Credential::System };
+        for batch in noted.chunks(MAX_USES) {
+            let ids = still_due(&replica.view(Consistency::Stale, deadline).await?.state, batch);
+            if !ids.is_empty() {
+                let command = Command::User(UserCommand::RecordTokenUse { ids });
+                replica.submit(&actor, None, &command, deadline).await?;
+            }
+            let mut pending = self.lock();
+            for id in batch {
+                pending.remove(id);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Leaves out the tokens that have ended, and those that another node has recorded meanwhile.
+fn still_due(state: &State, ids: &[u64]) -> Vec<u64> {
+    let tokens = ids.iter().filter_map(|id| state.accounts.tokens.get(*id));
+    tokens.filter(|token| is_due(state, token)).map(|token| token.id).collect()
+}

@@ -1,0 +1,169 @@
+//! Backup files. A backup is a tar archive with the files of a node's state database, signed by the node:
+//!
+//! | entry | content |
+//! |---|---|
+//! | `backup.json` | of which cluster and record it is |
+//! | `state/…` | the database |
+//! | `files.json` | size and SHA-256 of each entry before it |
+//! | `signature.json` | the node's signature of `files.json`, and its certificate |
+//!
+//! The commands that restore and rescue a cluster find here what they do with a node's files.
+
+mod read;
+mod write;
+
+use std::io;
+
+use quartermaster_core::domain::name::{Hash, hex};
+use quartermaster_core::domain::state::State;
+pub use quartermaster_replica::StartError;
+pub use quartermaster_replica::offline::{Survivor, load_survivor, make_log, write_first_command};
+pub use read::{BackupError, Contents, check, head, unpack};
+use serde::{Deserialize, Serialize};
+use tar::{EntryType, Header};
+pub use write::write;
+
+/// The format that is written and read.
+const FORMAT: u32 = 1;
+const HEAD: &str = "backup.json";
+const STATE: &str = "state/";
+const FILES: &str = "files.json";
+const SIGNATURE: &str = "signature.json";
+/// Begins the signed bytes, so that nothing else that a node signs can be taken for a backup.
+const PURPOSE: &[u8] = b"quartermaster: a backup\n";
+
+/// What a backup is of.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Head {
+    /// The format of the file.
+    pub format: u32,
+    /// The cluster's id.
+    pub cluster_id: String,
+    /// What people call the cluster.
+    pub cluster: String,
+    /// The node that made it.
+    pub node: u64,
+    /// The version that the node ran.
+    pub version: String,
+    /// The cluster's rules.
+    pub rules: u32,
+    /// Its last record.
+    pub seq: u64,
+    /// The journal's digest at that record.
+    pub digest: String,
+    /// Cluster time when it was begun.
+    pub time: String,
+    /// The same in seconds since 1970, by the node's clock.
+    pub made: u64,
+    /// The size of the database in bytes.
+    pub bytes: u64,
+    /// How much there was of what when it was begun.
+    pub counts: Counts,
+}
+
+/// How much a cluster has of what.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Counts {
+    /// Installed licenses.
+    pub licenses: usize,
+    /// Pools.
+    pub pools: usize,
+    /// Slaves.
+    pub slaves: usize,
+    /// Users.
+    pub users: usize,
+    /// Seats held.
+    pub seats: usize,
+}
+
+impl Head {
+    /// Describes a backup that a node is about to make when its state is `state`. [`Head::at`] adds the last record.
+    #[must_use]
+    pub fn new(state: &State, node: u64) -> Head {
+        Head {
+            format: FORMAT,
+            cluster_id: state.cluster_id.to_string(),
+            cluster: state.cluster_name.to_string(),
+            node,
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            rules: state.rules,
+            seq: 0,
+            digest: String::new(),
+            time: state.now.to_string(),
+            made: u64::try_from(quartermaster_replica::identity::wall_clock().timestamp()).unwrap_or_default(),
+            bytes: 0,
+            counts: Counts::of(state),
+        }
+    }
+
+    /// With the last record of the files, and the journal's digest there.
+    #[must_use]
+    pub fn at(self, seq: u64, digest: &Hash) -> Head {
+        Head { seq, digest: hex(digest), ..self }
+    }
+}
+
+impl Counts {
+    /// The counts of a state.
+    #[must_use]
+    pub fn of(state: &State) -> Counts {
+        Counts {
+            licenses: state.licensing.licenses.len(),
+            pools: state.pools.by_name.len(),
+            slaves: state.slaves.len(),
+            users: state.accounts.users.len(),
+            seats: state.seats.sessions.len(),
+        }
+    }
+}
+
+/// The bytes that are signed: [`PURPOSE`] and `files.json`. A reader makes them again from the entries that it finds, so the
+/// list needs no limit, and its layout must stay as it is.
+struct Listing(Vec<u8>);
+
+impl Listing {
+    fn new() -> Listing {
+        Listing([PURPOSE, b"["].concat())
+    }
+
+    fn add(&mut self, name: &str, bytes: u64, sha256: &Hash) {
+        let (name, sha256) = (serde_json::Value::from(name), hex(sha256));
+        let entry =
+            format!("\n  {{\n    \"name\": {name},\n    \"bytes\": {bytes},\n    \"sha256\": \"{sha256}\"\n  }},");
+        self.0.extend_from_slice(entry.as_bytes());
+    }
+
+    fn finish(mut self) -> Vec<u8> {
+        self.0.pop_if(|last| *last == b',');
+        self.0.extend_from_slice(b"\n]\n");
+        self.0
+    }
+}
+
+/// The node's signature of `files.json`.
+#[derive(Debug, Serialize, Deserialize)]
+struct Signature {
+    /// In Base64.
+    signature: String,
+    /// As PEM.
+    certificate: String,
+}
+
+fn pretty(value: &impl Serialize) -> io::Result<Vec<u8>> {
+    Ok((serde_json::to_string_pretty(value)? + "\n").into_bytes())
+}
+
+fn header(name: &str, bytes: u64, made: u64) -> io::Result<Header> {
+    let mut header = Header::new_gnu();
+    header.set_entry_type(EntryType::Regular);
+    // only the owner may read what is unpacked from it
+    header.set_mode(0o600);
+    header.set_mtime(made);
+    header.set_size(bytes);
+    header.set_path(name)?;
+    header.set_cksum();
+    Ok(header)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,191 @@
+//! Reads a backup: checks each file and the signature, and loads the state on trial.
+
+use std::fs::{self, OpenOptions};
+use std::io::{self, ErrorKind, Read, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::path::Path;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use quartermaster_core::codec::archive::Reader;
+use quartermaster_core::codec::sha256::{Hash, Hashing, sha256};
+use quartermaster_core::domain::name::hex;
+use quartermaster_core::domain::state::State;
+use quartermaster_replica::identity::{PeerName, check_dates, verify_signature, verify_statement};
+use quartermaster_replica::offline;
+use serde::de::DeserializeOwned;
+
+use super::{FILES, FORMAT, HEAD, Head, Listing, PURPOSE, SIGNATURE, STATE, Signature, header, pretty};
+
+/// How many bytes are read at a time.
+const CHUNK_BYTES: usize = 256 << 10;
+/// The largest head, and the largest signature with its certificate. Each has about a kilobyte.
+const TEXT_BYTES: u64 = 1 << 20;
+
+/// Why a file was not found to be a good backup.
+#[derive(Debug, thiserror::Error)]
+pub enum BackupError {
+    /// It cannot be read.
+    #[error("{0}")]
+    Read(io::Error),
+    /// What is in it cannot be written. That says nothing about the backup.
+    #[error("{0}")]
+    Write(io::Error),
+    /// It is none, or it was changed.
+    #[error("{0}")]
+    Changed(String),
+    /// It is whole, but of another CA.
+    #[error("no node of this CA signed it: {0}")]
+    OtherAuthority(String),
+}
+
+impl From<io::Error> for BackupError {
+    fn from(error: io::Error) -> BackupError {
+        match error.kind() {
+            ErrorKind::UnexpectedEof => changed("it is cut off"),
+            ErrorKind::InvalidData => changed("it is damaged"),
+            _other => BackupError::Read(error),
+        }
+    }
+}
+
+fn changed(why: impl std::fmt::Display) -> BackupError {
+    BackupError::Changed(why.to_string())
+}
+
+/// A backup that was unpacked.
+#[derive(Debug)]
+pub struct Contents {
+    /// What it is of.
+    pub head: Head,
+    /// The node that signed it; `None` if there was no CA to check that with.
+    pub signer: Option<PeerName>,
+    /// Whether the bytes around its files are unchanged, too. If not, it can still be restored.
+    pub is_exact: bool,
+}
+
+/// What a backup is of, by its beginning alone.
+///
+/// # Errors
+/// When it is no backup.
+pub fn head(file: impl Read) -> Result<Head, BackupError> {
+    read_head(&mut Reader::new(file)).map(|(head, _)| head)
+}
+
+/// Reads the first entry, and begins the list of files with it.
+fn read_head(archive: &mut Reader<impl Read>) -> Result<(Head, Listing), BackupError> {
+    let entry = match archive.entry().map_err(BackupError::from) {
+        Ok(entry) if entry.name == HEAD => entry,
+        Err(error @ BackupError::Read(_)) => return Err(error),
+        Ok(_) | Err(_) => return Err(changed("this is no backup; if it is compressed, decompress it first")),
+    };
+    let (text, mut listing) = (archive.whole(TEXT_BYTES)?, Listing::new());
+    let head = parse_head(&text)?;
+    archive.compare(&entry, header(HEAD, entry.bytes, head.made));
+    listing.add(HEAD, entry.bytes, &sha256(&[&text]));
+    Ok((head, listing))
+}
+
+/// Unpacks the database into the new directory `to`, and checks every byte. With `authority`, the certificates of the
+/// cluster's CA as PEM, it checks who signed it, too. `seen` is called with the bytes of the database that were read, and
+/// with all.
+///
+/// # Errors
+/// When the file is cut off or was changed, or another authority's node signed it.
+pub fn unpack(
+    file: impl Read,
+    to: &Path,
+    authority: Option<&str>,
+    mut seen: impl FnMut(u64, u64),
+) -> Result<Contents, BackupError> {
+    fs::DirBuilder::new().mode(0o700).create(to).map_err(BackupError::Write)?;
+    let mut archive = Reader::new(file);
+    let (head, mut listing) = read_head(&mut archive)?;
+    let next = |archive: &mut Reader<_>| {
+        archive.entry().inspect(|entry| archive.compare(entry, header(&entry.name, entry.bytes, head.made)))
+    };
+    let foreign = |name: &str| changed(format!("it has something that does not belong there: {name:?}"));
+    let (mut chunk, mut done) = (vec![0; CHUNK_BYTES], 0);
+    let mut entry = next(&mut archive)?;
+    while entry.name != FILES {
+        let path = to.join(database_file(&entry.name).ok_or_else(|| foreign(&entry.name))?);
+        if entry.bytes > head.bytes - done {
+            return Err(changed("its files are larger than it says"));
+        }
+        let hash = copy(&mut archive, &path, &mut chunk, |bytes| {
+            done += bytes;
+            seen(done, head.bytes);
+        })?;
+        listing.add(&entry.name, entry.bytes, &hash);
+        entry = next(&mut archive)?;
+    }
+    let signed = listing.finish();
+    let files = &signed[PURPOSE.len()..];
+    if entry.bytes != files.len() as u64 || Hashing::new(&mut archive).finish()? != sha256(&[files]) {
+        return Err(changed("a file in it was changed"));
+    }
+    let entry = next(&mut archive)?;
+    if entry.name != SIGNATURE {
+        return Err(foreign(&entry.name));
+    }
+    let text = archive.whole(TEXT_BYTES)?;
+    let signature: Signature = json(&text)?;
+    let signer = verify(authority, &signature, &signed, head.made)?;
+    Ok(Contents { head, signer, is_exact: archive.finish()? && text == pretty(&signature)? })
+}
+
+/// Loads the unpacked database on trial, as a node does, and recomputes the journal's chains. `seen` is called with the
+/// number of records that were read, and of all.
+///
+/// # Errors
+/// When a node could not go on from it, or it is not what the head says.
+pub fn check(dir: &Path, head: &Head, seen: impl FnMut(u64, u64)) -> Result<State, BackupError> {
+    let (state, verified) = offline::check(dir, seen).map_err(changed)?;
+    if (verified.seq, hex(&verified.digest).as_str()) != (head.seq, head.digest.as_str())
+        || state.cluster_id != head.cluster_id
+    {
+        return Err(changed("its content is not what it says"));
+    }
+    Ok(state)
+}
+
+fn parse_head(bytes: &[u8]) -> Result<Head, BackupError> {
+    #[derive(serde::Deserialize)]
+    struct Format {
+        format: u32,
+    }
+    match json::<Format>(bytes)?.format {
+        FORMAT => json(bytes),
+        newer => Err(changed(format!("its format {newer} is newer than this version of quartermaster"))),
+    }
+}
+
+fn json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, BackupError> {
+    serde_json::from_slice(bytes).map_err(|error| changed(format!("this is no backup, or it is damaged: {error}")))
+}
+
+/// The file of the database that an entry is, if its name leads nowhere else.
+fn database_file(name: &str) -> Option<&str> {
+    name.strip_prefix(STATE).filter(|file| !matches!(*file, "" | "." | "..") && !file.contains('/'))
+}
+
+fn copy(from: impl Read, to: &Path, chunk: &mut [u8], mut seen: impl FnMut(u64)) -> Result<Hash, BackupError> {
+    let mut to = match OpenOptions::new().write(true).create_new(true).mode(0o600).open(to) {
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => return Err(changed("it has a file twice")),
+        file => file.map_err(BackupError::Write)?,
+    };
+    let mut from = Hashing::new(from);
+    while let count @ 1.. = from.read(chunk)? {
+        to.write_all(&chunk[..count]).map_err(BackupError::Write)?;
+        seen(count as u64);
+    }
+    Ok(from.finish()?)
+}
+
+fn verify(authority: Option<&str>, by: &Signature, signed: &[u8], made: u64) -> Result<Option<PeerName>, BackupError> {
+    let bytes = STANDARD.decode(&by.signature).map_err(|error| changed(format!("its signature: {error}")))?;
+    verify_signature(&by.certificate, signed, &bytes).map_err(|error| changed(format!("it was changed: {error}")))?;
+    check_dates(&by.certificate, made).map_err(|why| changed(format!("its signature is not valid: {why}")))?;
+    let signer = authority.map(|authority| verify_statement(authority, &by.certificate, signed, &bytes, made));
+    signer.transpose().map_err(|error| BackupError::OtherAuthority(error.to_string()))
+}

@@ -1,0 +1,41 @@
+//! The names of responses' fields, for tables and forms that show JSON as it came. The compiler checks each name.
+
+/// A field's name in JSON: `name!(Pool.used_bytes)` is `"used_bytes"`.
+#[macro_export]
+macro_rules! name {
+    ($response:ident . $field:ident) => {{
+        const _: usize = std::mem::offset_of!(quartermaster_types::api::$response, $field);
+        $crate::fields::in_json!($field)
+    }};
+}
+
+/// The names of several fields: `names!(Pool: name stack)` is `&["name", "stack"]`.
+#[macro_export]
+macro_rules! names {
+    ($response:ident: $($field:ident)+) => {
+        &[$($crate::fields::name!($response.$field)),+]
+    };
+}
+
+/// A JSON pointer: `pointer!(SeatType.rules, SeatRules.deny)` is `"/rules/deny"`. It may end with a key of a map:
+/// `pointer!(SeatDay.denied; "no_seats")`.
+#[macro_export]
+macro_rules! pointer {
+    ($($response:ident . $field:ident),+ $(; $key:literal)?) => {{
+        $(const _: &str = $crate::fields::name!($response.$field);)+
+        concat!($("/", $crate::fields::in_json!($field),)+ $("/", $key)?)
+    }};
+}
+
+/// One field has a keyword as its name.
+#[macro_export]
+macro_rules! in_json {
+    (product) => {
+        "type"
+    };
+    ($field:ident) => {
+        stringify!($field)
+    };
+}
+
+pub use {in_json, name, names, pointer};

@@ -1,0 +1,222 @@
+//! What needs attention in a cluster's nodes and backups, each with its next step.
+
+use quartermaster_types::api::{AttentionItem, Cluster, Member, Severity, Timestamp, Topic};
+use quartermaster_types::duration;
+
+use super::{backup_error, disk, furthest, next_upgrade_step, time_problem, why_not_working};
+
+/// A member that is behind by more records than this is reported as a problem. Under load, some hundred records are
+/// always in flight.
+const MAX_LAG: u64 = 10_000;
+
+const DAY_MS: u64 = 86_400_000;
+/// From how many days before their end certificates are listed.
+const CERTIFICATE_DAYS: u64 = 30;
+/// After how many days the last verified backup is too old.
+const BACKUP_DAYS: u64 = 7;
+
+/// An item without its next step.
+pub fn item(severity: Severity, topic: Topic, kind: &str, text: impl Into<String>) -> AttentionItem {
+    let (kind, text) = (kind.to_owned(), text.into());
+    AttentionItem { severity, kind, text, next_step: String::new(), command: None, topic, name: None }
+}
+
+/// Completes an item.
+pub trait Advice {
+    /// Sets its next step, and the arguments of the command for it, if there are any.
+    fn next(self, step: &str, arguments: &str) -> Self;
+
+    /// Sets the name of what it is about, unless that is empty.
+    fn about(self, name: &str) -> Self;
+}
+
+impl Advice for AttentionItem {
+    fn next(self, step: &str, arguments: &str) -> AttentionItem {
+        let command = (!arguments.is_empty()).then(|| format!("quartermaster {arguments}"));
+        AttentionItem { next_step: step.to_owned(), command, ..self }
+    }
+
+    fn about(self, name: &str) -> AttentionItem {
+        AttentionItem { name: (!name.is_empty()).then(|| name.to_owned()), ..self }
+    }
+}
+
+/// A name as one word of a shell's command.
+pub fn quoted(name: &str) -> String {
+    let is_plain = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "_-.:@/".contains(c));
+    if is_plain { name.to_owned() } else { format!("'{}'", name.replace('\'', r"'\''")) }
+}
+
+/// Puts the worst first. Of errors, the cluster's own come first; of warnings, those that count at midnight.
+pub fn sort(items: &mut [AttentionItem]) {
+    let is_for_today = |item: &AttentionItem| item.kind.ends_with("_over_quota") || item.kind.ends_with("_runs_out");
+    items.sort_by_key(|item| match (item.severity == Severity::Error, item.topic == Topic::Cluster) {
+        (true, is_cluster) => (0, !is_cluster),
+        _ if is_for_today(item) => (1, false),
+        (false, is_cluster) => (2 + u8::from(item.severity != Severity::Warn), is_cluster),
+    });
+}
+
+/// What makes a cluster unhealthy, worst first. `time` writes the times in it.
+pub fn problems(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<String> {
+    errors(cluster, time).into_iter().map(|item| item.text).collect()
+}
+
+/// The same with next steps, and with what is not urgent yet.
+pub fn attention(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<AttentionItem> {
+    let mut items = errors(cluster, time);
+    for member in &cluster.members {
+        items.extend(disk::items(member).chain(certificates(member, cluster.time)));
+    }
+    items.extend(cluster.members.iter().filter_map(lookups));
+    items.extend(backup(cluster));
+    items.extend(
+        next_upgrade_step(cluster)
+            .map(|step| item(Severity::Info, Topic::Cluster, "upgrade", "an upgrade is under way").next(&step, "")),
+    );
+    items
+}
+
+pub(super) fn warning(kind: &str, text: impl Into<String>) -> AttentionItem {
+    item(Severity::Warn, Topic::Cluster, kind, text)
+}
+
+fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<AttentionItem> {
+    const START: &str = "start it, or repair its network; replace it only if its disk is lost";
+    const BUSY: &str = "check its disk and the leader's; if it lasts, let another node lead with cluster transfer";
+    const MAJORITY: &str = "start the nodes that are down, or repair the network between them";
+    let mut items = Vec::new();
+    let mut add = |kind, text: String, step| {
+        items.push(item(Severity::Error, Topic::Cluster, kind, text).next(step, "cluster status"));
+    };
+    if cluster.removed {
+        let text = format!("node {} was removed from the cluster: stop it, and ask another node", cluster.node);
+        add("node_removed", text, "take it out of the clients' addresses");
+    } else if let Some(ms) = cluster.quorum_lost_ms {
+        let text = format!("no majority has confirmed a leader for {} s: the cluster takes no writes", ms / 1_000);
+        add("no_majority", text, MAJORITY);
+    } else if cluster.leader.is_none() {
+        let text = "no leader is known: the cluster has no quorum, or an election is under way".to_owned();
+        add("no_majority", text, MAJORITY);
+    }
+    if let Some(text) = time_problem(cluster) {
+        add("time_not_set", text, "check the nodes' clocks first");
+    }
+    for rejected in &cluster.rejected_nodes {
+        let member = cluster.members.iter().find(|member| member.id == rejected.id);
+        let name = member.map_or_else(|| rejected.id.to_string(), |member| member.name.clone());
+        let step = "stop it and read its log; start it with its own disk and the cluster's version, or replace it";
+        add("node_rejected", format!("node {name} is rejected: {}", rejected.reason), step);
+    }
+    let applied = furthest(cluster);
+    let is_rejected = |member: &Member| cluster.rejected_nodes.iter().any(|rejected| rejected.id == member.id);
+    for member in cluster.members.iter().filter(|member| !is_rejected(member)) {
+        let name = &member.name;
+        if let Some(since) = member.down_since {
+            add("node_down", format!("node {name} is down since {}", time(since)), START);
+            continue;
+        }
+        if !member.damaged_files.is_empty() {
+            let text = format!("node {name} has damaged files ({}): replace it", member.damaged_files.join(", "));
+            add("node_damaged", text, "remove it, and join it again with an empty disk");
+        }
+        // Without a quorum no node takes writes, which the first problem says.
+        let is_said =
+            member.takes_writes == Some(false) && cluster.quorum_lost_ms.is_some() && member.disk_hangs_ms.is_none();
+        if let Some(text) = why_not_working(member).filter(|_| !is_said) {
+            let step = if member.busy { BUSY } else { "read its log, and check its disk and its network" };
+            add("node_not_working", text, step);
+        }
+        match member.applied_seq.map(|seq| applied - seq) {
+            None => add("node_down", format!("node {name} does not respond"), START),
+            Some(lag) if lag > MAX_LAG => {
+                let step = "wait while it catches up; if it does not, check its disk and its network";
+                add("node_behind", format!("node {name} is behind by {lag} records"), step);
+            }
+            Some(_) => {}
+        }
+    }
+    items
+}
+
+/// Returns a warning if a member's lookups of its peers fail or are slow.
+fn lookups(member: &Member) -> Option<AttentionItem> {
+    // A name without an address matters most.
+    let worst = member.lookup_problems.iter().min_by_key(|problem| problem.has_address)?;
+    let more = match member.lookup_problems.len() {
+        1 => String::new(),
+        count => format!(" and {} more", count - 1),
+    };
+    let effect = if worst.has_address { "it uses the last known address" } else { "it has no address for that node" };
+    let text = format!("node {} has trouble looking up {}{more} ({}): {effect}", member.name, worst.host, worst.error);
+    Some(warning("name_lookup", text).next("check the name, and the name servers in its /etc/resolv.conf", ""))
+}
+
+fn certificates(member: &Member, now: Timestamp) -> Option<AttentionItem> {
+    let days = member.certificates_end?.millis().checked_sub(now.millis()).map(|ms| ms / DAY_MS);
+    let (node, name) = (member.id, &member.name);
+    let host = member.api.parse::<hyper::Uri>().ok()?.host()?.trim_matches(['[', ']']).to_owned();
+    let when = days.map_or("have expired".to_owned(), |days| format!("expire in {days}d"));
+    let folder = super::option("--out-dir", &format!("{name}.certs"));
+    (days < Some(CERTIFICATE_DAYS)).then(|| {
+        warning("certificates_ending", format!("the certificates of {name} {when}")).next(
+            "renew them, with --host for each name that its clients use",
+            &format!("cluster cert --operator-dir operator --node {node} {folder} --host {}", quoted(&host)),
+        )
+    })
+}
+
+fn backup(cluster: &Cluster) -> Option<AttentionItem> {
+    let good = cluster.backups.as_ref()?.last_good.as_ref();
+    let age = good.map(|good| cluster.time.millis().saturating_sub(good.ended.millis()));
+    let item = match (backup_error(cluster), age) {
+        (Some(error), _) => warning("backup_failed", format!("the last backup failed: {error}")),
+        (None, None) => warning("no_backup", "no backup was ever created"),
+        (None, Some(ms)) if ms > BACKUP_DAYS * DAY_MS => {
+            warning("backup_old", format!("the last verified backup is {} old", duration::rough(ms / 1_000)))
+        }
+        (None, Some(_)) => return None,
+    };
+    Some(item.next("create one, and schedule them in the settings", "backup save FILE"))
+}
+
+#[cfg(test)]
+mod tests {
+    use quartermaster_types::api::{Backup, Backups};
+
+    use super::*;
+
+    fn day(number: u64) -> Timestamp {
+        Timestamp::from_millis(number * DAY_MS)
+    }
+
+    #[test]
+    fn certificates_that_end_soon_are_listed_with_the_command_that_renews_them() {
+        let (name, api) = ("n2".into(), "https://n2.example:8089".into());
+        let member = Member { id: 2, name, api, certificates_end: Some(day(100)), ..Member::default() };
+        assert_eq!(certificates(&member, day(69)), None);
+        let soon = certificates(&member, day(91)).expect("an item");
+        assert!(soon.text.contains("n2 expire in 9d"), "{soon:?}");
+        assert!(soon.command.expect("a command").ends_with("--node 2 --out-dir n2.certs --host n2.example"));
+        assert!(certificates(&member, day(102)).expect("an item").text.contains("have expired"));
+    }
+
+    #[test]
+    fn a_backup_is_missed_if_there_is_none_or_it_failed_or_is_a_week_old() {
+        let kind = |last, last_good| {
+            let backups = Some(Backups { last, last_good, ..Backups::default() });
+            backup(&Cluster { backups, time: day(10), ..Cluster::default() }).map(|item| item.kind)
+        };
+        let made = |number| Some(Backup { ended: day(number), ..Backup::default() });
+        assert_eq!(kind(None, None).as_deref(), Some("no_backup"));
+        assert_eq!(kind(made(4), made(4)), None);
+        assert_eq!(kind(made(2), made(2)).as_deref(), Some("backup_old"));
+        let failed = Some(Backup { error: Some("disk full".into()), ..Backup::default() });
+        assert_eq!(kind(failed, made(9)).as_deref(), Some("backup_failed"));
+    }
+
+    #[test]
+    fn a_name_in_a_command_stays_one_word() {
+        assert_eq!(["web-1", "a b", "it's; $(x)"].map(quoted), ["web-1", "'a b'", r"'it'\''s; $(x)'"]);
+    }
+}

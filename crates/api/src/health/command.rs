@@ -1,0 +1,16 @@
+//! Names in the commands that hints suggest. A name that begins with a dash must not be taken for an option.
+
+use super::quoted;
+
+/// Returns a command with a name as its argument, and its options.
+pub fn with_name(command: &str, name: &str, options: &str) -> String {
+    let word = quoted(name);
+    let words: &[&str] =
+        if name.starts_with('-') { &[command, options, "--", &word] } else { &[command, &word, options] };
+    words.iter().copied().filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ")
+}
+
+/// Returns an option with a name as its value.
+pub fn option(option: &str, name: &str) -> String {
+    format!("{option}{}{}", if name.starts_with('-') { '=' } else { ' ' }, quoted(name))
+}

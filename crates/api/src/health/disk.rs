@@ -1,0 +1,103 @@
+//! What needs attention on a node's disk.
+
+use quartermaster_types::api::{AttentionItem, Member, Severity, Topic};
+use quartermaster_types::quantity::human;
+
+use super::attention::warning;
+use super::{Advice as _, item};
+
+/// A disk is nearly full with less than this free, or less than a tenth.
+const FREE_BYTES: u64 = 1 << 30;
+const MAKE_ROOM: &str = "enlarge its disk, or keep fewer usage records";
+const SET_LIMIT: &str = "settings set --retention-bytes SIZE";
+
+pub(super) fn items(member: &Member) -> impl Iterator<Item = AttentionItem> {
+    [fills_up(member), nearly_full(member), skipped_merges(member), short_past(member)].into_iter().flatten()
+}
+
+fn fills_up(member: &Member) -> Option<AttentionItem> {
+    let forecast = member.disk_forecast.as_ref()?;
+    let when = match forecast.days_left {
+        0 => "within a day".to_owned(),
+        1 => "in about a day".to_owned(),
+        days => format!("in about {days} days"),
+    };
+    let then = if forecast.drops_records { "the oldest usage records are dropped early" } else { "the node stops" };
+    let (name, rate) = (&member.name, human(forecast.bytes_per_day));
+    let text = format!("the disk of {name} cannot hold the retention: at {rate} a day it is full {when}, and {then}");
+    Some(warning("disk_fills_up", text).next(MAKE_ROOM, SET_LIMIT))
+}
+
+fn nearly_full(member: &Member) -> Option<AttentionItem> {
+    let (free, total) = member.disk_free_bytes.zip(member.disk_total_bytes)?;
+    (free < FREE_BYTES.max(total / 10)).then(|| {
+        warning("disk_nearly_full", format!("node {} has {} of {} free", member.name, human(free), human(total)))
+            .next(MAKE_ROOM, SET_LIMIT)
+    })
+}
+
+fn skipped_merges(member: &Member) -> Option<AttentionItem> {
+    member.skips_merges.then(|| {
+        warning("merges_skipped", format!("node {} has no room to merge the files of its journal", member.name))
+            .next(MAKE_ROOM, SET_LIMIT)
+    })
+}
+
+/// That a member keeps fewer days than is set, and why.
+fn short_past(member: &Member) -> Option<AttentionItem> {
+    let past = member.short_past.as_ref()?;
+    let keeps = format!("{} keeps only {} of {} days", member.name, past.days, past.retention_days);
+    if past.dropped_for_room {
+        let text = format!("{keeps}: older usage records were dropped because a disk was nearly full");
+        // On a disk that was enlarged, the past grows back by itself.
+        return Some(if member.disk_forecast.is_some() {
+            warning("dropped_for_room", text).next(MAKE_ROOM, SET_LIMIT)
+        } else {
+            item(Severity::Info, Topic::Cluster, "dropped_for_room", text).next("ask another node about those days", "")
+        });
+    }
+    let [audit, limit] = [past.audit_bytes, past.retention_bytes].map(human);
+    let text = format!("{keeps}; audit records take {audit} of the {limit} for records");
+    Some(item(Severity::Info, Topic::Cluster, "short_past", text).next("give records more room", SET_LIMIT))
+}
+
+#[cfg(test)]
+mod tests {
+    use quartermaster_types::api::{DiskForecast, ShortPast};
+
+    use super::*;
+
+    fn n1() -> Member {
+        Member { name: "n1".into(), ..Member::default() }
+    }
+
+    #[test]
+    fn a_past_that_is_shorter_than_set_is_listed_with_its_reason() {
+        let text = |dropped_for_room| {
+            let (audit_bytes, retention_bytes) = (89 << 20, 64 << 20);
+            let past = ShortPast { days: 4, retention_days: 35, audit_bytes, retention_bytes, dropped_for_room };
+            short_past(&Member { short_past: Some(past), ..n1() }).expect("an item").text
+        };
+        assert!(text(false).starts_with("n1 keeps only 4 of 35 days; audit records take 89 MB of the 64 MB"));
+        assert!(text(true).ends_with("of 35 days: older usage records were dropped because a disk was nearly full"));
+        assert_eq!(items(&n1()).count(), 0);
+    }
+
+    #[test]
+    fn a_disk_that_fills_up_is_listed_with_its_days_and_what_happens_then() {
+        let text = |days_left, drops_records| {
+            let disk_forecast = Some(DiskForecast { days_left, bytes_per_day: 768 << 20, drops_records });
+            fills_up(&Member { disk_forecast, ..n1() }).expect("an item").text
+        };
+        assert!(text(13, false).ends_with("at 768 MB a day it is full in about 13 days, and the node stops"));
+        assert!(text(0, true).ends_with("within a day, and the oldest usage records are dropped early"));
+    }
+
+    #[test]
+    fn a_disk_is_nearly_full_below_a_tenth_or_a_gigabyte() {
+        for (free_mb, total_mb, is_listed) in [(9_000, 100_000, true), (11_000, 100_000, false), (900, 2_000, true)] {
+            let (disk_free_bytes, disk_total_bytes) = (Some(free_mb << 20), Some(total_mb << 20));
+            assert_eq!(nearly_full(&Member { disk_free_bytes, disk_total_bytes, ..n1() }).is_some(), is_listed);
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! What the API's answer about a cluster says of its health, for the API, `status` and the console alike.
+
+mod attention;
+mod command;
+mod disk;
+
+pub use attention::{Advice, attention, item, problems, quoted, sort};
+pub use command::{option, with_name};
+use quartermaster_types::api::{Cluster, Member, MemberRole};
+use quartermaster_types::duration;
+
+/// How many members vote, and how many of them are up.
+pub struct Voters {
+    pub all: usize,
+    pub up: usize,
+    /// Those that are up and acknowledge writes.
+    working: usize,
+}
+
+impl Voters {
+    pub fn of(cluster: &Cluster) -> Voters {
+        let voters = || cluster.members.iter().filter(|member| member.role != MemberRole::Learner);
+        let up = || voters().filter(|member| is_up(member));
+        let working = up().filter(|member| why_not_working(member).is_none()).count();
+        Voters { all: voters().count(), up: up().count(), working }
+    }
+
+    /// How many more may fail while a majority stays.
+    pub const fn can_lose(&self) -> usize {
+        self.working.saturating_sub(self.all / 2 + 1)
+    }
+}
+
+/// Whether the node that answered knows a leader that has a majority.
+pub const fn has_leader(cluster: &Cluster) -> bool {
+    cluster.leader.is_some() && cluster.quorum_lost_ms.is_none() && !cluster.removed
+}
+
+pub const fn is_up(member: &Member) -> bool {
+    member.applied_seq.is_some() && member.down_since.is_none()
+}
+
+/// Why a member that responds does not acknowledge writes. What it does not tell does not count against it.
+fn why_not_working(member: &Member) -> Option<String> {
+    let name = &member.name;
+    if let Some(ms) = member.disk_hangs_ms {
+        return Some(format!("the disk of node {name} has been hanging for {}", duration::rough(ms / 1_000)));
+    }
+    if let Some(error) = &member.snapshot_error {
+        return Some(format!("node {name} needs a snapshot and does not get it: {error}"));
+    }
+    if member.busy {
+        return Some(format!("node {name} is busy: the leader or its own disk has no room for its writes"));
+    }
+    (member.takes_writes == Some(false))
+        .then(|| format!("node {name} takes no writes: it is cut off from the leader, or behind"))
+}
+
+/// Why the last backup failed, if it did.
+pub fn backup_error(cluster: &Cluster) -> Option<&str> {
+    let backups = cluster.backups.as_ref()?;
+    backups.last_scheduled.iter().chain(&backups.last).find_map(|backup| backup.error.as_deref())
+}
+
+/// The last record that any member has applied.
+pub fn furthest(cluster: &Cluster) -> u64 {
+    cluster.members.iter().filter_map(|member| member.applied_seq).max().unwrap_or_default()
+}
+
+/// What is wrong with cluster time if an administrator has to set it.
+pub fn time_problem(cluster: &Cluster) -> Option<String> {
+    let far = from_clocks(cluster.clocks_ahead_ms.filter(|_| cluster.must_set_time)?)?;
+    Some(format!("cluster time is {far}: if these are right, run quartermaster cluster time --accept"))
+}
+
+/// How far cluster time is from clocks that are so far ahead of it; `None` within a second.
+pub fn from_clocks(ahead_ms: i64) -> Option<String> {
+    let (seconds, side) = (ahead_ms.unsigned_abs() / 1_000, if ahead_ms > 0 { "behind" } else { "ahead of" });
+    (seconds > 0).then(|| format!("{} {side} the nodes' clocks", duration::rough(seconds)))
+}
+
+/// How far a node's clock is from cluster time.
+pub fn to_cluster_time(ahead_ms: i64) -> String {
+    let far = duration::rough(ahead_ms.unsigned_abs() / 1_000);
+    match ahead_ms {
+        -999..=999 => "right".to_owned(),
+        1_000.. => format!("{far} ahead"),
+        _ => format!("{far} behind"),
+    }
+}
+
+/// The next step of an upgrade; `None` when there is none.
+pub fn next_upgrade_step(cluster: &Cluster) -> Option<String> {
+    let (upgraded, outdated): (Vec<_>, Vec<_>) =
+        cluster.members.iter().partition(|member| member.newest_rules > Some(cluster.rules));
+    let outdated: Vec<&str> = outdated.iter().map(|member| member.name.as_str()).collect();
+    (!upgraded.is_empty()).then(|| {
+        if outdated.is_empty() {
+            "every node is upgraded: quartermaster cluster upgrade --finalize".to_owned()
+        } else {
+            format!("still to upgrade: {}", outdated.join(", "))
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn member(id: u64) -> Member {
+        Member { id, name: format!("n{id}"), role: MemberRole::Follower, applied_seq: Some(7), ..Member::default() }
+    }
+
+    fn listed(cluster: &Cluster) -> String {
+        problems(cluster, |time| time.to_string()).join("; ")
+    }
+
+    #[test]
+    fn only_voters_that_acknowledge_writes_can_be_lost() {
+        let with = |third: Member| {
+            let cluster = Cluster { leader: Some(1), members: vec![member(1), member(2), third], ..Cluster::default() };
+            (Voters::of(&cluster).can_lose(), listed(&cluster))
+        };
+        assert_eq!(with(member(3)), (1, String::new()), "a released node tells nothing");
+        assert_eq!(with(Member { takes_writes: Some(true), sync_us: Some(500_000), ..member(3) }), (1, String::new()));
+        for (third, can_lose, words) in [
+            (Member { disk_hangs_ms: Some(2_500), ..member(3) }, 0, "the disk of node n3 has been hanging"),
+            (Member { takes_writes: Some(false), ..member(3) }, 0, "node n3 takes no writes"),
+            (Member { takes_writes: Some(false), busy: true, ..member(3) }, 0, "node n3 is busy"),
+            (
+                Member { snapshot_error: Some("too many files".into()), ..member(3) },
+                0,
+                "does not get it: too many files",
+            ),
+            (Member { damaged_files: vec!["000007.sst".into()], ..member(3) }, 1, "n3 has damaged files (000007.sst)"),
+        ] {
+            let found = with(third);
+            assert!(found.0 == can_lose && found.1.contains(words), "{found:?}");
+        }
+    }
+
+    #[test]
+    fn the_problems_of_a_cluster_are_listed() {
+        let members =
+            [(1, Some(50_000)), (2, Some(1)), (3, None)].map(|(id, applied_seq)| Member { applied_seq, ..member(id) });
+        let found = listed(&Cluster { members: members.into(), ..Cluster::default() });
+        assert!(found.starts_with("no leader is known"), "{found}");
+        assert!(found.ends_with("under way; node n2 is behind by 49999 records; node n3 does not respond"), "{found}");
+    }
+
+    #[test]
+    fn an_upgrade_has_a_next_step_until_it_is_finalized() {
+        let step = |rules, newest: [Option<u32>; 2]| {
+            let members = (0..).zip(newest).map(|(id, newest_rules)| Member { newest_rules, ..member(id) }).collect();
+            next_upgrade_step(&Cluster { rules, members, ..Cluster::default() })
+        };
+        assert_eq!(step(5, [Some(5), Some(5)]), None);
+        assert_eq!(step(5, [Some(6), Some(5)]).as_deref(), Some("still to upgrade: n1"));
+        assert_eq!(step(5, [None, Some(6)]).as_deref(), Some("still to upgrade: n0"));
+        assert!(step(5, [Some(6), Some(6)]).is_some_and(|next| next.contains("--finalize")));
+        assert_eq!(step(6, [Some(6), Some(6)]), None);
+        assert_eq!(step(5, [None, None]), None, "older nodes");
+    }
+}

@@ -1,0 +1,208 @@
+//! `backup`: saves everything that the cluster holds in one file, and checks such files.
+
+use std::fs;
+use std::io::{self, BufReader};
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand};
+use quartermaster_api::backup::{self, BackupError, Contents, Head};
+use quartermaster_client::Request;
+use quartermaster_core::domain::state::State;
+use serde_json::{Value, json};
+
+use super::download::Part;
+use super::print::{self, Field, Kind};
+use super::report::TIMEOUT;
+use super::{Context, Failure, blocking, files};
+
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster backup save eu-1.backup
+  quartermaster backup verify eu-1.backup --ca operator/ca.pem
+  quartermaster settings set --backup-every 6h --backup-keep 14";
+
+#[derive(Debug, Subcommand)]
+#[command(before_help = EXAMPLES)]
+pub(super) enum BackupCommand {
+    /// Save a backup of the whole cluster from any node, and load it on trial
+    Save(Save),
+    /// Show of what a backup is (offline)
+    Inspect {
+        /// The backup
+        file: PathBuf,
+    },
+    /// Check every byte and the signature of a backup, and load it on trial (offline)
+    Verify {
+        /// The backup
+        file: PathBuf,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Save {
+    /// The new file; it holds password hashes and license texts, and only you can read it
+    file: PathBuf,
+    /// Take what a node has, even if it is behind the others or has no majority
+    #[arg(long)]
+    stale: bool,
+}
+
+const HEAD: [Field; 12] = [
+    ("Cluster", "/cluster", Kind::Plain),
+    ("Id", "/cluster_id", Kind::Plain),
+    ("Last record", "/seq", Kind::Plain),
+    ("Time", "/time", Kind::Plain),
+    ("Digest", "/digest", Kind::Plain),
+    ("Rules", "/rules", Kind::Plain),
+    ("Created by", "/made_by", Kind::Plain),
+    ("Licenses", "/counts/licenses", Kind::Plain),
+    ("Pools", "/counts/pools", Kind::Plain),
+    ("Slaves", "/counts/slaves", Kind::Plain),
+    ("Users", "/counts/users", Kind::Plain),
+    ("Seats held", "/counts/seats", Kind::Plain),
+];
+
+impl BackupCommand {
+    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+        match self {
+            BackupCommand::Save(save) => save.run(context).await,
+            BackupCommand::Inspect { file } => {
+                let head = backup::head(BufReader::new(files::open(&file)?)).map_err(|error| invalid(&file, error))?;
+                context.out.one(&shown(&head), &HEAD)
+            }
+            BackupCommand::Verify { file } => {
+                let authority = context.client.ca_text()?;
+                let is_signed = authority.is_some();
+                let head = verify(&file, &file, authority).await?;
+                context.out.one(&shown(&head), &HEAD)?;
+                context.out.say(if is_signed {
+                    "the backup is whole, loads, and was signed by a node of this CA"
+                } else {
+                    "the backup is whole and loads; add --ca FILE to check who signed it"
+                });
+                Ok(())
+            }
+        }
+    }
+}
+
+impl Save {
+    async fn run(self, context: &Context) -> Result<(), Failure> {
+        let file = &self.file;
+        let mut part = Part::create(file, 0o600)?;
+        let (client, authority) = (context.client.connect()?, context.client.ca_text()?);
+        let request = Request::get(["backup"]).maybe("consistency", self.stale.then_some("stale"));
+        let download = client.download(request.waiting(TIMEOUT)).await?;
+        let bytes = part.fill(download.number("quartermaster-backup-bytes"), download).await?;
+        let head = verify(&part.path, file, authority).await?;
+        part.keep()?;
+        let note = json!({ "node": head.node, "began": head.time, "seq": head.seq, "bytes": bytes });
+        match client.send(Request::post(["backup"]).json(&note)).await {
+            Ok(_) => {}
+            Err(error) => {
+                context.out.say(&format!("the backup is valid, but the cluster does not know of it: {error}"))
+            }
+        }
+        let output = json!({ "file": file, "bytes": bytes, "backup": shown(&head) });
+        context.out.either(&output, || {
+            let size = print::cell(output.pointer("/bytes"), Kind::Bytes);
+            format!("saved and verified: record {} of {}, {size}\n", head.seq, head.cluster)
+        })
+    }
+}
+
+fn shown(head: &Head) -> Value {
+    let mut shown = json!(head);
+    shown["made_by"] = json!(format!("node {}, version {}", head.node, head.version));
+    shown
+}
+
+/// What is said of a backup that differs only in bytes that a restore does not need.
+pub(super) const NOT_EXACT: &str = "the archive around its files was changed; they are whole, so it can be restored";
+
+pub(super) fn invalid(file: &Path, error: BackupError) -> Failure {
+    let (file, why) = (file.display(), print::plain(&error.to_string()));
+    match error {
+        BackupError::Write(_) => Failure::usage(format!("{file} cannot be unpacked: {why}")),
+        BackupError::Read(_) | BackupError::Changed(_) => Failure::refused(format!("{file}: {why}")),
+        BackupError::OtherAuthority(_) => Failure::refused(format!("{file}: {why}")).hint(
+            "--ca must have the CA that the cluster had when it created the backup: after a new CA, that is ca.pem of the \
+             old operator directory; behind a proxy, append the cluster's ca.pem to the proxy's",
+        ),
+    }
+}
+
+/// A directory for the time of a check. What a killed check left is removed by the next one of the same file.
+struct WorkDir {
+    path: PathBuf,
+    /// Keeps other checks out.
+    _lock: fs::File,
+}
+
+impl WorkDir {
+    fn create(within: &Path, file: &Path) -> io::Result<WorkDir> {
+        let path = within.join(format!(".{}.check", file.file_name().unwrap_or_default().to_string_lossy()));
+        if path.is_dir() {
+            files::lock(fs::File::open(&path)?).and_then(|_locked| fs::remove_dir_all(&path))?;
+        }
+        fs::DirBuilder::new().mode(0o700).create(&path)?;
+        Ok(WorkDir { _lock: files::lock(fs::File::open(&path)?)?, path })
+    }
+}
+
+impl Drop for WorkDir {
+    fn drop(&mut self) {
+        if let Err(error) = fs::remove_dir_all(&self.path) {
+            print::say(&format!("cannot remove {}: {error}", self.path.display()));
+        }
+    }
+}
+
+/// Checks a backup that the user knows as `name`. It is unpacked next to the file, where it is most likely to fit, or else in
+/// the directory for temporary files, and loaded on trial.
+async fn verify(file: &Path, name: &Path, authority: Option<String>) -> Result<Head, Failure> {
+    let (file, name) = (file.to_owned(), name.to_owned());
+    blocking(move || {
+        let check = |within: &Path, opened| {
+            let work = WorkDir::create(within, &file).map_err(BackupError::Write)?;
+            let dir = work.path.join("state");
+            let contents = unpack(opened, &dir, authority.as_deref())?;
+            load(&dir, &contents.head)?;
+            if contents.is_exact { Ok(contents.head) } else { Err(BackupError::Changed(NOT_EXACT.to_owned())) }
+        };
+        let checked = match check(files::parent(&file), files::open(&file)?) {
+            Err(BackupError::Write(_)) => check(&std::env::temp_dir(), files::open(&file)?),
+            checked => checked,
+        };
+        checked.map_err(|error| match error {
+            BackupError::Write(_) => {
+                invalid(&name, error).hint("set TMPDIR to a directory with room that you may write to")
+            }
+            error => invalid(&name, error),
+        })
+    })
+    .await
+}
+
+/// Loads an unpacked backup on trial, with a progress bar.
+pub(super) fn load(dir: &Path, head: &Head) -> Result<State, BackupError> {
+    let bar = print::bar(u64::MAX, "loading it on trial");
+    let loaded = backup::check(dir, head, |done, all| {
+        bar.set_length(all);
+        bar.set_position(done);
+    });
+    bar.finish_and_clear();
+    loaded
+}
+
+/// Unpacks a backup with a progress bar.
+pub(super) fn unpack(file: fs::File, to: &Path, authority: Option<&str>) -> Result<Contents, BackupError> {
+    let bar = print::bar(u64::MAX, "reading it back");
+    let contents = backup::unpack(BufReader::new(file), to, authority, |done, all| {
+        bar.set_length(all);
+        bar.set_position(done);
+    });
+    bar.finish_and_clear();
+    contents
+}

@@ -1,0 +1,220 @@
+//! The load generator: keeps a number of connections busy for a time, and measures throughput, latency and CPU time.
+//!
+//! It can send the same load to Quartermaster and to etcd, with the same loop, sockets and clock, so that the
+//! generator's own cost is the same for both. Requests are prepared bytes on keep-alive connections, with one request
+//! at a time on each; calls of gRPC can share them. Nothing is retried, and every request's response is awaited, so that the number of acknowledged
+//! writes is exact.
+
+pub(crate) mod command;
+mod message;
+mod native;
+mod wire;
+mod worker;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+pub(crate) use message::Work;
+use serde::Serialize;
+use tokio::task::JoinSet;
+use worker::{Tally, Worker};
+
+/// Timeout for establishing a connection; all connections are made before the measurement starts.
+const CONNECT: Duration = Duration::from_secs(10);
+
+/// The parameters of a run.
+#[derive(Debug, Clone)]
+pub(crate) struct Plan {
+    /// The node to send requests to, such as `http://127.0.0.1:8089`.
+    pub url: String,
+    /// Trusted CA certificates in PEM.
+    pub ca_pem: Option<Vec<u8>>,
+    /// A bearer token.
+    pub token: Option<String>,
+    /// The kind of request.
+    pub work: Work,
+    /// Number of connections, each with one request at a time.
+    pub connections: usize,
+    /// How many of them share a connection instead, if they are calls of gRPC.
+    pub multiplex: usize,
+    /// How long to send requests before the measurement starts.
+    pub warm_up: Duration,
+    /// Duration of the measurement.
+    pub measured: Duration,
+    /// Number of slaves, or keys, that the requests are spread over.
+    pub slaves: u64,
+    /// A number that distinguishes this run's slaves from those of other runs.
+    pub run: u32,
+    /// Whether to write each slave, or key, once before the measurement starts.
+    pub fill: bool,
+    /// Processes whose CPU time is measured.
+    pub watch: Vec<u32>,
+    /// File for the start and end of each request, in microseconds of the wall clock, for comparison with kernel
+    /// traces.
+    pub trace: Option<PathBuf>,
+}
+
+/// Why a run failed.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct BenchError(pub String);
+
+impl BenchError {
+    fn new(what: &str, error: impl std::fmt::Display) -> BenchError {
+        BenchError(format!("{what}: {error}"))
+    }
+}
+
+/// The result of a run.
+#[derive(Debug, Serialize)]
+pub(crate) struct Outcome {
+    /// The kind of request.
+    pub work: Work,
+    /// Number of connections.
+    pub connections: usize,
+    /// Duration of the measurement.
+    pub seconds: f64,
+    /// Requests that started and ended within the measurement.
+    pub requests: u64,
+    /// These requests per second.
+    pub per_second: f64,
+    /// The latencies of these requests.
+    pub latency_us: Latency,
+    /// Number of unsuccessful responses; `first_odd` has the text of the first one.
+    pub odd: u64,
+    /// The first unsuccessful response.
+    pub first_odd: Option<String>,
+    /// Reports, or writes, that were acknowledged in the whole run, including those outside of the measurement.
+    pub acknowledged: u64,
+    /// Bytes in these reports.
+    pub acknowledged_bytes: u64,
+    /// CPU time per measured request of each watched process, in microseconds, in the order of [`Plan::watch`].
+    pub cpu_us: Vec<f64>,
+    /// CPU time per measured request of the generator itself, in microseconds.
+    pub own_cpu_us: f64,
+}
+
+/// Latencies in microseconds.
+#[derive(Debug, Serialize)]
+pub(crate) struct Latency {
+    /// The median.
+    pub p50: f64,
+    /// The 90th percentile.
+    pub p90: f64,
+    /// The 99th percentile.
+    pub p99: f64,
+    /// The 99.9th percentile.
+    pub p999: f64,
+    /// The maximum.
+    pub max: f64,
+}
+
+/// Runs a plan.
+///
+/// # Errors
+/// If a connection cannot be established, or breaks.
+pub(crate) async fn run(plan: Plan) -> Result<Outcome, BenchError> {
+    if plan.connections == 0 || plan.slaves < plan.connections as u64 {
+        return Err(BenchError("at least one connection, and a slave for each".to_owned()));
+    }
+    if plan.work == Work::NativeTxn && plan.slaves / message::BATCH < plan.connections as u64 {
+        return Err(BenchError(format!("a transaction needs {} slaves for each connection", message::BATCH)));
+    }
+    let plan = Arc::new(plan);
+    let mut workers = connect(&plan).await?;
+    if plan.fill {
+        workers = all(workers, |mut worker| async move { worker.fill().await.map(|()| worker) }).await?;
+        // a node closes idle connections, and writing a million slaves takes longer than its timeout
+        workers = all(workers, |mut worker| async move { worker.connect_again().await.map(|()| worker) }).await?;
+    }
+    let (start, cpu) = (Instant::now() + plan.warm_up, plan.watch.clone());
+    let watching = tokio::spawn(async move {
+        tokio::time::sleep_until(start.into()).await;
+        (cpu_of(&cpu), own_cpu())
+    });
+    let end = start + plan.measured;
+    let tallies = all(workers, move |worker| worker.run(start, end)).await?;
+    let after = cpu_of(&plan.watch);
+    let (before, own) = watching.await.map_err(|error| BenchError::new("watching processes", error))?;
+    let cpu: Vec<u64> = before.iter().zip(after).map(|(before, after)| after.saturating_sub(*before)).collect();
+    outcome(&plan, tallies, &cpu, own_cpu().saturating_sub(own))
+}
+
+async fn connect(plan: &Arc<Plan>) -> Result<Vec<Worker>, BenchError> {
+    let mut workers = Vec::with_capacity(plan.connections);
+    let mut caller = None;
+    for number in 0..plan.connections {
+        let worker = async {
+            if plan.work.is_grpc() && number.is_multiple_of(plan.multiplex) {
+                caller = Some(native::Caller::connect(plan).await?);
+            }
+            Worker::connect(Arc::clone(plan), number, caller.clone()).await
+        };
+        let worker = tokio::time::timeout(CONNECT, worker).await;
+        workers.push(worker.map_err(|error| BenchError::new("connecting", error))??);
+    }
+    Ok(workers)
+}
+
+/// Runs a function on all workers concurrently; the results are in no particular order.
+async fn all<T: Send + 'static, F: Future<Output = Result<T, BenchError>> + Send + 'static>(
+    workers: Vec<Worker>,
+    each: impl Fn(Worker) -> F,
+) -> Result<Vec<T>, BenchError> {
+    let mut tasks: JoinSet<Result<T, BenchError>> = workers.into_iter().map(each).collect();
+    let mut done = Vec::new();
+    while let Some(one) = tasks.join_next().await {
+        done.push(one.map_err(|error| BenchError::new("a worker", error))??);
+    }
+    Ok(done)
+}
+
+#[expect(clippy::cast_precision_loss, reason = "rates and means of far fewer than 2^53 requests")]
+fn outcome(plan: &Plan, tallies: Vec<Tally>, cpu_ns: &[u64], own_ns: u64) -> Result<Outcome, BenchError> {
+    let mut sum = Tally::default();
+    for tally in tallies {
+        sum.add(tally);
+    }
+    if let Some(path) = &plan.trace {
+        let lines: String = sum.trace.iter().map(|(begin, end)| format!("{begin} {end}\n")).collect();
+        std::fs::write(path, lines).map_err(|error| BenchError::new(&path.display().to_string(), error))?;
+    }
+    let requests = sum.latencies.0.len();
+    let each = |ns: u64| ns as f64 / 1e3 / requests.max(1) as f64;
+    let at = |share: f64| sum.latencies.0.value_at_quantile(share) as f64 / 1e3;
+    let latency_us = Latency { p50: at(0.5), p90: at(0.9), p99: at(0.99), p999: at(0.999), max: at(1.0) };
+    let seconds = plan.measured.as_secs_f64();
+    Ok(Outcome {
+        work: plan.work,
+        connections: plan.connections,
+        seconds,
+        requests,
+        per_second: requests as f64 / seconds,
+        latency_us,
+        odd: sum.odd,
+        first_odd: sum.first_odd,
+        acknowledged: sum.acknowledged,
+        acknowledged_bytes: sum.acknowledged_bytes,
+        cpu_us: cpu_ns.iter().map(|ns| each(*ns)).collect(),
+        own_cpu_us: each(own_ns),
+    })
+}
+
+/// The CPU time of each process, all threads together, in nanoseconds; 0 for a process that does not exist.
+fn cpu_of(processes: &[u32]) -> Vec<u64> {
+    processes.iter().map(|pid| cpu_in(&format!("/proc/{pid}/task"))).collect()
+}
+
+fn own_cpu() -> u64 {
+    cpu_in("/proc/self/task")
+}
+
+fn cpu_in(tasks: &str) -> u64 {
+    let Ok(threads) = std::fs::read_dir(tasks) else { return 0 };
+    threads
+        .flatten()
+        .filter_map(|thread| std::fs::read_to_string(thread.path().join("schedstat")).ok())
+        .filter_map(|line| line.split_whitespace().next()?.parse::<u64>().ok())
+        .sum()
+}

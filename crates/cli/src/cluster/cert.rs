@@ -1,0 +1,93 @@
+//! `cluster cert`: new certificates for a node, and a new authority for the cluster. Runs offline, where the key of the
+//! cluster's CA is stored.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use quartermaster_replica::identity::{ClusterCa, NodeIdentity};
+use quartermaster_server::config::NodeFile;
+use serde_json::json;
+
+use super::found::certify;
+use super::{host, hosts, is_authority_of, with_loopback};
+use crate::print::{Field, Kind};
+use crate::{Context, Failure};
+
+/// Creates new certificates for a node.
+#[derive(Debug, Args)]
+pub(crate) struct Cert {
+    /// Directory of the cluster's CA
+    #[arg(long, value_name = "DIR")]
+    operator_dir: PathBuf,
+    /// A node's data directory, whose certificates are replaced
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["node", "out_dir"],
+          required_unless_present_any = ["node", "new_ca", "forget_old_ca"])]
+    data_dir: Option<PathBuf>,
+    /// A node's id
+    #[arg(long, requires = "out_dir")]
+    node: Option<u64>,
+    /// Directory for the certificates, to be copied to identity/ in the node's data directory
+    #[arg(long, value_name = "DIR")]
+    out_dir: Option<PathBuf>,
+    /// A name or address in the API's certificate, besides those that it has in --data-dir; may be given several times
+    #[arg(long = "host", value_name = "HOST", value_delimiter = ',')]
+    hosts: Vec<String>,
+    /// Instead of certificates, create a new CA in this directory; its ca.pem also has the old one
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["data_dir", "node", "forget_old_ca"])]
+    new_ca: Option<PathBuf>,
+    /// Instead of certificates, remove older CAs from ca.pem in --operator-dir
+    #[arg(long, conflicts_with_all = ["data_dir", "node"])]
+    forget_old_ca: bool,
+}
+
+impl Cert {
+    /// Writes the certificates, or the authority.
+    pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
+        let mut authority = ClusterCa::load(&self.operator_dir)?;
+        if let Some(dir) = &self.new_ca {
+            authority.successor()?.write(dir)?;
+            return ca_written(context, dir, "both CAs");
+        }
+        if self.forget_old_ca {
+            authority.forget_old(&self.operator_dir)?;
+            context
+                .out
+                .say("create a backup now, and keep the old ca.pem: earlier backups and reports need it as --ca");
+            return ca_written(context, &self.operator_dir, "the new CA only");
+        }
+        let (node, dir, hosts) = match (self.data_dir, self.node, self.out_dir) {
+            (Some(data_dir), _, _) => {
+                let file = NodeFile::read(&data_dir)?;
+                if !is_authority_of(&authority, &data_dir, &file) {
+                    return Err(Failure::usage("that node belongs to another cluster than the CA"));
+                }
+                let identity = data_dir.join("identity");
+                // what is missing or damaged is made anew
+                let present = NodeIdentity::load(&identity)
+                    .and_then(|old| quartermaster_replica::identity::hosts(&old.api.certificate));
+                let present = present.unwrap_or_default();
+                let host = host(&file.api)?;
+                (file.node, identity, hosts([present, self.hosts, vec![host]].concat(), &file.api)?)
+            }
+            (None, Some(node), Some(dir)) if !self.hosts.is_empty() => (node, dir, with_loopback(self.hosts)),
+            _ => return Err(Failure::usage("--node needs --out-dir and at least one --host")),
+        };
+        let identity = certify(&authority, node, &hosts)?;
+        identity.write(&dir)?;
+        let expires = quartermaster_replica::identity::expires(&identity.api.certificate)?;
+        let output = json!({ "node": node, "dir": dir, "hosts": hosts, "expires_timestamp_seconds": expires });
+        const FIELDS: [Field; 3] =
+            [("Node", "/node", Kind::Plain), ("Certificates", "/dir", Kind::Plain), ("Hosts", "/hosts", Kind::Plain)];
+        context.out.one(&output, &FIELDS)?;
+        context.out.say("no restart is needed: the node takes them within seconds once it has them");
+        Ok(())
+    }
+}
+
+fn ca_written(context: &Context, dir: &Path, trusted: &str) -> Result<(), Failure> {
+    let file = dir.join("ca.pem");
+    const FIELDS: [Field; 1] = [("CA for clients and nodes", "/ca_file", Kind::Plain)];
+    context.out.one(&json!({ "ca_file": file }), &FIELDS)?;
+    context.out.say(&format!("who has this file trusts {trusted}; next steps: docs/operations.md#a-new-ca"));
+    Ok(())
+}

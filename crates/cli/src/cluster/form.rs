@@ -1,0 +1,325 @@
+//! `serve --form`: nodes that are started alike become one cluster.
+//!
+//! A node may be killed at any step. While its data directory has the file `forming`, it has never served. Without
+//! `node.toml`, which is written last, the next start empties the directory and begins again. With it, the next start
+//! does the remaining steps.
+
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use quartermaster_client::types::{Cluster, MemberRole};
+use quartermaster_client::{Client, ClientConfig, Credential, host_of};
+use quartermaster_core::domain::cluster::node::NodeAddress;
+use quartermaster_core::domain::name::is_name;
+use quartermaster_replica::identity::ClusterCa;
+use quartermaster_server::config::{NodeConfig, NodeFile};
+use quartermaster_server::node::{self, Member};
+use quartermaster_types::text::MAX_FILE_BYTES;
+use tokio::time::{Instant, sleep};
+
+use super::found::{Init, hash};
+use super::setup_dir::{SetupDir, entries, make_dir, mark, remove};
+use super::{hosts, is_authority_of, ticket};
+use crate::{Exit, Failure, files, status};
+
+/// Marks a data directory that is being filled.
+pub(super) const FORMING: &str = "forming";
+/// What a data directory may have and still be empty.
+const NO_DATA: [&str; 3] = [FORMING, node::LOCK_FILE, files::LOST_AND_FOUND];
+/// The pause before the next attempt.
+const PAUSE: Duration = Duration::from_millis(250);
+/// How long a node tries to join with one ticket.
+const JOIN: Duration = Duration::from_secs(20);
+/// How long a ticket is valid: short, so that those of failed attempts do not add up to the cluster's limit.
+const TICKET_TTL: Duration = Duration::from_secs(60);
+
+/// The flags.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Forming a cluster")]
+pub(crate) struct Form {
+    /// If the data directory is empty, form a cluster with the nodes of --expect. All share this directory, which gets
+    /// the CA's key and the password of `admin`
+    #[arg(long, value_name = "DIR", requires_all = ["node_name", "expect"])]
+    form: Option<PathBuf>,
+    /// This node's name in --expect
+    #[arg(long, value_name = "HOST", requires = "form")]
+    node_name: Option<String>,
+    /// The host names of all nodes, in the same order everywhere; all listen on the same ports
+    #[arg(long, value_name = "HOST,…", value_delimiter = ',', requires = "form")]
+    expect: Vec<String>,
+    /// The new cluster's name
+    #[arg(long, value_name = "NAME", default_value = "quartermaster", requires = "form")]
+    cluster_name: String,
+    /// The time zone whose midnight ends the new cluster's license day
+    #[arg(long, default_value = "UTC", requires = "form")]
+    zone: String,
+}
+
+impl Form {
+    pub(crate) const fn is_wanted(&self) -> bool {
+        self.form.is_some()
+    }
+
+    /// Checks the flags, and creates both directories. `None` without `--form`.
+    pub(crate) fn plan(self, config: &NodeConfig) -> Result<Option<Plan>, Failure> {
+        let (Some(dir), Some(name)) = (self.form, self.node_name) else { return Ok(None) };
+        let mut others = members(&self.expect, config)?;
+        let place = others.iter().position(|member| member.name == name);
+        let place = place.ok_or_else(|| Failure::usage(format!("--node-name {name} is not in --expect")))?;
+        let own = others.remove(place);
+        if !is_name(&self.cluster_name) {
+            return Err(Failure::usage("--cluster-name: 1 to 100 characters, no `/` and no control characters"));
+        }
+        let setup = SetupDir(dir);
+        let own = Init {
+            data_dir: config.data_dir.clone(),
+            operator_dir: setup.new_operator(),
+            name: self.cluster_name,
+            zone: self.zone,
+            hosts: hosts(Vec::new(), &own.api)?,
+            node_name: own.name,
+            peer: own.peer,
+            api: own.api,
+            admin: "admin".to_owned(),
+            admin_password_file: None,
+        };
+        own.check()?;
+        if make_dir(&setup.0)?.starts_with(make_dir(&own.data_dir)?) {
+            return Err(Failure::usage("--form names a directory that all nodes share, outside of --data-dir"));
+        }
+        let own_chain = config.tls.as_ref().map(|(chain, _)| files::read_text(chain, MAX_FILE_BYTES)).transpose()?;
+        Ok(Some(Plan { setup, own, others, place, plain_peers: config.plain_peers, own_chain }))
+    }
+}
+
+/// The addresses of the nodes with these names.
+fn members(names: &[String], config: &NodeConfig) -> Result<Vec<Member>, Failure> {
+    let scheme = if config.plain_http { "http" } else { "https" };
+    let mut members: Vec<Member> = Vec::new();
+    for name in names.iter().map(|name| name.trim()) {
+        let api = format!("{scheme}://{name}:{}", config.listen.port());
+        let is_plain = name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter));
+        if !is_plain || !is_name(name) || !host_of(&api).is_ok_and(|host| host.eq_ignore_ascii_case(name)) {
+            return Err(Failure::usage(format!("--expect: `{name}` is no host name or IPv4 address"))
+                .hint("write for example n1,n2,n3, without ports"));
+        }
+        if members.iter().any(|member| member.name.eq_ignore_ascii_case(name)) {
+            return Err(Failure::usage(format!("--expect names {name} twice")));
+        }
+        members.push(Member { name: name.to_owned(), peer: format!("{name}:{}", config.peer_listen.port()), api });
+    }
+    Ok(members)
+}
+
+/// What an interrupted attempt has left in a data directory without a node. Anything else in it is refused.
+pub(super) fn leftovers(data_dir: &Path) -> Result<Vec<PathBuf>, Failure> {
+    let mut left = entries(data_dir)?;
+    left.retain(|path| !NO_DATA.iter().any(|name| path.ends_with(name)));
+    if !left.is_empty() && !data_dir.join(FORMING).exists() {
+        return Err(Failure::usage(format!("{} is neither empty nor a node's data directory", data_dir.display())));
+    }
+    Ok(left)
+}
+
+/// Why an attempt has ended early.
+enum Halt {
+    /// The next one may succeed.
+    Wait(String),
+    /// The operator has to act.
+    Fail(Failure),
+}
+
+impl From<Failure> for Halt {
+    fn from(failure: Failure) -> Halt {
+        Halt::Fail(failure)
+    }
+}
+
+/// One node's part in forming a cluster.
+pub(crate) struct Plan {
+    setup: SetupDir,
+    /// This node, and the cluster that it would found.
+    own: Init,
+    others: Vec<Member>,
+    /// How many of the others come before this node.
+    place: usize,
+    plain_peers: bool,
+    /// The content of `--tls-cert`.
+    own_chain: Option<String>,
+}
+
+impl Plan {
+    /// Fills the data directory if it is empty. Waits for the other nodes as long as it takes.
+    pub(crate) async fn form(self) -> Result<(), Failure> {
+        let mut shown = String::new();
+        loop {
+            match self.attempt().await {
+                Ok(()) => return Ok(()),
+                Err(Halt::Fail(failure)) => return Err(failure),
+                Err(Halt::Wait(why)) if why != shown => {
+                    tracing::info!(why, "this node waits to form the cluster");
+                    node::notify_ready();
+                    shown = why;
+                }
+                Err(Halt::Wait(_same)) => {}
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    async fn attempt(&self) -> Result<(), Halt> {
+        let Init { data_dir, node_name: name, .. } = &self.own;
+        let mut lock = None;
+        if !entries(data_dir)?.contains(&data_dir.join(NodeFile::NAME)) {
+            self.begin().await?;
+            if self.place == 0 && !self.setup.has_cluster()? {
+                lock = Some(self.lock()?);
+                self.found().await?;
+            } else {
+                self.join().await?;
+            }
+        }
+        let (file, dir) = (NodeFile::read(data_dir).map_err(Failure::from)?, data_dir.display());
+        if file.name != *name {
+            return Err(Failure::usage(format!("{dir} is the data directory of {}, not of {name}", file.name)).into());
+        }
+        if data_dir.join(FORMING).exists() {
+            let _lock = lock.map_or_else(|| self.lock(), Ok)?;
+            self.setup.publish_operator()?;
+            if !is_authority_of(&self.authority()?, data_dir, &file) {
+                let failure = Failure::usage(format!("another node has founded the cluster since {dir} was created"));
+                return Err(failure.hint("it has never served: empty it, and check --expect on all nodes").into());
+            }
+        }
+        self.setup.note_formed(name)?;
+        Ok(remove(&data_dir.join(FORMING))?)
+    }
+
+    /// Removes what an interrupted attempt has left, and tells the others that this disk is empty.
+    async fn begin(&self) -> Result<(), Failure> {
+        let Init { data_dir, node_name: name, .. } = &self.own;
+        let left = leftovers(data_dir)?;
+        if self.setup.is_formed(name) {
+            self.check_removed().await?;
+            self.setup.forget(name)?;
+        }
+        left.iter().try_for_each(|path| remove(path))?;
+        self.setup.note_waiting(name)
+    }
+
+    /// Refuses a name that was formed before, unless the cluster says that it is no member any more.
+    async fn check_removed(&self) -> Result<(), Failure> {
+        let members = async { status::cluster(&self.client(&self.authority()?)?).await };
+        match members.await {
+            Ok(cluster) if self.own_roles(&cluster).next().is_none() => Ok(()),
+            Err(failure) if failure.exit == Exit::NotAllowed => Err(self.wrong_password(failure)),
+            Ok(_) => Err(self.lost_disk()),
+            Err(failure) => {
+                let (lost, setup) = (self.lost_disk(), self.setup.0.display());
+                let hint = format!("mount its disk, or start the others; if all disks are gone, empty {setup}, too");
+                let hint = match self.own_chain {
+                    Some(_) => format!("{hint}. With --tls-cert, put its CA into {}", self.setup.api_ca().display()),
+                    None => hint,
+                };
+                let message = format!("{}, and the others cannot say whether it was removed", lost.message);
+                Err(Failure { message, tried: failure.tried, ..lost }.hint(hint))
+            }
+        }
+    }
+
+    /// Founds the cluster if every other node has said that its disk is empty, and none of them serves.
+    async fn found(&self) -> Result<(), Halt> {
+        if let Some(absent) = self.others.iter().find(|other| !self.setup.is_waiting(&other.name)) {
+            return Err(Halt::Wait(format!("{} has not started with an empty disk and the same --form", absent.name)));
+        }
+        if let Some(running) = node::answering(self.others.clone()).await.first() {
+            return Err(Halt::Wait(format!("{} responds, so there may be a cluster already", running.peer)));
+        }
+        if self.setup.has_cluster()? {
+            return Err(Halt::Wait("another node has founded it".to_owned()));
+        }
+        self.setup.make_password()?;
+        let password = hash(self.setup.password()?.expose())?;
+        remove(&self.own.operator_dir)?;
+        mark(&self.own.data_dir.join(FORMING))?;
+        let file = self.own.write(&self.own.hosts, password)?;
+        tracing::info!(cluster = file.cluster, "this node has founded the cluster");
+        Ok(())
+    }
+
+    /// Joins under a new id, after the nodes before it in the list.
+    async fn join(&self) -> Result<(), Halt> {
+        if !self.setup.operator().exists() {
+            return Err(Halt::Wait(format!("there is no CA in {}", self.setup.operator().display())));
+        }
+        if let Some(earlier) = self.others[..self.place].iter().find(|other| self.setup.is_waiting(&other.name)) {
+            return Err(Halt::Wait(format!("{} comes first", earlier.name)));
+        }
+        let halt = |failure: Failure| match failure.exit {
+            Exit::NoNode | Exit::Unhealthy => Halt::Wait(failure.to_string()),
+            Exit::NotAllowed => Halt::Fail(self.wrong_password(failure)),
+            _ => Halt::Fail(failure),
+        };
+        let authority = self.authority()?;
+        let client = self.client(&authority)?;
+        if self.own_roles(&*status::cluster(&client).await.map_err(halt)?).any(|role| role != MemberRole::Learner) {
+            return Err(self.lost_disk().into());
+        }
+        let Init { data_dir, node_name, peer, api, hosts, .. } = &self.own;
+        let (ticket, _) = ticket::request(&client, &authority, TICKET_TTL, hosts).await.map_err(halt)?;
+        let address =
+            NodeAddress { name: node_name.as_str().into(), peer: peer.as_str().into(), api: api.as_str().into() };
+        let deadline = Instant::now() + JOIN;
+        // The leader refuses while it promotes another node.
+        while let Err(error) = node::join(&ticket, &address, self.plain_peers, deadline).await {
+            sleep(PAUSE).await;
+            if Instant::now() >= deadline {
+                return Err(Halt::Wait(error.to_string()));
+            }
+        }
+        mark(&data_dir.join(FORMING))?;
+        ticket::write_joined(data_dir, &ticket, &address)?;
+        tracing::info!(node = ticket.node, "this node has joined the cluster");
+        Ok(())
+    }
+
+    fn lock(&self) -> Result<File, Halt> {
+        node::lock(&self.setup.0).map_err(|error| Halt::Wait(error.to_string()))
+    }
+
+    fn authority(&self) -> Result<ClusterCa, Failure> {
+        Ok(ClusterCa::load(&self.setup.operator())?)
+    }
+
+    /// The administrator's client for the other nodes.
+    fn client(&self, authority: &ClusterCa) -> Result<Client, Failure> {
+        // With --tls-cert, the others are taken to have theirs from the same CA: one in its chain, or in the shared directory.
+        let shared = files::read_text(&self.setup.api_ca(), MAX_FILE_BYTES).unwrap_or_default();
+        let trusted = [authority.certificate(), self.own_chain.as_deref().unwrap_or_default(), &shared];
+        Ok(Client::new(ClientConfig {
+            nodes: self.others.iter().map(|other| other.api.clone()).collect(),
+            ca_pem: Some(trusted.join("\n").into()),
+            credential: Credential::Basic { user: self.own.admin.clone(), password: self.setup.password()? },
+            ..ClientConfig::default()
+        })?)
+    }
+
+    /// The roles of the members that have this node's name.
+    fn own_roles(&self, cluster: &Cluster) -> impl Iterator<Item = MemberRole> {
+        cluster.members.iter().filter(|member| member.name == self.own.node_name).map(|member| member.role)
+    }
+
+    fn lost_disk(&self) -> Failure {
+        let (name, dir) = (&self.own.node_name, self.own.data_dir.display());
+        Failure::usage(format!("{name} was formed before, but {dir} is empty")).hint(format!(
+            "mount its disk; if that is lost, run `quartermaster cluster remove {name}` and start it again while the \
+             others run"
+        ))
+    }
+
+    fn wrong_password(&self, failure: Failure) -> Failure {
+        failure.hint(format!("write the current password of admin into {}", self.setup.password_file().display()))
+    }
+}

@@ -1,0 +1,315 @@
+//! `cluster`: creates a cluster, joins it and changes its members.
+
+pub(super) mod begun;
+pub(super) mod bootstrap;
+mod cert;
+pub(super) mod form;
+pub(super) mod found;
+mod next_step;
+mod prepare;
+mod rescue;
+mod reset_admin;
+mod restore;
+mod setup_dir;
+mod ticket;
+pub(super) mod time;
+pub(super) mod upgrade;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Subcommand;
+use quartermaster_api::fields::pointer;
+use quartermaster_api::health;
+use quartermaster_client::types::{Cluster, MemberRole};
+use quartermaster_client::{Client, ClientError, Request, host_of};
+use quartermaster_core::domain::name::{check_new_name, hex};
+use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_replica::identity::{self, ClusterCa, NodeIdentity};
+use quartermaster_server::config::NodeFile;
+use quartermaster_types::duration;
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+
+use super::print::{self, Field, Kind};
+use super::{Context, Failure, Response, files, status};
+
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster cluster prepare --name eu-1 --zone Europe/Berlin n1.example n2.example n3.example
+  quartermaster cluster init --data-dir n1 --operator-dir operator --name eu-1 --zone Europe/Berlin --node-name n1 \\
+      --peer 10.0.0.11:8090 --api https://10.0.0.11:8089 --admin admin --admin-password-file admin.password
+  quartermaster serve --data-dir n1 --listen 10.0.0.11:8089 --peer-listen 10.0.0.11:8090
+  quartermaster cluster ticket --operator-dir operator --out n2.ticket --host 10.0.0.12
+  quartermaster cluster join --ticket n2.ticket --data-dir n2 --node-name n2 --peer 10.0.0.12:8090 \\
+      --api https://10.0.0.12:8089
+  quartermaster cluster promote 2
+  quartermaster cluster upgrade --finalize";
+
+#[derive(Debug, Subcommand)]
+#[command(before_help = EXAMPLES)]
+pub(super) enum ClusterCommand {
+    /// Write a file for each node, from which nodes form a cluster; later: add nodes, replace one, renew certificates
+    Prepare(Box<prepare::Prepare>),
+    /// Create a cluster: its certificate authority, first node and first administrator (offline)
+    Init(Box<found::Init>),
+    /// Create a one-time ticket that lets a new node join
+    Ticket(ticket::TicketArgs),
+    /// Join a cluster with a ticket, and create the new node's data directory
+    Join(ticket::Join),
+    /// Give a lost administrator a new password with the cluster's CA (offline)
+    ResetAdmin(reset_admin::ResetAdmin),
+    /// Create new certificates for a node with the cluster's CA, or a new CA (offline)
+    Cert(cert::Cert),
+    /// Create a cluster from a backup, with one node (offline)
+    Restore(restore::Restore),
+    /// Recover from one surviving disk when the majority is permanently lost (offline)
+    Rescue(rescue::Rescue),
+    /// Show the cluster and its members; exit code 5 when it is not healthy
+    Status,
+    /// Print the site that vendors bind licenses to: a hash of the key of the cluster's CA
+    Site {
+        /// A CA's certificate, such as operator/ca.pem, to read instead of asking the cluster
+        file: Option<PathBuf>,
+    },
+    /// List the members
+    #[command(visible_alias = "ls", aliases = ["list"])]
+    Members,
+    /// Turn a learner that has caught up into a voter
+    Promote {
+        /// The node's id or name
+        node: String,
+        /// How long to wait until it has caught up
+        #[arg(long, value_name = "TIME", value_parser = duration::parse, default_value = "60s")]
+        wait: Duration,
+    },
+    /// Remove a member permanently; its id is never used again
+    #[command(visible_alias = "rm", aliases = ["delete"])]
+    Remove {
+        /// The node's id or name
+        node: String,
+        /// Do not ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
+    },
+    /// Change the addresses of a member
+    Update {
+        /// The node's id or name
+        node: String,
+        /// Its new address for other nodes
+        #[arg(long, value_name = "HOST:PORT", required_unless_present = "api")]
+        peer: Option<String>,
+        /// Its new URL for clients
+        #[arg(long, value_name = "URL")]
+        api: Option<String>,
+    },
+    /// Hand leadership to a voter
+    Transfer {
+        /// The node's id or name
+        node: String,
+    },
+    /// Show the progress of an upgrade; with --finalize, activate the new build's rules
+    Upgrade(upgrade::Upgrade),
+    /// Show how far cluster time is from the nodes' clocks; with --accept, set it by them
+    Time(time::Time),
+}
+
+const MEMBERS: [Field; 13] = [
+    ("ID", pointer!(Member.id), Kind::Plain),
+    ("NAME", pointer!(Member.name), Kind::Plain),
+    ("ROLE", pointer!(Member.role), Kind::Plain),
+    ("PEER", pointer!(Member.peer), Kind::Plain),
+    ("API", pointer!(Member.api), Kind::Plain),
+    ("APPLIED", pointer!(Member.applied_seq), Kind::Plain),
+    ("LAST CONTACT MS", pointer!(Member.last_contact_ms), Kind::Plain),
+    ("DOWN SINCE", pointer!(Member.down_since), Kind::Plain),
+    ("BEHIND", pointer!(Member.behind_records), Kind::Plain),
+    ("VERSION", pointer!(Member.version), Kind::Plain),
+    ("DISK FREE", pointer!(Member.disk_free_bytes), Kind::Bytes),
+    ("ROUND TRIP", pointer!(Member.round_trip_us), Kind::Micros),
+    ("SYNC", pointer!(Member.sync_us), Kind::Micros),
+];
+
+/// How often a learner's progress is checked.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+impl ClusterCommand {
+    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+        match self {
+            ClusterCommand::Prepare(prepare) => prepare.run(context).await,
+            ClusterCommand::Init(init) => init.run(context),
+            ClusterCommand::Cert(cert) => cert.run(context),
+            ClusterCommand::ResetAdmin(reset) => reset.run(context),
+            ClusterCommand::Restore(restore) => restore.run(context).await,
+            ClusterCommand::Rescue(rescue) => rescue.run(context).await,
+            ClusterCommand::Ticket(ticket) => ticket.run(context).await,
+            ClusterCommand::Join(join) => join.run(context).await,
+            ClusterCommand::Status => show(context).await,
+            ClusterCommand::Site { file } => site(context, file.as_deref()).await,
+            ClusterCommand::Members => {
+                let cluster = status::cluster(&context.client.connect()?).await?;
+                list_members(context, &cluster)
+            }
+            ClusterCommand::Promote { node, wait } => promote(context, &node, wait).await,
+            ClusterCommand::Remove { node, yes } => {
+                let client = context.client.connect()?;
+                let node = node_id(&client, &node).await?;
+                context.client.confirm(&format!("remove node {node} permanently?"), yes)?;
+                let request = Request::delete(["cluster".to_owned(), "members".to_owned(), node.to_string()]);
+                client.send(request).await?;
+                context.out.say(&format!("node {node} is no longer a member; stop it, and never start it again"));
+                Ok(())
+            }
+            ClusterCommand::Upgrade(upgrade) => upgrade.run(context).await,
+            ClusterCommand::Time(time) => time.run(context).await,
+            ClusterCommand::Update { node, peer, api } => {
+                peer.as_deref().map(check_peer).transpose()?;
+                api.as_deref().map(host).transpose()?;
+                let client = context.client.connect()?;
+                let path = ["cluster".to_owned(), "members".to_owned(), node_id(&client, &node).await?.to_string()];
+                let request = Request::patch(path).json(&json!({ "peer": peer, "api": api }));
+                list_members(context, &Response::to(request, &client).await?)
+            }
+            ClusterCommand::Transfer { node } => {
+                let client = context.client.connect()?;
+                let node = node_id(&client, &node).await?;
+                let request = Request::post(["cluster", "leader"]).json(&json!({ "node": node }));
+                let cluster = client.send(request).await?.json()?;
+                context.out.either(&cluster, || format!("node {node} leads\n"))
+            }
+        }
+    }
+}
+
+fn list_members(context: &Context, cluster: &Response<Cluster>) -> Result<(), Failure> {
+    context.out.list(&json!({ "items": cluster.part(pointer!(Cluster.members)) }), &MEMBERS)
+}
+
+async fn site(context: &Context, file: Option<&Path>) -> Result<(), Failure> {
+    /// Largest file of certificates that is read, in bytes.
+    const PEM_BYTES: usize = 1 << 20;
+    let site = match file {
+        Some(file) => hex(&identity::site(&files::read_text(file, PEM_BYTES)?)?),
+        None => {
+            let too_old = || Failure::failed("this node names no site").hint("upgrade it, or give operator/ca.pem");
+            status::cluster(&context.client.connect()?).await?.site.clone().ok_or_else(too_old)?
+        }
+    };
+    context.out.either(&json!({ "site": site }), || format!("{}\n", print::plain(&site)))
+}
+
+async fn show(context: &Context) -> Result<(), Failure> {
+    let cluster = status::cluster(&context.client.connect()?).await?;
+    let members = cluster.rows(pointer!(Cluster.members));
+    const HEAD: [Field; 6] = [
+        ("Cluster", pointer!(Cluster.name), Kind::Plain),
+        ("Id", pointer!(Cluster.cluster_id), Kind::Plain),
+        ("Leader", pointer!(Cluster.leader), Kind::Plain),
+        ("Term", pointer!(Cluster.term), Kind::Plain),
+        ("Applied", pointer!(Cluster.applied_seq), Kind::Plain),
+        ("Digest", pointer!(Cluster.digest), Kind::Plain),
+    ];
+    context.out.either(&cluster.json, || {
+        if context.out.is_csv() {
+            context.out.table(members, &MEMBERS)
+        } else {
+            format!("{}\n{}", print::lines(&cluster.json, &HEAD), print::table(members, &MEMBERS))
+        }
+    })?;
+    match health::problems(&cluster, |time| time.to_string()).first() {
+        None => Ok(()),
+        Some(problem) => Err(Failure::unhealthy(problem.clone())),
+    }
+}
+
+/// The id of the member with this id or name.
+async fn node_id(client: &Client, node: &str) -> Result<u64, Failure> {
+    if let Ok(id) = node.trim().parse() {
+        return Ok(id);
+    }
+    let cluster = status::cluster(client).await?;
+    let found = cluster.members.iter().find(|member| member.name == node).map(|member| member.id);
+    let names = || cluster.members.iter().map(|member| member.name.as_str()).collect::<Vec<_>>().join(", ");
+    found.ok_or_else(|| Failure::not_found(format!("no node is called {node}; there are {}", names())))
+}
+
+async fn promote(context: &Context, node: &str, wait: Duration) -> Result<(), Failure> {
+    let client = context.client.connect()?;
+    let node = node_id(&client, node).await?;
+    let deadline = Instant::now() + wait;
+    let progress = print::spinner(format!("waiting until node {node} has caught up"));
+    let path = ["cluster".to_owned(), "members".to_owned(), node.to_string(), "promote".to_owned()];
+    loop {
+        match client.send(Request::post(path.clone())).await {
+            Ok(reply) => {
+                progress.finish_and_clear();
+                return context.out.either(&reply.json()?, || format!("node {node} is a voter\n"));
+            }
+            Err(ClientError::Refused { status: 409, .. })
+                if Instant::now() + POLL_INTERVAL < deadline && is_learner(&client, node).await => {}
+            Err(error) => return Err(error.into()),
+        }
+        if let Some(records) = lag(&client, node).await {
+            progress.set_message(format!("node {node} is behind by {records} records"));
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Whether a node is still a learner, so that a refused promotion may succeed once it has caught up.
+async fn is_learner(client: &Client, node: u64) -> bool {
+    let Ok(cluster) = status::cluster(client).await else { return false };
+    cluster.members.iter().any(|member| member.id == node && member.role == MemberRole::Learner)
+}
+
+/// How many records a member is behind the most advanced member.
+async fn lag(client: &Client, node: u64) -> Option<u64> {
+    let cluster = status::cluster(client).await.ok()?;
+    let own = cluster.members.iter().find(|member| member.id == node).and_then(|member| member.applied_seq);
+    Some(health::furthest(&cluster) - own.unwrap_or(0))
+}
+
+/// The host names for the certificate of a node's API: those given, or else the host in `api`, and loopback.
+fn hosts(given: Vec<String>, api: &str) -> Result<Vec<String>, Failure> {
+    let host = host(api)?;
+    Ok(with_loopback(if given.is_empty() { vec![host] } else { given }))
+}
+
+/// Adds the names of loopback, which every certificate has: commands on the node's own machine use them.
+fn with_loopback(mut hosts: Vec<String>) -> Vec<String> {
+    hosts.extend(["127.0.0.1", "::1", "localhost"].map(str::to_owned));
+    hosts.sort();
+    hosts.dedup();
+    hosts
+}
+
+/// The host of an API's URL. The URL must have a scheme, because other nodes and clients receive it unchanged.
+fn host(api: &str) -> Result<String, Failure> {
+    let bad =
+        |why: &str| Failure::usage(format!("--api {api}: {why}")).hint("write for example https://10.0.0.11:8089");
+    if !api.contains("://") {
+        return Err(bad("not a URL"));
+    }
+    host_of(api).map_err(|error| bad(&error.to_string()))
+}
+
+/// Whether the CA is that of a node's cluster: by the name in the node's certificate, or by the cluster's id.
+fn is_authority_of(authority: &ClusterCa, data_dir: &Path, file: &NodeFile) -> bool {
+    let certified = NodeIdentity::load(&data_dir.join("identity")).and_then(|identity| identity.name());
+    authority.is_of(&file.cluster) || certified.is_ok_and(|name| authority.is_of(&name.cluster))
+}
+
+/// Whether an administrator can have this name and sign in with it.
+fn check_admin(name: &str) -> Result<(), Failure> {
+    let why = "1 to 100 characters, no `/`, no colon, no control characters and no blanks around it";
+    check_new_name(NEWEST_RULES, "user", name).map_err(|_refusal| Failure::usage(format!("--admin {name}: {why}")))
+}
+
+/// Whether `peer` is a host and a port.
+fn check_peer(peer: &str) -> Result<(), Failure> {
+    if quartermaster_server::config::is_host_and_port(peer) {
+        Ok(())
+    } else {
+        Err(Failure::usage(format!("--peer {peer}: not HOST:PORT")))
+    }
+}

@@ -1,0 +1,166 @@
+//! What starts a new node: the next step after a command that made its data directory.
+
+use std::fmt;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::Path;
+
+use quartermaster_client::{host_of, port_of};
+
+/// The data directory and the settings of the packaged service.
+const SERVICE_DATA: &str = "/var/lib/quartermaster";
+const SERVICE_CONFIG: &str = "/etc/quartermaster/quartermaster.toml";
+/// Where the service's unit may be: from the package, from the tarball, or made by hand.
+const UNITS: [&str; 4] =
+    ["/usr/lib/systemd/system", "/lib/systemd/system", "/usr/local/lib/systemd/system", "/etc/systemd/system"];
+/// The ports that `serve` and the service listen on unless told otherwise.
+const API_PORT: u16 = 8089;
+const PEER_PORT: u16 = 8090;
+const PORTS: [(&str, u16); 2] = [("listen", API_PORT), ("peer_listen", PEER_PORT)];
+
+/// A new node, as its operator described it.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct NewNode<'a> {
+    pub(super) data_dir: &'a Path,
+    /// Its address for other nodes.
+    pub(super) peer: &'a str,
+    /// Its URL for clients.
+    pub(super) api: &'a str,
+    /// Whether nodes connect to each other without TLS.
+    pub(super) plain_peers: bool,
+}
+
+/// A setting of `serve`: an address, or a switch.
+struct Setting(&'static str, Option<SocketAddr>);
+
+impl NewNode<'_> {
+    /// Says how to start the node so that others reach it at the addresses that it was given.
+    pub(super) fn next_step(self) -> String {
+        let has_unit = || UNITS.iter().any(|dir| Path::new(dir).join("quartermaster.service").exists());
+        if self.data_dir == Path::new(SERVICE_DATA) && has_unit() {
+            self.start_service(rustix::process::geteuid().is_root())
+        } else {
+            self.serve()
+        }
+    }
+
+    fn serve(self) -> String {
+        let is_default =
+            |key, address: SocketAddr| address.ip() == Ipv4Addr::LOCALHOST && PORTS.contains(&(key, address.port()));
+        let mut command = format!("now: quartermaster serve --data-dir {}", quoted(&self.data_dir.to_string_lossy()));
+        for Setting(key, address) in self.settings() {
+            if address.is_none_or(|address| !is_default(key, address)) {
+                command += &format!(" --{}", key.replace('_', "-"));
+                command += &address.map(|address| format!(" {address}")).unwrap_or_default();
+            }
+        }
+        command
+    }
+
+    fn start_service(self, is_root: bool) -> String {
+        let settings = self.settings();
+        let is_plain = settings.iter().any(|Setting(_, address)| address.is_none());
+        // the package's settings: all IPv4 addresses, which plain connections must not have
+        let is_set = |Setting(key, address): &&Setting| {
+            address.is_some_and(|address| {
+                let suits = address.ip() == Ipv4Addr::UNSPECIFIED || address.is_ipv4() && !is_plain;
+                suits && PORTS.contains(&(*key, address.port()))
+            })
+        };
+        let missing: Vec<String> = settings.iter().filter(|setting| !is_set(setting)).map(Setting::to_string).collect();
+        let first = if missing.is_empty() {
+            "now".to_owned()
+        } else {
+            format!("set {} in {SERVICE_CONFIG}, then", missing.join(", "))
+        };
+        let own = if is_root { format!("chown -R quartermaster: {SERVICE_DATA} && ") } else { String::new() };
+        format!("{first}: {own}systemctl enable --now quartermaster")
+    }
+
+    fn settings(self) -> Vec<Setting> {
+        let (peer_host, peer_port) = self.peer.rsplit_once(':').unwrap_or((self.peer, ""));
+        let plain_http = self.api.trim_start().starts_with("http:");
+        let api_host = host_of(self.api).unwrap_or_default();
+        let api = listen(&api_host, port_of(self.api).unwrap_or(API_PORT), plain_http);
+        let peer = listen(peer_host, peer_port.parse().unwrap_or(PEER_PORT), self.plain_peers);
+        let mut settings = vec![Setting("listen", Some(api)), Setting("peer_listen", Some(peer))];
+        // Other ports on loopback: this machine has several nodes, and each needs one for its metrics, too.
+        if api.ip().is_loopback() && peer.ip().is_loopback() && (api.port(), peer.port()) != (API_PORT, PEER_PORT) {
+            let port = api.port().max(peer.port()).saturating_add(1);
+            settings.push(Setting("metrics_listen", Some((Ipv4Addr::LOCALHOST, port).into())));
+        }
+        settings.extend(plain_http.then_some(Setting("plain_http", None)));
+        settings.extend(self.plain_peers.then_some(Setting("plain_peers", None)));
+        settings
+    }
+}
+
+impl fmt::Display for Setting {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Setting(key, Some(address)) => write!(out, "{key} = \"{address}\""),
+            Setting(key, None) => write!(out, "{key} = true"),
+        }
+    }
+}
+
+/// Where a node listens that others reach at `host`. Without TLS that is loopback only. A public address may belong to
+/// a router in front of the machine, and clients on the machine use loopback: so it is all addresses.
+fn listen(host: &str, port: u16, is_plain: bool) -> SocketAddr {
+    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    let ip = match address {
+        Ok(address) if address.is_loopback() => address,
+        _ if is_plain || host == "localhost" => Ipv4Addr::LOCALHOST.into(),
+        Ok(IpAddr::V6(_)) => Ipv6Addr::UNSPECIFIED.into(),
+        Ok(IpAddr::V4(_)) | Err(_) => Ipv4Addr::UNSPECIFIED.into(),
+    };
+    SocketAddr::new(ip, port)
+}
+
+/// A word as a shell reads it.
+fn quoted(word: &str) -> String {
+    let is_plain = |letter: char| letter.is_alphanumeric() || "/._-+,:@%=".contains(letter);
+    if word.chars().all(is_plain) { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn node<'a>(data_dir: &'a str, peer: &'a str, api: &'a str) -> NewNode<'a> {
+        NewNode { data_dir: Path::new(data_dir), peer, api, plain_peers: false }
+    }
+
+    #[test]
+    fn a_node_listens_where_it_is_reached() {
+        for (peer, api, flags) in [
+            ("127.0.0.1:8090", "https://127.0.0.1:8089", ""),
+            ("localhost:8090", "https://localhost:8089", ""),
+            ("10.0.0.11:8090", "https://10.0.0.11:8089", " --listen 0.0.0.0:8089 --peer-listen 0.0.0.0:8090"),
+            ("n1.example:9", "https://n1.example", " --listen 0.0.0.0:443 --peer-listen 0.0.0.0:9"),
+            ("[2001:db8::1]:8090", "https://[2001:db8::1]:8089", " --listen [::]:8089 --peer-listen [::]:8090"),
+            (
+                "127.0.0.1:8093",
+                "http://127.0.0.1:8092",
+                " --listen 127.0.0.1:8092 --peer-listen 127.0.0.1:8093 --metrics-listen 127.0.0.1:8094 --plain-http",
+            ),
+            ("n1:8090", "http://n1:8089", " --peer-listen 0.0.0.0:8090 --plain-http"),
+        ] {
+            assert_eq!(node("n1", peer, api).serve(), format!("now: quartermaster serve --data-dir n1{flags}"));
+        }
+        let plain = NewNode { plain_peers: true, ..node("it's n1", "127.0.0.1:8090", "https://127.0.0.1:8089") };
+        assert_eq!(plain.serve(), r"now: quartermaster serve --data-dir 'it'\''s n1' --plain-peers");
+    }
+
+    #[test]
+    fn the_service_starts_with_the_package_s_settings_where_they_suit() {
+        let start = "systemctl enable --now quartermaster";
+        let usual = node(SERVICE_DATA, "n1.example:8090", "https://n1.example:8089");
+        assert_eq!(usual.start_service(false), format!("now: {start}"));
+        assert_eq!(usual.start_service(true), format!("now: chown -R quartermaster: {SERVICE_DATA} && {start}"));
+        let other = node(SERVICE_DATA, "n1.example:8090", "https://n1.example:443");
+        let set = format!("set listen = \"0.0.0.0:443\" in {SERVICE_CONFIG}, then: {start}");
+        assert_eq!(other.start_service(false), set);
+        let plain = node(SERVICE_DATA, "127.0.0.1:8090", "http://127.0.0.1:8089").start_service(false);
+        assert!(plain.starts_with("set listen = \"127.0.0.1:8089\"") && plain.contains("plain_http = true"), "{plain}");
+    }
+}

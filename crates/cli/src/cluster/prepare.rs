@@ -1,0 +1,249 @@
+//! `cluster prepare`: a read-only file for each node, from which nodes form a cluster without a shared disk.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use quartermaster_client::types::Member;
+use quartermaster_client::{Client, Request, host_of};
+use quartermaster_core::domain::cluster::node::MAX_TICKET_MS;
+use quartermaster_core::domain::name::is_name;
+use quartermaster_replica::identity::{ClusterCa, Founding, Prepared, Secret, Ticket, TicketMember, wall_clock};
+use quartermaster_server::node;
+use serde_json::{Value, json};
+
+use super::found::{certify, hash};
+use super::setup_dir::make_dir;
+use super::ticket::{self, SECRET_BYTES, random_hex};
+use super::with_loopback;
+use crate::new_credential::revoke_ticket;
+use crate::print::{Field, Kind};
+use crate::{Context, Failure, ask, files, status};
+
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster cluster prepare --name eu-1 --zone Europe/Berlin n1.example n2.example n3.example
+  quartermaster cluster prepare n4.example n5.example
+  quartermaster cluster prepare --replace n2.example
+
+The first run creates the CA. Later runs ask the cluster: a new host gets a file with which it joins, and a member gets one
+with new certificates.";
+
+/// How long a new node's file can be used.
+const VALID: Duration = Duration::from_millis(MAX_TICKET_MS);
+/// For how many seconds a node that is to be replaced may still seem to be up.
+const NOTICE_SECONDS: u32 = 10;
+const ADMIN: &str = "admin";
+
+const COLUMNS: [Field; 4] = [
+    ("NODE", "/node", Kind::Plain),
+    ("API", "/api", Kind::Plain),
+    ("FILE", "/file", Kind::Plain),
+    ("TO", "/purpose", Kind::Plain),
+];
+
+#[derive(Debug, Args)]
+#[command(before_help = EXAMPLES)]
+pub(crate) struct Prepare {
+    /// The nodes' host names or IPv4 addresses; a name's first label names its node
+    #[arg(required = true, value_name = "NODE")]
+    nodes: Vec<String>,
+    /// Directory of the cluster's CA; keep it off the nodes
+    #[arg(long, value_name = "DIR", default_value = "operator")]
+    operator_dir: PathBuf,
+    /// Directory for the nodes' files; they hold private keys
+    #[arg(long, value_name = "DIR", default_value = "nodes")]
+    out_dir: PathBuf,
+    /// A new cluster's name
+    #[arg(long, default_value = "quartermaster")]
+    name: String,
+    /// The time zone whose midnight ends a new cluster's license day
+    #[arg(long, default_value = "UTC")]
+    zone: String,
+    /// File with the password of a new cluster's `admin` [default: a random one, in admin.password of --operator-dir]
+    #[arg(long, value_name = "FILE")]
+    admin_password_file: Option<PathBuf>,
+    /// Another name in every API certificate, such as a load balancer's; may be given several times
+    #[arg(long = "host", value_name = "HOST", value_delimiter = ',')]
+    hosts: Vec<String>,
+    /// The port of the nodes' API
+    #[arg(long, value_name = "PORT", default_value_t = 8089)]
+    api_port: u16,
+    /// The port for other nodes
+    #[arg(long, value_name = "PORT", default_value_t = 8090)]
+    peer_port: u16,
+    /// These nodes have lost their disks: remove them, and let them join under new ids
+    #[arg(long)]
+    replace: bool,
+}
+
+impl Prepare {
+    pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let members = self.members()?;
+        make_dir(&self.out_dir)?;
+        let rows = if self.operator_dir.join("ca.pem").exists() || self.replace {
+            self.for_living_cluster(context, members).await?
+        } else {
+            self.for_new_cluster(context, &members)?
+        };
+        context.out.list(&json!({ "items": rows }), &COLUMNS)?;
+        context.out.say("give each node its file: as /etc/quartermaster/prepared.node, or by serve --prepared FILE");
+        Ok(())
+    }
+
+    /// The nodes, with the ids of a new cluster.
+    fn members(&self) -> Result<Vec<TicketMember>, Failure> {
+        let (mut names, mut members) = (BTreeSet::new(), Vec::new());
+        for (host, id) in
+            self.nodes.iter().flat_map(|hosts| hosts.split(',')).map(|host| host.trim().to_lowercase()).zip(1..)
+        {
+            let api = format!("https://{host}:{}", self.api_port);
+            let is_plain = host.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter));
+            let is_address = host.parse::<std::net::Ipv4Addr>().is_ok();
+            let name = host.split('.').next().filter(|_| !is_address).unwrap_or(&host).to_owned();
+            if !is_plain || !is_name(&name) || !host_of(&api).is_ok_and(|read| read == host) {
+                return Err(
+                    Failure::usage(format!("`{host}` is no host name or IPv4 address")).hint("write it without a port")
+                );
+            }
+            if !names.insert(name.clone()) {
+                return Err(Failure::usage(format!("two nodes would be called {name}")));
+            }
+            members.push(TicketMember { id, name, peer: format!("{host}:{}", self.peer_port), api });
+        }
+        Ok(members)
+    }
+
+    fn for_new_cluster(&self, context: &Context, members: &[TicketMember]) -> Result<Vec<Value>, Failure> {
+        if !is_name(&self.name) {
+            return Err(Failure::usage("--name: 1 to 100 characters, no `/` and no control characters"));
+        }
+        if !node::is_zone(&self.zone) {
+            return Err(
+                Failure::usage(format!("--zone {}: no such zone", self.zone)).hint("write for example Europe/Berlin")
+            );
+        }
+        let given = self.admin_password_file.as_deref().map(|file| ask::read_secret(file, "password")).transpose()?;
+        let password = given.as_ref().map_or_else(|| random_hex(16), |given| Ok(given.expose().to_owned()))?;
+        let mut founding = Some(Founding {
+            name: self.name.clone(),
+            zone: self.zone.clone(),
+            admin: ADMIN.to_owned(),
+            password: Secret::new(hash(&password)?.to_string()),
+            until: (wall_clock() + VALID).timestamp(),
+        });
+        let (cluster, secret) = (uuid::Uuid::new_v4().to_string(), Secret::new(random_hex(SECRET_BYTES)?));
+        let (authority, mut rows) = (ClusterCa::create(&cluster)?, Vec::new());
+        for own in members {
+            let identity = certify(&authority, own.id, &self.certified_hosts(own, Vec::new())?)?;
+            let (cluster, secret, members) = (cluster.clone(), secret.clone(), members.to_vec());
+            let ticket = Ticket { cluster, node: own.id, secret, members, identity };
+            let purpose = if founding.is_some() { "found the cluster" } else { "join" };
+            rows.push(self.write(Prepared { ticket, founding: founding.take() }, purpose)?);
+        }
+        let password_file =
+            self.admin_password_file.clone().unwrap_or_else(|| self.operator_dir.join("admin.password"));
+        if given.is_none() {
+            make_dir(&self.operator_dir)?;
+            files::write_whole(&password_file, format!("{password}\n").as_bytes())?;
+        }
+        // last, because with it the next run takes the cluster for a living one
+        authority.write(&self.operator_dir)?;
+        let addresses: Vec<&str> = members.iter().map(|member| member.api.as_str()).collect();
+        let (operator, password) = (self.operator_dir.display(), password_file.display());
+        context.out.say(&format!(
+            "keep {operator} safe and off the nodes; start all nodes within a week, then:\n  quartermaster login --addr {} \
+             --ca {operator}/ca.pem --user {ADMIN} --password-file {password}",
+            addresses.join(",")
+        ));
+        Ok(rows)
+    }
+
+    async fn for_living_cluster(&self, context: &Context, wanted: Vec<TicketMember>) -> Result<Vec<Value>, Failure> {
+        let (authority, client) = (ClusterCa::load(&self.operator_dir)?, context.client.connect()?);
+        let cluster = status::cluster(&client).await.map_err(|failure| {
+            let dir = self.operator_dir.display();
+            failure.hint(format!("{dir} has a CA: log in to its cluster, or name another --operator-dir for a new one"))
+        })?;
+        if !authority.is_of(&cluster.cluster_id) {
+            return Err(Failure::usage(format!("the CA in --operator-dir is not that of cluster {}", cluster.name)));
+        }
+        let mut rows = Vec::new();
+        for own in wanted {
+            let member = cluster.members.iter().find(|member| member.name == own.name);
+            // The names that were asked for earlier stay.
+            let earlier = Prepared::read(&self.file(&own.name)).ok().filter(|old| authority.is_of(&old.ticket.cluster));
+            let earlier = earlier
+                .and_then(|old| quartermaster_replica::identity::hosts(&old.ticket.identity.api.certificate).ok());
+            let hosts = self.certified_hosts(&own, earlier.unwrap_or_default())?;
+            let (mut ticket, purpose) = match member {
+                Some(member) if !self.replace => {
+                    let (cluster, secret) = (cluster.cluster_id.clone(), Secret::new(String::new()));
+                    let identity = certify(&authority, member.id, &hosts)?;
+                    (
+                        Ticket { cluster, node: member.id, secret, members: Vec::new(), identity },
+                        "renew its certificates",
+                    )
+                }
+                lost => {
+                    if let Some(lost) = lost {
+                        wait_until_down(&client, lost).await?;
+                        client.send(Request::delete(["cluster", "members", &lost.id.to_string()])).await?;
+                    }
+                    (ticket::request(&client, &authority, VALID, &hosts).await?.0, "join")
+                }
+            };
+            ticket.members.retain(|other| other.name != own.name);
+            ticket.members.push(TicketMember { id: ticket.node, ..own });
+            let (node, is_new) = (ticket.node, !ticket.secret.reveal().is_empty());
+            match self.write(Prepared { ticket, founding: None }, purpose) {
+                Ok(row) => rows.push(row),
+                Err(failure) if is_new => return Err(revoke_ticket(&client, node, failure).await),
+                Err(failure) => return Err(failure),
+            }
+        }
+        if let Some(founder) = cluster.members.iter().find(|member| self.can_found_alone(member)) {
+            let host = super::host(&founder.api)?;
+            context.out.say(&format!(
+                "note: the file of {} can still found a cluster on an empty disk while the other nodes are down; replace \
+                 it with one from `quartermaster cluster prepare {host}`",
+                founder.name
+            ));
+        }
+        Ok(rows)
+    }
+
+    /// Returns whether the member's file founds a cluster without asking any other node.
+    fn can_found_alone(&self, member: &Member) -> bool {
+        Prepared::read(&self.file(&member.name)).is_ok_and(|prepared| {
+            let is_valid = |founding: &Founding| founding.until >= wall_clock().timestamp();
+            prepared.founding.as_ref().is_some_and(is_valid) && prepared.others().next().is_none()
+        })
+    }
+
+    fn certified_hosts(&self, own: &TicketMember, earlier: Vec<String>) -> Result<Vec<String>, Failure> {
+        Ok(with_loopback([vec![super::host(&own.api)?], self.hosts.clone(), earlier].concat()))
+    }
+
+    fn file(&self, name: &str) -> PathBuf {
+        self.out_dir.join(format!("{name}.node"))
+    }
+
+    fn write(&self, prepared: Prepared, purpose: &str) -> Result<Value, Failure> {
+        let (own, file) = (prepared.own().clone(), self.file(&prepared.own().name));
+        prepared.write(&file)?;
+        Ok(json!({ "node": own.id, "name": own.name, "api": own.api, "file": file, "purpose": purpose }))
+    }
+}
+
+/// The cluster takes some seconds to notice that a node is gone. One that it has not asked yet is not known to be.
+async fn wait_until_down(client: &Client, lost: &Member) -> Result<(), Failure> {
+    for _ in 0..NOTICE_SECONDS {
+        if status::cluster(client).await?.members.iter().all(|one| one.id != lost.id || one.down_since.is_some()) {
+            return Ok(());
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    Err(Failure::refused(format!("{} is up, so it has its disk", lost.name)).hint("stop it first"))
+}

@@ -1,0 +1,123 @@
+//! Goes on from one surviving disk when the majority is permanently lost: one voter, a new cluster id, the same CA. Runs
+//! offline.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use quartermaster_api::backup::{StartError, load_survivor, write_first_command};
+use quartermaster_core::domain::cluster::node::NodeAddress;
+use quartermaster_core::domain::cluster::restore::RestoreCluster;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_replica::identity::ClusterCa;
+use quartermaster_server::config::NodeFile;
+use quartermaster_server::node;
+use serde_json::json;
+use tokio::runtime::Handle;
+
+use super::is_authority_of;
+use super::restore::warn_of_lost_usage;
+use crate::print::{Field, Kind};
+use crate::{Context, Failure, blocking, files};
+
+/// Goes on from one surviving disk.
+#[derive(Debug, Args)]
+pub(crate) struct Rescue {
+    /// The surviving node's data directory
+    #[arg(long, value_name = "DIR")]
+    data_dir: PathBuf,
+    /// Directory of the cluster's CA
+    #[arg(long, value_name = "DIR")]
+    operator_dir: PathBuf,
+    /// Names a member that is gone although something responds at its address; may be given several times
+    #[arg(long, value_name = "NODE")]
+    gone: Vec<String>,
+    /// Revoke all tokens and logins
+    #[arg(long)]
+    end_tokens: bool,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    yes: bool,
+}
+
+const FIELDS: [Field; 6] = [
+    ("Cluster", "/cluster_id", Kind::Plain),
+    ("Rescued from", "/restored_from", Kind::Plain),
+    ("Last record", "/seq", Kind::Plain),
+    ("Node", "/node", Kind::Plain),
+    ("Peer", "/peer", Kind::Plain),
+    ("API", "/api", Kind::Plain),
+];
+
+impl Rescue {
+    pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let mut file = NodeFile::read(&self.data_dir)?;
+        let _lock = node::lock(&self.data_dir)?;
+        let mut authority = ClusterCa::load(&self.operator_dir)?;
+        if !is_authority_of(&authority, &self.data_dir, &file) {
+            return Err(Failure::usage("that node belongs to another cluster than the CA"));
+        }
+        let failed = |error: StartError| Failure::failed(error.to_string());
+        let (dir, runtime) = (self.data_dir.clone(), Handle::current());
+        let survivor = blocking(move || runtime.block_on(load_survivor(&dir)).map_err(failed)).await;
+        // root has opened the log, which makes files: give them back, whatever came of it
+        files::give_to_owner_of(&self.data_dir, &self.data_dir)?;
+        let survivor = survivor?;
+        let state = survivor.state;
+        if state.cluster_id != file.cluster {
+            return Err(Failure::usage("this node was restored and has not started: start it, it needs no rescue"));
+        }
+        // `cluster update` changes the members, not the node's file
+        if let Some((_, own)) = survivor.members.iter().find(|(id, _)| *id == file.node) {
+            (file.peer, file.api) = (own.peer.clone(), own.api.clone());
+        }
+        let others = survivor.members.into_iter().filter(|(id, member)| {
+            *id != file.node && !self.gone.iter().any(|gone| *gone == member.name || *gone == id.to_string())
+        });
+        node::recall_addresses(&self.data_dir);
+        if let Some(alive) = node::answering(others.map(|(_, member)| member)).await.first() {
+            let (name, peer) = (&alive.name, &alive.peer);
+            return Err(Failure::refused(format!("node {name} responds at {peer}")).hint(format!(
+                "if a majority can run, start it: nothing needs a rescue. If not, stop {name} permanently. If something else \
+                 answers there, add --gone {name}"
+            )));
+        }
+        let (seq, time) = (state.heads.seq, state.now);
+        context.out.say(&format!(
+            "{} has records up to {seq}, of {time}. What was acknowledged after that may be lost: if another disk \
+             survived, too, rescue the one with more records",
+            self.data_dir.display()
+        ));
+        warn_of_lost_usage(context, crate::now().seconds().saturating_sub(time.seconds()) / 86_400);
+        let question =
+            format!("go on with {} alone, as a new cluster? The other nodes must never start again", file.name);
+        context.client.confirm(&question, self.yes)?;
+
+        let cluster = uuid::Uuid::new_v4().to_string();
+        let first = RestoreCluster {
+            from: state.cluster_id.clone(),
+            seq,
+            cluster_id: cluster.as_str().into(),
+            node: file.node,
+            address: NodeAddress {
+                name: file.name.as_str().into(),
+                peer: file.peer.as_str().into(),
+                api: file.api.as_str().into(),
+            },
+            end_tokens: self.end_tokens,
+            now: Moment(0),
+        };
+        write_first_command(&self.data_dir, &first).map_err(failed)?;
+        authority.add_cluster(&self.operator_dir, &cluster)?;
+        // from here on it is another cluster's node
+        let file = NodeFile { cluster, ..file };
+        file.replace(&self.data_dir)?;
+        files::give_to_owner_of(&self.data_dir, &self.data_dir)?;
+        let output = json!({
+            "cluster_id": file.cluster, "restored_from": state.cluster_id, "seq": seq, "time": time.to_string(),
+            "node": file.node, "peer": file.peer, "api": file.api,
+        });
+        context.out.one(&output, &FIELDS)?;
+        context.out.say("now start this node again; then add new ones by ticket, with empty data directories");
+        Ok(())
+    }
+}

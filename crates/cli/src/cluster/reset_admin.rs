@@ -1,0 +1,78 @@
+//! Lets the operator back into a cluster without a usable administrator. Runs offline, where the key of the cluster's
+//! CA is stored.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use quartermaster_replica::identity::{AdminReset, ClusterCa, NodeIdentity, Secret};
+use quartermaster_server::config::NodeFile;
+use serde_json::json;
+
+use super::found::hash;
+use super::{check_admin, is_authority_of};
+use crate::print::{Field, Kind};
+use crate::{Context, Failure, ask, files};
+
+/// Gives an administrator a new password, all rights, and an account if it has none.
+#[derive(Debug, Args)]
+pub(crate) struct ResetAdmin {
+    /// Directory of the cluster's CA
+    #[arg(long, value_name = "DIR")]
+    operator_dir: PathBuf,
+    /// The data directory of any node, which carries the request out when it starts next
+    #[arg(long, value_name = "DIR", conflicts_with = "out", required_unless_present = "out")]
+    data_dir: Option<PathBuf>,
+    /// File for the request, to be copied to reset-admin.toml in a node's data directory
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
+    /// The administrator's name; the account need not exist
+    #[arg(long, default_value = "admin")]
+    admin: String,
+    /// File with the new password, - for standard input; without it you are prompted
+    #[arg(long, value_name = "FILE")]
+    new_password_file: Option<PathBuf>,
+}
+
+impl ResetAdmin {
+    /// Writes the signed request.
+    pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
+        check_admin(&self.admin)?;
+        let authority = ClusterCa::load(&self.operator_dir)?;
+        let path = match (&self.data_dir, &self.out) {
+            (Some(data_dir), _) => {
+                if !is_authority_of(&authority, data_dir, &NodeFile::read(data_dir)?) {
+                    return Err(Failure::usage("that node belongs to another cluster than the CA"));
+                }
+                data_dir.join(AdminReset::FILE)
+            }
+            (None, Some(out)) => out.clone(),
+            (None, None) => return Err(Failure::usage("--data-dir or --out is missing")),
+        };
+        let password = ask::new_secret(self.new_password_file.as_deref(), "password", "--new-password-file FILE")?;
+        let password = Secret::new(hash(password.expose())?.to_string());
+        let request = AdminReset::sign(&authority, self.admin.clone(), password)?;
+        if let Some(data_dir) = &self.data_dir {
+            let trusted = NodeIdentity::load(&data_dir.join("identity"))?.ca;
+            request.verify(&trusted).map_err(|_not_signed| {
+                Failure::refused("that node does not trust this CA any more: use the newest operator directory")
+            })?;
+        }
+        request.write(&path)?;
+        if let Some(data_dir) = &self.data_dir {
+            files::give_to_owner_of(data_dir, &path)?;
+        }
+        let output = json!({ "cluster_id": authority.cluster(), "admin": self.admin, "request_file": path });
+        const FIELDS: [Field; 3] = [
+            ("Cluster", "/cluster_id", Kind::Plain),
+            ("Administrator", "/admin", Kind::Plain),
+            ("Request", "/request_file", Kind::Plain),
+        ];
+        context.out.one(&output, &FIELDS)?;
+        let admin = &self.admin;
+        context.out.say(&match self.data_dir {
+            Some(_) => format!("now restart that node; then {admin} can sign in with the new password"),
+            None => format!("copy it to {} in a node's data directory, and restart that node", AdminReset::FILE),
+        });
+        Ok(())
+    }
+}

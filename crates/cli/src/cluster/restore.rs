@@ -1,0 +1,169 @@
+//! Begins a cluster from a backup: one voter, a new cluster id, the same CA. Runs offline.
+
+use std::fs::File;
+use std::path::PathBuf;
+
+use clap::Args;
+use quartermaster_api::backup::{Contents, StartError, make_log, write_first_command};
+use quartermaster_core::domain::cluster::node::NodeAddress;
+use quartermaster_core::domain::cluster::restore::RestoreCluster;
+use quartermaster_core::domain::name::is_name;
+use quartermaster_core::domain::time::{MAX_LATE_DAYS, Moment};
+use quartermaster_replica::identity::ClusterCa;
+use quartermaster_server::config::NodeFile;
+use quartermaster_server::node::{self, Member};
+use serde_json::{Value, json};
+use tokio::runtime::Handle;
+
+use super::begun::EmptyDir;
+use super::found::{certify, write_node};
+use super::next_step::NewNode;
+use super::{check_peer, hosts};
+use crate::print::{self, Field, Kind};
+use crate::{Context, Failure, backup, blocking, files};
+
+/// By how many days cluster time steps forward by itself, at most.
+const STEP_DAYS: u64 = 40;
+
+/// Begins a cluster from a backup.
+#[derive(Debug, Args)]
+pub(crate) struct Restore {
+    /// The backup
+    file: PathBuf,
+    /// The node's data directory; must not exist yet, or be empty
+    #[arg(long, value_name = "DIR")]
+    data_dir: PathBuf,
+    /// Directory of the cluster's CA
+    #[arg(long, value_name = "DIR")]
+    operator_dir: PathBuf,
+    /// The node's name
+    #[arg(long)]
+    node_name: String,
+    /// The node's address for other nodes
+    #[arg(long, value_name = "HOST:PORT")]
+    peer: String,
+    /// The node's URL for clients
+    #[arg(long, value_name = "URL")]
+    api: String,
+    /// A name or address in the API's certificate; may be given several times [default: the host of --api]
+    #[arg(long = "host", value_name = "HOST", value_delimiter = ',')]
+    hosts: Vec<String>,
+    /// Revoke all tokens and logins, so that none works that was revoked after the backup
+    #[arg(long)]
+    end_tokens: bool,
+}
+
+const FIELDS: [Field; 5] = [
+    ("Cluster", "/cluster_id", Kind::Plain),
+    ("Restored from", "/restored_from", Kind::Plain),
+    ("Last record", "/seq", Kind::Plain),
+    ("Node", "/node", Kind::Plain),
+    ("Data", "/data_dir", Kind::Plain),
+];
+
+impl Restore {
+    pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
+        if !is_name(&self.node_name) {
+            return Err(Failure::usage("--node-name: 1 to 100 characters, no `/` and no control characters"));
+        }
+        check_peer(&self.peer)?;
+        let hosts = hosts(self.hosts.clone(), &self.api)?;
+        let authority = ClusterCa::load(&self.operator_dir)?;
+        // a backup from before the CA was replaced is checked by the old one
+        let trusted = authority.certificate().to_owned() + &context.client.ca_text()?.unwrap_or_default();
+        let (end_tokens, data_dir) = (self.end_tokens, self.data_dir.clone());
+        let (peer, api) = (self.peer.clone(), self.api.clone());
+        let output = blocking(move || {
+            let (file, dir) = (files::open(&self.file)?, EmptyDir::make(&self.data_dir)?);
+            dir.fill(NodeFile::RESTORE_BEGUN, "", || self.restore(file, authority, &trusted, &hosts))
+        })
+        .await?;
+        context.out.one(&output, &FIELDS)?;
+        let node = NewNode { data_dir: &data_dir, peer: &peer, api: &api, plain_peers: false };
+        context
+            .out
+            .say(&format!("{}\nthen add the other nodes by ticket, with empty data directories", node.next_step()));
+        for old in output["answering"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+            context.out.say(&format!("the old cluster's node {old} responds: stop it, unless this is a trial"));
+        }
+        warn_of_lost_usage(context, output["days_old"].as_u64().unwrap_or_default());
+        if output["days_old"].as_u64().is_some_and(|days| days >= STEP_DAYS) {
+            context
+                .out
+                .say("the backup is old: once the node runs, set the time by quartermaster cluster time --accept");
+        }
+        if !end_tokens {
+            context
+                .out
+                .say("tokens that were revoked after the backup work again: revoke them, or restore with --end-tokens");
+        }
+        Ok(())
+    }
+
+    fn restore(self, file: File, mut authority: ClusterCa, trusted: &str, hosts: &[String]) -> Result<Value, Failure> {
+        let dir = &self.data_dir;
+        let invalid = |error| backup::invalid(&self.file, error);
+        let state_dir = dir.join("state");
+        let Contents { head, signer, is_exact } = backup::unpack(file, &state_dir, Some(trusted)).map_err(invalid)?;
+        if signer.is_none_or(|node| !authority.is_of(&node.cluster)) {
+            let cluster = &head.cluster;
+            return Err(Failure::refused("the CA in --operator-dir is not that of the backup's cluster")
+                .hint(format!("name the operator directory of cluster {cluster}")));
+        }
+        let state = backup::load(&state_dir, &head).map_err(invalid)?;
+        if !is_exact {
+            print::say(&format!("warning: {}: {}", self.file.display(), backup::NOT_EXACT));
+        }
+        let (cluster, id) = (uuid::Uuid::new_v4().to_string(), state.nodes.next);
+        let first = RestoreCluster {
+            from: state.cluster_id.clone(),
+            seq: head.seq,
+            cluster_id: cluster.as_str().into(),
+            node: id,
+            address: NodeAddress {
+                name: self.node_name.as_str().into(),
+                peer: self.peer.as_str().into(),
+                api: self.api.as_str().into(),
+            },
+            end_tokens: self.end_tokens,
+            now: Moment(0),
+        };
+        let failed = |error: StartError| Failure::failed(error.to_string());
+        Handle::current().block_on(make_log(dir, id)).map_err(failed)?;
+        write_first_command(dir, &first).map_err(failed)?;
+        let members = state.nodes.by_id.iter().filter(|(_, known)| known.removed.is_none());
+        let members = members.map(|(_, known)| Member {
+            name: known.address.name.to_string(),
+            peer: known.address.peer.to_string(),
+            api: known.address.api.to_string(),
+        });
+        let answering = Handle::current().block_on(node::answering(members));
+        let answering: Vec<String> = answering.into_iter().map(|old| format!("{} at {}", old.name, old.peer)).collect();
+        let identity = certify(&authority, id, hosts)?;
+        authority.add_cluster(&self.operator_dir, &cluster)?;
+        let file = NodeFile {
+            cluster,
+            node: id,
+            name: self.node_name,
+            peer: self.peer,
+            api: self.api,
+            needs_a_quartermaster_that_knows_rules: None,
+        };
+        write_node(dir, &identity, &file)?;
+        Ok(json!({
+            "cluster_id": file.cluster, "restored_from": head.cluster_id, "seq": head.seq, "digest": head.digest,
+            "time": head.time, "days_old": crate::now().seconds().saturating_sub(head.made) / 86_400, "node": id,
+            "data_dir": dir, "answering": answering,
+        }))
+    }
+}
+
+/// Warns if the last record is older than the reports that agents send again.
+pub(super) fn warn_of_lost_usage(context: &Context, days_old: u64) {
+    if days_old >= MAX_LATE_DAYS as u64 {
+        context.out.say(&format!(
+            "warning: the data is {days_old} days old. Agents send again only the usage of today and the {MAX_LATE_DAYS} \
+             days before: whatever else was counted since then is lost"
+        ));
+    }
+}

@@ -1,0 +1,88 @@
+//! `cluster time`: shows how far cluster time is from the nodes' clocks, and sets it by them.
+
+use clap::Args;
+use quartermaster_api::fields::pointer;
+use quartermaster_api::health::{from_clocks, time_problem, to_cluster_time};
+use quartermaster_client::Request;
+use quartermaster_client::types::{Cluster, Member};
+use serde_json::{Value, json};
+
+use crate::print::{self, Field, Kind};
+use crate::{Context, Failure, Response, status};
+
+/// Shows cluster time, or sets it.
+#[derive(Debug, Args)]
+pub(crate) struct Time {
+    /// Set cluster time by the clocks of a majority of nodes, also back
+    #[arg(long)]
+    accept: bool,
+    /// Do not ask for confirmation
+    #[arg(short, long, requires = "accept")]
+    yes: bool,
+}
+
+const NODES: [Field; 3] =
+    [("ID", "/id", Kind::Plain), ("NAME", "/name", Kind::Plain), ("CLOCK", "/clock", Kind::Plain)];
+
+impl Time {
+    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let client = context.client.connect()?;
+        let cluster = status::cluster(&client).await?;
+        if self.accept {
+            let question = format!("set cluster time? {}", difference(&cluster));
+            context.client.confirm(&question, self.yes)?;
+            let cluster = Response::<Cluster>::to(Request::post(["cluster", "time"]), &client).await?;
+            return context.out.either(&cluster.json, || format!("cluster time is {}\n", cluster.time));
+        }
+        let clock = |member: &Member| json!({"id": member.id, "name": member.name, "clock": member.clock_ahead_ms.map(to_cluster_time)});
+        let nodes: Vec<Value> = cluster.members.iter().map(clock).collect();
+        let output = json!({
+            "time": cluster.time, "clocks_ahead_ms": cluster.clocks_ahead_ms,
+            "must_set_time": cluster.must_set_time, "members": cluster.part(pointer!(Cluster.members)),
+        });
+        context.out.either(&output, || {
+            if context.out.is_csv() {
+                return context.out.table(&nodes, &NODES);
+            }
+            let next = time_problem(&cluster).map(|problem| format!("{problem}\n")).unwrap_or_default();
+            let time = cluster.time;
+            format!("{}cluster time is {time}; {}\n{next}", print::table(&nodes, &NODES), difference(&cluster))
+        })
+    }
+}
+
+/// A clock that is further from those of a majority is wrong, in milliseconds.
+const WRONG_MS: u64 = 60_000;
+
+/// How far cluster time is from the nodes' clocks.
+pub(crate) fn difference(cluster: &Cluster) -> String {
+    let Some(ahead) = cluster.clocks_ahead_ms else {
+        return "the clocks of no majority of nodes agree".to_owned();
+    };
+    let all = from_clocks(ahead).map_or("the nodes' clocks agree with it".to_owned(), |far| format!("it is {far}"));
+    let wrong = cluster.members.iter().filter_map(|member| {
+        let own = member.clock_ahead_ms.filter(|own| own.abs_diff(ahead) > WRONG_MS)?;
+        Some(format!(", but {} is {}", member.name, to_cluster_time(own)))
+    });
+    all + &wrong.collect::<String>()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wrong_cluster_time_names_the_command_that_helps() {
+        let day = 86_400_000_i64;
+        let off = |ms, must_set_time| Cluster { clocks_ahead_ms: Some(ms), must_set_time, ..Cluster::default() };
+        let (behind, ahead, well) = (off(50 * day, true), off(-1800 * day, true), off(3, false));
+        assert!(time_problem(&behind).unwrap().starts_with("cluster time is 50d behind the nodes' clocks"));
+        assert!(time_problem(&ahead).unwrap().starts_with("cluster time is 1800d ahead of the nodes' clocks"));
+        assert_eq!(difference(&ahead), "it is 1800d ahead of the nodes' clocks");
+        let member = |name: &str, ms| Member { name: name.into(), clock_ahead_ms: Some(ms), ..Member::default() };
+        let one = Cluster { members: vec![member("n1", 3 * day), member("n2", 5)], ..off(4, false) };
+        assert_eq!(difference(&one), "the nodes' clocks agree with it, but n1 is 3d ahead");
+        assert_eq!((time_problem(&well), difference(&well).as_str()), (None, "the nodes' clocks agree with it"));
+        assert_eq!(time_problem(&Cluster::default()), None, "a node of the first release does not say");
+    }
+}

@@ -1,0 +1,54 @@
+//! `cluster upgrade`: shows which build each node runs, and finalizes an upgrade. After that, older builds cannot take
+//! part any more.
+
+use clap::Args;
+use quartermaster_api::fields::pointer;
+use quartermaster_api::health::next_upgrade_step;
+use quartermaster_client::Request;
+use quartermaster_client::types::Cluster;
+use serde_json::json;
+
+use crate::print::{self, Field, Kind};
+use crate::{Context, Failure, Response, status};
+
+/// Shows the progress of an upgrade, or finalizes it.
+#[derive(Debug, Args)]
+pub(crate) struct Upgrade {
+    /// Activate the new build's rules; older builds cannot use this cluster's data afterwards
+    #[arg(long)]
+    finalize: bool,
+    /// Do not ask for confirmation
+    #[arg(short, long, requires = "finalize")]
+    yes: bool,
+}
+
+const NODES: [Field; 5] = [
+    ("ID", pointer!(Member.id), Kind::Plain),
+    ("NAME", pointer!(Member.name), Kind::Plain),
+    ("ROLE", pointer!(Member.role), Kind::Plain),
+    ("VERSION", pointer!(Member.version), Kind::Plain),
+    ("KNOWS RULES", pointer!(Member.newest_rules), Kind::Plain),
+];
+
+impl Upgrade {
+    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let client = context.client.connect()?;
+        if self.finalize {
+            let question = "activate the newest rules? Older builds cannot use this cluster's data afterwards";
+            context.client.confirm(question, self.yes)?;
+            let cluster = Response::<Cluster>::to(Request::post(["cluster", "upgrade"]), &client).await?;
+            return context.out.either(&cluster.json, || format!("rules {} decide now\n", cluster.rules));
+        }
+        let cluster = status::cluster(&client).await?;
+        let next_step = next_upgrade_step(&cluster);
+        let members = cluster.rows(pointer!(Cluster.members));
+        let output = json!({ "rules": cluster.rules, "open": next_step, "members": members });
+        if context.out.is_csv() {
+            return context.out.text(&context.out.table(members, &NODES));
+        }
+        context.out.either(&output, || {
+            let next = next_step.unwrap_or_else(|| "nothing is left to do".to_owned());
+            format!("{}rules {} decide; {next}\n", print::table(members, &NODES), cluster.rules)
+        })
+    }
+}

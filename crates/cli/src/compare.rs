@@ -1,0 +1,111 @@
+//! `journal verify` on a running cluster: compares the members' journals, and has each verify its files.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use quartermaster_api::health::is_up;
+use quartermaster_client::types::{Checksums, Digest, Member};
+use quartermaster_client::{Client, ClientError, Request};
+use serde::Serialize;
+use serde_json::json;
+
+use super::print::{self, Field, Kind};
+use super::{Context, Failure, csv};
+
+/// How long a member may take to respond if the cluster's last poll did not reach it.
+const DOWN_TIMEOUT: Duration = Duration::from_secs(3);
+
+const NODES: [Field; 5] = [
+    ("ID", "/node", Kind::Plain),
+    ("NAME", "/name", Kind::Plain),
+    ("DIGEST", "/digest", Kind::Plain),
+    ("CHECKED", "/checked_bytes", Kind::Bytes),
+    ("DAMAGED", "/damaged_files", Kind::Plain),
+];
+
+/// What was found on one node.
+#[derive(Default, Serialize)]
+struct Finding {
+    node: u64,
+    name: String,
+    digest: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    checked_bytes: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    damaged_files: Option<Vec<String>>,
+}
+
+/// Compares the digests at the newest position that all members which respond have.
+pub(super) async fn run(context: &Context, client: &Client) -> Result<(), Failure> {
+    let cluster = super::status::cluster(client).await?;
+    let members = &cluster.members;
+    let positions = join_all(members.iter().map(|member| position(client, member))).await;
+    let seq = positions.iter().filter_map(|position| position.as_ref().ok()).min().copied().unwrap_or_default();
+    let (mut nodes, mut problems) = (Vec::new(), Vec::new());
+    for (member, position) in members.iter().zip(positions) {
+        let name = &member.name;
+        let mut node = Finding { node: member.id, name: name.clone(), ..Finding::default() };
+        if let Err(problem) = position {
+            problems.push(format!("node {name} {problem}"));
+        } else if let Err(error) = examine(client, member, seq, &mut node).await {
+            problems.push(format!("node {name} could not be checked: {error}"));
+        } else if node.damaged_files.as_ref().is_some_and(|files| !files.is_empty()) {
+            problems.insert(0, format!("node {name} has damaged files: replace it"));
+        }
+        nodes.push(node);
+    }
+    let digests: Vec<&str> = nodes.iter().filter_map(|node| node.digest.as_deref()).collect();
+    let same = digests.windows(2).all(|pair| pair[0] == pair[1]);
+    let summary = match digests.len() {
+        _ if !same => "the nodes' journals differ".to_owned(),
+        count if count == nodes.len() => "all nodes have the same journal".to_owned(),
+        count => format!("{count} of {} nodes were compared, and have the same journal", nodes.len()),
+    };
+    let nodes: Vec<_> = nodes.iter().map(|node| json!(node)).collect();
+    context.out.either(&json!({ "seq": seq, "same": same, "nodes": nodes }), || {
+        if context.out.is_csv() {
+            csv::csv(&nodes, &NODES)
+        } else {
+            format!("{}{summary} up to record {seq}\n", print::table(&nodes, &NODES))
+        }
+    })?;
+    match (same, problems.is_empty()) {
+        (true, true) => Ok(()),
+        (true, false) => Err(Failure::unhealthy(problems.join("; ")).hint("see quartermaster cluster status")),
+        (false, _) => Err(Failure::unhealthy(summary)),
+    }
+}
+
+/// Asks a member for the number of its newest record. The error says what is wrong with the member.
+async fn position(client: &Client, member: &Member) -> Result<u64, String> {
+    let asked = async { client.only(&member.api)?.send(get("digest")).await?.read::<Digest>() };
+    // The last poll may be out of date, so it only decides how long to wait.
+    let answer = if is_up(member) { Ok(asked.await) } else { tokio::time::timeout(DOWN_TIMEOUT, asked).await };
+    match answer {
+        Ok(Ok(digest)) => Ok(digest.seq),
+        Ok(Err(ClientError::NoNode { .. })) | Err(_) => Err("does not respond".to_owned()),
+        Ok(Err(error)) => Err(format!("could not be checked: {error}")),
+    }
+}
+
+fn get(what: &str) -> Request {
+    Request::get(["journal", what]).query("consistency", "stale")
+}
+
+/// Adds to `node` what a member finds in its files, and its digest at `seq`.
+async fn examine(client: &Client, member: &Member, seq: u64, node: &mut Finding) -> Result<(), ClientError> {
+    let client = client.only(&member.api)?;
+    let mut request = Some(get("checksums"));
+    while let Some(next) = request {
+        let found: Checksums = match client.send(next).await {
+            // Versions 0.1 and 0.2 do not verify their files. They take the word for the number of a record.
+            Err(ClientError::Refused { status: 400 | 404, .. }) if node.checked_bytes.is_none() => break,
+            response => response?.read()?,
+        };
+        *node.checked_bytes.get_or_insert(0) += found.bytes;
+        node.damaged_files = Some(found.damaged_files.into_keys().collect());
+        request = found.next.map(|after| get("checksums").query("after", after));
+    }
+    node.digest = Some(client.send(get("digest").query("seq", seq)).await?.read::<Digest>()?.digest);
+    Ok(())
+}

@@ -1,0 +1,159 @@
+//! The configuration file: what it may hold, and the line of a fault in it. What is absent stays as it is.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use quartermaster_types::text::without_values;
+use serde::{Deserialize, Serialize};
+use toml::de::{DeTable, DeValue};
+
+use super::values::{Allowed, Bytes, Names, Quota, Span};
+
+/// The objects of one kind by name. `None` if the file does not speak of the kind.
+pub(super) type Objects<T> = Option<BTreeMap<String, T>>;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Config {
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) keys: Vec<Key>,
+    /// Files.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) licenses: Vec<String>,
+    pub(super) settings: Settings,
+    pub(super) roles: Objects<Role>,
+    pub(super) users: Objects<User>,
+    pub(super) user_groups: Objects<UserGroup>,
+    pub(super) pools: Objects<Pool>,
+    pub(super) seats: Objects<SeatType>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged, deny_unknown_fields, expecting = "a key is a file's name, or a table with label and public_key")]
+pub(super) enum Key {
+    File(String),
+    Inline { label: String, public_key: String },
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Settings {
+    pub(super) zone: Option<String>,
+    pub(super) retention_days: Option<u32>,
+    pub(super) retention_bytes: Option<Bytes>,
+    pub(super) report_interval: Option<Span>,
+    pub(super) silent_after: Option<Span>,
+    pub(super) squash_threshold: Option<u32>,
+    pub(super) lockout_failures: Option<u32>,
+    pub(super) lockout: Option<Span>,
+    pub(super) session: Option<Span>,
+    pub(super) backup_every: Option<Span>,
+    pub(super) backup_keep: Option<u32>,
+    pub(super) policies: Option<BTreeMap<String, String>>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Role {
+    pub(super) rights: Names,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct User {
+    pub(super) roles: Option<Names>,
+    pub(super) disabled: Option<bool>,
+    /// Empty for any slave.
+    pub(super) slave: Option<String>,
+    /// Empty if it is bound to none.
+    pub(super) source: Option<String>,
+    /// Read only to create the user.
+    #[serde(skip_serializing)]
+    pub(super) password_file: Option<PathBuf>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct UserGroup {
+    pub(super) roles: Option<Names>,
+    pub(super) members: Option<Names>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Pool {
+    pub(super) stack: Option<String>,
+    pub(super) quota: Option<Quota>,
+    pub(super) slaves: Option<Names>,
+    pub(super) description: Option<String>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct SeatType {
+    pub(super) allow: Option<Allowed>,
+    pub(super) deny: Option<Names>,
+    /// 0 for no limit.
+    pub(super) per_user: Option<u32>,
+    /// 0 for no limit.
+    pub(super) per_address: Option<u32>,
+    pub(super) lease: Option<Span>,
+    pub(super) place: Option<Span>,
+    pub(super) borrow_seats: Option<u64>,
+    pub(super) borrow_for: Option<Span>,
+    pub(super) priorities: Option<BTreeMap<String, u8>>,
+    pub(super) reserve: Option<BTreeMap<String, u64>>,
+}
+
+/// What is wrong with a file, and where: the keys that lead there, and at last perhaps an item of a list.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Fault {
+    pub(super) at: Vec<String>,
+    pub(super) what: String,
+}
+
+pub(super) fn fault(at: &[&str], what: impl ToString) -> Fault {
+    Fault { at: at.iter().map(|key| (*key).to_owned()).collect(), what: what.to_string() }
+}
+
+/// Reads a file's text. An error has its line.
+pub(super) fn parse(text: &str) -> Result<Config, (usize, String)> {
+    toml::from_str(text)
+        .map_err(|error| (line(text, error.span().unwrap_or_default().start), without_values(error.message())))
+}
+
+impl Fault {
+    /// The line of as much of its way as the file has.
+    pub(super) fn line_in(&self, text: &str) -> usize {
+        let Ok(root) = DeTable::parse(text).map(|root| DeValue::Table(root.into_inner())) else { return 1 };
+        let (mut value, mut start) = (&root, 0);
+        for step in &self.at {
+            let found = match value {
+                DeValue::Table(table) => {
+                    table.iter().find(|(key, _)| key.get_ref() == step).map(|(key, next)| (key.span(), next))
+                }
+                DeValue::Array(items) => {
+                    let named = items.iter().find(|item| item.get_ref().as_str() == Some(step));
+                    named.or_else(|| items.get(step.parse::<usize>().ok()?)).map(|item| (item.span(), item))
+                }
+                _other => None,
+            };
+            let Some((span, next)) = found else { break };
+            (value, start) = (next.get_ref(), span.start);
+        }
+        line(text, start)
+    }
+}
+
+fn line(text: &str, byte: usize) -> usize {
+    text.bytes().take(byte).filter(|byte| *byte == b'\n').count() + 1
+}
+
+/// The objects of a kind, if any.
+pub(super) fn all<T>(objects: &Objects<T>) -> impl DoubleEndedIterator<Item = (&String, &T)> {
+    objects.iter().flatten()
+}
+
+pub(super) fn get<'a, T>(objects: &'a Objects<T>, name: &str) -> Option<&'a T> {
+    objects.as_ref()?.get(name)
+}

@@ -1,0 +1,181 @@
+//! What a cluster has, in the terms of the configuration file.
+
+use std::collections::BTreeMap;
+
+use quartermaster_client::{Client, Request, types};
+use quartermaster_core::domain::license::License;
+use quartermaster_core::domain::license::stack::POOLABLE_GROUP;
+use quartermaster_core::domain::pool::AUTOMATIC_PREFIX;
+use quartermaster_core::domain::seat::rules::SeatRules;
+
+use super::file::{Config, Key, Pool, Role, SeatType, Settings, User, UserGroup};
+use super::step::Kind;
+use super::values::{Allowed, Bytes, Names, Quota, Span};
+use crate::Failure;
+
+/// The versions of objects, by kind and name. Empty before rules 7.
+pub(super) type Etags = BTreeMap<(Kind, String), String>;
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Found {
+    /// All that can be changed, with every field.
+    pub(super) config: Config,
+    pub(super) etags: Etags,
+    pub(super) caller: String,
+    pub(super) keys: Vec<types::Key>,
+    pub(super) licenses: Vec<types::License>,
+    pub(super) builtin_roles: Names,
+    pub(super) fixed_pools: Names,
+    /// The volume of each stack that can have pools of one's own.
+    pub(super) stacks: BTreeMap<String, u64>,
+    /// The seats of each type.
+    pub(super) seats: BTreeMap<String, u64>,
+}
+
+impl Found {
+    /// Reads the cluster. Accounts need the right `manage_users`, so they are read only on request.
+    pub(super) async fn read(client: &Client, with_accounts: bool) -> Result<Found, Failure> {
+        let (caller, keys, licenses) =
+            (client.whoami().await?.username, client.list("keys").await?, client.licenses().await?);
+        let mut found = Found { caller, keys, licenses, ..Found::default() };
+        let trusted = found.keys.iter().filter(|key| key.distrusted_since.is_none());
+        found.config.keys =
+            trusted.map(|key| Key::Inline { label: key.label.clone(), public_key: key.public_key.clone() }).collect();
+        let mut all = client.settings().await?;
+        found.note(Kind::Settings, "", all.etag.take());
+        found.config.settings = settings(all);
+        if with_accounts {
+            found.read_accounts(client).await?;
+        }
+        found.read_pools(client).await?;
+        found.config.seats = Some(BTreeMap::new());
+        for listed in client.seat_types().await? {
+            let one: types::SeatType = client.send(Request::get(["seats", &listed.product])).await?.read()?;
+            let reserve = one.reservations.into_iter().flatten().map(|kept| (kept.principal, kept.seats)).collect();
+            let seat_type = one.rules.map_or_else(new_seat_type, seat_type);
+            found.note(Kind::Seats, &one.product, one.etag);
+            found.seats.insert(one.product.clone(), one.count);
+            found
+                .config
+                .seats
+                .get_or_insert_default()
+                .insert(one.product, SeatType { reserve: Some(reserve), ..seat_type });
+        }
+        Ok(found)
+    }
+
+    fn note(&mut self, kind: Kind, name: &str, etag: Option<String>) {
+        self.etags.extend(etag.map(|etag| ((kind, name.to_owned()), etag)));
+    }
+
+    async fn read_accounts(&mut self, client: &Client) -> Result<(), Failure> {
+        let (mut roles, mut groups, mut users) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        for role in client.list::<types::Role>("roles").await? {
+            self.note(Kind::Roles, &role.name, role.etag);
+            if role.builtin {
+                self.builtin_roles.insert(role.name);
+            } else {
+                roles.insert(role.name, Role { rights: Names::from_iter(role.rights) });
+            }
+        }
+        // Members come with the users, after the groups' versions: a change in between makes a version stale.
+        for group in client.list::<types::UserGroup>("user-groups").await? {
+            self.note(Kind::UserGroups, &group.name, group.etag);
+            groups.insert(
+                group.name,
+                UserGroup { roles: Some(Names::from_iter(group.roles)), members: Some(Names::new()) },
+            );
+        }
+        for user in client.list::<types::User>("users").await? {
+            self.note(Kind::Users, &user.name, user.etag);
+            for group in user.groups {
+                groups
+                    .entry(group)
+                    .and_modify(|group| group.members.get_or_insert_default().extend([user.name.clone()]));
+            }
+            let (roles, slave) = (Some(Names::from_iter(user.roles)), Some(user.slave.unwrap_or_default()));
+            let (disabled, source) = (Some(user.disabled), Some(user.source.unwrap_or_default()));
+            users.insert(user.name, User { roles, disabled, slave, source, password_file: None });
+        }
+        (self.config.roles, self.config.user_groups, self.config.users) = (Some(roles), Some(groups), Some(users));
+        Ok(())
+    }
+
+    async fn read_pools(&mut self, client: &Client) -> Result<(), Failure> {
+        let stacks = client.stacks().await?.into_iter().filter(|stack| stack.group == POOLABLE_GROUP);
+        self.stacks = stacks.map(|stack| (stack.id, stack.quota_bytes)).collect();
+        let mut pools = BTreeMap::new();
+        for pool in client.pools().await? {
+            if pool.fixed {
+                self.fixed_pools.insert(pool.name);
+                continue;
+            }
+            self.note(Kind::Pools, &pool.name, pool.etag);
+            let (quota, slaves) =
+                (Some(pool.quota_bytes.map_or(Quota::Max, Quota::Bytes)), Some(Names::from_iter(pool.slaves)));
+            pools.insert(
+                pool.name,
+                Pool { stack: Some(pool.stack), quota, slaves, description: Some(pool.description) },
+            );
+        }
+        self.config.pools = Some(pools);
+        Ok(())
+    }
+
+    /// Adds what installing a license will bring, so that the plan can be checked before anything changes.
+    pub(super) fn expect(&mut self, license: &License, has_started: bool) {
+        for meter in license.meters().filter(|meter| *meter.group == *POOLABLE_GROUP) {
+            let stack = meter.stack.to_ascii_lowercase();
+            if !self.stacks.contains_key(&stack) {
+                let name = format!("{AUTOMATIC_PREFIX}{stack}");
+                let (quota, slaves) = (Some(Quota::Max), Some(Names::from(["*".to_owned()])));
+                let pool = Pool { stack: Some(stack.clone()), quota, slaves, description: Some(name.clone()) };
+                self.config.pools.get_or_insert_default().entry(name).or_insert(pool);
+            }
+            let volume = self.stacks.entry(stack).or_default();
+            *volume = volume.saturating_add(if has_started { meter.quota_bytes } else { 0 });
+        }
+        for grant in license.seat_grants() {
+            self.config.seats.get_or_insert_default().entry(grant.seat_type.to_string()).or_insert_with(new_seat_type);
+            let seats = self.seats.entry(grant.seat_type.to_string()).or_default();
+            *seats = seats.saturating_add(if has_started { grant.count } else { 0 });
+        }
+    }
+}
+
+fn settings(all: types::Settings) -> Settings {
+    Settings {
+        zone: Some(all.zone),
+        retention_days: Some(all.retention_days),
+        retention_bytes: Some(Bytes(all.retention_bytes)),
+        report_interval: Some(Span(all.report_interval_ms)),
+        silent_after: Some(Span(all.silent_after_ms)),
+        squash_threshold: Some(all.squash_threshold),
+        lockout_failures: Some(all.lockout_failures),
+        lockout: Some(Span(all.lockout_ms)),
+        session: Some(Span(all.session_ms)),
+        backup_every: all.backup_every_ms.map(Span),
+        backup_keep: all.backup_keep,
+        policies: Some(all.policies),
+    }
+}
+
+/// A type for which nobody has set anything.
+pub(super) fn new_seat_type() -> SeatType {
+    seat_type(quartermaster_api::api::native::seat_rules(&SeatRules::default()))
+}
+
+fn seat_type(rules: types::SeatRules) -> SeatType {
+    SeatType {
+        allow: Some(Allowed(rules.allow.map(Names::from_iter))),
+        deny: Some(Names::from_iter(rules.deny)),
+        per_user: Some(rules.per_user.unwrap_or_default()),
+        per_address: Some(rules.per_address.unwrap_or_default()),
+        lease: Some(Span(rules.lease_ms)),
+        place: Some(Span(rules.place_ms)),
+        borrow_seats: Some(rules.borrow_seats),
+        borrow_for: Some(Span(rules.borrow_ms)),
+        priorities: Some(rules.priorities),
+        reserve: Some(BTreeMap::new()),
+    }
+}

@@ -1,0 +1,162 @@
+//! What a configuration file refers to: keys, licenses and passwords in other files, and slaves by their labels.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use quartermaster_api::auth::password;
+use quartermaster_client::Request;
+use quartermaster_core::domain::license::in_force::product_of;
+use quartermaster_core::domain::license::issuer_key::TrustedKey;
+use quartermaster_core::domain::license::{License, Term};
+use quartermaster_core::domain::name::{MAX_NAME_CHARS, Map, Name, check_name, check_text, hex};
+use quartermaster_core::domain::slave::spelling::canonical;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_core::signing::keys::PublicKey;
+use quartermaster_core::signing::{self, MAX_DOCUMENT_BYTES};
+use serde_json::json;
+
+use super::accounts::Passwords;
+use super::file::{Config, Fault, Key, all, fault, get};
+use super::found::Found;
+use super::step::{Action, Kind, Step};
+use super::values::Names;
+use crate::labels::Slaves;
+use crate::{ask, files, key, print};
+
+/// A license of the file that is not installed.
+pub(super) struct NewLicense {
+    pub(super) file: String,
+    pub(super) license: License,
+}
+
+impl NewLicense {
+    pub(super) fn request(&self) -> Request {
+        Request::post(["licenses"]).body("text/plain; charset=utf-8", self.license.text.to_string())
+    }
+
+    pub(super) fn step(&self) -> Step {
+        let name = if self.license.label.is_empty() { &self.file } else { &*self.license.label };
+        Step::new(Action::Create, Kind::Licenses, name, self.request())
+    }
+}
+
+/// The steps that trust keys, and all keys that are trusted after them.
+pub(super) fn keys(wanted: &Config, found: &Found, dir: &Path) -> Result<(Vec<Step>, Map<Name, TrustedKey>), Fault> {
+    let trusted = found.keys.iter().filter(|key| key.distrusted_since.is_none());
+    let trusted =
+        trusted.filter_map(|key| Some(PublicKey::parse(&key.public_key).ok()?.trusted(key.label.as_str().into())));
+    let (mut steps, mut trusted): (_, Map<_, _>) = (Vec::new(), trusted.map(|key| (key.id.clone(), key)).collect());
+    for (index, given) in wanted.keys.iter().enumerate() {
+        let at = ["keys", &index.to_string()];
+        let key = match given {
+            Key::File(file) => {
+                key::read_public(&dir.join(file), None).map_err(|failure| fault(&at, failure.message))?
+            }
+            Key::Inline { label, public_key } => {
+                PublicKey::parse(public_key).map_err(|problem| fault(&at, problem))?.trusted(label.as_str().into())
+            }
+        };
+        if trusted.contains_key(&key.id) {
+            continue;
+        }
+        // A timer must not undo what somebody did after a key was stolen.
+        if found.keys.iter().any(|known| *known.id == *key.id) {
+            return Err(fault(
+                &at,
+                format!("key {} was distrusted: take it out, or run quartermaster key trust", key.id),
+            ));
+        }
+        check_text("label", &key.label, MAX_NAME_CHARS).map_err(super::plan::refused(&at))?;
+        let body = json!({ "public_key": PublicKey::from_trusted(&key).to_pem(), "label": key.label.as_str() });
+        steps.push(Step::new(Action::Create, Kind::Keys, &key.label, Request::post(["keys"]).json(&body)));
+        trusted.insert(key.id.clone(), key);
+    }
+    Ok((steps, trusted))
+}
+
+/// The licenses that are to be installed. Expired ones are left out.
+pub(super) fn licenses(
+    (wanted, found, dir): (&Config, &Found, &Path),
+    keys: &Map<Name, TrustedKey>,
+    now: Moment,
+) -> Result<Vec<NewLicense>, Fault> {
+    let (mut new, mut seen, mut places) = (Vec::new(), BTreeSet::new(), BTreeMap::new());
+    for file in &wanted.licenses {
+        let at = ["licenses", file];
+        let text =
+            files::read_text(&dir.join(file), MAX_DOCUMENT_BYTES).map_err(|failure| fault(&at, failure.message))?;
+        let license = signing::read_license(&text, keys).map_err(|problem| fault(&at, format!("{file}: {problem}")))?;
+        if license.expires <= now {
+            print::say(&format!("warning: {file} has expired, and is left out"));
+            continue;
+        }
+        if !seen.insert(license.id) {
+            continue;
+        }
+        // Of these a cluster has one at a time, so that two would replace each other at every run.
+        let series =
+            license.terms.iter().filter_map(|term| if let Term::Issue(issue) = term { Some(issue) } else { None });
+        let place = product_of(&license).map(|format| signing::format_name(format).to_owned());
+        let place = place.into_iter().chain(series.map(|issue| format!("series {}", issue.series))).next();
+        if let Some(other) = place.and_then(|place| places.insert(place, file)) {
+            return Err(fault(
+                &at,
+                format!("{file} and {other} replace each other: name only the one that is to be valid"),
+            ));
+        }
+        if found.licenses.iter().all(|installed| installed.id != hex(&license.id)) {
+            new.push(NewLicense { file: file.clone(), license });
+        }
+    }
+    Ok(new)
+}
+
+/// A user without a `password_file` gets a password that nobody knows.
+pub(super) fn passwords(wanted: &Config, found: &Found, dir: &Path) -> Result<Passwords, Fault> {
+    let new = all(&wanted.users).filter(|(name, _)| get(&found.config.users, name).is_none());
+    let read = |name: &str, file: &Path| {
+        let at = ["users", name, "password_file"];
+        let secret = ask::read_secret(&dir.join(file), "password").map_err(|failure| fault(&at, failure.message))?;
+        password::check(secret.expose()).map(|()| secret).map_err(|problem| fault(&at, problem))
+    };
+    let unknown = || Ok(ask::unknown_password());
+    new.map(|(name, user)| {
+        Ok((name.clone(), user.password_file.as_ref().map_or_else(unknown, |file| read(name, file))?))
+    })
+    .collect()
+}
+
+/// All names of slaves in a configuration.
+pub(super) fn slave_names(config: &Config) -> impl Iterator<Item = &String> {
+    let in_pools = all(&config.pools).flat_map(|(_, pool)| pool.slaves.iter().flatten());
+    in_pools.chain(all(&config.users).filter_map(|(_, user)| user.slave.as_ref())).filter(|name| !name.is_empty())
+}
+
+/// Puts ids, as the cluster spells them, in the place of labels and of other spellings.
+pub(super) fn resolve_slaves(wanted: &mut Config, found: &Found, mut slaves: Slaves) -> Result<(), Fault> {
+    slave_names(&found.config).for_each(|id| slaves.add_id(id));
+    let id = |at: &[&str], name: &str| {
+        slaves
+            .id(name)
+            .map_err(|failure| fault(at, format!("{}; {}", failure.message, failure.hint.unwrap_or_default())))
+    };
+    for (name, pool) in wanted.pools.iter_mut().flatten() {
+        let Some(named) = &mut pool.slaves else { continue };
+        let before = get(&found.config.pools, name).and_then(|before| before.slaves.clone()).unwrap_or_default();
+        let mut ids = BTreeMap::new();
+        for slave in named.iter().filter(|slave| !before.contains(*slave)) {
+            let id = id(&["pools", name, "slaves", slave], slave.trim())?;
+            ids.insert(canonical(&id), id);
+        }
+        *named = named.intersection(&before).cloned().chain(ids.into_values()).collect::<Names>();
+    }
+    for (name, user) in wanted.users.iter_mut().flatten() {
+        let before = get(&found.config.users, name).and_then(|before| before.slave.as_ref());
+        let Some(slave) = user.slave.as_mut().filter(|slave| !slave.is_empty()) else { continue };
+        let at = ["users", name, "slave"];
+        let resolved = id(&at, slave)?;
+        check_name("slave", &resolved).map_err(super::plan::refused(&at))?;
+        *slave = before.filter(|before| canonical(before) == canonical(&resolved)).cloned().unwrap_or(resolved);
+    }
+    Ok(())
+}

@@ -1,0 +1,193 @@
+//! The steps for pools. All give up what they lose before any takes more, so that every step fits its stack.
+
+use std::collections::BTreeMap;
+
+use quartermaster_client::Request;
+use quartermaster_core::domain::name::{self, check_text};
+use quartermaster_core::domain::pool::{AUTOMATIC_PREFIX, MAX_DESCRIPTION_CHARS, MAX_NAMED_SLAVES, MAX_POOLS};
+use quartermaster_core::domain::slave::spelling::canonical;
+use quartermaster_types::quantity::volume;
+use serde_json::json;
+
+use super::accounts::check_name;
+use super::file::{Fault, Pool, all, fault, get};
+use super::plan::{Goal, refused};
+use super::step::{Action, Kind, Step, fields};
+use super::values::{Names, Quota};
+
+/// The stack of a new pool that names none, as in `pool create`.
+const DEFAULT_STACK: &str = "enterprise";
+
+/// Pools with all their fields, by name.
+type Pools<'a> = BTreeMap<&'a str, Pool>;
+
+impl Pool {
+    fn stack(&self) -> &str {
+        self.stack.as_deref().unwrap_or(DEFAULT_STACK)
+    }
+
+    fn sized(&self) -> u64 {
+        self.quota.map_or(0, Quota::sized)
+    }
+
+    fn is_max(&self) -> bool {
+        self.quota == Some(Quota::Max)
+    }
+
+    fn slaves(&self) -> impl Iterator<Item = &String> {
+        self.slaves.iter().flatten()
+    }
+}
+
+pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
+    let found = &goal.found.config.pools;
+    let end = at_the_end(goal)?;
+    check_stacks(goal, &end)?;
+    check_slaves(goal, &end)?;
+    let stays = |name: &str, pool: &Pool| end.get(name).is_some_and(|later| later.stack == pool.stack);
+    let deleted = all(found).filter(|(name, pool)| !stays(name, pool));
+    let mut steps: Vec<Step> = deleted
+        .map(|(name, _)| Step::new(Action::Delete, Kind::Pools, name, Request::delete(["pools", name])))
+        .collect();
+    let max_stacks: Names = end.values().filter(|pool| pool.is_max()).map(|pool| pool.stack().to_owned()).collect();
+    let mut taking = Vec::new();
+    for (name, later) in &end {
+        let before = get(found, name).filter(|pool| stays(name, pool));
+        let between = before.map(|before| least(before, later, max_stacks.contains(later.stack())));
+        steps.extend(between.as_ref().and_then(|between| step(name, before, between)));
+        taking.extend(step(name, between.as_ref(), later).map(|step| (!later.is_max(), step)));
+    }
+    // MAX is refused once nothing is left
+    taking.sort_by_key(|(is_sized, _)| *is_sized);
+    steps.extend(taking.into_iter().map(|(_, step)| step));
+    Ok(steps)
+}
+
+/// A pool that has given up what it loses. One that gains nothing is at its end.
+fn least(before: &Pool, later: &Pool, has_max: bool) -> Pool {
+    let quota = match (before.is_max(), later.is_max()) {
+        (true, false) if has_max => Some(Quota::Bytes(0)),
+        (false, false) if later.sized() < before.sized() => later.quota,
+        // what it leaves is needed by those that grow, and they come after it
+        _ => before.quota,
+    };
+    let slaves = before.slaves.as_ref().zip(later.slaves.as_ref()).map(|(before, later)| before & later);
+    let least = Pool { quota, slaves, ..before.clone() };
+    if (&least.quota, &least.slaves) == (&later.quota, &later.slaves) { later.clone() } else { least }
+}
+
+fn step(name: &str, before: Option<&Pool>, later: &Pool) -> Option<Step> {
+    // a new pool's empty description is not worth a word
+    let description = later.description.clone().filter(|text| before.is_some() || !text.is_empty());
+    Step::towards((Kind::Pools, name), (before, &Pool { description, ..later.clone() }), || {
+        let mut body = fields(later);
+        if before.is_some() {
+            body.remove("stack");
+            return Request::patch(["pools", name]).json(&body);
+        }
+        body.insert("name".to_owned(), json!(name));
+        Request::post(["pools"]).json(&body)
+    })
+}
+
+/// All pools that there are at the end.
+fn at_the_end(goal: Goal<'_>) -> Result<Pools<'_>, Fault> {
+    let (found, prunes, mut end) = (&goal.found.config.pools, goal.prune.contains(&Kind::Pools), Pools::new());
+    for (name, wanted) in all(&goal.wanted.pools) {
+        let before = get(found, name);
+        if goal.found.fixed_pools.contains(name) {
+            return Err(fault(&["pools", name], format!("pool {name} comes with its license, and cannot be changed")));
+        }
+        check_name("pools", "pool", name, before)?;
+        let (wanted, old) = (wanted.clone(), before.cloned().unwrap_or_default());
+        let stack = wanted.stack.map_or_else(|| old.stack().to_owned(), |stack| stack.to_ascii_lowercase());
+        if !goal.found.stacks.contains_key(&stack) && before.is_none_or(|before| before.stack() != stack) {
+            return Err(fault(
+                &["pools", name, "stack"],
+                format!("no license gives a stack {stack} that can have pools"),
+            ));
+        }
+        if before.is_some_and(|before| before.stack() != stack) && !prunes {
+            let what = format!("pool {name} is in stack {}; --prune pools deletes it there first", old.stack());
+            return Err(fault(&["pools", name, "stack"], what));
+        }
+        let quota = wanted.quota.or(old.quota).ok_or_else(|| fault(&["pools", name], "a new pool needs a quota"))?;
+        let description = wanted.description.or(old.description).unwrap_or_default();
+        check_text("description", &description, MAX_DESCRIPTION_CHARS).map_err(refused(&[
+            "pools",
+            name,
+            "description",
+        ]))?;
+        let slaves = Some(wanted.slaves.or(old.slaves).unwrap_or_default());
+        end.insert(name, Pool { stack: Some(stack), quota: Some(quota), slaves, description: Some(description) });
+    }
+    // An automatic pool is pruned only if the file gives its part to another.
+    let takes_rest = |pool: &&Pool| pool.is_max() || pool.slaves().any(|slave| slave == "*");
+    let replaced: Names = end.values().filter(takes_rest).map(|pool| pool.stack().to_owned()).collect();
+    for (name, pool) in all(found) {
+        if !prunes || (name.starts_with(AUTOMATIC_PREFIX) && !(takes_rest(&pool) && replaced.contains(pool.stack()))) {
+            end.entry(name).or_insert_with(|| pool.clone());
+        }
+    }
+    if end.len() + goal.found.fixed_pools.len() > MAX_POOLS {
+        return Err(fault(
+            &["pools"],
+            format!("there would be more than {MAX_POOLS} pools, with those that licenses bring"),
+        ));
+    }
+    Ok(end)
+}
+
+/// The pools that the file does not name, then those that it names: a conflict is found at the line of the second.
+fn in_order<'a>(goal: Goal<'_>, end: &'a Pools<'a>) -> Vec<(&'a str, &'a Pool)> {
+    let mut pools: Vec<_> = end.iter().map(|(name, pool)| (*name, pool)).collect();
+    pools.sort_by_key(|(name, _)| get(&goal.wanted.pools, name).is_some());
+    pools
+}
+
+fn check_stacks(goal: Goal<'_>, end: &Pools<'_>) -> Result<(), Fault> {
+    let (mut sums, mut max) = (BTreeMap::<&str, u64>::new(), BTreeMap::new());
+    for (name, pool) in in_order(goal, end) {
+        let sum = sums.entry(pool.stack()).or_default();
+        *sum = sum.saturating_add(pool.sized());
+        if let Some(other) = pool.is_max().then(|| max.insert(pool.stack(), name)).flatten() {
+            return Err(fault(
+                &["pools", name, "quota"],
+                format!("pool {other} has MAX too: change it here, or prune it"),
+            ));
+        }
+    }
+    // After a license has expired, pools may add up to more than their stack. They can stay so, but not grow.
+    for (name, pool) in end {
+        let before = get(&goal.found.config.pools, name).filter(|before| before.stack == pool.stack);
+        let grows =
+            before.is_none_or(|before| before.quota != pool.quota && (pool.is_max() || before.sized() < pool.sized()));
+        let (sum, stack) = (sums[pool.stack()], goal.found.stacks.get(pool.stack()).copied().unwrap_or_default());
+        if grows && ((sum > stack && pool.sized() > 0) || (sum >= stack && pool.is_max())) {
+            let what =
+                format!("the pools of stack {} would take {} of its {}", pool.stack(), volume(sum), volume(stack));
+            return Err(fault(&["pools", name, "quota"], what));
+        }
+    }
+    Ok(())
+}
+
+fn check_slaves(goal: Goal<'_>, end: &Pools<'_>) -> Result<(), Fault> {
+    let mut named = BTreeMap::new();
+    for (name, pool) in in_order(goal, end) {
+        let before = get(&goal.found.config.pools, name).and_then(|before| before.slaves.as_ref());
+        if pool.slaves().filter(|slave| *slave != "*").count() > MAX_NAMED_SLAVES {
+            return Err(fault(&["pools", name, "slaves"], format!("a pool names at most {MAX_NAMED_SLAVES} slaves")));
+        }
+        for slave in pool.slaves() {
+            let at = ["pools", name, "slaves", slave];
+            if before.is_none_or(|before| !before.contains(slave)) {
+                name::check_name("slave", slave).map_err(refused(&at))?;
+            }
+            if let Some(other) = named.insert((pool.stack(), canonical(slave)), name).filter(|other| *other != name) {
+                return Err(fault(&at, format!("pool {other} names {slave} too: change it here, or prune it")));
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,123 @@
+//! One write of a plan, and what it changes.
+
+use std::collections::BTreeSet;
+
+use clap::ValueEnum;
+use quartermaster_client::Request;
+use serde::Serialize;
+use serde_json::{Map, Value};
+
+use crate::print::{self, cell, plain};
+
+/// How many of the names that join or leave a list are shown.
+const NAMED: usize = 3;
+
+/// The kinds of objects, by their keys in the file. `--prune` takes some.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, ValueEnum)]
+#[serde(rename_all = "snake_case")]
+#[value(rename_all = "snake_case")]
+pub(super) enum Kind {
+    #[value(skip)]
+    Settings,
+    #[value(skip)]
+    Keys,
+    #[value(skip)]
+    Licenses,
+    Roles,
+    Users,
+    #[value(alias = "user-groups")]
+    UserGroups,
+    Pools,
+    Seats,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Action {
+    Create,
+    Change,
+    Delete,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct Step {
+    pub(super) action: Action,
+    pub(super) kind: Kind,
+    pub(super) name: String,
+    pub(super) changes: Vec<Change>,
+    #[serde(skip)]
+    pub(super) request: Request,
+}
+
+/// A field that differs, as the file writes it.
+#[derive(Debug, Serialize)]
+pub(super) struct Change {
+    field: String,
+    before: Value,
+    after: Value,
+}
+
+impl Step {
+    /// Takes an object from what was `found` to what is `wanted`; `None` if it is there.
+    pub(super) fn towards<T: Serialize>(
+        (kind, name): (Kind, &str),
+        (found, wanted): (Option<&T>, &T),
+        request: impl FnOnce() -> Request,
+    ) -> Option<Step> {
+        let before = found.map(fields).unwrap_or_default();
+        let changes = fields(wanted).into_iter().filter(|(field, after)| before.get(field) != Some(after));
+        let changes = changes.map(|(field, after)| Change {
+            before: before.get(&field).cloned().unwrap_or_default(),
+            field,
+            after,
+        });
+        let (changes, action): (Vec<_>, _) = (changes.collect(), found.map_or(Action::Create, |_| Action::Change));
+        (found.is_none() || !changes.is_empty()).then(|| Step { changes, ..Step::new(action, kind, name, request()) })
+    }
+
+    pub(super) fn new(action: Action, kind: Kind, name: &str, request: Request) -> Step {
+        Step { action, kind, name: name.to_owned(), changes: Vec::new(), request }
+    }
+
+    /// Its action, kind, name and changes, for people.
+    pub(super) fn words(&self) -> [String; 4] {
+        let changes: Vec<String> = self.changes.iter().map(Change::words).collect();
+        let word = print::Kind::Plain;
+        [print::shown(self.action, word), print::shown(self.kind, word), plain(&self.name), changes.join("; ")]
+    }
+}
+
+impl Change {
+    fn words(&self) -> String {
+        let Change { field, before, after } = self;
+        let text = |value| cell(Some(value), print::Kind::Plain);
+        if let (Value::Array(_) | Value::Null, Value::Array(_)) = (before, after) {
+            let [old, new]: [BTreeSet<&str>; 2] =
+                [before, after].map(|list| list.as_array().into_iter().flatten().filter_map(Value::as_str).collect());
+            let signed = |sign, names: Vec<&&str>| {
+                let more = (names.len() > NAMED).then(|| format!("{sign}{} more", names.len() - NAMED));
+                names
+                    .into_iter()
+                    .take(NAMED)
+                    .map(|name| format!("{sign}{}", plain(name)))
+                    .chain(more)
+                    .collect::<Vec<_>>()
+            };
+            let all =
+                [signed('+', new.difference(&old).collect()), signed('-', old.difference(&new).collect())].concat();
+            return format!("{field} {}", if all.is_empty() { "none".to_owned() } else { all.join(" ") });
+        }
+        if before.is_null() {
+            format!("{field} {}", text(after))
+        } else {
+            format!("{field} {} → {}", text(before), text(after))
+        }
+    }
+}
+
+/// The fields of an object that have a value.
+pub(super) fn fields(object: &impl Serialize) -> Map<String, Value> {
+    let Value::Object(mut fields) = serde_json::json!(object) else { return Map::new() };
+    fields.retain(|_, value| !value.is_null());
+    fields
+}

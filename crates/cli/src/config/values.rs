@@ -1,0 +1,117 @@
+//! Values of a configuration file. Each is read as its flag reads it, and written in one way, so that equal ones compare
+//! as equal.
+
+use std::collections::BTreeSet;
+
+use quartermaster_types::duration;
+use quartermaster_types::quantity;
+use serde::{Deserialize, Serialize};
+use toml::Value;
+
+pub(super) type Names = BTreeSet<String>;
+
+/// Bytes: a number, or a text such as `"64GB"`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "Value", into = "String")]
+pub(super) struct Bytes(pub(super) u64);
+
+/// Bytes a day, or `"MAX"`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "Value", into = "String")]
+pub(super) enum Quota {
+    Max,
+    Bytes(u64),
+}
+
+/// A time span in milliseconds, written as `"2m"`, or 0.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "Value", into = "String")]
+pub(super) struct Span(pub(super) u64);
+
+/// Who may have seats: a list, or `"all"`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "Value", into = "Value")]
+pub(super) struct Allowed(pub(super) Option<Names>);
+
+/// A number or a text, as a flag would get it.
+fn as_flag(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
+
+impl TryFrom<Value> for Bytes {
+    type Error = String;
+
+    fn try_from(value: Value) -> Result<Bytes, String> {
+        quantity::bytes(&as_flag(&value)).map(Bytes).map_err(|_reason| "bytes are needed, such as \"50GB\"".to_owned())
+    }
+}
+
+impl From<Bytes> for String {
+    fn from(Bytes(bytes): Bytes) -> String {
+        quantity::exact(bytes)
+    }
+}
+
+impl Quota {
+    /// What it takes of its stack.
+    pub(super) const fn sized(self) -> u64 {
+        match self {
+            Quota::Max => 0,
+            Quota::Bytes(bytes) => bytes,
+        }
+    }
+}
+
+impl TryFrom<Value> for Quota {
+    type Error = String;
+
+    fn try_from(value: Value) -> Result<Quota, String> {
+        if as_flag(&value).trim().eq_ignore_ascii_case("max") {
+            return Ok(Quota::Max);
+        }
+        Bytes::try_from(value).map(|Bytes(bytes)| Quota::Bytes(bytes)).map_err(|needed| needed + ", or \"MAX\"")
+    }
+}
+
+impl From<Quota> for String {
+    fn from(quota: Quota) -> String {
+        match quota {
+            Quota::Max => "MAX".to_owned(),
+            Quota::Bytes(bytes) => quantity::exact(bytes),
+        }
+    }
+}
+
+impl TryFrom<Value> for Span {
+    type Error = duration::DurationError;
+
+    fn try_from(value: Value) -> Result<Span, Self::Error> {
+        match as_flag(&value).trim() {
+            "0" => Ok(Span(0)),
+            text => duration::parse(text).map(|span| Span(duration::millis(span))),
+        }
+    }
+}
+
+impl From<Span> for String {
+    fn from(Span(ms): Span) -> String {
+        if ms == 0 { "0".to_owned() } else { duration::format(ms) }
+    }
+}
+
+impl TryFrom<Value> for Allowed {
+    type Error = &'static str;
+
+    fn try_from(value: Value) -> Result<Allowed, Self::Error> {
+        if value.as_str() == Some("all") {
+            return Ok(Allowed(None));
+        }
+        value.try_into().map(|names| Allowed(Some(names))).map_err(|_other| "a list of names is needed, or \"all\"")
+    }
+}
+
+impl From<Allowed> for Value {
+    fn from(Allowed(names): Allowed) -> Value {
+        names.map_or_else(|| "all".into(), |names| Vec::from_iter(names).into())
+    }
+}

@@ -1,0 +1,72 @@
+//! Output as comma-separated values, for spreadsheets: a line for each item, under the names of the API's fields.
+
+use quartermaster_api::csv::{BOM, quoted};
+use serde_json::Value;
+
+use super::list::in_list;
+use super::print::{Field, Kind};
+
+/// The items under a line of names.
+pub(super) fn csv(items: &[Value], columns: &[Field]) -> String {
+    items.iter().fold(head(columns), |text, item| text + &row(item, columns))
+}
+
+/// The names of the columns: the last words of their pointers.
+fn head(columns: &[Field]) -> String {
+    let name = |(_, at, kind): &Field| {
+        let name = at.rsplit('/').next().unwrap_or_default();
+        if *kind == Kind::Count { format!("{name}_count") } else { name.to_owned() }
+    };
+    let names: Vec<String> = columns.iter().map(name).collect();
+    format!("{BOM}{}\n", names.join(","))
+}
+
+/// One item. Text is always in quotation marks, so that no other separator splits it.
+pub(super) fn row(item: &Value, columns: &[Field]) -> String {
+    let cells: Vec<String> = columns.iter().map(|(_, at, kind)| cell(item.pointer(at), *kind)).collect();
+    cells.join(",") + "\n"
+}
+
+fn cell(value: Option<&Value>, kind: Kind) -> String {
+    match value {
+        Some(Value::Null) if kind == Kind::Quota => "MAX".to_owned(),
+        None | Some(Value::Null) => String::new(),
+        Some(Value::Array(items)) if kind == Kind::Count => items.len().to_string(),
+        Some(Value::Object(entries)) if kind == Kind::Count => entries.len().to_string(),
+        Some(Value::String(text)) => quoted(text),
+        Some(Value::Array(items)) => {
+            let items: Vec<String> =
+                items.iter().map(|item| item.as_str().map_or_else(|| item.to_string(), in_list)).collect();
+            quoted(&items.join(", "))
+        }
+        Some(object @ Value::Object(_)) => quoted(&object.to_string()),
+        Some(number_or_flag) => number_or_flag.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_spreadsheet_gets_numbers_as_numbers_and_runs_nothing() {
+        let columns: [Field; 5] = [
+            ("NAME", "/name", Kind::Plain),
+            ("QUOTA", "/terms/0/quota_bytes", Kind::Quota),
+            ("IN VIOLATION", "/over", Kind::Plain),
+            ("SLAVES", "/slaves", Kind::Plain),
+            ("MEMBERS", "/members", Kind::Count),
+        ];
+        let items = [
+            json!({"name": "a \"b\"; c", "terms": [{"quota_bytes": 1536}], "over": true, "slaves": ["x", "y"]}),
+            json!({"name": "=HYPERLINK(\"http://x\")", "terms": [{"quota_bytes": null}], "members": [1, 2]}),
+        ];
+        assert_eq!(
+            csv(&items, &columns),
+            "\u{feff}name,quota_bytes,over,slaves,members_count\n\"a \"\"b\"\"; c\",1536,true,\"x, y\",\n\
+             \"'=HYPERLINK(\"\"http://x\"\")\",MAX,,,2\n"
+        );
+    }
+}

@@ -1,0 +1,82 @@
+//! `serve --dev`: one throw-away node with a sample license.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use quartermaster_client::{Client, ClientConfig, Credential, Request, Secret};
+use quartermaster_core::domain::license::Format;
+use quartermaster_core::domain::license::issuer_key::Algorithm;
+use quartermaster_core::signing::claims::ClaimsFile;
+use quartermaster_core::signing::keys::SigningKey;
+use quartermaster_server::config::{Manual, NodeConfig, Settings};
+use quartermaster_server::node;
+use serde_json::json;
+
+use super::cluster::found::{Init, hash};
+use super::{Failure, files, now, print};
+
+const ADMIN: &str = "admin";
+const CLAIMS: &str = "label = 'Sample license'\nquota = '100GB'\nseats = [{ type = 'sample', count = 5 }]";
+/// How long the node may take to start.
+const START: Duration = Duration::from_secs(60);
+
+/// Runs the node in a new directory, which goes when it stops.
+pub(super) fn serve(mut settings: Settings, within: Option<PathBuf>, manual: Manual) -> Result<(), Failure> {
+    let within = within.unwrap_or_else(std::env::temp_dir);
+    let dir = tempfile::Builder::new().prefix("quartermaster-dev-").tempdir_in(&within);
+    let dir = dir.map_err(|error| files::cannot_write(&within, &error))?;
+    // No browser trusts a new CA, so loopback goes without TLS. Nobody calls the peer port.
+    let is_local =
+        settings.listen.iter().chain(settings.extra_listen.iter().flatten()).all(|one| one.ip().is_loopback());
+    settings.plain_http.get_or_insert(is_local && settings.tls_cert.is_none());
+    settings.peer_listen.get_or_insert((Ipv4Addr::LOCALHOST, 0).into());
+    settings.log.get_or_insert_with(|| "warn,openraft=error".to_owned());
+    let config = NodeConfig { manual, ..settings.decide(dir.path().join("node"))? };
+    let host = Some(config.listen.ip()).filter(|ip| !ip.is_unspecified()).unwrap_or(Ipv4Addr::LOCALHOST.into());
+    let scheme = if config.plain_http { "http" } else { "https" };
+    let init = Init::alone(
+        &config.data_dir,
+        dir.path(),
+        format!("{scheme}://{}", SocketAddr::new(host, config.listen.port())),
+    );
+    let password = uuid::Uuid::new_v4().simple().to_string();
+    files::make_empty_dir(&config.data_dir)?;
+    init.write(&init.certified_hosts()?, hash(&password)?)?;
+    let (url, home, has_tls) = (init.api, dir.path().to_owned(), !config.plain_http);
+    std::thread::spawn(move || {
+        if let Err(failure) =
+            super::runtime().and_then(|runtime| runtime.block_on(install_sample(&url, &password, &home)))
+        {
+            print::say(&format!("warning: the sample license is not installed: {}", failure.message));
+        }
+        let (home, ca) =
+            (home.display(), if has_tls { format!(" --ca {}", home.join("ca.pem").display()) } else { String::new() });
+        print::say(&format!(
+            "A throw-away node runs; Ctrl-C stops it and deletes its data.\n\n  Console  {url}/ui/\n  Sign in  user {ADMIN}, password \
+             {password}\n  Command  quartermaster login --addr {url} --user {ADMIN}{ca}\n  Issuer   {home}/issuer.pem signs more licenses\n  CA       {home}/ca.pem verifies proofs and reports\n"
+        ));
+    });
+    Ok(node::run(config)?)
+}
+
+async fn install_sample(url: &str, password: &str, dir: &Path) -> Result<(), Failure> {
+    let client = Client::new(ClientConfig {
+        ca_pem: Some(files::read(&dir.join("ca.pem"), quartermaster_types::text::MAX_FILE_BYTES)?),
+        credential: Credential::Basic { user: ADMIN.to_owned(), password: Secret::new(password) },
+        timeout: Some(START),
+        unreachable_patience: Some(START),
+        ..ClientConfig::new([url])
+    })?;
+    // An earlier request would be an error in the log.
+    client.send(Request::root(["readyz"])).await?;
+    let key = SigningKey::generate(Algorithm::Ed25519)?;
+    files::write_new(&dir.join("issuer.pem"), key.to_pem()?.as_bytes(), true)?;
+    client
+        .send(Request::post(["keys"]).json(&json!({ "public_key": key.public()?.to_pem(), "label": "Sample issuer" })))
+        .await?;
+    let claims = ClaimsFile::parse(CLAIMS).map_err(|problem| Failure::failed(problem.to_string()))?;
+    let license = quartermaster_core::signing::sign(Format::Native, &key, claims, now())?;
+    client.send(Request::post(["licenses"]).body("text/plain; charset=utf-8", license)).await?;
+    Ok(())
+}

@@ -1,0 +1,81 @@
+//! Saves a download as `NAME.part`, which gets its name when it is whole and is removed otherwise.
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+
+use quartermaster_client::Download;
+use quartermaster_replica::durable;
+
+use super::files::cannot_write;
+use super::{Failure, files, print};
+
+/// A file that does not have its name yet.
+pub(super) struct Part {
+    pub(super) path: PathBuf,
+    name: PathBuf,
+    /// Locked, so that another command does not take it for the remains of a killed one.
+    file: File,
+}
+
+impl Part {
+    pub(super) fn create(name: &Path, mode: u32) -> Result<Part, Failure> {
+        if name.exists() {
+            return Err(Failure::usage(format!("{} exists already", name.display())).hint("name a new file"));
+        }
+        let path = name.with_added_extension("part");
+        let create = || {
+            if let Ok(left) = File::open(&path) {
+                files::lock(left).and_then(|_locked| fs::remove_file(&path))?;
+            }
+            files::lock(OpenOptions::new().write(true).create_new(true).mode(mode).open(&path)?)
+        };
+        let file = create().map_err(|error| cannot_write(name, &error))?;
+        Ok(Part { path, name: name.to_owned(), file })
+    }
+
+    /// Writes a download of about `expected` bytes to it. Returns the size.
+    pub(super) async fn fill(&mut self, expected: Option<u64>, mut download: Download) -> Result<u64, Failure> {
+        let (bar, mut bytes) = (print::bar(expected.unwrap_or(u64::MAX), "saving"), 0);
+        let failed = |error| cannot_write(&self.name, &error);
+        while let Some(chunk) = download.next().await? {
+            self.file.write_all(&chunk).map_err(failed)?;
+            bytes += chunk.len() as u64;
+            bar.set_position(bytes);
+        }
+        bar.finish_and_clear();
+        self.file.sync_all().map(|()| bytes).map_err(failed)
+    }
+
+    /// Gives it its name.
+    pub(super) fn keep(self) -> Result<(), Failure> {
+        durable::rename(&self.path, &self.name).map_err(|error| cannot_write(&self.name, &error))
+    }
+}
+
+impl Drop for Part {
+    fn drop(&mut self) {
+        if let Err(error) = fs::remove_file(&self.path)
+            && error.kind() != io::ErrorKind::NotFound
+        {
+            print::say(&format!("cannot remove {}: {error}", self.path.display()));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_part_of_a_killed_command_is_replaced() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let name = dir.path().join("eu.backup");
+        fs::write(dir.path().join("eu.backup.part"), "left").expect("written");
+        let first = Part::create(&name, 0o600).expect("created");
+        assert!(Part::create(&name, 0o600).is_err_and(|failure| failure.message.contains("another command")));
+        first.keep().expect("renamed");
+        assert_eq!(fs::read(&name).expect("there"), b"");
+    }
+}

@@ -1,0 +1,290 @@
+//! How a command ends: its exit code and its error message.
+
+use std::fmt;
+use std::process::ExitCode;
+
+use quartermaster_agent::AgentError;
+use quartermaster_api::api::refusal_messages::for_people;
+use quartermaster_client::{Attempt, ClientError, host_of};
+use quartermaster_core::signing::keys::KeyError;
+use quartermaster_core::signing::{LicenseError, SignError};
+use quartermaster_replica::identity::IdentityError;
+use quartermaster_server::config::ConfigError;
+use quartermaster_server::node::NodeError;
+
+/// The exit codes, as `--help` shows them.
+pub(super) const TABLE: &str = "\
+Exit codes:
+    0  done
+    1  failed, for a reason that has no code of its own
+    2  wrong usage: an invalid argument, or a missing or invalid file
+    3  no node could be reached
+    4  not signed in, or not allowed
+    5  the cluster is not healthy, or has no quorum
+    6  refused by a rule: a bad signature, an expired license, over the limit
+    7  not found
+    8  config apply --check: the cluster differs from the file
+  130  interrupted";
+
+/// An exit code.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Exit {
+    /// Done.
+    Done = 0,
+    /// Failed, for a reason that has no code of its own.
+    Failed = 1,
+    /// Wrong usage.
+    Usage = 2,
+    /// No node could be reached.
+    NoNode = 3,
+    /// Not signed in or not allowed.
+    NotAllowed = 4,
+    /// Not healthy, or no quorum.
+    Unhealthy = 5,
+    /// Refused by a rule.
+    Refused = 6,
+    /// Not found.
+    NotFound = 7,
+    /// The cluster differs from a configuration file.
+    Differs = 8,
+    /// Interrupted.
+    Interrupted = 130,
+}
+
+impl Exit {
+    /// All exit codes.
+    pub const ALL: [Exit; 10] = [
+        Exit::Done,
+        Exit::Failed,
+        Exit::Usage,
+        Exit::NoNode,
+        Exit::NotAllowed,
+        Exit::Unhealthy,
+        Exit::Refused,
+        Exit::NotFound,
+        Exit::Differs,
+        Exit::Interrupted,
+    ];
+
+    /// The exit code for an HTTP error status.
+    #[must_use]
+    pub const fn from_status(status: u16) -> Exit {
+        match status {
+            401 | 403 | 429 => Exit::NotAllowed,
+            404 | 410 => Exit::NotFound,
+            400..=499 => Exit::Refused,
+            502..=504 => Exit::Unhealthy,
+            _ => Exit::Failed,
+        }
+    }
+}
+
+impl From<Exit> for ExitCode {
+    fn from(exit: Exit) -> ExitCode {
+        ExitCode::from(exit as u8)
+    }
+}
+
+/// Why a command failed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Failure {
+    /// The exit code.
+    pub exit: Exit,
+    /// What happened; empty when there is nothing to print.
+    pub(super) message: String,
+    /// The nodes that were tried, and why each attempt failed.
+    pub(super) tried: Vec<Attempt>,
+    /// What the user can do about it.
+    pub(super) hint: Option<String>,
+}
+
+impl Failure {
+    pub(super) fn new(exit: Exit, message: impl Into<String>) -> Failure {
+        Failure { exit, message: message.into(), tried: Vec::new(), hint: None }
+    }
+
+    pub(super) fn failed(message: impl Into<String>) -> Failure {
+        Failure::new(Exit::Failed, message)
+    }
+
+    pub(super) fn usage(message: impl Into<String>) -> Failure {
+        Failure::new(Exit::Usage, message)
+    }
+
+    pub(super) fn unhealthy(message: impl Into<String>) -> Failure {
+        Failure::new(Exit::Unhealthy, message)
+    }
+
+    pub(super) fn refused(message: impl Into<String>) -> Failure {
+        Failure::new(Exit::Refused, message)
+    }
+
+    pub(super) fn not_found(message: impl Into<String>) -> Failure {
+        Failure::new(Exit::NotFound, message)
+    }
+
+    pub(super) fn interrupted() -> Failure {
+        Failure::new(Exit::Interrupted, "interrupted")
+    }
+
+    /// The reader of standard output closed the pipe. This is not an error.
+    pub(super) fn broken_pipe() -> Failure {
+        Failure::new(Exit::Done, "")
+    }
+
+    /// Prints it on standard error.
+    pub(super) fn print(&self) {
+        if !self.message.is_empty() {
+            super::print::say(self.to_string().trim_end());
+        }
+    }
+
+    pub(super) fn hint(mut self, hint: impl Into<String>) -> Failure {
+        self.hint = Some(hint.into());
+        self
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.message.is_empty() {
+            return Ok(());
+        }
+        writeln!(f, "error: {}", self.message)?;
+        for Attempt { node, why } in &self.tried {
+            writeln!(f, "  tried {node}: {why}")?;
+        }
+        match &self.hint {
+            Some(hint) => writeln!(f, "  hint: {hint}"),
+            None => Ok(()),
+        }
+    }
+}
+
+impl From<ClientError> for Failure {
+    fn from(error: ClientError) -> Failure {
+        let tried = error.tried().to_vec();
+        let message = for_people(error.refusal(), &error.to_string());
+        let (exit, hint) = match error {
+            ClientError::Config(_) => (Exit::Usage, None),
+            ClientError::NoNode { tried } => (Exit::NoNode, Some(unreachable_hint(&tried))),
+            ClientError::NotServed { retry_after: Some(wait), .. } => {
+                (Exit::Unhealthy, Some(format!("the cluster asks to be tried again in {} s", wait.as_secs())))
+            }
+            ClientError::NotServed { retry_after: None, .. } => {
+                (Exit::Unhealthy, Some("see which nodes are up: quartermaster cluster status".to_owned()))
+            }
+            ClientError::Unknown { .. } => {
+                (Exit::Unhealthy, Some("check whether it was done before you try again".to_owned()))
+            }
+            // every error of the API has a code
+            ClientError::Refused { status: 404, error, node, .. } if error.code.is_empty() => (
+                Exit::Failed,
+                Some(format!("{node} is no node, or a proxy that does not pass /api/v1 on: check --addr")),
+            ),
+            ClientError::Refused { status, error, .. } => (Exit::from_status(status), super::hint::of(status, &error)),
+            ClientError::Strange { .. } => {
+                (Exit::Failed, Some("is that a node's API address? quartermaster health livez".to_owned()))
+            }
+        };
+        Failure { exit, message, tried, hint }
+    }
+}
+
+fn unreachable_hint(tried: &[Attempt]) -> String {
+    let find = |word: &str| tried.iter().find(|attempt| attempt.why.contains(word));
+    let hint = if let Some(attempt) = find("not valid for name") {
+        let host = host_of(&attempt.node).unwrap_or_else(|_no_url| attempt.node.clone());
+        return format!(
+            "the node's certificate has no name {host}: use one that it has, or renew it by `quartermaster cluster \
+             cert … --host {host}`"
+        );
+    } else if find("certificate expired").is_some() {
+        "the node's certificate has expired, or this machine's clock is ahead: check `date`, then renew the certificate \
+         by `quartermaster cluster cert`"
+    } else if find("certificate not valid yet").is_some() {
+        "the node's certificate is not valid yet: this machine's clock is behind, check `date`"
+    } else if find("certificate").is_some() || find("UnknownIssuer").is_some() {
+        "name the cluster's CA: --ca ca.pem, or QUARTERMASTER_CA"
+    } else if find("InvalidContentType").is_some() || find("corrupt message").is_some() {
+        "that node speaks plain HTTP: use http:// in --addr"
+    } else {
+        "set --addr or QUARTERMASTER_ADDR to one or more nodes, or store them: quartermaster login --addr URL,URL"
+    };
+    hint.to_owned()
+}
+
+impl From<ConfigError> for Failure {
+    fn from(error: ConfigError) -> Failure {
+        Failure::usage(error.to_string())
+    }
+}
+
+impl From<IdentityError> for Failure {
+    fn from(error: IdentityError) -> Failure {
+        Failure::usage(error.to_string())
+    }
+}
+
+impl From<KeyError> for Failure {
+    fn from(problem: KeyError) -> Failure {
+        match problem {
+            KeyError::Unreadable(_) => Failure::usage(problem.to_string()),
+            KeyError::Failed(_) => Failure::failed(problem.to_string()),
+        }
+    }
+}
+
+impl From<LicenseError> for Failure {
+    fn from(problem: LicenseError) -> Failure {
+        Failure::refused(problem.to_string()).hint(problem.hint())
+    }
+}
+
+impl From<SignError> for Failure {
+    fn from(problem: SignError) -> Failure {
+        match problem {
+            SignError::Key(problem) => problem.into(),
+            SignError::FormatNotBuilt(_) | SignError::WrongKey { .. } | SignError::Claims(_) => {
+                Failure::usage(problem.to_string())
+            }
+        }
+    }
+}
+
+impl From<AgentError> for Failure {
+    fn from(error: AgentError) -> Failure {
+        match error {
+            AgentError::Failed(why) => Failure::failed(why),
+            AgentError::Config(why) => Failure::usage(why),
+            AgentError::Client(error) => error.into(),
+        }
+    }
+}
+
+impl From<NodeError> for Failure {
+    fn from(error: NodeError) -> Failure {
+        Failure::failed(error.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_fault_of_a_certificate_has_a_hint_of_its_own() {
+        let hint = |why: &str| {
+            let attempt = Attempt { node: "https://n9.example:8089".to_owned(), why: why.to_owned() };
+            unreachable_hint(&[attempt])
+        };
+        let name = "invalid peer certificate: certificate not valid for name \"n9.example\"; certificate is only valid \
+                    for DnsName(\"n1.example\")";
+        assert!(hint(name).contains("--host n9.example"));
+        assert!(
+            hint("invalid peer certificate: certificate expired: verification time 1 (UNIX)").contains("has expired")
+        );
+        assert!(hint("invalid peer certificate: certificate not valid yet: verification time 1").contains("behind"));
+        assert!(hint("invalid peer certificate: UnknownIssuer").contains("--ca"));
+    }
+}

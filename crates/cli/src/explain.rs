@@ -1,0 +1,85 @@
+//! `journal explain`: why a record came out as it did.
+
+use quartermaster_api::api::refusal_messages::for_people;
+use quartermaster_api::fields::{name, pointer};
+use quartermaster_client::types::{Explanation, JournalRecord};
+use quartermaster_client::{Client, Request};
+use serde_json::Value;
+
+use super::print::{self, Field, Kind};
+use super::{Context, Failure};
+
+const RECORD: [Field; 10] = [
+    ("Record", pointer!(JournalRecord.seq), Kind::Plain),
+    ("Time", pointer!(JournalRecord.time), Kind::Plain),
+    ("Actor", pointer!(JournalRecord.actor), Kind::Plain),
+    ("Address", pointer!(JournalRecord.origin, Origin.address), Kind::Plain),
+    ("Reason", pointer!(JournalRecord.origin, Origin.reason), Kind::Plain),
+    ("Command", pointer!(JournalRecord.command), Kind::Plain),
+    ("Outcome", pointer!(JournalRecord.outcome), Kind::Plain),
+    ("Refusal", pointer!(JournalRecord.refusal, RecordedRefusal.message), Kind::Plain),
+    ("Rule", pointer!(JournalRecord.explanation, Explanation.rule), Kind::Plain),
+    ("Note", pointer!(JournalRecord.explanation, Explanation.note), Kind::Plain),
+];
+/// The columns that name a row come first, in this order.
+const NAMING: [&str; 10] = ["seat", "license", "slave", "pool", "stack", "user", "role", "type", "key", "node"];
+
+pub(super) async fn run(context: &Context, client: &Client, seq: u64) -> Result<(), Failure> {
+    let reply = client.send(Request::get(["journal".to_owned(), seq.to_string()]).query("explain", true)).await?;
+    let JournalRecord { explanation, refusal, .. } = reply.read()?;
+    let Some(explanation) = explanation else {
+        let failure = Failure::failed(format!("the version of {} cannot explain records", reply.node));
+        return Err(failure.hint("upgrade it, or name another node in --addr"));
+    };
+    let record = reply.json()?;
+    let mut worded = record.clone();
+    if let Some(refusal) = refusal {
+        worded[name!(JournalRecord.refusal)][name!(RecordedRefusal.message)] =
+            for_people(refusal.refusal(), &refusal.message).into();
+    }
+    context.out.either(&record, || print::lines(&worded, &RECORD) + &text(&explanation))
+}
+
+fn text(explanation: &Explanation) -> String {
+    let width = explanation.numbers.keys().map(|name| words(name).len()).max().unwrap_or_default();
+    let number = |(name, value): (&String, &u64)| format!("{:width$}  {}\n", words(name), cell(name, &(*value).into()));
+    let sentences = |all: &[String]| all.iter().map(|one| print::plain(one) + "\n").collect::<String>();
+    let mut text = section("Numbers", &explanation.numbers.iter().map(number).collect::<String>());
+    for (name, rows) in &explanation.then {
+        text += &section(&format!("Then: {}", words(name)), &table(rows));
+    }
+    text += &section("It would have passed if", &sentences(&explanation.would_pass_if));
+    text + &section("Since", &sentences(&explanation.since))
+}
+
+fn section(title: &str, body: &str) -> String {
+    let lines: String = body.lines().map(|line| format!("  {line}\n")).collect();
+    if lines.is_empty() { lines } else { format!("\n{title}\n{lines}") }
+}
+
+fn table(rows: &[Value]) -> String {
+    let mut columns: Vec<&str> = rows.iter().take(1).flat_map(fields).map(|(name, _)| name.as_str()).collect();
+    columns.sort_by_key(|name| NAMING.iter().position(|naming| naming == name).unwrap_or(NAMING.len()));
+    let heads: Vec<String> = columns.iter().map(|name| words(name).to_uppercase()).collect();
+    let cells = rows.iter().map(|row| columns.iter().map(|name| cell(name, &row[name])).collect());
+    print::grid(&heads.iter().map(String::as_str).collect::<Vec<_>>(), cells.collect(), &[])
+}
+
+fn fields(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    object.as_object().into_iter().flatten()
+}
+
+/// A field's name for people. Its unit is shown with the value.
+fn words(name: &str) -> String {
+    print::plain(name.trim_end_matches("_bytes").trim_end_matches("_ms")).replace('_', " ")
+}
+
+fn cell(name: &str, value: &Value) -> String {
+    let kind = match name.rsplit('_').next() {
+        Some("bytes") => Kind::Bytes,
+        Some("ms") if *value != 0 => Kind::Span,
+        Some("license") => Kind::Short,
+        _other => Kind::Plain,
+    };
+    print::cell(Some(value), kind)
+}

@@ -1,0 +1,138 @@
+//! Reads and writes the files of commands: with a size limit, and private when they hold a secret.
+
+use std::borrow::Cow;
+use std::fs::{self, DirBuilder, File, TryLockError};
+use std::io::Read as _;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, lchown};
+use std::path::Path;
+
+use quartermaster_replica::durable::{self, PRIVATE, PUBLIC};
+use quartermaster_types::text;
+
+use super::Failure;
+
+/// Largest file that a command reads, in bytes, unless the command sets a lower limit.
+pub(super) const FILE_BYTES: usize = 64 << 20;
+
+/// What a fresh file system has in it. It belongs to root, and is left alone.
+pub(super) const LOST_AND_FOUND: &str = "lost+found";
+
+/// Opens a file to read it.
+pub(super) fn open(path: &Path) -> Result<File, Failure> {
+    let file = if path.is_dir() { Err(std::io::ErrorKind::IsADirectory.into()) } else { File::open(path) };
+    file.map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))
+}
+
+/// Locks a file or directory until it is closed. On a file system without locks, it goes without.
+pub(super) fn lock(file: File) -> std::io::Result<File> {
+    match file.try_lock() {
+        Err(TryLockError::WouldBlock) => Err(std::io::Error::other("another command is working on it")),
+        Ok(()) | Err(TryLockError::Error(_)) => Ok(file),
+    }
+}
+
+/// The directory that a file is in.
+pub(super) fn parent(file: &Path) -> &Path {
+    file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+/// The bytes of a file, `-` for standard input.
+pub(super) fn read(path: &Path, max_bytes: usize) -> Result<Vec<u8>, Failure> {
+    let failed = |why: String| Failure::usage(format!("{}: {why}", path.display()));
+    let mut bytes = Vec::new();
+    let limit = max_bytes as u64 + 1;
+    let read = if path == Path::new("-") {
+        std::io::stdin().lock().take(limit).read_to_end(&mut bytes)
+    } else {
+        File::open(path).and_then(|file| file.take(limit).read_to_end(&mut bytes))
+    };
+    read.map_err(|error| failed(error.to_string()))?;
+    if bytes.len() > max_bytes { Err(failed(format!("larger than {max_bytes} bytes"))) } else { Ok(bytes) }
+}
+
+/// The text of a file, `-` for standard input.
+pub(super) fn read_text(path: &Path, max_bytes: usize) -> Result<String, Failure> {
+    let text = text::decode(&read(path, max_bytes)?).map(Cow::into_owned);
+    text.map_err(|error| Failure::usage(format!("{}: {error}", path.display())))
+}
+
+/// Writes a file that must not exist yet. If `private`, only its owner can read it, from the first byte on.
+pub(super) fn write_new(path: &Path, bytes: &[u8], private: bool) -> Result<(), Failure> {
+    durable::create(path, bytes, if private { PRIVATE } else { PUBLIC }).map_err(|error| cannot_write(path, &error))
+}
+
+/// Writes a private file that gets its name when it is whole.
+pub(super) fn write_whole(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
+    durable::replace(path, bytes, PRIVATE).map_err(|error| cannot_write(path, &error))
+}
+
+/// Writes a file, and replaces an older one.
+pub(super) fn write(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
+    fs::write(path, bytes).map_err(|error| cannot_write(path, &error))
+}
+
+pub(super) fn cannot_write(path: &Path, error: &std::io::Error) -> Failure {
+    Failure::usage(format!("cannot write {}: {error}", path.display()))
+}
+
+/// Creates a directory that only its owner can access. An existing one must be empty.
+pub(super) fn make_empty_dir(path: &Path) -> Result<(), Failure> {
+    let failed = |error: std::io::Error| Failure::usage(format!("cannot create {}: {error}", path.display()));
+    DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(failed)?;
+    match fs::read_dir(path)
+        .map_err(failed)?
+        .find(|entry| !entry.as_ref().is_ok_and(|entry| entry.file_name() == LOST_AND_FOUND))
+    {
+        None => Ok(()),
+        Some(_) => Err(Failure::usage(format!("{} is not empty", path.display())).hint("name a new directory")),
+    }
+}
+
+/// Makes the entries of a directory durable.
+pub(super) fn sync_dir(path: &Path) -> Result<(), Failure> {
+    durable::sync_dir(path).map_err(|error| Failure::failed(format!("cannot sync {}: {error}", path.display())))
+}
+
+/// Gives a file, or a directory with all below it, to the owner of the data directory: root may have written there, and
+/// the service's user has to.
+pub(super) fn give_to_owner_of(data_dir: &Path, path: &Path) -> Result<(), Failure> {
+    fn give(path: &Path, owner: (u32, u32)) -> std::io::Result<()> {
+        if path.ends_with(LOST_AND_FOUND) {
+            return Ok(());
+        }
+        let about = fs::symlink_metadata(path)?;
+        if (about.uid(), about.gid()) != owner {
+            lchown(path, Some(owner.0), Some(owner.1))?;
+        }
+        if about.is_dir() {
+            for entry in fs::read_dir(path)? {
+                give(&entry?.path(), owner)?;
+            }
+        }
+        Ok(())
+    }
+    let given = fs::metadata(data_dir).and_then(|dir| give(path, (dir.uid(), dir.gid())));
+    given.map_err(|error| {
+        Failure::failed(format!("cannot give {} to the node's user: {error}", path.display()))
+            .hint("chown it to the owner of the data directory")
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_secret_is_private_and_never_overwritten() {
+        use std::os::unix::fs::PermissionsExt as _;
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("key");
+        write_new(&path, b"one", true).expect("written");
+        assert_eq!(fs::metadata(&path).expect("there").permissions().mode() & 0o777, 0o600);
+        assert!(write_new(&path, b"two", true).is_err());
+        assert_eq!(read_text(&path, 3).expect("read"), "one");
+        assert!(read(&path, 2).is_err());
+        assert!(make_empty_dir(dir.path()).is_err());
+        assert!(make_empty_dir(&dir.path().join("a/b")).is_ok());
+    }
+}

@@ -1,0 +1,39 @@
+//! `group`: license groups, of which one is active.
+
+use clap::Subcommand;
+use quartermaster_api::fields::pointer;
+use quartermaster_client::Request;
+
+use super::print::{Field, Kind};
+use super::{Context, Failure};
+
+#[derive(Debug, Subcommand)]
+pub(super) enum GroupCommand {
+    /// List license groups
+    #[command(visible_alias = "ls")]
+    List,
+    /// Make a group the active one
+    Activate {
+        /// Its name, such as Enterprise, Free or Trial
+        name: String,
+    },
+}
+
+const COLUMNS: [Field; 3] = [
+    ("NAME", pointer!(Group.name), Kind::Plain),
+    ("ACTIVE", pointer!(Group.active), Kind::Plain),
+    ("STACKS", pointer!(Group.stacks), Kind::Plain),
+];
+
+impl GroupCommand {
+    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let client = context.client.connect()?;
+        match self {
+            GroupCommand::List => context.out.list(&client.send(Request::get(["groups"])).await?.json()?, &COLUMNS),
+            GroupCommand::Activate { name } => {
+                let reply = client.send(Request::post(["groups", &name, "activate"])).await?.json()?;
+                context.out.either(&reply, || format!("group {name} is active\n"))
+            }
+        }
+    }
+}

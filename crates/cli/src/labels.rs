@@ -1,0 +1,151 @@
+//! Labels in the place of ids. An exact id wins, a label that several have is refused, and what is neither goes to the
+//! cluster as it is.
+
+use std::collections::BTreeMap;
+
+use quartermaster_client::types::{Key, Page, Slave, Token, TokenKind};
+use quartermaster_client::{Client, ClientError, Request};
+use quartermaster_core::domain::slave::spelling::{canonical, is_uuid};
+
+use super::Failure;
+
+/// For more names than these, all slaves are read: they would not fit a URL.
+const NAMES_IN_URL: usize = 20;
+/// How many ids a refusal names.
+const NAMED: usize = 5;
+/// How many hex digits a license's id has.
+const LICENSE_DIGITS: usize = 64;
+
+/// The ids of slaves by what people may call them.
+#[derive(Debug, Default)]
+pub(super) struct Slaves {
+    /// By their canonical spelling.
+    ids: BTreeMap<String, String>,
+    labels: BTreeMap<String, Vec<String>>,
+}
+
+impl Slaves {
+    /// Reads the slaves that these names may mean.
+    pub(super) async fn read(client: &Client, names: &[String]) -> Result<Slaves, Failure> {
+        let names: Vec<&String> = names.iter().filter(|name| *name != "*" && !is_uuid(name)).collect();
+        let found = match names.len() {
+            0 => Vec::new(),
+            1..=NAMES_IN_URL => {
+                let all = Request::get(["slaves"]).query("all", true);
+                let named = client.send(names.iter().fold(all, |request, name| request.query("name", name))).await;
+                if_allowed(named.and_then(|reply| reply.read::<Page<Slave>>()).map(|page| page.items))?
+            }
+            _ => if_allowed(client.slaves().await)?,
+        };
+        let mut slaves = Slaves::default();
+        for Slave { slave, label, .. } in found {
+            slaves.add_id(&slave);
+            slaves.labels.entry(label).or_default().push(slave);
+        }
+        Ok(slaves)
+    }
+
+    pub(super) fn add_id(&mut self, id: &str) {
+        self.ids.insert(canonical(id), id.to_owned());
+    }
+
+    pub(super) fn id(&self, name: &str) -> Result<String, Failure> {
+        match self.ids.get(&canonical(name)) {
+            // a slave of the first release may have blanks around its id
+            Some(id) if is_uuid(name) => Ok(id.clone()),
+            Some(_) => Ok(name.to_owned()),
+            None if name == "*" => Ok(name.to_owned()),
+            None => only("slave", name, self.labels.get(name).cloned().unwrap_or_default()),
+        }
+    }
+}
+
+pub(super) async fn slaves(client: &Client, names: Vec<String>) -> Result<Vec<String>, Failure> {
+    let slaves = Slaves::read(client, &names).await?;
+    names.iter().map(|name| slaves.id(name)).collect()
+}
+
+pub(super) async fn slave(client: &Client, name: String) -> Result<String, Failure> {
+    Ok(slaves(client, vec![name]).await?.concat())
+}
+
+/// The id of the installed license that has this label, or whose id begins so.
+pub(super) async fn license(client: &Client, name: String) -> Result<String, Failure> {
+    let digits = name.to_lowercase();
+    if digits.len() == LICENSE_DIGITS && digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+        return Ok(digits);
+    }
+    let all = client.licenses().await?.into_iter();
+    only(
+        "license",
+        &name,
+        all.filter(|one| one.id.starts_with(&digits) || one.label == name).map(|one| one.id).collect(),
+    )
+}
+
+pub(super) async fn key(client: &Client, name: String) -> Result<String, Failure> {
+    let all: Vec<Key> = if_allowed(client.list("keys").await)?;
+    if all.iter().any(|key| key.id == name) {
+        return Ok(name);
+    }
+    only("key", &name, all.into_iter().filter(|key| key.label == name).map(|key| key.id).collect())
+}
+
+/// The id of the API token with this label.
+pub(super) async fn token(client: &Client, name: String) -> Result<String, Failure> {
+    if name.parse::<u64>().is_ok() {
+        return Ok(name);
+    }
+    let all = client.list::<Token>("tokens").await?.into_iter();
+    let labelled = all.filter(|token| token.kind == TokenKind::Api && token.label == name);
+    numbered("token", &name, labelled.map(|token| token.id), "token list")
+}
+
+/// The id of the session or queue entry of this user or client.
+pub(super) async fn seat(client: &Client, name: String) -> Result<String, Failure> {
+    if name.parse::<u64>().is_ok() {
+        return Ok(name);
+    }
+    let held = client.sessions().await?.into_iter().filter(|seat| seat.user == name || seat.client == name);
+    numbered("seat", &name, held.map(|seat| seat.seat), "seat sessions")
+}
+
+fn numbered(what: &str, name: &str, ids: impl Iterator<Item = u64>, list: &str) -> Result<String, Failure> {
+    let ids: Vec<String> = ids.map(|id| id.to_string()).collect();
+    if ids.is_empty() || name.is_empty() {
+        return Err(Failure::not_found(format!("no such {what}: {name}")).hint(format!("see quartermaster {list}")));
+    }
+    only(what, name, ids)
+}
+
+fn only(what: &str, name: &str, mut ids: Vec<String>) -> Result<String, Failure> {
+    if ids.len() > 1 {
+        let named = ids[..ids.len().min(NAMED)].join(", ") + if ids.len() > NAMED { ", …" } else { "" };
+        return Err(Failure::usage(format!("{name} fits {} {what}s", ids.len())).hint(format!("give its id: {named}")));
+    }
+    Ok(ids.pop().unwrap_or_else(|| name.to_owned()))
+}
+
+/// Who may change something without the right to view it can still name it by its id.
+fn if_allowed<T>(list: Result<Vec<T>, ClientError>) -> Result<Vec<T>, Failure> {
+    match list {
+        Err(ClientError::Refused { status: 403, .. }) => Ok(Vec::new()),
+        other => Ok(other?),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_id_wins_over_a_label_and_a_shared_label_is_refused() {
+        let mut slaves = Slaves::default();
+        for (id, label) in [("a", "web"), ("b", "a"), ("c", "twin"), ("d", "twin")] {
+            slaves.add_id(id);
+            slaves.labels.entry(label.into()).or_default().push(id.into());
+        }
+        assert_eq!(["web", "a", "new"].map(|name| slaves.id(name).unwrap()), ["a", "a", "new"]);
+        assert_eq!(slaves.id("twin").unwrap_err().hint.as_deref(), Some("give its id: c, d"));
+    }
+}

@@ -1,0 +1,429 @@
+//! `license`: the issuer, offline, and the licenses of a cluster.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use clap::{Subcommand, ValueEnum};
+use quartermaster_api::api::native::term;
+use quartermaster_api::fields::pointer;
+use quartermaster_client::{Client, Request, types};
+use quartermaster_core::domain::license::issuer_key::Algorithm;
+use quartermaster_core::domain::license::{Format, License};
+use quartermaster_core::domain::name::{Map, hex};
+use quartermaster_core::domain::time::{Moment, NEVER};
+use quartermaster_core::signing::keys::{MAX_KEY_BYTES, SigningKey};
+use quartermaster_core::signing::vendor::VendorLicense;
+use quartermaster_core::signing::{self, FORMATS, MAX_DOCUMENT_BYTES, Signature, Verdict};
+use serde_json::{Value, json};
+
+use super::license_help::{ADD_EXAMPLES, REVOKE_EXAMPLES, SIGN_EXAMPLES};
+use super::license_summary::{say_other_terms, summary, table};
+use super::print::{self, Field, Kind};
+use super::replay::Replay;
+use super::{Context, Exit, Failure, Response, files, key, labels, license_mix, license_vendor, now};
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+pub(super) enum KeyKind {
+    /// For our own formats
+    Ed25519,
+    /// RSA-2048, for Elasticsearch's layout
+    Rsa,
+}
+
+#[derive(Debug, Subcommand)]
+pub(super) enum LicenseCommand {
+    /// Create an issuer's key pair (offline)
+    Keygen {
+        /// What kind of key
+        #[arg(long, default_value = "ed25519")]
+        algorithm: KeyKind,
+        /// File for the private key; must not exist yet
+        #[arg(long, value_name = "FILE")]
+        out: PathBuf,
+        /// File for the public key [default: the private key's file name with .pub added]
+        #[arg(long, value_name = "FILE")]
+        public: Option<PathBuf>,
+    },
+    /// Sign a license (offline)
+    #[command(before_help = SIGN_EXAMPLES)]
+    Sign {
+        /// The document's format
+        #[arg(long, default_value = "native", value_name = "FORMAT", value_parser = format)]
+        format: Format,
+        /// The issuer's private key in PKCS#8 PEM
+        #[arg(long, value_name = "FILE")]
+        key: PathBuf,
+        /// The license's claims in TOML or JSON, - for standard input
+        #[arg(long, value_name = "FILE")]
+        claims: PathBuf,
+        /// File for the document [default: standard output]
+        #[arg(long, value_name = "FILE")]
+        out: Option<PathBuf>,
+    },
+    /// Inspect a license file (offline); exit code 6 when it is not valid
+    Inspect {
+        /// The document, - for standard input
+        file: PathBuf,
+        /// Issuer's public key to check the signature with; may be given several times
+        #[arg(long, value_name = "FILE")]
+        key: Vec<PathBuf>,
+    },
+    /// Install licenses
+    #[command(before_help = ADD_EXAMPLES)]
+    Add {
+        /// The documents, - for standard input
+        #[arg(required = true)]
+        files: Vec<PathBuf>,
+        #[command(flatten)]
+        replay: Replay,
+        /// Replay as if it took the place of this installed license
+        #[arg(long, value_name = "ID", requires = "replay")]
+        instead_of: Option<String>,
+    },
+    /// Create a built-in license, which needs no issuer
+    Grant {
+        /// splunk_free, splunk_forwarder, splunk_trial, elastic_basic or elastic_trial
+        grant: String,
+    },
+    /// List licenses
+    #[command(visible_alias = "ls")]
+    List,
+    /// Show a license
+    Show {
+        /// Its label, its id, or the beginning of that
+        id: String,
+    },
+    /// Remove a license
+    #[command(visible_alias = "rm", aliases = ["delete"])]
+    Remove {
+        /// Its label, its id, or the beginning of that
+        id: String,
+        /// Do not ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
+        #[command(flatten)]
+        replay: Replay,
+    },
+    /// Revoke a license permanently: it is removed, and cannot be installed again
+    #[command(before_help = REVOKE_EXAMPLES)]
+    Revoke {
+        /// Its label or id; the whole id if it is not installed
+        id: String,
+        /// Also revoke every other issue of it: the licenses with the same id from the issuer
+        #[arg(long)]
+        series: bool,
+        /// Do not ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
+        #[command(flatten)]
+        replay: Replay,
+    },
+    /// Print a license's document, byte for byte
+    Text {
+        /// Its label, its id, or the beginning of that
+        id: String,
+    },
+}
+
+/// The pointer to a field of a license's first term, if that is a volume.
+macro_rules! volume {
+    ($field:ident) => {{
+        const _: fn(&types::Term) -> bool = |term| matches!(term, types::Term::Volume { $field: _, .. });
+        concat!("/terms/0/", stringify!($field))
+    }};
+}
+
+const COLUMNS: [Field; 8] = [
+    ("ID", pointer!(License.id), Kind::Short),
+    ("LABEL", pointer!(License.label), Kind::Plain),
+    ("FORMAT", pointer!(License.format), Kind::Plain),
+    ("STATE", pointer!(License.state), Kind::Plain),
+    ("STACK", volume!(stack), Kind::Plain),
+    ("QUOTA", volume!(quota_bytes), Kind::Bytes),
+    ("STARTS", pointer!(License.starts), Kind::Plain),
+    ("EXPIRES", pointer!(License.expires), Kind::Plain),
+];
+
+const FIELDS: [Field; 19] = [
+    ("Id", pointer!(License.id), Kind::Plain),
+    ("Label", pointer!(License.label), Kind::Plain),
+    ("Owner", pointer!(License.owner), Kind::Plain),
+    ("Format", pointer!(License.format), Kind::Plain),
+    ("Kind", pointer!(License.kind), Kind::Plain),
+    ("State", pointer!(License.state), Kind::Plain),
+    ("Key", pointer!(License.key), Kind::Plain),
+    ("Issue", pointer!(License.issue), Kind::Plain),
+    ("Created", pointer!(License.created), Kind::Plain),
+    ("Starts", pointer!(License.starts), Kind::Plain),
+    ("Expires", pointer!(License.expires), Kind::Plain),
+    ("Installed", pointer!(License.installed), Kind::Plain),
+    ("Group", volume!(group), Kind::Plain),
+    ("Stack", volume!(stack), Kind::Plain),
+    ("Quota", volume!(quota_bytes), Kind::Bytes),
+    ("Max violations", volume!(max_violations), Kind::Plain),
+    ("Window in days", volume!(window_days), Kind::Plain),
+    ("Features", volume!(features), Kind::Plain),
+    ("Sourcetypes", volume!(sourcetypes), Kind::Plain),
+];
+
+impl LicenseCommand {
+    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+        match self {
+            LicenseCommand::Keygen { algorithm, out, public } => keygen(context, algorithm, out, public),
+            LicenseCommand::Sign { format, key, claims, out } => {
+                let key = SigningKey::from_pem(&files::read_text(&key, MAX_KEY_BYTES)?)?;
+                let claims = files::read_text(&claims, MAX_DOCUMENT_BYTES)?;
+                let claims = license_vendor::claims(&claims, format)?;
+                let document = signing::sign(format, &key, claims, now())?;
+                match out {
+                    Some(path) => files::write(&path, document.as_bytes()),
+                    None => context.out.document(&document),
+                }
+            }
+            LicenseCommand::Inspect { file, key } => inspect(context, file, key),
+            LicenseCommand::Add { files, replay, instead_of } if replay.is_asked() => {
+                try_out(context, &files, replay, instead_of).await
+            }
+            LicenseCommand::Add { files, .. } => add(context, files).await,
+            LicenseCommand::Grant { grant } => {
+                let request = Request::post(["grants"]).json(&json!({ "grant": grant }));
+                context.out.one(&context.client.connect()?.send(request).await?.json()?, &FIELDS)
+            }
+            LicenseCommand::List => {
+                let request = Request::get(["licenses"]).query("all", true);
+                let all = Response::<types::Page<types::License>>::to(request, &context.client.connect()?).await?;
+                if context.out.is_table() {
+                    context.out.text(&table(all.items.iter()))
+                } else {
+                    context.out.list(&all.json, &COLUMNS)
+                }
+            }
+            LicenseCommand::Show { id } => {
+                let client = context.client.connect()?;
+                let id = labels::license(&client, id).await?;
+                let license = Response::<types::License>::to(Request::get(["licenses", &id]), &client).await?;
+                context.out.one(&license.json, &FIELDS).map(|()| say_other_terms(&license.terms))
+            }
+            LicenseCommand::Remove { id, yes, replay } => {
+                context.client.confirm_if_signed_in(&format!("remove license {id}?"), yes || replay.is_asked())?;
+                let client = context.client.connect()?;
+                let id = labels::license(&client, id).await?;
+                let request = Request::delete(["licenses".to_owned(), id.clone()]);
+                replay.send_and_say(context, client, request, &format!("removed license {id}")).await
+            }
+            LicenseCommand::Revoke { id, series, yes, replay } => {
+                let client = context.client.connect()?;
+                let id = labels::license(&client, id).await?;
+                context.client.confirm(&format!("revoke license {id} permanently?"), yes || replay.is_asked())?;
+                let path = ["licenses".to_owned(), id.clone(), "revoke".to_owned()];
+                let request = Request::post(path).query("series", series);
+                replay.send_and_say(context, client, request, &format!("revoked license {id}")).await
+            }
+            LicenseCommand::Text { id } => {
+                let client = context.client.connect()?;
+                let id = labels::license(&client, id).await?;
+                let request = Request::get(["licenses".to_owned(), id, "text".to_owned()]).accept("text/plain");
+                context.out.document(&client.send(request).await?.text())
+            }
+        }
+    }
+}
+
+fn format(text: &str) -> Result<Format, String> {
+    let known = FORMATS.iter().find(|(name, _)| *name == text).map(|(_, format)| *format);
+    let names = FORMATS.map(|(name, _)| name).join(", ");
+    known.ok_or_else(|| format!("no such format; there are {names}"))
+}
+
+fn keygen(context: &Context, kind: KeyKind, out: PathBuf, public: Option<PathBuf>) -> Result<(), Failure> {
+    let algorithm = match kind {
+        KeyKind::Ed25519 => Algorithm::Ed25519,
+        KeyKind::Rsa => Algorithm::Rsa2048,
+    };
+    let public = public.unwrap_or_else(|| {
+        let mut name = out.clone().into_os_string();
+        name.push(".pub");
+        name.into()
+    });
+    let key = SigningKey::generate(algorithm)?;
+    let public_key = key.public()?;
+    files::write_new(&public, public_key.to_pem().as_bytes(), false)?;
+    files::write_new(&out, key.to_pem()?.as_bytes(), true)?;
+    let output = json!({ "id": public_key.id().as_str(), "private_key_file": out, "public_key_file": public });
+    let fields: [Field; 3] = [
+        ("Id", "/id", Kind::Plain),
+        ("Private key", "/private_key_file", Kind::Plain),
+        ("Public key", "/public_key_file", Kind::Plain),
+    ];
+    context.out.one(&output, &fields)?;
+    context.out.say("keep the private key offline; trust the public one: quartermaster key trust FILE");
+    Ok(())
+}
+
+fn inspect(context: &Context, file: PathBuf, key_files: Vec<PathBuf>) -> Result<(), Failure> {
+    let text = files::read_text(&file, MAX_DOCUMENT_BYTES)?;
+    let keys = key_files.iter().map(|path| key::read_public(path, None)).collect::<Result<Vec<_>, Failure>>()?;
+    let keys: Map<_, _> = keys.into_iter().map(|key| (key.id.clone(), key)).collect();
+    let verdict = match (signing::inspect(&text, &keys), VendorLicense::recognize(&text)) {
+        (Err(_), Some(license)) => return license_vendor::inspect(context, &file.display().to_string(), &license),
+        (Ok(verdict), Some(license)) if !verdict.is_valid() => {
+            let note = signing::LicenseError::Vendor(license.format);
+            print::say(&format!("unverified: {note}\n  hint: {}", note.hint()));
+            verdict
+        }
+        (verdict, _) => verdict?,
+    };
+    let mut output = verdict_json(&file.display().to_string(), &verdict, now());
+    let is_foreign = verdict.signature == Signature::NotChecked && !keys.is_empty();
+    if is_foreign {
+        output["signature"] = format!("not by a given key: the document names {}", verdict.key).into();
+        output["verdict"] = "license is not valid with the given keys".into();
+    }
+    const HEAD: [Field; 5] = [
+        ("Source", "/source", Kind::Plain),
+        ("Format", "/format", Kind::Plain),
+        ("Key", "/key", Kind::Plain),
+        ("Signature", "/signature", Kind::Plain),
+        ("Problem", "/problem", Kind::Plain),
+    ];
+    let mut fields: Vec<Field> = HEAD.to_vec();
+    fields.extend(FIELDS.iter().filter(|(head, ..)| !matches!(*head, "Key" | "Format")));
+    fields.push(("Verdict", "/verdict", Kind::Plain));
+    context.out.one(&output, &fields)?;
+    verdict.license.iter().for_each(|license| say_other_terms(&terms(license)));
+    match verdict.signature {
+        Signature::Valid { .. } | Signature::NotChecked if verdict.license.is_ok() => Ok(()),
+        _ => Err(Failure::refused("this license would not be accepted")),
+    }
+}
+
+fn verdict_json(source: &str, verdict: &Verdict, now: Moment) -> Value {
+    let mut output = verdict.license.as_ref().map_or_else(|_| json!({}), license_json);
+    output["source"] = source.into();
+    output["format"] = signing::format_name(verdict.format).into();
+    output["key"] = verdict.key.as_str().into();
+    output["signature"] = match &verdict.signature {
+        Signature::Valid { label } => format!("valid, by {label}").into(),
+        Signature::Invalid => "not valid: the document was changed".into(),
+        Signature::NotChecked => "not checked: give the issuer's public key with --key".into(),
+    };
+    output["verdict"] = match (&verdict.signature, &verdict.license) {
+        (Signature::Invalid, _) | (_, Err(_)) => "license is not valid".into(),
+        (signature, Ok(license)) => {
+            let outcome = if *signature == Signature::NotChecked { "license may be valid" } else { "license is valid" };
+            format!("{outcome}, {}", validity(license, now)).into()
+        }
+    };
+    if let Err(problem) = &verdict.license {
+        output["problem"] = problem.to_string().into();
+    }
+    output
+}
+
+fn validity(license: &License, now: Moment) -> String {
+    if license.expires <= now {
+        format!("expired {} ago", print::duration_text(license.expires, now))
+    } else if license.starts > now {
+        format!("not yet active, starts in {}", print::duration_text(now, license.starts))
+    } else if license.expires == NEVER {
+        "active, never expires".to_owned()
+    } else {
+        format!("active, expires in {}", print::duration_text(now, license.expires))
+    }
+}
+
+/// A license that is not installed, with the API's field names.
+fn license_json(license: &License) -> Value {
+    json!({
+        "id": hex(&license.id),
+        "label": license.label.as_str(),
+        "owner": license.owner.as_str(),
+        "kind": license.kind.as_str(),
+        "issue": license.issue.as_str(),
+        "created": print::moment(license.created),
+        "starts": print::moment(license.starts),
+        "expires": (license.expires != NEVER).then(|| print::moment(license.expires)),
+        "terms": terms(license),
+    })
+}
+
+fn terms(license: &License) -> Vec<types::Term> {
+    license.terms.iter().map(term).collect()
+}
+
+async fn add(context: &Context, files: Vec<PathBuf>) -> Result<(), Failure> {
+    let dry_run = context.client.is_dry_run();
+    let client = context.client.connect()?;
+    let bar = print::bar(files.len() as u64, "installing");
+    let mut added = Vec::new();
+    let mut failed: Vec<(PathBuf, Failure)> = Vec::new();
+    for file in files {
+        match add_one(&client, &file, dry_run).await {
+            Ok(license) => added.push(license),
+            // the other files may still be valid; any other failure would affect them too
+            Err(failure) if matches!(failure.exit, Exit::Refused | Exit::Usage) => failed.push((file, failure)),
+            Err(failure) => return Err(failure),
+        }
+        bar.inc(1);
+    }
+    bar.finish_and_clear();
+    let rows: Vec<Value> = added.iter().map(|license| license.json.clone()).collect();
+    let output = match rows.as_slice() {
+        [one] if failed.is_empty() => one.clone(),
+        _ => json!({ "items": rows }),
+    };
+    if !added.is_empty() {
+        let licenses = added.iter().map(|license| &**license);
+        context.out.either(&output, || {
+            if context.out.is_csv() { context.out.table(&rows, &COLUMNS) } else { table(licenses) }
+        })?;
+    }
+    for license in &added {
+        let verb = if dry_run { "would add" } else { "added" };
+        context.out.say(&format!("{verb} {}", summary(license)));
+    }
+    if added.iter().flat_map(|license| &license.terms).any(|term| matches!(term, types::Term::Seats { .. })) {
+        // The licenses are added, also if this user may not list the others.
+        let installed = client.licenses().await.unwrap_or_default();
+        let warnings: BTreeSet<String> = added.iter().flat_map(|new| license_mix::warnings(new, &installed)).collect();
+        warnings.iter().for_each(|warning| print::say(warning));
+    }
+    let several = failed.len() > 1;
+    match failed.pop() {
+        None => Ok(()),
+        Some((_, failure)) if !several && added.is_empty() => Err(failure),
+        Some((file, last)) => {
+            for (file, failure) in failed.into_iter().chain([(file, last.clone())]) {
+                context.out.say(&format!("{}: {}", file.display(), failure.to_string().trim_end()));
+            }
+            Err(Failure { exit: last.exit, ..Failure::refused("not all licenses were added") })
+        }
+    }
+}
+
+/// Replays the past with one more license, or with one in the place of another.
+async fn try_out(
+    context: &Context,
+    files: &[PathBuf],
+    replay: Replay,
+    instead_of: Option<String>,
+) -> Result<(), Failure> {
+    let [file] = files else { return Err(Failure::usage("--replay takes one license at a time")) };
+    let client = context.client.connect()?;
+    let mut request =
+        Request::post(["licenses"]).body("text/plain; charset=utf-8", files::read(file, MAX_DOCUMENT_BYTES)?);
+    if let Some(id) = instead_of {
+        request = request.query("instead_of", labels::license(&client, id).await?);
+    }
+    replay.send(context, client, request, |_| Ok(())).await
+}
+
+async fn add_one(client: &Client, file: &std::path::Path, dry_run: bool) -> Result<Response<types::License>, Failure> {
+    let document = files::read(file, MAX_DOCUMENT_BYTES)?;
+    let mut request = Request::post(["licenses"]).body("text/plain; charset=utf-8", document);
+    // the first release knows this one preview
+    if dry_run {
+        request = request.query("dry_run", true);
+    }
+    Ok(Response::to(request, client).await?)
+}

@@ -1,0 +1,78 @@
+//! What a license grants, in a few words.
+
+use quartermaster_client::types::{License, LicenseState, Term};
+use quartermaster_types::duration;
+use quartermaster_types::quantity::{counted, human};
+
+use super::print::{Kind, grid, plain, say, shown};
+
+/// What a license grants, and from when if it is not valid yet.
+pub(super) fn summary(license: &License) -> String {
+    let mut parts = grants(license);
+    parts.extend((license.state == LicenseState::NotYetValid).then(|| format!("valid only from {}", license.starts)));
+    plain(&parts.join(", "))
+}
+
+fn grants(license: &License) -> Vec<String> {
+    let parts: Vec<String> = license.terms.iter().filter_map(grant).collect();
+    if parts.is_empty() {
+        vec![format!("a license of format {}, type {}", license.format, license.kind)]
+    } else {
+        parts
+    }
+}
+
+/// Licenses for people.
+pub(super) fn table<'a>(licenses: impl Iterator<Item = &'a License>) -> String {
+    let row = |license: &License| {
+        let state = match license.state {
+            LicenseState::NotYetValid => format!("from {}", &license.starts.to_string()[.."2026-12-31".len()]),
+            _ => license.state.to_string(),
+        };
+        let (id, label) = (shown(&license.id, Kind::Short), shown(&license.label, Kind::Plain));
+        vec![id, label, state, shown(license.expires, Kind::Plain), plain(&grants(license).join(", "))]
+    };
+    grid(&["ID", "LABEL", "STATE", "EXPIRES", "GRANTS"], licenses.map(row).collect(), &[])
+}
+
+/// Says what terms grant, unless that is one volume, which the license's fields show.
+pub(super) fn say_other_terms(terms: &[Term]) {
+    let grants: Vec<String> = terms.iter().filter_map(grant).collect();
+    if !grants.is_empty() && terms.iter().any(|term| !matches!(term, Term::Volume { .. })) {
+        say(&format!("it grants {}", plain(&grants.join(", "))));
+    }
+}
+
+fn grant(term: &Term) -> Option<String> {
+    Some(match term {
+        Term::Volume { quota_bytes, stack, .. } => format!("{} a day to stack {stack}", human(*quota_bytes)),
+        Term::Seats { count, seats, .. } => format!("{} of {seats}", counted(*count, "seat")),
+        Term::Accounts { accounts, .. } => format!("{accounts} accounts"),
+        Term::Level { level, limit: Some(limit) } => format!("{limit} {level}"),
+        Term::Features { features } if !features.is_empty() => format!("features {}", shown(features, Kind::Plain)),
+        Term::Issue { number, .. } => format!("issue {number}"),
+        Term::Program { sites, releases_until, grace_ms, borrow_ms } => {
+            let sites: Vec<String> = sites.iter().map(|site| shown(site, Kind::Short)).collect();
+            let mut parts = vec![format!("at site {}", sites.join(" or "))];
+            parts.extend(releases_until.map(|until| format!("releases until {}", until.0.date_naive())));
+            parts.extend((*grace_ms > 0).then(|| format!("grace {}", duration::format(*grace_ms))));
+            parts.extend((*borrow_ms > 0).then(|| format!("borrows of {}", duration::format(*borrow_ms))));
+            parts.join(", ")
+        }
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_license_that_is_not_valid_yet_says_when_it_starts() {
+        let terms =
+            vec![Term::Level { level: "shards".into(), limit: Some(4) }, Term::Features { features: vec!["x".into()] }];
+        let starts = "2027-01-01T00:00:00Z".parse().unwrap();
+        let license = License { state: LicenseState::NotYetValid, starts, terms, ..License::default() };
+        assert_eq!(summary(&license), "4 shards, features x, valid only from 2027-01-01T00:00:00.000Z");
+    }
+}

@@ -1,0 +1,60 @@
+//! What `license inspect` and `license sign` make of a vendor's own license file.
+
+use quartermaster_core::domain::license::Format;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_core::signing::claims::ClaimsFile;
+use quartermaster_core::signing::vendor::{VendorLicense, product};
+use quartermaster_core::signing::{LicenseError, format_name};
+use serde_json::{Value, json};
+
+use super::print::{self, Kind, grid, plain};
+use super::{Context, Failure};
+
+/// Shows what it says. It ends as a refusal, because no cluster would take it.
+pub(super) fn inspect(context: &Context, source: &str, license: &VendorLicense) -> Result<(), Failure> {
+    let verdict = format!("unverified: a vendor's own license for {}", product(license.format));
+    let output = json!({ "source": source, "format": format_name(license.format), "verdict": verdict, "fields": license.fields });
+    context.out.either(&output, || {
+        let rows: Vec<_> = license.fields.iter().map(|(name, value)| vec![plain(name), shown(name, value)]).collect();
+        let terms = if rows.is_empty() {
+            "only its server can read its terms\n".to_owned()
+        } else {
+            grid(&["FIELD", "VALUE"], rows, &[])
+        };
+        format!("{verdict}\n\n{terms}")
+    })?;
+    Err(LicenseError::Vendor(license.format).into())
+}
+
+fn shown(name: &str, value: &Value) -> String {
+    match value.as_u64() {
+        Some(seconds) if name.ends_with("_time") => print::moment(Moment(seconds.saturating_mul(1_000))),
+        Some(ms) if name.ends_with("_in_millis") => print::moment(Moment(ms)),
+        _ => print::cell(Some(value), if name == "quota" { Kind::Bytes } else { Kind::Plain }),
+    }
+}
+
+/// The claims in a file of claims, or in a vendor's license of this format.
+pub(super) fn claims(text: &str, format: Format) -> Result<ClaimsFile, Failure> {
+    let Some(license) = VendorLicense::recognize(text) else {
+        return ClaimsFile::parse(text).map_err(|problem| Failure::usage(problem.to_string()));
+    };
+    let what = format!("this is a vendor's own license for {}", product(license.format));
+    if license.fields.is_empty() {
+        let hint = "`quartermaster source check` shows them: write them into a file of claims";
+        return Err(Failure::usage(format!("{what}, and only its server can read its terms")).hint(hint));
+    }
+    if license.format != format {
+        return Err(
+            Failure::usage(what).hint(format!("to sign its terms, add --format {}", format_name(license.format)))
+        );
+    }
+    let (claims, others) = license.claims();
+    if !others.is_empty() {
+        print::say(&plain(&format!(
+            "warning: these fields mean nothing here, and are left out: {}",
+            others.join(", ")
+        )));
+    }
+    Ok(claims)
+}

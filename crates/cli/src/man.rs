@@ -1,0 +1,113 @@
+//! `man`: the manual pages, made of what `--help` shows.
+
+use std::fs;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use clap::{Args, CommandFactory as _};
+use clap_mangen::Man;
+use clap_mangen::roff::{Roff, bold, roman};
+
+use super::{Cli, Context, Failure, files};
+
+#[derive(Debug, Args)]
+pub(super) struct ManPages {
+    /// Directory for the pages, one for each command; older ones are replaced
+    #[arg(long, value_name = "DIR")]
+    out_dir: PathBuf,
+}
+
+impl ManPages {
+    pub(super) fn run(self, context: &Context) -> Result<(), Failure> {
+        let dir = &self.out_dir;
+        fs::create_dir_all(dir).map_err(|error| Failure::usage(format!("cannot create {}: {error}", dir.display())))?;
+        let mut program = Cli::command().disable_help_subcommand(true);
+        program.build();
+        let pages = write_pages(&program, dir)?;
+        context.out.say(&format!("{pages} pages are in {}", dir.display()));
+        Ok(())
+    }
+}
+
+/// Writes the pages of a command and of those below it; returns how many.
+fn write_pages(command: &clap::Command, dir: &Path) -> Result<usize, Failure> {
+    // without a date, which would change with each build
+    let source = concat!("quartermaster ", env!("CARGO_PKG_VERSION"));
+    let man = Man::new(command.clone()).date(" ").source(source).manual("Quartermaster");
+    let mut page = Vec::new();
+    render(command, &man, &mut page).map_err(|error| Failure::failed(format!("{}: {error}", man.get_filename())))?;
+    files::write(&dir.join(man.get_filename()), &page)?;
+    command.get_subcommands().filter(|sub| !sub.is_hide_set()).try_fold(1, |sum, sub| Ok(sum + write_pages(sub, dir)?))
+}
+
+fn render(command: &clap::Command, man: &Man, page: &mut dyn Write) -> io::Result<()> {
+    man.render_title(page)?;
+    Roff::new().control("ad", ["l"]).control("nh", []).to_writer(page)?;
+    man.render_name_section(page)?;
+    man.render_synopsis_section(page)?;
+    man.render_description_section(page)?;
+    if command.has_subcommands() {
+        man.render_subcommands_section(page)?;
+    }
+    man.render_options_section(page)?;
+    let mut more = Roff::new();
+    for help in [command.get_after_help(), command.get_before_help()].into_iter().flatten() {
+        add_text(&mut more, &help.to_string());
+    }
+    if command.get_name() != "quartermaster" {
+        more.control("SH", ["SEE ALSO"]).text([bold("quartermaster"), roman("(1), for the exit codes")]);
+    }
+    more.to_writer(page)
+}
+
+/// Adds text as `--help` has it: a line that ends with a colon is a heading, and indented lines stay as they are.
+fn add_text(page: &mut Roff, text: &str) {
+    let mut is_verbatim = false;
+    for line in text.lines() {
+        let is_indented = line.starts_with(' ');
+        if is_indented != is_verbatim {
+            page.control(if is_indented { "nf" } else { "fi" }, []);
+            is_verbatim = is_indented;
+        }
+        match line.strip_suffix(':') {
+            Some(heading) if !is_indented => page.control("SH", [heading.to_uppercase().as_str()]),
+            _ if line.is_empty() => page.control("PP", []),
+            _ => page.text([roman(line.strip_prefix("  ").unwrap_or(line))]),
+        };
+    }
+    if is_verbatim {
+        page.control("fi", []);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser as _;
+
+    use super::*;
+
+    #[test]
+    fn examples_keep_their_lines_and_paragraphs_flow() {
+        let mut page = Roff::new();
+        add_text(&mut page, "Examples:\n  run --fast\n  .hidden\n\nIt ends\nby itself.");
+        let lines = page.to_roff();
+        let lines: Vec<&str> = lines.lines().filter(|line| !line.is_empty()).collect();
+        assert_eq!(
+            lines,
+            [".SH EXAMPLES", ".nf", r"run \-\-fast", r"\&.hidden", ".fi", ".PP", "It ends", "by itself."]
+        );
+    }
+
+    #[test]
+    fn every_command_has_a_page() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let out = dir.path().join("new/man");
+        let command = ["quartermaster", "man", "--out-dir", &out.to_string_lossy()];
+        Cli::try_parse_from(command).expect("good arguments").run(crate::Manual::default()).expect("pages");
+        for (page, text) in [("quartermaster", ".SH \"EXIT CODES\""), ("quartermaster-cluster-init", r"\fB\-\-zone\fR")]
+        {
+            let page = fs::read_to_string(out.join(format!("{page}.1"))).expect("a page");
+            assert!(page.contains(text), "{page}");
+        }
+    }
+}

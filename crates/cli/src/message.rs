@@ -1,0 +1,56 @@
+//! `message`: lists the cluster's current warnings.
+
+use clap::Subcommand;
+use quartermaster_api::fields::pointer;
+use quartermaster_client::Request;
+use quartermaster_client::types::{Message, Page, Severity};
+
+use super::print::{Field, Kind, grid, plain};
+use super::{Context, Failure, Response};
+
+#[derive(Debug, Subcommand)]
+pub(super) enum MessageCommand {
+    /// List current messages
+    #[command(visible_alias = "ls")]
+    List {
+        /// Only those of this severity: INFO (act today), WARN or ERROR
+        #[arg(long)]
+        severity: Option<String>,
+        /// Only those of this category
+        #[arg(long)]
+        category: Option<String>,
+    },
+}
+
+const COLUMNS: [Field; 7] = [
+    ("SEVERITY", pointer!(Message.severity), Kind::Plain),
+    ("CATEGORY", pointer!(Message.category), Kind::Plain),
+    ("STACK", pointer!(Message.stack), Kind::Plain),
+    ("POOL", pointer!(Message.pool), Kind::Plain),
+    ("SLAVE", pointer!(Message.slave), Kind::Plain),
+    ("CREATED", pointer!(Message.created), Kind::Plain),
+    ("TEXT", pointer!(Message.text), Kind::Plain),
+];
+
+impl MessageCommand {
+    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let MessageCommand::List { severity, category } = self;
+        let request =
+            Request::get(["messages"]).query("all", true).maybe("severity", severity).maybe("category", category);
+        let request = request.maybe("plain", context.out.is_table().then_some(true));
+        let messages = Response::<Page<Message>>::to(request, &context.client.connect()?).await?;
+        if !context.out.is_table() {
+            return context.out.list(&messages.json, &COLUMNS);
+        }
+        context.out.text(&grid(&["URGENCY", "CATEGORY", "TEXT"], messages.items.iter().map(row).collect(), &[]))
+    }
+}
+
+fn row(message: &Message) -> Vec<String> {
+    let urgency = match message.severity {
+        Severity::Error => "problem",
+        Severity::Info => "act today",
+        _ => "warning",
+    };
+    vec![urgency.to_owned(), plain(&message.category), plain(&message.text)]
+}

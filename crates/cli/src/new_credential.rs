@@ -1,0 +1,45 @@
+//! Makes sure that a command that fails leaves no token or ticket behind.
+
+use std::path::Path;
+
+use quartermaster_client::{Client, Request};
+
+use super::{Failure, files, print};
+
+/// Checks that a new file can be written, before the credential for it is created.
+pub(super) fn check_writable(path: &Path) -> Result<(), Failure> {
+    files::write_new(path, b"", true)?;
+    std::fs::remove_file(path).map_err(|error| files::cannot_write(path, &error))
+}
+
+/// Returns the result of printing what was written to `path`. If that failed, the file is removed again. A closed pipe
+/// is no failure: its reader has what it wanted.
+pub(super) fn keep_if_shown(path: &Path, shown: Result<(), Failure>) -> Result<(), Failure> {
+    match shown {
+        Err(failure) if failure != Failure::broken_pipe() => {
+            drop(std::fs::remove_file(path));
+            Err(failure)
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Revokes a token that could not be handed over, and returns the failure.
+pub(super) async fn revoke_token(client: &Client, id: u64, failure: Failure) -> Failure {
+    revoke(client, Request::delete(["tokens", &id.to_string()]), &format!("token {id}")).await;
+    failure
+}
+
+/// Revokes a ticket that could not be handed over, and returns the failure.
+pub(super) async fn revoke_ticket(client: &Client, node: u64, failure: Failure) -> Failure {
+    let request = Request::delete(["cluster", "tickets", &node.to_string()]);
+    revoke(client, request, &format!("the ticket for node {node}")).await;
+    failure
+}
+
+async fn revoke(client: &Client, request: Request, what: &str) {
+    match client.send(request).await {
+        Ok(_) => print::say(&format!("{what} was revoked again")),
+        Err(error) => print::say(&format!("warning: {what} could not be revoked: {error}")),
+    }
+}

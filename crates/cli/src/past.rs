@@ -1,0 +1,113 @@
+//! `--at`: which commands can look back, and the status of a cluster as it was.
+
+use quartermaster_api::fields::pointer;
+use quartermaster_client::{Request, types};
+use serde_json::json;
+
+use super::cluster::ClusterCommand as Cluster;
+use super::config::ConfigCommand as Config;
+use super::group::GroupCommand as Group;
+use super::journal::JournalCommand as Journal;
+use super::key::KeyCommand as Key;
+use super::license::LicenseCommand as License;
+use super::pool::PoolCommand as Pool;
+use super::print::{self, Field, ITEMS, Kind};
+use super::role::RoleCommand as Role;
+use super::seat::SeatCommand as Seat;
+use super::settings::SettingsCommand as Settings;
+use super::slave::SlaveCommand as Slave;
+use super::source::SourceCommand as Source;
+use super::token::TokenCommand as Token;
+use super::usage::UsageCommand as Usage;
+use super::user::UserCommand as User;
+use super::user_group::UserGroupCommand as UserGroup;
+use super::{Command, Context, Failure, Response, dispatch};
+
+const CLUSTER: [Field; 7] = [
+    ("Cluster", pointer!(Cluster.name), Kind::Plain),
+    ("Id", pointer!(Cluster.cluster_id), Kind::Plain),
+    ("Record", pointer!(Cluster.applied_seq), Kind::Plain),
+    ("Digest", pointer!(Cluster.digest), Kind::Plain),
+    ("Time", pointer!(Cluster.time), Kind::Plain),
+    ("Day", pointer!(Cluster.day), Kind::Plain),
+    ("Active group", pointer!(Cluster.active_group), Kind::Plain),
+];
+const MEMBERS: [Field; 4] = [
+    ("ID", pointer!(Member.id), Kind::Plain),
+    ("NAME", pointer!(Member.name), Kind::Plain),
+    ("PEER", pointer!(Member.peer), Kind::Plain),
+    ("API", pointer!(Member.api), Kind::Plain),
+];
+const STACKS: [Field; 3] = [
+    ("STACK", pointer!(Stack.id), Kind::Plain),
+    ("USED", pointer!(Stack.used_bytes), Kind::Bytes),
+    ("QUOTA", pointer!(Stack.quota_bytes), Kind::Bytes),
+];
+
+/// Refuses a command that would change something, or ignore `--at`.
+pub(super) fn check(command: &Command) -> Result<(), Failure> {
+    match command {
+        Command::Status(_)
+        | Command::Stack(_)
+        | Command::Message(_)
+        | Command::Cluster(Cluster::Status | Cluster::Members)
+        | Command::License(License::List | License::Show { .. } | License::Text { .. })
+        | Command::Key(Key::List | Key::Show { .. })
+        | Command::Group(Group::List)
+        | Command::Pool(Pool::List { .. } | Pool::Show { .. })
+        | Command::Slave(Slave::List { .. } | Slave::Show { .. })
+        | Command::Source(Source::List { .. } | Source::Licenses | Source::Show { .. } | Source::History { .. })
+        | Command::Seat(
+            Seat::List | Seat::Show { .. } | Seat::Sessions { .. } | Seat::Queue { .. } | Seat::History { .. },
+        )
+        | Command::Usage(Usage::History(_) | Usage::Hours | Usage::Changes(_))
+        | Command::User(User::List { .. } | User::Show { .. } | User::Rights { .. } | User::Whoami)
+        | Command::UserGroup(UserGroup::List | UserGroup::Show { .. })
+        | Command::Role(Role::List | Role::Show { .. })
+        | Command::Token(Token::List { .. })
+        | Command::Settings(Settings::Show)
+        | Command::Config(Config::Export)
+        | Command::Journal(Journal::Tail { follow: false, .. } | Journal::Show { .. } | Journal::Explain { .. }) => {
+            Ok(())
+        }
+        _other => Err(Failure::usage("this command has no --at").hint("it goes with list, show, status and history")),
+    }
+}
+
+/// Runs a command. With `--at`, says afterwards which moment its answer is of.
+pub(super) async fn run(command: Command, context: &Context) -> Result<(), Failure> {
+    let done = match command {
+        Command::Status(_) if context.client.looks_back() => status(context).await,
+        Command::Cluster(Cluster::Status) if context.client.looks_back() => cluster(context).await,
+        command => dispatch(command, context).await,
+    };
+    if let Some(as_of) = context.client.answered_as_of() {
+        context.out.say(&format!("as of record {}, {}", as_of.record, as_of.time));
+    }
+    done
+}
+
+/// The journal does not say whether the cluster was healthy, so neither does the exit code.
+async fn status(context: &Context) -> Result<(), Failure> {
+    let client = context.client.connect()?;
+    let cluster = client.send(stale("cluster")).await?.json()?;
+    let stacks = Response::<types::Page<types::Stack>>::to(stale("stacks").query("all", true), &client).await?;
+    let notices = client.send(stale("whoami")).await?.read::<types::Identity>()?.notices;
+    let status = json!({"healthy": null, "cluster": cluster, "stacks": stacks.part(ITEMS), "notices": notices});
+    context.out.either(&status, || {
+        let notices: String = notices.iter().map(|notice| format!("\n{}\n", print::plain(notice))).collect();
+        format!("{}\n{}{notices}", print::lines(&cluster, &CLUSTER), print::table(stacks.rows(ITEMS), &STACKS))
+    })
+}
+
+async fn cluster(context: &Context) -> Result<(), Failure> {
+    let cluster = Response::<types::Cluster>::to(stale("cluster"), &context.client.connect()?).await?;
+    let members = context.out.table(cluster.rows(pointer!(Cluster.members)), &MEMBERS);
+    let head = if context.out.is_csv() { String::new() } else { print::lines(&cluster.json, &CLUSTER) + "\n" };
+    context.out.either(&cluster.json, || head + &members)
+}
+
+/// Like today's status, that of the past needs no quorum.
+fn stale(path: &str) -> Request {
+    Request::get([path]).query("consistency", "stale")
+}

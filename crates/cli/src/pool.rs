@@ -1,0 +1,209 @@
+//! `pool`: shares of a stack's volume, each for some of the slaves.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use clap::Subcommand;
+use quartermaster_api::fields::pointer;
+use quartermaster_api::health::option;
+use quartermaster_client::types::{Page, Pool, Slave};
+use quartermaster_client::{Client, Request};
+use quartermaster_types::quantity;
+use serde_json::{Map, Value, json};
+
+use super::list::{self, Names};
+use super::print::{self, Field, Kind, shown};
+use super::replay::Replay;
+use super::search::Search;
+use super::{Context, Failure, Response, labels};
+
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster pool create web --stack enterprise --quota 500GB --slave web-1,web-2
+  quartermaster pool create rest --stack enterprise --quota MAX --slave '*'
+  quartermaster pool edit web --quota 600GB
+  quartermaster pool edit web --quota 400GB --replay 30d
+  quartermaster pool show web -o json";
+
+#[derive(Debug, Subcommand)]
+#[command(before_help = EXAMPLES)]
+pub(super) enum PoolCommand {
+    /// List pools
+    #[command(visible_alias = "ls")]
+    List {
+        /// Only those of this stack
+        #[arg(long)]
+        stack: Option<String>,
+        #[command(flatten)]
+        search: Search,
+    },
+    /// Show a pool, and what each slave used of it today
+    Show {
+        /// Its name
+        name: String,
+    },
+    /// Create a pool
+    #[command(visible_alias = "add")]
+    Create {
+        /// Its name
+        name: String,
+        /// The stack whose volume it shares
+        #[arg(long, default_value = "enterprise")]
+        stack: String,
+        /// Bytes a day, such as 50MB or 1TB (powers of 1024), or MAX
+        #[arg(long, value_parser = quota)]
+        quota: Value,
+        /// A slave's GUID or label, or * for all slaves that no pool names; may be given several times
+        #[arg(long = "slave", value_name = "GUID", value_parser = list::names)]
+        slaves: Vec<Names>,
+        /// What it is for
+        #[arg(long)]
+        description: Option<String>,
+        #[command(flatten)]
+        replay: Replay,
+    },
+    /// Change a pool; options that are not given stay unchanged
+    Edit {
+        /// Its name
+        name: String,
+        /// Bytes a day, such as 50MB or 1TB (powers of 1024), or MAX
+        #[arg(long, value_parser = quota)]
+        quota: Option<Value>,
+        /// A slave's GUID or label, or *; may be given several times; replaces the present ones
+        #[arg(long = "slave", value_name = "GUID", value_parser = list::names)]
+        slaves: Vec<Names>,
+        /// Add the slaves to the present ones
+        #[arg(long, requires = "slaves")]
+        append: bool,
+        /// Remove all slaves
+        #[arg(long, conflicts_with = "slaves")]
+        no_slaves: bool,
+        /// What it is for
+        #[arg(long)]
+        description: Option<String>,
+        #[command(flatten)]
+        replay: Replay,
+    },
+    /// Delete a pool
+    #[command(visible_alias = "rm", aliases = ["remove"])]
+    Delete {
+        /// Its name
+        name: String,
+        /// Do not ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
+        #[command(flatten)]
+        replay: Replay,
+    },
+}
+
+const COLUMNS: [Field; 7] = [
+    ("NAME", pointer!(Pool.name), Kind::Plain),
+    ("STACK", pointer!(Pool.stack), Kind::Plain),
+    ("QUOTA", pointer!(Pool.quota_bytes), Kind::Quota),
+    ("USED TODAY", pointer!(Pool.used_bytes), Kind::Bytes),
+    ("WARNINGS", pointer!(Pool.warning_count), Kind::Plain),
+    ("IN VIOLATION", pointer!(Pool.in_violation), Kind::Plain),
+    ("SLAVES", pointer!(Pool.slaves), Kind::InlineVec),
+];
+
+pub(super) const FIELDS: [Field; 12] = [
+    ("Name", pointer!(Pool.name), Kind::Plain),
+    ("Stack", pointer!(Pool.stack), Kind::Plain),
+    ("Description", pointer!(Pool.description), Kind::Plain),
+    ("Quota a day", pointer!(Pool.quota_bytes), Kind::Quota),
+    ("Effective quota", pointer!(Pool.effective_quota_bytes), Kind::Bytes),
+    ("Used today", pointer!(Pool.used_bytes), Kind::Bytes),
+    ("Warnings", pointer!(Pool.warning_count), Kind::Plain),
+    ("In violation", pointer!(Pool.in_violation), Kind::Plain),
+    ("Slaves", pointer!(Pool.slaves), Kind::InlineVec),
+    ("Slaves that used it", pointer!(Pool.slaves_used_bytes), Kind::Count),
+    ("Read-only", pointer!(Pool.fixed), Kind::Plain),
+    ("Created", pointer!(Pool.created), Kind::Plain),
+];
+
+impl PoolCommand {
+    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let client = context.client.connect()?;
+        match self {
+            PoolCommand::List { stack, search } => {
+                let request = Request::get(["pools"]).query("all", true).maybe("stack", stack);
+                context.out.list(&search.list(&client, request, |pool: &Pool| vec![&pool.name]).await?, &COLUMNS)
+            }
+            PoolCommand::Show { name } => show(context, &client, &name).await,
+            PoolCommand::Create { name, stack, quota, slaves, description, replay } => {
+                let (description, slaves) =
+                    (description.unwrap_or_default(), labels::slaves(&client, list::all(slaves)).await?);
+                let body = json!({ "name": name, "stack": stack, "quota": quota, "slaves": slaves, "description": description });
+                let request = Request::post(["pools"]).json(&body);
+                replay.send(context, client, request, |pool| context.out.one(&pool, &FIELDS)).await
+            }
+            PoolCommand::Edit { name, quota, slaves, append, no_slaves, description, replay } => {
+                let mut body = Map::new();
+                body.extend(quota.map(|quota| ("quota".to_owned(), quota)));
+                body.extend(description.map(|text| ("description".to_owned(), text.into())));
+                if no_slaves || !slaves.is_empty() {
+                    body.insert("slaves".to_owned(), labels::slaves(&client, list::all(slaves)).await?.into());
+                }
+                if append {
+                    body.insert("append_slaves".to_owned(), true.into());
+                }
+                if body.is_empty() {
+                    return Err(Failure::usage("nothing to change").hint("see quartermaster pool edit --help"));
+                }
+                let request = Request::patch(["pools", &name]).json(&body);
+                replay.send(context, client, request, |pool| context.out.one(&pool, &FIELDS)).await
+            }
+            PoolCommand::Delete { name, yes, replay } => {
+                context.client.confirm_if_signed_in(&format!("delete pool {name}?"), yes || replay.is_asked())?;
+                replay
+                    .send_and_say(context, client, Request::delete(["pools", &name]), &format!("deleted pool {name}"))
+                    .await
+            }
+        }
+    }
+}
+
+/// Shows a pool; for people, with its slaves, the largest first.
+async fn show(context: &Context, client: &Client, name: &str) -> Result<(), Failure> {
+    let pool = Response::<Pool>::to(Request::get(["pools", name]), client).await?;
+    context.out.one(&pool.json, &FIELDS)?;
+    if !context.out.is_table() {
+        return Ok(());
+    }
+    let mut labels = pool.slave_labels.clone();
+    if pool.slaves.iter().any(|slave| slave == "*") {
+        let members = client.send(Request::get(["slaves"]).query("pool", name).query("all", true)).await?;
+        labels.extend(members.read::<Page<Slave>>()?.items.into_iter().map(|slave| (slave.slave, slave.label)));
+    }
+    let named = pool.slaves.iter().filter(|slave| *slave != "*").map(|slave| (slave, &0));
+    let used: BTreeMap<&String, &u64> = named.chain(pool.slaves_used_bytes.iter().flatten()).collect();
+    let mut used: Vec<_> = used.into_iter().collect();
+    used.sort_by_key(|(_, bytes)| Reverse(**bytes));
+    let row = |(slave, bytes): (&String, &u64)| {
+        let share = format!("{} %", u128::from(*bytes) * 100 / u128::from(pool.used_bytes.max(1)));
+        vec![
+            shown(labels.get(slave).unwrap_or(slave), Kind::Plain),
+            shown(bytes, Kind::Bytes),
+            share,
+            print::plain(slave),
+        ]
+    };
+    if !used.is_empty() {
+        let table =
+            print::grid(&["SLAVE", "USED TODAY", "SHARE", "GUID"], used.into_iter().map(row).collect(), &[1, 2]);
+        context.out.text(&format!("\n{table}"))?;
+    }
+    if pool.slaves_next.as_ref().is_some_and(Option::is_some) {
+        context.out.say(&format!("more slaves used it: quartermaster usage history --top {}", option("--pool", name)));
+    }
+    Ok(())
+}
+
+/// A quota as the API takes it: a number, or `MAX`.
+fn quota(text: &str) -> Result<Value, String> {
+    if text.trim().eq_ignore_ascii_case("max") {
+        return Ok("MAX".into());
+    }
+    quantity::bytes(text).map(Value::from).map_err(|_reason| "a number of bytes, 50MB or MAX is needed".to_owned())
+}

@@ -1,0 +1,93 @@
+//! Signed positions: `journal checkpoint` gets one, and `journal verify --checkpoint` holds a journal against it.
+
+use std::path::Path;
+
+use quartermaster_api::audit::{Found, Position};
+use quartermaster_api::fields::name;
+use quartermaster_client::types::{JournalChain, SignedPosition};
+use quartermaster_client::{Client, Request};
+use quartermaster_core::domain::name::{from_hex, hex};
+use quartermaster_server::node;
+use serde_json::json;
+
+use super::print::{self, Field, Kind};
+use super::report::TIMEOUT;
+use super::{Context, Failure, Response, blocking, files};
+
+/// Largest file that is read, in bytes: a certificate and a few lines.
+const POSITION_BYTES: usize = 64 << 10;
+
+const FIELDS: [Field; 5] = [
+    ("Verdict", "/verdict", Kind::Plain),
+    ("Cluster", "/cluster_id", Kind::Plain),
+    ("Signed", "/time", Kind::Plain),
+    ("Digest", "/digest", Kind::Plain),
+    ("Checked", "/checked", Kind::Plain),
+];
+
+pub(super) async fn print(context: &Context, client: &Client) -> Result<(), Failure> {
+    let signed = Response::<SignedPosition>::to(Request::get(["journal", "checkpoint"]), client).await?;
+    context.out.either(&signed.json, || signed.text.clone())
+}
+
+/// Reads a signed position, as text or as the JSON around it, and checks its signature.
+pub(super) fn read(file: &Path, authority: &str) -> Result<Position, Failure> {
+    let text = files::read_text(file, POSITION_BYTES)?;
+    let json: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
+    Position::verify(json[name!(SignedPosition.text)].as_str().unwrap_or(&text), authority)
+        .map_err(|why| refused(file, why))
+}
+
+/// The failure for a file that proves nothing. The reason may quote from it.
+pub(super) fn refused(file: &Path, why: impl ToString) -> Failure {
+    Failure::refused(format!("{}: {}", file.display(), print::plain(&why.to_string())))
+}
+
+/// Holds the journal of the cluster, or of a stopped node, against a signed position.
+pub(super) async fn verify(context: &Context, file: &Path, data_dir: Option<&Path>) -> Result<(), Failure> {
+    let position = read(file, &context.client.authority()?)?;
+    let seq = position.seq;
+    let found = match data_dir {
+        Some(dir) => in_files(dir, seq).await?,
+        None => in_cluster(context, &position).await?,
+    };
+    position.compare(found).map_err(|why| {
+        refused(file, why).hint("history was rewritten, a restore lost records, or this is another or an older journal")
+    })?;
+    let checked = match (data_dir, found.and_then(|found| found.digest)) {
+        (Some(_), Some(_)) => "all records that are kept, from their bytes",
+        (Some(_), None) => "audit records, from their bytes; that day's usage was dropped",
+        (None, Some(_)) => "audit records and the stored digest, by the node that responded",
+        (None, None) => "audit records, by the node that responded; that day's usage was dropped",
+    };
+    let output = json!({
+        "verdict": format!("unchanged up to record {seq}"), "cluster_id": position.cluster, "seq": seq,
+        "time": position.time.to_string(), "digest": hex(&position.digest), "checked": checked,
+    });
+    context.out.one(&output, &FIELDS)
+}
+
+async fn in_files(data_dir: &Path, seq: u64) -> Result<Option<Found>, Failure> {
+    let (dir, bar) = (data_dir.to_owned(), print::bar(u64::MAX, "checking records"));
+    blocking(move || {
+        let verified = node::verify(&dir, Some(seq), |done, all| {
+            bar.set_length(all);
+            bar.set_position(done);
+        });
+        bar.finish_and_clear();
+        Ok(verified.map_err(|why| refused(&dir, why))?.asked.map(|(audit, digest)| Found { audit, digest }))
+    })
+    .await
+}
+
+async fn in_cluster(context: &Context, position: &Position) -> Result<Option<Found>, Failure> {
+    let request = Request::get(["journal", "chain"]).query("seq", position.seq).waiting(TIMEOUT);
+    let chain: JournalChain = context.client.connect()?.send(request).await?.read()?;
+    if chain.cluster_id != *position.cluster {
+        let id = print::plain(&chain.cluster_id);
+        context.out.say(&format!("this is cluster {id}: it was restored since, or another cluster signed"));
+    }
+    let audit =
+        from_hex(&chain.audit).ok_or_else(|| Failure::failed("the node's response has no head of the audit chain"))?;
+    Ok((chain.seq == position.seq).then(|| Found { audit, digest: chain.digest.as_deref().and_then(from_hex) }))
+}

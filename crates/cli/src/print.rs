@@ -1,0 +1,311 @@
+//! Output of data: tables without borders for people, and the API's JSON for programs.
+
+use std::io::{ErrorKind, IsTerminal as _, Write as _};
+use std::time::Duration;
+
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use quartermaster_client::types::Page;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_core::signing::native::rfc3339;
+use quartermaster_types::duration;
+use quartermaster_types::quantity;
+use quartermaster_types::text::{controls_terminal, escape_controls};
+use serde_json::Value;
+
+use super::Failure;
+use super::csv::csv;
+pub(super) use super::layout::grid;
+use super::layout::labelled;
+use super::list::in_list;
+
+/// How data is written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum Format {
+    /// For people
+    Table,
+    /// For programs: snake_case, bytes as numbers, times in RFC 3339
+    Json,
+    /// For spreadsheets: JSON's fields in columns
+    Csv,
+}
+
+/// The type of a field, which decides how a table shows it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// As it is.
+    Plain,
+    /// An amount of bytes.
+    Bytes,
+    /// A quota: bytes, or null for MAX.
+    Quota,
+    /// A time span in milliseconds, shown as the commands read it.
+    Span,
+    /// A time span in milliseconds, rounded.
+    Wait,
+    /// A short time in microseconds, shown in milliseconds.
+    Micros,
+    /// A content hash, of which only the beginning is shown.
+    Short,
+    /// A list or an object, of which only the number of entries is shown.
+    Count,
+    /// A list, of which only the number of entries is shown unless it is short.
+    InlineVec,
+    /// A text of several lines, such as a key in PEM, that people copy.
+    Lines,
+}
+
+/// A column or a line: its title, the JSON pointer of its value, and its type.
+pub(super) type Field = (&'static str, &'static str, Kind);
+
+/// Where a page has its items.
+pub(super) const ITEMS: &str = {
+    const _: usize = std::mem::offset_of!(Page<()>, items);
+    "/items"
+};
+
+/// How many hex digits of a hash are shown.
+const HASH_DIGITS: usize = 12;
+
+/// The longest list that a column of [`Kind::InlineVec`] shows.
+const FEW_BYTES: usize = 40;
+
+/// Writes data to standard output in the chosen format.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Output {
+    format: Format,
+}
+
+impl Output {
+    pub(super) const fn new(format: Format) -> Output {
+        Output { format }
+    }
+
+    /// Writes text. Control characters are escaped, because names come from other users.
+    pub(super) fn text(self, text: &str) -> Result<(), Failure> {
+        self.write(&escape_controls(text))
+    }
+
+    /// Writes a file's content. It stays as it is, unless it goes to a terminal.
+    pub(super) fn document(self, text: &str) -> Result<(), Failure> {
+        if std::io::stdout().is_terminal() { self.text(&text.replace("\r\n", "\n")) } else { self.write(text) }
+    }
+
+    fn write(self, text: &str) -> Result<(), Failure> {
+        let mut out = std::io::stdout().lock();
+        match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
+            Ok(()) => Ok(()),
+            Err(error) if error.kind() == ErrorKind::BrokenPipe => Err(Failure::broken_pipe()),
+            Err(error) => Err(Failure::failed(format!("standard output: {error}"))),
+        }
+    }
+
+    /// Whether data is written as comma-separated values.
+    pub(super) fn is_csv(self) -> bool {
+        self.format == Format::Csv
+    }
+
+    /// Whether data is written for people.
+    pub(super) fn is_table(self) -> bool {
+        self.format == Format::Table
+    }
+
+    /// Whether data is written for programs.
+    pub(super) fn is_json(self) -> bool {
+        self.format == Format::Json
+    }
+
+    /// Writes `value` as JSON, or `text` in the other formats.
+    pub(super) fn either(self, value: &Value, text: impl FnOnce() -> String) -> Result<(), Failure> {
+        match self.format {
+            Format::Json => self.text(&format!("{value:#}\n")),
+            Format::Table | Format::Csv => self.text(&text()),
+        }
+    }
+
+    /// Writes `value` as one line of JSON, or `text` in the other formats. For output that has no end.
+    pub(super) fn stream(self, value: &Value, text: impl FnOnce() -> String) -> Result<(), Failure> {
+        match self.format {
+            Format::Json => self.text(&format!("{value}\n")),
+            Format::Table | Format::Csv => self.text(&text()),
+        }
+    }
+
+    /// A line for each item: as comma-separated values if they are asked for, otherwise as a table for people.
+    pub(super) fn table(self, items: &[Value], columns: &[Field]) -> String {
+        if self.is_csv() { csv(items, columns) } else { table(items, columns) }
+    }
+
+    /// Writes a list: the whole response as JSON, or its `items` as a table.
+    pub(super) fn list(self, response: &Value, columns: &[Field]) -> Result<(), Failure> {
+        let items = response.pointer(ITEMS).and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
+        self.either(response, || self.table(items, columns))
+    }
+
+    /// Writes one object: as JSON, or with a line for each field.
+    pub(super) fn one(self, value: &Value, fields: &[Field]) -> Result<(), Failure> {
+        self.either(
+            value,
+            || if self.is_csv() { csv(std::slice::from_ref(value), fields) } else { lines(value, fields) },
+        )
+    }
+
+    /// Prints a message for people on standard error.
+    pub(super) fn say(self, message: &str) {
+        say(message);
+    }
+}
+
+/// Prints a message on standard error. A closed standard error is ignored: it does not undo what the command did.
+pub(super) fn say(message: &str) {
+    let lines: Vec<String> = message.split('\n').map(plain).collect();
+    drop(writeln!(std::io::stderr().lock(), "{}", lines.join("\n")));
+}
+
+/// A table without borders.
+pub(super) fn table(items: &[Value], columns: &[Field]) -> String {
+    let rows = items.iter().map(|item| columns.iter().map(|(_, at, kind)| cell(item.pointer(at), *kind)).collect());
+    let heads: Vec<&str> = columns.iter().map(|(head, ..)| *head).collect();
+    let right: Vec<usize> =
+        (0..columns.len()).filter(|i| matches!(columns[*i].2, Kind::Bytes | Kind::Quota | Kind::Count)).collect();
+    grid(&heads, rows.collect(), &right)
+}
+
+/// One object with a line for each field. Absent fields are left out.
+pub(super) fn lines(value: &Value, fields: &[Field]) -> String {
+    let present =
+        fields.iter().filter(|(_, at, kind)| value.pointer(at).is_some_and(|v| !v.is_null() || *kind == Kind::Quota));
+    let width = fields.iter().map(|(head, ..)| head.len()).max().unwrap_or_default();
+    present.map(|(head, at, kind)| labelled(head, width, &cell(value.pointer(at), *kind))).collect()
+}
+
+/// A value in a table's cell.
+pub(super) fn cell(value: Option<&Value>, kind: Kind) -> String {
+    let Some(value) = value else { return "-".to_owned() };
+    match (kind, value) {
+        (Kind::Quota, Value::Null) => "MAX".to_owned(),
+        (Kind::Count, Value::Array(items)) => items.len().to_string(),
+        (Kind::Count, Value::Object(entries)) => entries.len().to_string(),
+        (Kind::Bytes | Kind::Quota, Value::Number(number)) => {
+            number.as_u64().map_or_else(|| number.to_string(), quantity::human)
+        }
+        (Kind::Span, Value::Number(number)) => number.as_u64().map_or_else(|| number.to_string(), duration::format),
+        (Kind::Wait, Value::Number(number)) => duration::rough(number.as_u64().unwrap_or_default() / 1_000),
+        (Kind::InlineVec, Value::Array(items)) => Some(cell(Some(value), Kind::Plain))
+            .filter(|text| items.len() == 1 || text.len() <= FEW_BYTES)
+            .unwrap_or_else(|| format!("{} in all", items.len())),
+        (Kind::Micros, Value::Number(number)) => format!("{:.1} ms", number.as_f64().unwrap_or_default() / 1_000.0),
+        (Kind::Short, Value::String(text)) => text.chars().take(HASH_DIGITS).collect(),
+        (_, Value::Null) => "-".to_owned(),
+        (_, Value::String(text)) if text.is_empty() => "-".to_owned(),
+        (Kind::Lines, Value::String(text)) => {
+            text.trim_end().lines().fold(String::new(), |all, line| all + "\n" + &plain(line))
+        }
+        (_, Value::String(text)) => plain(text),
+        (_, Value::Bool(yes)) => if *yes { "yes" } else { "no" }.to_owned(),
+        (_, Value::Array(items)) => {
+            let items: Vec<String> = items.iter().map(|item| in_list(&cell(Some(item), kind))).collect();
+            if items.is_empty() { "-".to_owned() } else { items.join(",") }
+        }
+        (_, Value::Object(entries)) if entries.is_empty() => "-".to_owned(),
+        (_, Value::Object(entries)) => {
+            let entries = entries.iter().map(|(name, value)| format!("{}={}", plain(name), cell(Some(value), kind)));
+            entries.collect::<Vec<_>>().join(" ")
+        }
+        (_, other) => other.to_string(),
+    }
+}
+
+/// A typed value in a table's cell.
+pub(super) fn shown(value: impl serde::Serialize, kind: Kind) -> String {
+    cell(Some(&serde_json::json!(value)), kind)
+}
+
+/// A text without control characters: names come from other users and must not control the terminal.
+pub(super) fn plain(text: &str) -> String {
+    text.replace(controls_terminal, "\u{fffd}")
+}
+
+/// Formats a moment, for tables and JSON.
+pub(super) fn moment(moment: Moment) -> String {
+    rfc3339(moment)
+}
+
+/// Formats the time between two moments in whole seconds, minutes, hours or days.
+pub(super) fn duration_text(from: Moment, to: Moment) -> String {
+    duration::rough(to.seconds().saturating_sub(from.seconds()))
+}
+
+/// A progress bar on standard error. Hidden when that is no terminal, and for fewer than two steps.
+pub(super) fn bar(count: u64, what: &'static str) -> ProgressBar {
+    if count < 2 || !is_interactive() {
+        return ProgressBar::hidden();
+    }
+    let style = ProgressStyle::with_template("{prefix} [{bar:30}] {pos}/{len} {eta}");
+    let bar = ProgressBar::with_draw_target(Some(count), ProgressDrawTarget::stderr());
+    bar.with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar())).with_prefix(what)
+}
+
+/// A spinner on standard error for long operations. Hidden when that is no terminal.
+pub(super) fn spinner(what: impl Into<String>) -> ProgressBar {
+    if !is_interactive() {
+        return ProgressBar::hidden();
+    }
+    let spinner = ProgressBar::new_spinner().with_message(plain(&what.into()));
+    spinner.enable_steady_tick(Duration::from_millis(120));
+    spinner
+}
+
+fn is_interactive() -> bool {
+    std::io::stderr().is_terminal() && std::env::var_os("TERM").is_none_or(|term| term != "dumb")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_table_has_heads_and_no_borders() {
+        let items = [json!({"name": "prod", "quota_bytes": null, "used_bytes": 1536}), json!({"name": "dev\u{1b}[2J"})];
+        let columns: [Field; 3] = [
+            ("NAME", "/name", Kind::Plain),
+            ("QUOTA", "/quota_bytes", Kind::Quota),
+            ("USED", "/used_bytes", Kind::Bytes),
+        ];
+        let text = table(&items, &columns);
+        let lines: Vec<&str> = text.lines().collect();
+        assert_eq!(lines[0].split_whitespace().collect::<Vec<_>>(), ["NAME", "QUOTA", "USED"]);
+        assert_eq!(lines[1].split_whitespace().collect::<Vec<_>>(), ["prod", "MAX", "1.5", "KB"]);
+        assert!(!text.contains('\u{1b}') && !text.contains('|') && !text.contains('+'));
+        assert!(lines[2].starts_with("dev") && lines[2].ends_with('-'));
+    }
+
+    #[test]
+    fn a_name_cannot_turn_the_line_around() {
+        assert_eq!(plain("a\u{202e}b\u{2067}\u{5d0}"), "a\u{fffd}b\u{fffd}\u{5d0}");
+    }
+
+    #[test]
+    fn absent_fields_are_left_out() {
+        let fields: [Field; 3] =
+            [("Name", "/name", Kind::Plain), ("Quota", "/q", Kind::Quota), ("Label", "/label", Kind::Plain)];
+        assert_eq!(lines(&json!({"name": "a", "q": null, "label": null}), &fields), "Name   a\nQuota  MAX\n");
+    }
+
+    #[test]
+    fn a_key_can_be_copied_from_the_output() {
+        let fields: [Field; 2] = [("Id", "/id", Kind::Plain), ("Public key", "/key", Kind::Lines)];
+        let key = "-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----\n";
+        let text = lines(&json!({"id": 1, "key": key}), &fields);
+        assert!(text.ends_with(&format!("\n{key}")), "{text}");
+    }
+
+    #[test]
+    fn distances_are_short() {
+        assert_eq!(duration_text(Moment(0), Moment(59_000)), "59s");
+        assert_eq!(duration_text(Moment(0), Moment(7_200_000)), "2h");
+        assert_eq!(duration_text(Moment(0), Moment(86_400_000 * 9)), "9d");
+        assert_eq!(duration_text(Moment(5), Moment(0)), "0s");
+    }
+}

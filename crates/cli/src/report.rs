@@ -1,0 +1,177 @@
+//! `report`: true-up reports, made by the cluster and verified without it.
+
+use std::fs::{self, File};
+use std::io::{self, Read as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use quartermaster_api::audit::report::{self, Verified};
+use quartermaster_client::Request;
+use quartermaster_core::codec::sha256::Hashing;
+use quartermaster_core::domain::name::hex;
+use serde_json::json;
+
+use super::download::Part;
+use super::position::{self, refused};
+use super::print::{self, Field, Kind};
+use super::{Context, Failure, blocking, files};
+
+/// How long a node may take to read all audit records, or to prepare a backup.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(600);
+
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster report make --from 2026-01-01 --to 2026-12-31 --out 2026.tar
+  quartermaster report make --from 2026-11-01 --person reviewer3 --out november.tar
+  quartermaster report verify 2026.tar --ca ca.pem --checkpoint june.txt
+  tar -xf 2026.tar report.html";
+
+#[derive(Debug, Subcommand)]
+#[command(before_help = EXAMPLES)]
+pub(super) enum ReportCommand {
+    /// Save what was owned and used in a period: a signed tar archive of CSV files and a printable page
+    Make(Make),
+    /// Check a report with the cluster's CA certificate alone (offline); exit code 6 when it is not valid
+    Verify {
+        /// The report; --ca names the certificate
+        file: PathBuf,
+        /// A signed position that the report's records must agree with; may be given several times
+        #[arg(long, value_name = "FILE")]
+        checkpoint: Vec<PathBuf>,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Make {
+    /// The first license day, such as 2026-01-01 [default: so that the report has 365 days]
+    #[arg(long, value_name = "DATE")]
+    from: Option<String>,
+    /// The last license day [default: today]
+    #[arg(long, value_name = "DATE")]
+    to: Option<String>,
+    /// File for the report; must not exist yet
+    #[arg(long, value_name = "FILE")]
+    out: PathBuf,
+    /// List only this user's refusals, and leave out the records of others; may be given several times
+    #[arg(long, value_name = "USER")]
+    person: Vec<String>,
+    /// Count refusals, and name nobody
+    #[arg(long, conflicts_with = "person")]
+    anonymous: bool,
+    /// End the excerpt of the journal when the last day is final: smaller, but later positions cannot be checked
+    #[arg(long)]
+    short_excerpt: bool,
+}
+
+const SAVED: [Field; 3] =
+    [("Saved", "/file", Kind::Plain), ("Size", "/bytes", Kind::Bytes), ("SHA-256", "/sha256", Kind::Plain)];
+
+const VERIFIED: [Field; 13] = [
+    ("Verdict", "/verdict", Kind::Plain),
+    ("SHA-256", "/sha256", Kind::Plain),
+    ("Cluster", "/cluster_id", Kind::Plain),
+    ("From", "/from", Kind::Plain),
+    ("To", "/to", Kind::Plain),
+    ("Made", "/time", Kind::Plain),
+    ("At record", "/seq", Kind::Plain),
+    ("Signed by node", "/node", Kind::Plain),
+    ("Records shown", "/records_shown", Kind::Plain),
+    ("Records left out", "/records_left_out", Kind::Plain),
+    ("Rows with their record", "/rows_proved", Kind::Plain),
+    ("Rows without", "/rows_signed", Kind::Plain),
+    ("Agrees with positions", "/positions", Kind::Plain),
+];
+
+impl ReportCommand {
+    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+        match self {
+            ReportCommand::Make(make) => make.run(context).await,
+            ReportCommand::Verify { file, checkpoint } => verify(context, &file, &checkpoint).await,
+        }
+    }
+}
+
+impl Make {
+    async fn run(self, context: &Context) -> Result<(), Failure> {
+        let Make { from, to, out, person, anonymous, short_excerpt } = self;
+        let mut part = Part::create(&out, 0o644)?;
+        let request = Request::get(["reports", "true-up"]).maybe("from", from).maybe("to", to);
+        let request = person.iter().fold(request, |request, person| request.query("person", person));
+        let request = request.query("anonymous", anonymous).accept("application/x-tar").waiting(TIMEOUT);
+        let request = request.query("short_excerpt", short_excerpt);
+        let client = context.client.connect()?;
+        let spinner = print::spinner("reading the journal");
+        let download = client.download(request).await;
+        spinner.finish_and_clear();
+        let download = download?;
+        let bytes = part.fill(download.number("content-length"), download).await?;
+        part.keep()?;
+        let (saved, authority) = (files::open(&out)?, context.client.ca_text()?);
+        let (hash, verified) = blocking(move || {
+            let hash = Hashing::new(&saved).finish().map_err(|error| Failure::failed(error.to_string()))?;
+            Ok((hash, authority.map(|authority| report::verify_stream(saved, &authority, &[]))))
+        })
+        .await?;
+        context.out.one(&json!({"file": out.display().to_string(), "bytes": bytes, "sha256": hex(&hash)}), &SAVED)?;
+        // Clients may reach the nodes with another CA than the one that signs.
+        match verified {
+            Some(Ok(verified)) => say_notes(context, &verified),
+            Some(Err(why)) => context.out.say(&format!("warning: it does not verify with this --ca: {why}")),
+            None => context.out.say("check it with: quartermaster report verify FILE --ca ca.pem"),
+        }
+        Ok(())
+    }
+}
+
+/// Opens a report, `-` for standard input. One that comes through a pipe is copied to a temporary file: it is read twice.
+fn open(path: &Path) -> Result<File, Failure> {
+    let mut pipe: Box<dyn io::Read> = match path {
+        path if path == Path::new("-") => Box::new(io::stdin()),
+        path if path.is_file() => return files::open(path),
+        path => Box::new(files::open(path)?),
+    };
+    let temporary = std::env::temp_dir().join(format!("quartermaster-{}", uuid::Uuid::new_v4()));
+    let mut copy = || -> io::Result<File> {
+        let mut file = File::options().read(true).write(true).create_new(true).mode(0o600).open(&temporary)?;
+        fs::remove_file(&temporary)?;
+        let mut start = Vec::new();
+        (&mut pipe).take(report::SIGNED.len() as u64).read_to_end(&mut start)?;
+        if start == report::SIGNED.as_bytes() {
+            io::copy(&mut start.chain(&mut pipe), &mut file)?;
+        }
+        Ok(file)
+    };
+    copy().map_err(|error| {
+        Failure::usage(format!("cannot copy the report to {}: {error}", temporary.display()))
+            .hint("name a file, or set TMPDIR to a directory with room")
+    })
+}
+
+async fn verify(context: &Context, file: &Path, checkpoints: &[PathBuf]) -> Result<(), Failure> {
+    let authority = context.client.authority()?;
+    let positions = checkpoints.iter().map(|file| position::read(file, &authority)).collect::<Result<Vec<_>, _>>()?;
+    let (file, asked) = (file.to_owned(), positions.clone());
+    let work = move || report::verify_stream(open(&file)?, &authority, &asked).map_err(|why| refused(&file, why));
+    let verified = blocking(work).await?;
+    for (file, position) in checkpoints.iter().zip(&positions) {
+        verified.compare(position).map_err(|why| refused(file, why))?;
+    }
+    let positions: Vec<u64> = positions.iter().map(|position| position.seq).collect();
+    let at = &verified.position;
+    let output = json!({
+        "verdict": "good", "sha256": hex(&verified.sha256), "cluster_id": at.cluster, "from": verified.from,
+        "to": verified.to, "time": at.time.to_string(), "seq": at.seq, "digest": hex(&at.digest), "node": verified.node,
+        "records_shown": verified.records_shown, "records_left_out": verified.records_left_out,
+        "rows_proved": verified.rows_proved, "rows_signed": verified.rows_signed, "positions": positions,
+        "notes": verified.notes,
+    });
+    context.out.one(&output, &VERIFIED)?;
+    say_notes(context, &verified);
+    Ok(())
+}
+
+fn say_notes(context: &Context, verified: &Verified) {
+    verified.notes.iter().for_each(|note| context.out.say(&print::plain(note)));
+}

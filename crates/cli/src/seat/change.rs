@@ -1,0 +1,94 @@
+//! `seat rules`: changes who may have how many seats of a type.
+
+use std::time::Duration;
+
+use clap::Args;
+use quartermaster_client::Request;
+use quartermaster_types::duration::{self, millis};
+use serde_json::{Map, Value};
+
+use super::TYPE;
+use crate::list::{Names, all, names};
+use crate::{Context, Failure};
+
+#[derive(Debug, Args)]
+pub(crate) struct Rules {
+    /// The type
+    name: String,
+    /// Only these may have seats: user:NAME or group:NAME; may be given several times
+    #[arg(long, value_name = "FOR", value_parser = names)]
+    allow: Vec<Names>,
+    /// Everybody who has the right to take seats may have them
+    #[arg(long, conflicts_with = "allow")]
+    allow_all: bool,
+    /// These may not have seats, even if they are allowed; may be given several times
+    #[arg(long, value_name = "FOR", value_parser = names)]
+    deny: Vec<Names>,
+    /// Nobody is denied
+    #[arg(long, conflicts_with = "deny")]
+    deny_nobody: bool,
+    /// Most seats and queue entries of one user; 0 for no limit
+    #[arg(long, value_name = "N")]
+    per_user: Option<u32>,
+    /// Most seats and queue entries of one address; 0 for no limit
+    #[arg(long, value_name = "N")]
+    per_address: Option<u32>,
+    /// A priority in the queue, 1 to 255, such as user:ann=9; may be given several times
+    #[arg(long = "priority", value_name = "FOR=N", value_parser = priorities)]
+    priorities: Vec<Vec<(String, u8)>>,
+    /// How long a session lives without a heartbeat
+    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
+    lease: Option<Duration>,
+    /// How long a queue entry lives without a heartbeat or a new request
+    #[arg(long = "place", value_name = "TIME", value_parser = duration::parse)]
+    queue_lease: Option<Duration>,
+    /// Most seats that are borrowed at a time; 0: none
+    #[arg(long, value_name = "N")]
+    borrow_seats: Option<u64>,
+    /// Longest time that a seat may be borrowed
+    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
+    borrow_for: Option<Duration>,
+}
+
+impl Rules {
+    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let name = self.name.clone();
+        let body = self.body();
+        if body.is_empty() {
+            return Err(Failure::usage("nothing to change").hint("see quartermaster seat rules --help"));
+        }
+        let client = context.client.connect()?;
+        context.out.one(&client.send(Request::patch(["seats", &name]).json(&body)).await?.json()?, &TYPE)
+    }
+
+    fn body(self) -> Map<String, Value> {
+        let mut body = Map::new();
+        let mut put = |field: &str, value: Option<Value>| {
+            body.extend(value.map(|value| (field.to_owned(), value)));
+        };
+        let list = |names: Vec<Names>| (!names.is_empty()).then(|| Value::from(all(names)));
+        let limit = |limit: Option<u32>| limit.map(|limit| if limit == 0 { Value::Null } else { limit.into() });
+        put("allow", if self.allow_all { Some(Value::Null) } else { list(self.allow) });
+        put("deny", if self.deny_nobody { Some(Value::Array(Vec::new())) } else { list(self.deny) });
+        put("per_user", limit(self.per_user));
+        put("per_address", limit(self.per_address));
+        let priorities: Map<String, Value> =
+            self.priorities.into_iter().flatten().map(|(who, n)| (who, n.into())).collect();
+        put("priorities", (!priorities.is_empty()).then(|| priorities.into()));
+        put("lease_ms", self.lease.map(|span| millis(span).into()));
+        put("place_ms", self.queue_lease.map(|span| millis(span).into()));
+        put("borrow_seats", self.borrow_seats.map(Value::from));
+        put("borrow_ms", self.borrow_for.map(|span| millis(span).into()));
+        body
+    }
+}
+
+fn priorities(text: &str) -> Result<Vec<(String, u8)>, String> {
+    all(vec![names(text)?]).iter().map(|one| priority(one)).collect()
+}
+
+fn priority(text: &str) -> Result<(String, u8), String> {
+    let (who, number) = text.rsplit_once('=').ok_or("write for example user:ann=9")?;
+    let number = number.parse::<u8>().map_err(|_no_number| "a priority is 1 to 255".to_owned())?;
+    Ok((who.to_owned(), number))
+}

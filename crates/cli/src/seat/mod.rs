@@ -1,0 +1,321 @@
+//! `seat`: lists, takes, returns, reserves and borrows floating seats, and runs programs under them.
+
+mod change;
+mod job;
+mod platform;
+mod proof;
+pub(super) mod run;
+mod signals;
+mod take;
+mod vendor;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Subcommand;
+use quartermaster_api::fields::pointer;
+use quartermaster_client::{Client, ClientError, Reply, Request};
+use quartermaster_types::duration::{self, millis};
+use serde_json::{Value, json};
+
+use super::print::{Field, Kind};
+use super::{Context, Failure, Response, files, labels, print};
+
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster seat list
+  quartermaster seat run review --wait 2h -- ./solve input
+  quartermaster seat take review --workers 2 --wait 10m --token-out seat.token
+  quartermaster seat beat 17
+  quartermaster seat return 17
+  quartermaster seat queue review
+  quartermaster seat reserve review group:lab 5
+  quartermaster seat rules review --per-user 2 --lease 5m --borrow-seats 10
+  quartermaster seat borrow 17 --for 48h --out laptop.proof
+  quartermaster seat verify laptop.proof --ca ca.pem
+  quartermaster seat proof 17 --out laptop.proof
+  quartermaster seat verify laptop.proof --issuer vendor.pem.pub --released 2027-03-01 --type solver --client laptop
+  quartermaster seat history review -o json";
+
+#[derive(Debug, Subcommand)]
+#[command(before_help = EXAMPLES)]
+pub(super) enum SeatCommand {
+    /// List seat types: what licenses give, and what is in use
+    #[command(visible_alias = "ls")]
+    List,
+    /// Show a seat type with its rules and reservations
+    Show {
+        /// Its name
+        name: String,
+    },
+    /// List sessions and queue entries: your own, or everybody's with the right `view`
+    Sessions {
+        /// Only those of this type
+        #[arg(long = "type", value_name = "TYPE")]
+        product: Option<String>,
+        /// Only those of this user
+        #[arg(long = "of", value_name = "USER")]
+        holder: Option<String>,
+        /// Only those that are held, borrowed or waiting
+        #[arg(long)]
+        state: Option<String>,
+    },
+    /// Run a program under a seat: wait for one, renew it, and return it
+    Run(run::Run),
+    /// Take a seat, or wait in the queue for one
+    Take(take::Take),
+    /// Send a heartbeat, which keeps your session or queue entry for another lease
+    Beat {
+        /// The session's id, or its user or client
+        id: String,
+    },
+    /// Return your seat, or leave the queue
+    Return {
+        /// The session's id, or its user or client
+        id: String,
+    },
+    /// End somebody's session or queue entry
+    Release {
+        /// The session's id, or its user or client
+        id: String,
+        /// Also a borrowed seat, whose holder works offline until its proof expires
+        #[arg(long)]
+        even_borrowed: bool,
+    },
+    /// List who waits for a seat type, in order: yourself, or everybody with the right `view`
+    Queue {
+        /// The type
+        name: String,
+    },
+    /// Keep seats of a type for a user or a group
+    Reserve {
+        /// The type
+        name: String,
+        /// For whom: user:NAME or group:NAME
+        #[arg(value_name = "FOR")]
+        principal: String,
+        /// How many; 0 removes the reservation
+        seats: u64,
+    },
+    /// Change who may have how many seats of a type; options that are not given stay unchanged
+    Rules(Box<change::Rules>),
+    /// Borrow your seat for offline use, until a fixed time
+    Borrow {
+        /// The session's id, or its user or client
+        id: String,
+        /// For how long, such as 12h or 7d
+        #[arg(long = "for", value_name = "TIME", value_parser = duration::parse)]
+        span: Duration,
+        /// File for the signed proof
+        #[arg(long, value_name = "FILE")]
+        out: Option<PathBuf>,
+    },
+    /// Get the proof that your seat is held under a vendor's licenses
+    Proof {
+        /// The session's id, or its user or client
+        id: String,
+        /// Random hex digits, which the proof repeats; leave them out for a borrowed seat
+        #[arg(long, value_name = "HEX")]
+        nonce: Option<String>,
+        /// File for the proof; absent: standard output
+        #[arg(long, value_name = "FILE")]
+        out: Option<PathBuf>,
+    },
+    /// Check the proof of a seat, without the cluster
+    Verify(proof::Verify),
+    /// Show use, peaks and denials of a type by day
+    History {
+        /// The type
+        name: String,
+        /// The first day, such as 2026-11-01
+        #[arg(long, value_name = "DATE")]
+        from: Option<String>,
+        /// The last day
+        #[arg(long, value_name = "DATE")]
+        to: Option<String>,
+    },
+}
+
+const TYPES: [Field; 9] = [
+    ("TYPE", pointer!(SeatType.product), Kind::Plain),
+    ("SEATS", pointer!(SeatType.count), Kind::Plain),
+    ("USED", pointer!(SeatType.used), Kind::Plain),
+    ("FREE", pointer!(SeatType.free), Kind::Plain),
+    ("KEPT", pointer!(SeatType.kept), Kind::Plain),
+    ("BORROWED", pointer!(SeatType.borrowed), Kind::Plain),
+    ("WAITING", pointer!(SeatType.waiting), Kind::Plain),
+    ("WORKERS", pointer!(SeatType.workers), Kind::Plain),
+    ("FREE WORKERS", pointer!(SeatType.free_workers), Kind::Plain),
+];
+
+const TYPE: [Field; 22] = [
+    ("Type", pointer!(SeatType.product), Kind::Plain),
+    ("Description", pointer!(SeatType.description), Kind::Plain),
+    ("Seats", pointer!(SeatType.count), Kind::Plain),
+    ("Used", pointer!(SeatType.used), Kind::Plain),
+    ("Free", pointer!(SeatType.free), Kind::Plain),
+    ("Kept for somebody", pointer!(SeatType.kept), Kind::Plain),
+    ("Borrowed", pointer!(SeatType.borrowed), Kind::Plain),
+    ("Proofs without a seat", pointer!(SeatType.proofs_without_seat), Kind::Plain),
+    ("Waiting", pointer!(SeatType.waiting), Kind::Plain),
+    ("Workers", pointer!(SeatType.workers), Kind::Plain),
+    ("Free workers", pointer!(SeatType.free_workers), Kind::Plain),
+    ("Workers can be chosen", pointer!(SeatType.can_choose_workers), Kind::Plain),
+    ("Expires", pointer!(SeatType.expires), Kind::Plain),
+    ("Allow list", pointer!(SeatType.rules, SeatRules.allow), Kind::Plain),
+    ("Deny list", pointer!(SeatType.rules, SeatRules.deny), Kind::Plain),
+    ("Limit for a user", pointer!(SeatType.rules, SeatRules.per_user), Kind::Plain),
+    ("Limit for an address", pointer!(SeatType.rules, SeatRules.per_address), Kind::Plain),
+    ("Priorities", pointer!(SeatType.rules, SeatRules.priorities), Kind::Plain),
+    ("Lease", pointer!(SeatType.rules, SeatRules.lease_ms), Kind::Span),
+    ("Lease in the queue", pointer!(SeatType.rules, SeatRules.place_ms), Kind::Span),
+    ("Borrow limit", pointer!(SeatType.rules, SeatRules.borrow_seats), Kind::Plain),
+    ("Reservations", pointer!(SeatType.reservations), Kind::Plain),
+];
+
+const SESSIONS: [Field; 9] = [
+    ("SEAT", pointer!(Seat.seat), Kind::Plain),
+    ("TYPE", pointer!(Seat.product), Kind::Plain),
+    ("STATE", pointer!(Seat.state), Kind::Plain),
+    ("USER", pointer!(Seat.user), Kind::Plain),
+    ("ADDRESS", pointer!(Seat.address), Kind::Plain),
+    ("CLIENT", pointer!(Seat.client), Kind::Plain),
+    ("WORKERS", pointer!(Seat.workers), Kind::Plain),
+    ("SINCE", pointer!(Seat.since), Kind::Plain),
+    ("ENDS", pointer!(Seat.ends), Kind::Plain),
+];
+
+const SESSION: [Field; 12] = [
+    ("Seat", pointer!(Seat.seat), Kind::Plain),
+    ("State", pointer!(Seat.state), Kind::Plain),
+    ("Type", pointer!(Seat.product), Kind::Plain),
+    ("User", pointer!(Seat.user), Kind::Plain),
+    ("Workers", pointer!(Seat.workers), Kind::Plain),
+    ("Reservation", pointer!(Seat.reservation), Kind::Plain),
+    ("Since", pointer!(Seat.since), Kind::Plain),
+    ("Ends", pointer!(Seat.ends), Kind::Plain),
+    ("Next beat in", pointer!(Seat.next_beat_in_ms), Kind::Wait),
+    ("Position", pointer!(Seat.position), Kind::Plain),
+    ("Estimated wait", pointer!(Seat.estimate_ms), Kind::Wait),
+    ("Waited", pointer!(Seat.waited_ms), Kind::Wait),
+];
+
+const QUEUE: [Field; 6] = [
+    ("POSITION", pointer!(Seat.position), Kind::Plain),
+    ("SEAT", pointer!(Seat.seat), Kind::Plain),
+    ("USER", pointer!(Seat.user), Kind::Plain),
+    ("CLIENT", pointer!(Seat.client), Kind::Plain),
+    ("SINCE", pointer!(Seat.since), Kind::Plain),
+    ("ESTIMATE", pointer!(Seat.estimate_ms), Kind::Wait),
+];
+
+const DAYS: [Field; 10] = [
+    ("DAY", pointer!(SeatDay.day), Kind::Plain),
+    ("SEATS", pointer!(SeatDay.count), Kind::Plain),
+    ("PEAK", pointer!(SeatDay.peak_used), Kind::Plain),
+    ("PEAK WAITING", pointer!(SeatDay.peak_waiting), Kind::Plain),
+    ("GRANTED", pointer!(SeatDay.granted), Kind::Plain),
+    ("SERVED FROM QUEUE", pointer!(SeatDay.served), Kind::Plain),
+    ("TRUE DENIALS", pointer!(SeatDay.true_denials), Kind::Plain),
+    ("NO SEAT", pointer!(SeatDay.denied; "no_seats"), Kind::Plain),
+    ("LEASES EXPIRED", pointer!(SeatDay.ended; "lease_ended"), Kind::Plain),
+    ("WAITED", pointer!(SeatDay.waited_ms), Kind::Wait),
+];
+
+impl SeatCommand {
+    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let out = context.out;
+        match self {
+            SeatCommand::Verify(verify) => verify.run(context),
+            SeatCommand::Run(_) => Err(Failure::failed("this command needs a process of its own")),
+            SeatCommand::Take(take) => take.run(context).await,
+            SeatCommand::Rules(rules) => rules.run(context).await,
+            SeatCommand::List => out.list(&ask(context, Request::get(["seats"]).query("all", true)).await?, &TYPES),
+            SeatCommand::Show { name } => out.one(&ask(context, Request::get(["seats", &name])).await?, &TYPE),
+            SeatCommand::Sessions { product, holder, state } => {
+                let request = Request::get(["sessions"]).query("all", true);
+                let request = request.maybe("type", product).maybe("user", holder).maybe("state", state);
+                out.list(&ask(context, request).await?, &SESSIONS)
+            }
+            SeatCommand::Beat { id } => {
+                let (client, id) = session(context, id).await?;
+                let seat = as_holder(context, &client, Request::post(["sessions", &id, "beat"])).await?.json()?;
+                if let Some(seats) = seat.pointer(pointer!(Seat.unlicensed_seats)) {
+                    print::say(&format!("warning: no license covers {seats} of the held seats of this type"));
+                }
+                out.one(&seat, &SESSION)
+            }
+            SeatCommand::Return { id } => {
+                let (client, id) = session(context, id).await?;
+                as_holder(context, &client, Request::delete(["sessions", &id])).await?;
+                out.say(&format!("returned {id}"));
+                Ok(())
+            }
+            SeatCommand::Release { id, even_borrowed } => {
+                let ((client, id), body) = (session(context, id).await?, json!({ "even_borrowed": even_borrowed }));
+                client.send(Request::post(["sessions", &id, "release"]).json(&body)).await?;
+                out.say(&format!("released {id}"));
+                Ok(())
+            }
+            SeatCommand::Queue { name } => {
+                let queue = ask(context, Request::get(["seats", &name, "queue"]).query("all", true)).await?;
+                let shown = queue.pointer(print::ITEMS).and_then(Value::as_array).map_or(0, Vec::len);
+                if queue["total"].as_u64().is_some_and(|total| total > shown as u64) {
+                    out.say(&format!("{} wait in all; seeing others takes the right `view`", queue["total"]));
+                }
+                out.list(&queue, &QUEUE)
+            }
+            SeatCommand::Reserve { name, principal, seats } => reserve(context, &name, &principal, seats).await,
+            SeatCommand::Borrow { id, span, out: file } => {
+                let (client, id) = session(context, id).await?;
+                let request = Request::post(["sessions", &id, "borrow"]).json(&json!({ "for_ms": millis(span) }));
+                proof::save(context, Response::to(request, &client).await?, file.as_deref())
+            }
+            SeatCommand::Proof { id, nonce, out: file } => {
+                let (client, id) = session(context, id).await?;
+                let request = Request::get(["sessions", &id, "proof"]).maybe("nonce", nonce);
+                let proof = as_holder(context, &client, request).await?.text() + "\n";
+                file.map_or_else(|| out.text(&proof), |file| files::write(&file, proof.as_bytes()))
+            }
+            SeatCommand::History { name, from, to } => {
+                let request = Request::get(["seats", &name, "history"]).maybe("from", from).maybe("to", to);
+                out.list(&ask(context, request).await?, &DAYS)
+            }
+        }
+    }
+}
+
+/// A reservation may come before its user or group. It blocks seats meanwhile, so a mistyped name gets a warning.
+async fn reserve(context: &Context, name: &str, principal: &str, seats: u64) -> Result<(), Failure> {
+    let holder = match principal.split_once(':') {
+        Some(("user", user)) => Request::get(["users", user]),
+        Some(("group", group)) => Request::get(["user-groups", group]),
+        _ => return Err(Failure::usage(format!("write user:{principal} or group:{principal}"))),
+    };
+    let client = context.client.connect()?;
+    let request = Request::put(["seats", name, "reservations", principal]).json(&json!({ "seats": seats }));
+    let kind = client.send(request).await?.json()?;
+    if seats > 0 && matches!(client.send(holder).await, Err(ClientError::Refused { status: 404, .. })) {
+        print::say(&format!("warning: there is no {principal}; its seats stay idle until you create it, or reserve 0"));
+    }
+    context.out.one(&kind, &TYPE)
+}
+
+async fn session(context: &Context, name: String) -> Result<(Client, String), Failure> {
+    let client = context.client.connect()?;
+    labels::seat(&client, name).await.map(|id| (client, id))
+}
+
+/// Sends a request about the caller's own seat. A seat's token is deleted with the seat, so no node can say that.
+async fn as_holder(context: &Context, client: &Client, request: Request) -> Result<Reply, Failure> {
+    client.send(request).await.map_err(|error| match error {
+        ClientError::Refused { status: 401, .. } if context.client.has_token() => {
+            Failure::from(error).hint("if this is the seat's own token, the seat has ended: take one again")
+        }
+        other => other.into(),
+    })
+}
+
+async fn ask(context: &Context, request: Request) -> Result<Value, Failure> {
+    Ok(context.client.connect()?.send(request).await?.json()?)
+}

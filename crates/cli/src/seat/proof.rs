@@ -1,0 +1,121 @@
+//! Proofs of seats: saved to a file, and verified without the cluster.
+
+use std::path::{Path, PathBuf};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use clap::Args;
+use quartermaster_api::api::borrow_proof::{Borrowed, FORMAT};
+use quartermaster_api::fields::{name, pointer};
+use quartermaster_client::types::{BorrowAnswer, BorrowProof};
+use quartermaster_client::{self, Expected, Program};
+use quartermaster_core::domain::time::Moment;
+use quartermaster_replica::identity;
+use serde_json::{Value, json};
+
+use super::SESSION;
+use super::vendor::{self, Vendor};
+use crate::print::{Field, Kind};
+use crate::{Context, Failure, Response, files, print};
+
+/// Largest proof that is read, in bytes: a certificate and a few names.
+const PROOF_BYTES: usize = 64 << 10;
+
+#[derive(Debug, Args)]
+pub(crate) struct Verify {
+    /// The proof: from `seat borrow`, with --ca; or from `seat proof`, with --issuer
+    file: PathBuf,
+    #[command(flatten)]
+    vendor: Vendor,
+    /// With --issuer: the seat's type
+    #[arg(long = "type", value_name = "TYPE", requires = "issuer")]
+    product: Option<String>,
+    /// With --issuer: the seat's client, as it was given to `seat take`
+    #[arg(long, requires = "issuer")]
+    client: Option<String>,
+    /// With --issuer: the nonce that was given to `seat proof`; absent: the seat has to be borrowed
+    #[arg(long, value_name = "HEX", requires = "issuer")]
+    nonce: Option<String>,
+    /// An earlier proof of this seat was valid: it stays so if licenses shrink below what is held
+    #[arg(long, requires = "nonce")]
+    renewal: bool,
+}
+
+const FIELDS: [Field; 9] = [
+    ("Verdict", "/verdict", Kind::Plain),
+    ("Seat", "/seat", Kind::Plain),
+    ("Type", "/type", Kind::Plain),
+    ("User", "/user", Kind::Plain),
+    ("Workers", "/workers", Kind::Plain),
+    ("Cluster", "/cluster", Kind::Plain),
+    ("Signed by node", "/node", Kind::Plain),
+    ("Issued", "/issued", Kind::Plain),
+    ("Until", "/until", Kind::Plain),
+];
+
+impl Verify {
+    pub(super) fn run(self, context: &Context) -> Result<(), Failure> {
+        if let Some(program) = self.vendor.program()? {
+            return self.run_for(&program, context);
+        }
+        let authority = context.client.authority()?;
+        let text = files::read_text(&self.file, PROOF_BYTES)?;
+        let output = verdict(&authority, &text, crate::now())?;
+        context.out.one(&output, &FIELDS)
+    }
+
+    fn run_for(self, program: &Program, context: &Context) -> Result<(), Failure> {
+        let (Some(product), Some(client)) = (self.product, self.client) else {
+            return Err(Failure::usage("--issuer needs --type and --client"));
+        };
+        let mut expected = Expected::borrowed(product, client);
+        (expected.nonce, expected.is_renewal) = (self.nonce, self.renewal);
+        let verified = program.verify(&files::read(&self.file, quartermaster_client::PROOF_BYTES)?, &expected);
+        vendor::show(context, verified)
+    }
+}
+
+/// Verifies a proof and returns its content. Fails when the proof has ended.
+fn verdict(authority: &str, text: &str, now: Moment) -> Result<Value, Failure> {
+    let proof: BorrowProof = serde_json::from_str(text)
+        .map_err(|error| invalid(quartermaster_types::text::without_values(&error.to_string())))?;
+    if proof.format != FORMAT {
+        return Err(invalid(format!("its format is not {FORMAT}")));
+    }
+    let bytes = |field: &str, text: &str| STANDARD.decode(text).map_err(|error| invalid(format!("{field}: {error}")));
+    let (payload, signature) = (bytes("payload", &proof.payload)?, bytes("signature", &proof.signature)?);
+    let borrowed: Borrowed = serde_json::from_slice(&payload).map_err(invalid)?;
+    let (issued, until) = (Moment(borrowed.issued_ms), Moment(borrowed.until_ms));
+    let node = identity::verify_statement(authority, &proof.certificate, &payload, &signature, issued.seconds())
+        .map_err(invalid)?;
+    if borrowed.cluster != node.cluster {
+        return Err(invalid("it names another cluster than its certificate"));
+    }
+    if until <= now {
+        return Err(invalid(format!("it expired at {}", print::moment(until))));
+    }
+    Ok(json!({
+        "verdict": format!("good, ends in {}", print::duration_text(now, until)), "seat": borrowed.seat,
+        "type": borrowed.seat_type, "user": borrowed.user, "workers": borrowed.workers, "cluster": node.cluster,
+        "node": node.node, "issued": print::moment(issued), "until": print::moment(until),
+    }))
+}
+
+fn invalid(why: impl std::fmt::Display) -> Failure {
+    Failure::refused(format!("the proof is not valid: {why}"))
+}
+
+/// Writes the proof to `file`, if there is one, and prints the rest of the response.
+pub(super) fn save(context: &Context, response: Response<BorrowAnswer>, file: Option<&Path>) -> Result<(), Failure> {
+    if response.shortened {
+        context.out.say("warning: the seat expires sooner than you asked for, because no license covers it after that");
+    }
+    let Some(file) = file.filter(|_| !context.client.is_dry_run()) else {
+        return context.out.one(&response.json, &SESSION);
+    };
+    if response.proof.is_none() {
+        return Err(Failure::failed("the seat is borrowed, but the node that responded does not sign proofs"));
+    }
+    files::write(file, format!("{:#}\n", response.part(pointer!(BorrowAnswer.proof))).as_bytes())?;
+    context.out.one(&response.without(name!(BorrowAnswer.proof)), &SESSION)
+}

@@ -1,0 +1,62 @@
+//! What `seat verify` and `seat run` do for a vendor's program.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use quartermaster_client::{Program, ProofError, Verified};
+use quartermaster_core::signing::keys::PublicKey;
+use quartermaster_types::duration::millis;
+use serde_json::json;
+
+use crate::print::{Field, Kind};
+use crate::{Context, Failure, key};
+
+/// What a vendor would build into the program.
+#[derive(Debug, Args)]
+pub(super) struct Vendor {
+    /// The public key of the program's vendor: only its licenses are accepted. May be given several times
+    #[arg(long, value_name = "FILE", requires = "released")]
+    issuer: Vec<PathBuf>,
+    /// With --issuer: when this version of the program was released, such as 2027-03-01
+    #[arg(long, value_name = "DATE", requires = "issuer")]
+    released: Option<String>,
+}
+
+const FIELDS: [Field; 8] = [
+    ("Verdict", "/verdict", Kind::Plain),
+    ("Seat", "/seat", Kind::Plain),
+    ("Owner", "/owner", Kind::Plain),
+    ("Workers", "/workers", Kind::Plain),
+    ("Features", "/features", Kind::Plain),
+    ("License expires", "/expires", Kind::Plain),
+    ("Valid for", "/valid_for_ms", Kind::Wait),
+    ("Next proof in", "/next_proof_in_ms", Kind::Wait),
+];
+
+impl Vendor {
+    pub(super) fn program(&self) -> Result<Option<Program>, Failure> {
+        let Some(released) = &self.released else { return Ok(None) };
+        let pem = |file: &PathBuf| key::read_public(file, None).map(|key| PublicKey::from_trusted(&key).to_pem());
+        let keys = self.issuer.iter().map(pem).collect::<Result<String, Failure>>()?;
+        Program::new(&keys, released).map(Some).map_err(|error| Failure::usage(error.to_string()))
+    }
+}
+
+/// Prints a verdict. In JSON a refusal is printed, too, with its code.
+pub(super) fn show(context: &Context, verdict: Result<Verified, ProofError>) -> Result<(), Failure> {
+    match verdict {
+        Ok(Verified { seat, workers, owner, features, expires, valid_for, lease, .. }) => {
+            let output = json!({
+                "verdict": "valid", "seat": seat, "owner": owner, "workers": workers, "features": features,
+                "expires": expires, "valid_for_ms": millis(valid_for), "next_proof_in_ms": millis(lease / 3),
+            });
+            context.out.one(&output, &FIELDS)
+        }
+        Err(error) => {
+            if context.out.is_json() {
+                context.out.one(&json!({"verdict": error.code(), "message": error.to_string()}), &[])?;
+            }
+            Err(Failure::refused(error.to_string()))
+        }
+    }
+}

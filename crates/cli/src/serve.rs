@@ -1,0 +1,74 @@
+//! `serve`: runs a node in the foreground.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use quartermaster_replica::durable;
+use quartermaster_server::config::{Manual, NodeConfig, NodeFile, Settings};
+use quartermaster_server::node;
+
+use super::cluster::form::Form;
+use super::cluster::{begun, bootstrap};
+use super::{Failure, dev};
+
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster serve --dev
+  quartermaster serve --data-dir n1 --listen 127.0.0.1:8089 --plain-http
+  quartermaster serve --data-dir /var/lib/quartermaster --config /etc/quartermaster/quartermaster.toml
+  quartermaster serve --data-dir n1 --listen 0.0.0.0:8089 \\
+      --peer-listen 0.0.0.0:8090
+  quartermaster serve --data-dir /data --form /setup --node-name n2 --expect n1,n2,n3 \\
+      --listen 0.0.0.0:8089 --peer-listen 0.0.0.0:8090
+
+Settings come from flags, else from QUARTERMASTER_* variables, else from the file, else they are the defaults.
+SIGTERM and SIGINT stop the node cleanly.";
+
+#[derive(Debug, Args)]
+#[command(before_help = EXAMPLES)]
+pub(super) struct Serve {
+    /// The node's data directory, created by `cluster init`, `cluster join`, --prepared or --form
+    #[arg(long, env = "QUARTERMASTER_DATA_DIR", value_name = "DIR", required_unless_present = "dev")]
+    data_dir: Option<PathBuf>,
+    /// Run one throw-away node with a sample license and a random password, in a temporary directory or one below --data-dir
+    #[arg(long, conflicts_with = "form")]
+    dev: bool,
+    /// Settings in TOML, under the flags' names with _ for -
+    #[arg(long, env = "QUARTERMASTER_CONFIG", value_name = "FILE")]
+    config: Option<PathBuf>,
+    #[command(flatten)]
+    settings: Settings,
+    #[command(flatten)]
+    form: Form,
+}
+
+impl Serve {
+    pub(super) fn run(self, manual: Manual) -> Result<(), Failure> {
+        self.config.as_deref().into_iter().for_each(durable::sync_foreign);
+        let file = self.config.as_deref().map(Settings::read).transpose();
+        let data_dir = match self.data_dir {
+            Some(data_dir) if !self.dev => data_dir,
+            within => return dev::serve(self.settings.over(file?.unwrap_or_default()), within, manual),
+        };
+        let settings = self.settings.over(file?.unwrap_or_default());
+        // one that this user may not see is reported when it is read
+        let prepared = settings.prepared.clone().filter(|file| file.try_exists().unwrap_or(true));
+        if !self.form.is_wanted() && prepared.is_none() {
+            NodeFile::read(&data_dir).map_err(|error| match &settings.prepared {
+                Some(file) => {
+                    Failure::from(error).hint(format!("or put its file from `cluster prepare` at {}", file.display()))
+                }
+                None => error.into(),
+            })?;
+        }
+        begun::remove_stale_marker(&data_dir)?;
+        // It may just have been moved from another disk, and the node is about to acknowledge writes on top of it.
+        durable::sync_foreign_dir(&data_dir);
+        let config = NodeConfig { manual, ..settings.decide(data_dir)? };
+        match (self.form.plan(&config)?, prepared) {
+            (Some(plan), _) => node::run_forming(&config, Some(plan.form())),
+            (None, Some(file)) => bootstrap::serve(&config, &file),
+            (None, None) => Ok(node::run(config)?),
+        }
+    }
+}

@@ -1,0 +1,212 @@
+//! `source`: other license servers that an agent watches.
+
+use std::path::PathBuf;
+
+use clap::Subcommand;
+use quartermaster_agent::{self, AgentSettings};
+use quartermaster_api::fields::pointer;
+use quartermaster_client::Request;
+use quartermaster_client::types::{
+    Page, Source, SourceDay, SourceLicense, SourceMeter, Timestamp, WatchedLicense, amount_text,
+};
+use quartermaster_core::domain::time::Moment;
+use serde_json::json;
+
+use super::print::{self, Field, Kind, grid, plain, shown};
+use super::search::Search;
+use super::{Context, Exit, Failure, Response};
+
+#[derive(Debug, Subcommand)]
+pub(super) enum SourceCommand {
+    /// List sources
+    #[command(visible_alias = "ls")]
+    List {
+        #[command(flatten)]
+        search: Search,
+    },
+    /// List the licenses of all sources, with their use and expiry
+    Licenses,
+    /// Show a source's licenses and meters
+    Show {
+        /// Its name
+        name: String,
+    },
+    /// Show a source's meters by day: a gauge's highest value, or what was used at least
+    History {
+        /// Its name
+        name: String,
+        /// Only this meter
+        #[arg(long)]
+        meter: Option<String>,
+        /// The first day, such as 2026-11-01 [default: 29 days ago]
+        #[arg(long, value_name = "DATE")]
+        from: Option<String>,
+        /// The last day
+        #[arg(long, value_name = "DATE")]
+        to: Option<String>,
+    },
+    /// Read sources as the agent would, and print what it would report; needs no cluster
+    Check {
+        /// Only this one
+        name: Option<String>,
+        /// The agent's settings
+        #[arg(
+            long,
+            env = "QUARTERMASTER_AGENT_CONFIG",
+            value_name = "FILE",
+            default_value = "/etc/quartermaster/agent.toml"
+        )]
+        config: PathBuf,
+    },
+    /// Forget a source and its history; take it out of its agent's settings first
+    #[command(visible_alias = "rm", aliases = ["delete", "remove"])]
+    Forget {
+        /// Its name
+        name: String,
+        /// Do not ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
+    },
+}
+
+const COLUMNS: [Field; 6] = [
+    ("NAME", pointer!(Source.name), Kind::Plain),
+    ("KIND", pointer!(Source.kind), Kind::Plain),
+    ("STATE", pointer!(Source.state), Kind::Plain),
+    ("PROBLEM", pointer!(Source.problem), Kind::Plain),
+    ("NEXT EXPIRY", pointer!(Source.next_expiry), Kind::Plain),
+    ("LAST READ", pointer!(Source.read_at), Kind::Plain),
+];
+
+const FIELDS: [Field; 5] = [
+    ("Source", pointer!(Source.name), Kind::Plain),
+    ("Kind", pointer!(Source.kind), Kind::Plain),
+    ("State", pointer!(Source.state), Kind::Plain),
+    ("Problem", pointer!(Source.problem), Kind::Plain),
+    ("Last read", pointer!(Source.read_at), Kind::Plain),
+];
+
+const LICENSES: [Field; 9] = [
+    ("ID", pointer!(SourceLicense.id), Kind::Plain),
+    ("LABEL", pointer!(SourceLicense.label), Kind::Plain),
+    ("KIND", pointer!(SourceLicense.kind), Kind::Plain),
+    ("SOURCES", pointer!(WatchedLicense.sources), Kind::Plain),
+    ("AMOUNT", pointer!(SourceLicense.amount), Kind::Plain),
+    ("UNIT", pointer!(SourceLicense.unit), Kind::Plain),
+    ("USED", pointer!(WatchedLicense.used), Kind::Plain),
+    ("LIMIT", pointer!(WatchedLicense.limit), Kind::Plain),
+    ("EXPIRES", pointer!(SourceLicense.expires), Kind::Plain),
+];
+
+const DAYS: [Field; 5] = [
+    ("DAY", pointer!(SourceDay.day), Kind::Plain),
+    ("METER", pointer!(SourceDay.meter), Kind::Plain),
+    ("UNIT", pointer!(SourceDay.unit), Kind::Plain),
+    ("USED", pointer!(SourceDay.used), Kind::Plain),
+    ("LIMIT", pointer!(SourceDay.limit), Kind::Plain),
+];
+
+impl SourceCommand {
+    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let client = || context.client.connect();
+        match self {
+            SourceCommand::List { search } => {
+                let request = Request::get(["sources"]).query("all", true);
+                context.out.list(&search.list(&client()?, request, |one: &Source| vec![&one.name]).await?, &COLUMNS)
+            }
+            SourceCommand::Licenses => {
+                let request = Request::get(["source-licenses"]).query("all", true);
+                let all = Response::<Page<WatchedLicense>>::to(request, &client()?).await?;
+                if context.out.is_table() {
+                    context.out.text(&watched(&all.items))
+                } else {
+                    context.out.list(&all.json, &LICENSES)
+                }
+            }
+            SourceCommand::Show { name } => {
+                let one = Response::<Source>::to(Request::get(["sources", &name]), &client()?).await?;
+                context.out.either(&one.json, || print::lines(&one.json, &FIELDS) + &tables(&one.licenses, &one.meters))
+            }
+            SourceCommand::History { name, meter, from, to } => {
+                let request = Request::get(["sources", &name, "days"]).maybe("meter", meter).maybe("from", from);
+                let days = Response::<Page<SourceDay>>::to(request.maybe("to", to), &client()?).await?;
+                if !context.out.is_table() {
+                    return context.out.list(&days.json, &DAYS);
+                }
+                let row = |one: &SourceDay| {
+                    vec![one.day.to_string(), plain(&one.meter), usage(Some(one.used), one.limit, &one.unit)]
+                };
+                context.out.text(&grid(&["DAY", "METER", "USED"], days.items.iter().map(row).collect(), &[]))
+            }
+            SourceCommand::Check { name, config } => check(context, AgentSettings::read(&config)?, name).await,
+            SourceCommand::Forget { name, yes } => {
+                context.client.confirm(&format!("forget source {name} and its history?"), yes)?;
+                client()?.send(Request::delete(["sources", &name])).await?;
+                context.out.say(&format!("forgot source {name}"));
+                Ok(())
+            }
+        }
+    }
+}
+
+async fn check(context: &Context, mut settings: AgentSettings, name: Option<String>) -> Result<(), Failure> {
+    settings.source.retain(|source| name.as_ref().is_none_or(|name| source.name == *name));
+    if settings.source.is_empty() {
+        let named = name.map(|name| format!(" with the name {name}")).unwrap_or_default();
+        return Err(Failure::usage(format!("the settings have no [[source]]{named}")).hint("see docs/sources.md"));
+    }
+    let checked = quartermaster_agent::check_sources(settings.source).await?;
+    let items: Vec<_> =
+        checked.iter().map(|one| json!({ "name": one.name, "report": one.report, "why": one.why })).collect();
+    let text = |one: &quartermaster_agent::Checked| {
+        let outcome = one.report.problem.map_or("ok".to_owned(), |problem| format!("{problem}: {}", one.why));
+        let (licenses, meters) = (one.report.licenses.as_deref(), one.report.meters.as_deref());
+        plain(&format!("{} ({}): {outcome}", one.name, one.report.kind))
+            + "\n"
+            + &tables(licenses.unwrap_or(&[]), meters.unwrap_or(&[]))
+    };
+    context.out.either(&json!({ "items": items }), || checked.iter().map(text).collect::<Vec<_>>().join("\n"))?;
+    match checked.iter().filter(|one| one.report.problem.is_some()).count() {
+        0 => Ok(()),
+        failed => {
+            Err(Failure::new(Exit::Unhealthy, format!("{failed} of {} sources could not be fully read", checked.len())))
+        }
+    }
+}
+
+fn tables(licenses: &[SourceLicense], meters: &[SourceMeter]) -> String {
+    let license = |one: &SourceLicense| vec![plain(&one.label), plain(&one.kind), gives(one), expiry(one.expires)];
+    let meter = |one: &SourceMeter| vec![plain(&one.name), usage(one.used, one.limit, &one.unit)];
+    let table = |heads: &[&str], rows: Vec<_>| {
+        if rows.is_empty() { String::new() } else { format!("\n{}", grid(heads, rows, &[])) }
+    };
+    table(&["LICENSE", "KIND", "GIVES", "EXPIRES"], licenses.iter().map(license).collect())
+        + &table(&["METER", "IN USE"], meters.iter().map(meter).collect())
+}
+
+/// What expires first comes first.
+fn watched(all: &[WatchedLicense]) -> String {
+    let mut all: Vec<_> = all.iter().collect();
+    all.sort_by_key(|one| (one.license.expires.is_none(), one.license.expires));
+    let row = |WatchedLicense { license, sources, used, limit }: &WatchedLicense| {
+        let used = usage(*used, *limit, &license.unit);
+        vec![plain(&license.label), shown(sources, Kind::InlineVec), gives(license), used, expiry(license.expires)]
+    };
+    grid(&["LICENSE", "SOURCES", "GIVES", "IN USE", "EXPIRES"], all.into_iter().map(row).collect(), &[])
+}
+
+fn gives(license: &SourceLicense) -> String {
+    license.amount.map_or("-".to_owned(), |amount| plain(&amount_text(amount, &license.unit)))
+}
+
+fn usage(used: Option<u64>, limit: Option<u64>, unit: &str) -> String {
+    let used = used.map_or("not known".to_owned(), |used| amount_text(used, unit));
+    plain(&limit.map_or_else(|| used.clone(), |limit| format!("{used} of {}", amount_text(limit, unit))))
+}
+
+fn expiry(time: Option<Timestamp>) -> String {
+    time.map_or("never".to_owned(), |time| {
+        let (day, now, then) = (time.0.format("%F"), super::now(), Moment(time.millis()));
+        if then > now { format!("{day}, in {}", print::duration_text(now, then)) } else { format!("{day}, expired") }
+    })
+}

@@ -1,0 +1,140 @@
+//! `token`: API tokens, for machines.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use quartermaster_api::fields::name;
+use quartermaster_api::fields::pointer;
+use quartermaster_client::types::TokenAnswer;
+use quartermaster_client::{Client, Request};
+use quartermaster_types::duration;
+use serde_json::json;
+
+use super::print::{Field, Kind};
+use super::{Context, Failure, Response, files, labels, new_credential};
+
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster token create --restricted --label ci --ttl 90d --out ci.token
+  quartermaster token list
+  quartermaster token revoke 12";
+
+#[derive(Debug, Subcommand)]
+#[command(before_help = EXAMPLES)]
+pub(super) enum TokenCommand {
+    /// List your tokens; with the right manage_users, everybody's
+    #[command(visible_alias = "ls")]
+    List {
+        /// Only this user's
+        #[arg(long = "of", value_name = "NAME")]
+        owner: Option<String>,
+    },
+    /// Create a token; it is shown once
+    #[command(visible_alias = "add")]
+    Create(Create),
+    /// Revoke a token
+    #[command(visible_alias = "rm", aliases = ["delete", "remove"])]
+    Revoke {
+        /// Its id or label
+        id: String,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Create {
+    /// What it is for
+    #[arg(long, default_value = "")]
+    pub(super) label: String,
+    /// How long it is valid, such as 12h or 90d
+    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
+    ttl: Option<Duration>,
+    /// Make it unable to create tokens, passwords, users and tickets; it can still take seats
+    #[arg(long)]
+    restricted: bool,
+    /// Whose it is [default: yours]
+    #[arg(long = "of", value_name = "NAME")]
+    pub(super) owner: Option<String>,
+    /// File for the token, which only you can read [default: standard output]
+    #[arg(long, value_name = "FILE")]
+    pub(super) out: Option<PathBuf>,
+}
+
+const COLUMNS: [Field; 8] = [
+    ("ID", pointer!(Token.id), Kind::Plain),
+    ("USER", pointer!(Token.user), Kind::Plain),
+    ("KIND", pointer!(Token.kind), Kind::Plain),
+    ("LABEL", pointer!(Token.label), Kind::Plain),
+    ("CREATED", pointer!(Token.created), Kind::Plain),
+    ("EXPIRES", pointer!(Token.expires), Kind::Plain),
+    ("LAST USED", pointer!(Token.last_used), Kind::Plain),
+    ("RESTRICTED", pointer!(Token.restricted), Kind::Plain),
+];
+
+impl TokenCommand {
+    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let client = context.client.connect()?;
+        match self {
+            TokenCommand::List { owner } => {
+                let request = Request::get(["tokens"]).query("all", true).maybe("user", owner);
+                context.out.list(&client.send(request).await?.json()?, &COLUMNS)
+            }
+            TokenCommand::Create(create) => {
+                create.hand_over(context, &client, create.request(context, &client).await?).await
+            }
+            TokenCommand::Revoke { id } => {
+                let id = labels::token(&client, id).await?;
+                client.send(Request::delete(["tokens", &id])).await?;
+                context.out.say(&format!("token {id} is revoked"));
+                Ok(())
+            }
+        }
+    }
+}
+
+impl Create {
+    pub(super) async fn request(&self, context: &Context, client: &Client) -> Result<Response<TokenAnswer>, Failure> {
+        self.out.as_deref().filter(|_| !context.client.is_dry_run()).map(new_credential::check_writable).transpose()?;
+        let mut body = json!({ "label": self.label, "ttl_ms": self.ttl.map(duration::millis), "user": self.owner });
+        // older nodes refuse the field
+        if self.restricted {
+            body["restricted"] = true.into();
+        }
+        Response::to(Request::post(["tokens"]).json(&body), client).await.map_err(|error| {
+            let failure = Failure::from(error);
+            let is_too_old = failure.message.contains("unknown field `restricted`");
+            if is_too_old { failure.hint("restricted tokens need version 0.4 on every node") } else { failure }
+        })
+    }
+
+    /// Shows the token, and revokes it if that fails.
+    pub(super) async fn hand_over(
+        &self,
+        context: &Context,
+        client: &Client,
+        made: Response<TokenAnswer>,
+    ) -> Result<(), Failure> {
+        let id = made.facts.id;
+        match self.show(context, made) {
+            Err(failure) if !context.client.is_dry_run() => {
+                let is_unread = failure == Failure::broken_pipe();
+                let failure = if is_unread { Failure::failed("standard output is closed") } else { failure };
+                Err(new_credential::revoke_token(client, id, failure).await)
+            }
+            shown => shown,
+        }
+    }
+
+    /// Prints the token, or writes it to its file.
+    pub(super) fn show(&self, context: &Context, made: Response<TokenAnswer>) -> Result<(), Failure> {
+        let line = format!("{}\n", made.token);
+        context.out.say(&format!("token {}; it is shown only once", made.facts.id));
+        let Some(path) = &self.out else { return context.out.either(&made.json, || line) };
+        let facts = made.without(name!(TokenAnswer.token));
+        if context.client.is_dry_run() {
+            return context.out.one(&facts, &COLUMNS);
+        }
+        files::write_new(path, line.as_bytes(), true)?;
+        new_credential::keep_if_shown(path, context.out.one(&facts, &COLUMNS))
+    }
+}

@@ -1,0 +1,52 @@
+//! Reads TOML files that may be large. The parser's memory depends on the number of values and tables rather than on
+//! the size of the file, so these are counted first.
+
+use std::path::Path;
+
+use toml_parser::Source;
+use toml_parser::lexer::TokenKind;
+
+use super::{Failure, files};
+
+/// The maximum number of keys, values, punctuation marks and runs of blanks. A million slaves in pools take four
+/// million.
+const MAX_TOKENS: usize = 4_500_000;
+/// The maximum number of tables and lists. The parser needs about a kilobyte for a table.
+const MAX_TABLES: usize = 200_000;
+
+/// Returns the text of a file, `-` for standard input.
+pub(super) fn read(path: &Path) -> Result<String, Failure> {
+    let text = files::read_text(path, files::FILE_BYTES)?;
+    check(&text).map_err(|why| Failure::usage(format!("{}: {why}", path.display())))?;
+    Ok(text)
+}
+
+fn check(text: &str) -> Result<(), String> {
+    let mut tables = 0;
+    for (index, token) in Source::new(text).lex().filter(|token| token.kind() != TokenKind::Eof).enumerate() {
+        // a dot in a key opens a table, too
+        let opens = matches!(token.kind(), TokenKind::LeftSquareBracket | TokenKind::LeftCurlyBracket | TokenKind::Dot);
+        tables += usize::from(opens);
+        if tables > MAX_TABLES {
+            return Err(format!("more than {MAX_TABLES} tables and lists"));
+        }
+        if index >= MAX_TOKENS {
+            return Err(format!("more than {MAX_TOKENS} keys, values and separators"));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tables_and_tokens_are_counted_but_not_what_is_in_strings() {
+        for (chunk, limit) in [("{", MAX_TABLES), ("a.", MAX_TABLES), (",", MAX_TOKENS)] {
+            assert_eq!(check(&chunk.repeat(limit)), Ok(()));
+            assert!(check(&chunk.repeat(limit + 1)).unwrap_err().contains(&limit.to_string()));
+        }
+        assert_eq!(check(&format!("a = '{}'", ".".repeat(MAX_TABLES + 1))), Ok(()));
+    }
+}

@@ -1,0 +1,178 @@
+//! `usage`: reports usage.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use quartermaster_api::fields::pointer;
+use quartermaster_client::types::UsageHours;
+use quartermaster_client::{Report, ReportResult, Request, Row};
+use quartermaster_types::quantity;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::print::{self, Field, Kind, Output};
+use super::usage_history::{Changes, History};
+use super::{Context, Failure, Response, files, report_file};
+
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster usage report --slave 4F2C… --sequence 17 --bytes 120MB --sourcetype syslog
+  quartermaster usage report --file reports.ndjson
+  quartermaster usage history --from 2026-11-01 --to 2026-11-22 --by sourcetype
+  quartermaster usage history --top --pool web
+  quartermaster usage history --top --pool web --by sourcetype
+
+A file holds one report, {\"reports\":[…]}, a list of reports, or one report a line. Each report is counted once,
+however often it is sent: the slave's sequence, or the report_id, identifies it.";
+
+/// Most reports that are sent in one request.
+const REPORTS_PER_REQUEST: usize = 1_000;
+/// How many results are laid out at a time. A row of a table takes two kilobytes until it is printed.
+const ROWS_AT_ONCE: usize = 20_000;
+
+#[derive(Debug, Subcommand)]
+#[command(before_help = EXAMPLES)]
+pub(super) enum UsageCommand {
+    /// Report usage
+    Report(Box<ReportArgs>),
+    /// Show usage by license day, or with --top who used most
+    History(History),
+    /// Show usage of the last 48 hours
+    Hours,
+    /// Show the largest changes against the same weekday a week before
+    Changes(Changes),
+}
+
+#[derive(Debug, Args)]
+pub(super) struct ReportArgs {
+    /// File with reports in JSON, - for standard input
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["slave", "bytes"], required_unless_present = "slave")]
+    file: Option<PathBuf>,
+    /// The slave's GUID
+    #[arg(long, value_name = "GUID", requires = "bytes")]
+    slave: Option<String>,
+    /// The report's sequence number, which counts up within the epoch
+    #[arg(long, required_unless_present_any = ["report_id", "file"])]
+    sequence: Option<u64>,
+    /// The slave's epoch
+    #[arg(long)]
+    epoch: Option<String>,
+    /// The slave's own id for the report
+    #[arg(long)]
+    report_id: Option<String>,
+    /// The requested pool
+    #[arg(long)]
+    pool: Option<String>,
+    /// When the bytes were indexed, in RFC 3339 [default: now]
+    #[arg(long)]
+    time: Option<String>,
+    /// How many bytes, such as 120MB
+    #[arg(long, value_parser = quantity::bytes)]
+    bytes: Option<u64>,
+    /// Of which sourcetype
+    #[arg(long)]
+    sourcetype: Option<String>,
+    /// From which host
+    #[arg(long)]
+    host: Option<String>,
+    /// From which source
+    #[arg(long)]
+    source: Option<String>,
+    /// Into which index
+    #[arg(long)]
+    index: Option<String>,
+}
+
+const RESULT: [Field; 5] = [
+    ("SEQUENCE", "/sequence", Kind::Plain),
+    ("REPORT ID", "/report_id", Kind::Plain),
+    ("STATUS", "/status", Kind::Plain),
+    ("POOL", "/pool", Kind::Plain),
+    ("REASON", "/reason", Kind::Plain),
+];
+
+const HOUR: [Field; 2] =
+    [("START", pointer!(UsageHour.start), Kind::Plain), ("USED", pointer!(UsageHour.bytes), Kind::Bytes)];
+
+impl UsageCommand {
+    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+        match self {
+            UsageCommand::Report(report) => report.send(context).await,
+            UsageCommand::History(history) => history.run(context).await,
+            UsageCommand::Hours => {
+                let hours =
+                    Response::<UsageHours>::to(Request::get(["usage", "hours"]), &context.client.connect()?).await?;
+                context.out.either(&hours.json, || context.out.table(hours.rows(pointer!(UsageHours.hours)), &HOUR))
+            }
+            UsageCommand::Changes(changes) => changes.run(context).await,
+        }
+    }
+}
+
+impl ReportArgs {
+    async fn send(self, context: &Context) -> Result<(), Failure> {
+        let reports = match &self.file {
+            Some(path) => report_file::parse(&files::read_text(path, files::FILE_BYTES)?)
+                .map_err(|why| Failure::usage(format!("{}: {why}", path.display())))?,
+            None => vec![self.report()],
+        };
+        let client = context.client.connect()?;
+        let bar = print::bar(reports.len().div_ceil(REPORTS_PER_REQUEST) as u64, "reporting");
+        let (mut results, mut next) = (Vec::with_capacity(reports.len()), 0);
+        for reports in reports.chunks(REPORTS_PER_REQUEST) {
+            let response = client.report(reports).await?;
+            results.extend(response.results);
+            next = response.next_report_in_ms;
+            bar.inc(1);
+        }
+        bar.finish_and_clear();
+        let refused = results.iter().filter(|result| !result.is_counted()).count();
+        let count = results.len();
+        drop(reports);
+        show(context.out, &Results { next_report_in_ms: next, results })?;
+        if refused > 0 {
+            return Err(Failure::refused(format!("{refused} of {count} reports were refused")));
+        }
+        Ok(())
+    }
+
+    fn report(self) -> Report {
+        let row = Row {
+            bytes: self.bytes.unwrap_or_default(),
+            sourcetype: self.sourcetype,
+            host: self.host,
+            source: self.source,
+            index: self.index,
+        };
+        Report {
+            slave: self.slave.unwrap_or_default(),
+            sequence: self.sequence,
+            epoch: self.epoch,
+            report_id: self.report_id,
+            pool: self.pool,
+            time: self.time,
+            rows: vec![row],
+            ..Report::default()
+        }
+    }
+}
+
+/// The results of all requests.
+#[derive(Serialize)]
+struct Results {
+    next_report_in_ms: u64,
+    results: Vec<ReportResult>,
+}
+
+fn show(out: Output, all: &Results) -> Result<(), Failure> {
+    if out.is_json() {
+        let text = serde_json::to_string_pretty(all).map_err(|error| Failure::failed(error.to_string()))?;
+        return out.text(&(text + "\n"));
+    }
+    for (index, results) in all.results.chunks(ROWS_AT_ONCE).enumerate() {
+        let table = out.table(&results.iter().map(|result| json!(result)).collect::<Vec<Value>>(), &RESULT);
+        let rows = table.split_once('\n').map_or("", |(_head, rows)| rows);
+        out.text(if index == 0 { &table } else { rows })?;
+    }
+    Ok(())
+}

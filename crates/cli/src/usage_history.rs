@@ -1,0 +1,206 @@
+//! `usage history` and `usage changes`: who used how much, and when.
+
+use clap::builder::ArgPredicate;
+use clap::{Args, ValueEnum};
+use quartermaster_api::fields::{name, pointer};
+use quartermaster_client::types::{Date, UsageChange, UsageChanges, UsageDay, UsageHistory, UsageTop, UsageTopRow};
+use quartermaster_client::{Client, Request};
+use quartermaster_core::domain::state::RULES_7;
+use serde_json::{Value, json};
+
+use super::print::{self, Field, Kind, shown};
+use super::{Context, Failure, Response, csv};
+
+#[derive(Debug, Args)]
+pub(super) struct History {
+    /// The first day, such as 2026-11-01
+    #[arg(long, value_name = "DAY", conflicts_with = "top")]
+    from: Option<String>,
+    /// The last day; with --top, the day [default: today]
+    #[arg(long, visible_alias = "day", value_name = "DAY")]
+    to: Option<String>,
+    #[command(flatten)]
+    grouping: Grouping,
+    /// The N largest of one day, with share, average, peak and the change against a week ago [default: 10]
+    #[arg(long, value_name = "N", num_args = 0..=1, default_missing_value = "10")]
+    top: Option<u64>,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Changes {
+    /// The day, such as 2026-11-22 [default: yesterday]
+    #[arg(long)]
+    day: Option<String>,
+    #[command(flatten)]
+    grouping: Grouping,
+    /// How many
+    #[arg(long, default_value_t = 10)]
+    limit: u64,
+}
+
+#[derive(Debug, Args)]
+struct Grouping {
+    /// What to group the usage by
+    #[arg(long, default_value = "pool", default_value_if("pool", ArgPredicate::IsPresent, "slave"))]
+    by: Dimension,
+    /// Only the usage of this pool, by slave unless you say --by sourcetype
+    #[arg(long)]
+    pool: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum Dimension {
+    /// Pools
+    Pool,
+    /// Stacks
+    Stack,
+    /// Slaves
+    Slave,
+    /// Sourcetypes
+    Sourcetype,
+    /// Hosts
+    Host,
+    /// Sources
+    Source,
+    /// Indexes
+    Index,
+}
+
+const CHANGE: [Field; 4] = [
+    ("NAME", pointer!(UsageChange.name), Kind::Plain),
+    ("A WEEK BEFORE", pointer!(UsageChange.before_bytes), Kind::Bytes),
+    ("USED", pointer!(UsageChange.used_bytes), Kind::Bytes),
+    ("LABEL", pointer!(UsageChange.label), Kind::Plain),
+];
+
+const TOP: [Field; 8] = [
+    ("NAME", pointer!(UsageTopRow.name), Kind::Plain),
+    ("LABEL", pointer!(UsageTopRow.label), Kind::Plain),
+    ("USED", pointer!(UsageTopRow.used_bytes), Kind::Bytes),
+    ("SHARE", pointer!(UsageTopRow.share_permille), Kind::Plain),
+    ("AVERAGE", pointer!(UsageTopRow.average_bytes), Kind::Bytes),
+    ("PEAK", pointer!(UsageTopRow.peak_bytes), Kind::Bytes),
+    ("PEAK DAY", pointer!(UsageTopRow.peak_day), Kind::Plain),
+    ("A WEEK BEFORE", pointer!(UsageTopRow.before_bytes), Kind::Bytes),
+];
+
+impl Grouping {
+    async fn request(self, client: &Client, path: &str) -> Result<Request, Failure> {
+        // an older node would ignore the pool
+        if self.pool.is_some() && client.cluster().await?.rules < RULES_7 {
+            return Err(Failure::refused("usage within a pool needs rules 7").hint("see quartermaster cluster upgrade"));
+        }
+        let by = self.by.to_possible_value();
+        Ok(Request::get(["usage", path]).maybe("by", by.as_ref().map(|by| by.get_name())).maybe("pool", self.pool))
+    }
+}
+
+impl History {
+    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let (client, out) = (context.client.connect()?, context.out);
+        if let Some(limit) = self.top {
+            let request = self.grouping.request(&client, "top").await?.maybe("day", self.to).query("limit", limit);
+            let top = Response::<UsageTop>::to(request, &client).await?;
+            out.say(&format!("{}: {} in all", top.day, shown(top.bytes, Kind::Bytes)));
+            say_if_not_kept(top.day, Some(top.kept_from));
+            let rows = top.rows(pointer!(UsageTop.rows));
+            return out.either(&top.json, || if out.is_csv() { csv::csv(rows, &TOP) } else { top_table(&top) });
+        }
+        let request = self.grouping.request(&client, "days").await?.maybe("from", self.from.as_ref());
+        let history = Response::<UsageHistory>::to(request.maybe("to", self.to), &client).await?;
+        say_if_not_kept(history.from, history.kept_from.filter(|_| self.from.is_some()));
+        out.either(&history.json, || {
+            if out.is_csv() { csv::csv(&day_rows(&history.days), &DAY) } else { history_table(&history) }
+        })
+    }
+}
+
+impl Changes {
+    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let (client, out) = (context.client.connect()?, context.out);
+        let request = self.grouping.request(&client, "changes").await?.maybe("day", self.day);
+        let changes = Response::<UsageChanges>::to(request.query("limit", self.limit), &client).await?;
+        out.say(&format!("{} against {}", changes.day, changes.against));
+        say_if_not_kept(changes.against, Some(changes.kept_from));
+        let row = |row: &UsageChange| {
+            let name = shown(row.label.as_ref().unwrap_or(&row.name), Kind::Plain);
+            vec![name, shown(row.before_bytes, Kind::Bytes), shown(row.used_bytes, Kind::Bytes)]
+        };
+        out.either(&changes.json, || {
+            if out.is_csv() {
+                return csv::csv(changes.rows(pointer!(UsageChanges.rows)), &CHANGE);
+            }
+            print::grid(&["NAME", "A WEEK BEFORE", "USED"], changes.rows.iter().map(row).collect(), &[1, 2])
+        })
+    }
+}
+
+/// Says so if a day is earlier than what the cluster keeps.
+fn say_if_not_kept(day: Date, kept_from: Option<Date>) {
+    if let Some(first) = kept_from.filter(|first| day < *first) {
+        print::say(&format!("this usage is known from {first} on"));
+    }
+}
+
+fn top_table(top: &UsageTop) -> String {
+    let row = |row: &UsageTopRow| {
+        let change = row.before_bytes.map_or("-".to_owned(), |before| {
+            let sign = if row.used_bytes < before { '-' } else { '+' };
+            format!("{sign}{}", shown(row.used_bytes.abs_diff(before), Kind::Bytes))
+        });
+        vec![
+            shown(row.label.as_ref().unwrap_or(&row.name), Kind::Plain),
+            shown(row.used_bytes, Kind::Bytes),
+            format!("{}.{} %", row.share_permille / 10, row.share_permille % 10),
+            change,
+            shown(row.average_bytes, Kind::Bytes),
+            shown(row.peak_bytes, Kind::Bytes),
+            shown(row.peak_day, Kind::Plain),
+        ]
+    };
+    let heads = [&top.by.to_uppercase(), "USED", "SHARE", "VS. A WEEK AGO", "AVERAGE", "PEAK", "PEAK DAY"];
+    print::grid(&heads, top.rows.iter().map(row).collect(), &[1, 2, 3, 4, 5])
+}
+
+const DAY: [Field; 7] = [
+    ("DAY", pointer!(UsageDay.day), Kind::Plain),
+    ("NAME", pointer!(UsageRow.name), Kind::Plain),
+    ("USED", pointer!(UsageRow.used_bytes), Kind::Bytes),
+    ("QUOTA", pointer!(UsageRow.quota_bytes), Kind::Bytes),
+    ("OVER", pointer!(UsageRow.over), Kind::Plain),
+    ("CLOSED", pointer!(UsageDay.closed), Kind::Plain),
+    ("LABEL", pointer!(UsageRow.label), Kind::Plain),
+];
+
+/// The rows of all days, each with its day. Totals are left out, so that a spreadsheet does not count bytes twice.
+fn day_rows(days: &[UsageDay]) -> Vec<Value> {
+    let rows = days.iter().flat_map(|day| {
+        day.rows.iter().map(|row| {
+            let mut row = json!(row);
+            row[name!(UsageDay.day)] = json!(day.day);
+            row[name!(UsageDay.closed)] = json!(day.closed);
+            row
+        })
+    });
+    rows.collect()
+}
+
+/// A table with a line for each day and name.
+fn history_table(history: &UsageHistory) -> String {
+    let mut rows = Vec::new();
+    for day in &history.days {
+        let (total, closed) = (shown(day.bytes, Kind::Bytes), shown(day.closed, Kind::Plain));
+        rows.push(vec![day.day.to_string(), "(all)".to_owned(), total, String::new(), String::new(), closed]);
+        rows.extend(day.rows.iter().map(|row| {
+            vec![
+                day.day.to_string(),
+                shown(row.label.as_ref().unwrap_or(&row.name), Kind::Plain),
+                shown(row.used_bytes, Kind::Bytes),
+                shown(row.quota_bytes, Kind::Bytes),
+                shown(row.over, Kind::Plain),
+                String::new(),
+            ]
+        }));
+    }
+    print::grid(&["DAY", &history.by.to_uppercase(), "USED", "QUOTA", "OVER", "DAY CLOSED"], rows, &[2, 3])
+}

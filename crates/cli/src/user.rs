@@ -1,0 +1,258 @@
+//! `user`: users and their rights.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use clap::Subcommand;
+use quartermaster_api::fields::pointer;
+use quartermaster_client::types::{KnownRight, LockOut, Page, Rights, User};
+use quartermaster_client::{Client, Request, Secret};
+use serde_json::{Map, json};
+
+use super::list::{self, Names};
+use super::print::{Field, Kind, Output, grid, lines, shown};
+use super::search::Search;
+use super::{Context, Failure, Response, ask, labels};
+
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster user create jane --role operator
+  quartermaster user create idx7 --role reporter --slave 4F2C… --new-password-file idx7.password
+  quartermaster user create watcher --role reporter --source splunk-eu --new-password-file watcher.password
+  quartermaster user create batch --role seat_holder --no-password
+  quartermaster user password jane
+  quartermaster user unlock jane
+  quartermaster user edit jane --disable
+  quartermaster user rights jane";
+
+#[derive(Debug, Subcommand)]
+#[command(before_help = EXAMPLES)]
+pub(super) enum UserCommand {
+    /// List users
+    #[command(visible_alias = "ls")]
+    List {
+        #[command(flatten)]
+        search: Search,
+    },
+    /// Show a user
+    Show {
+        /// Its name
+        name: String,
+    },
+    /// Create a user
+    #[command(visible_alias = "add")]
+    Create {
+        /// Its name
+        name: String,
+        /// A role; may be given several times
+        #[arg(long = "role", value_name = "ROLE", value_parser = list::names)]
+        roles: Vec<Names>,
+        /// The one slave that it may report for, by GUID, name or label
+        #[arg(long, value_name = "GUID")]
+        slave: Option<String>,
+        /// The one source that it may report on; without --slave it may then report no usage
+        #[arg(long, value_name = "NAME")]
+        source: Option<String>,
+        /// File with its password, - for standard input; without it you are prompted
+        #[arg(long, value_name = "FILE")]
+        new_password_file: Option<PathBuf>,
+        /// For a program that uses API tokens: set a password that nobody knows
+        #[arg(long, conflicts_with = "new_password_file")]
+        no_password: bool,
+    },
+    /// Change a user; options that are not given stay unchanged
+    Edit {
+        /// Its name
+        name: String,
+        /// A role; may be given several times; replaces the present ones
+        #[arg(long = "role", value_name = "ROLE", value_parser = list::names)]
+        roles: Vec<Names>,
+        /// Disable the user and its tokens
+        #[arg(long, conflicts_with = "enable")]
+        disable: bool,
+        /// Enable the user again
+        #[arg(long)]
+        enable: bool,
+        /// The one slave that it may report for, by GUID or label
+        #[arg(long, value_name = "GUID", conflicts_with = "any_slave")]
+        slave: Option<String>,
+        /// Let it report for any slave
+        #[arg(long)]
+        any_slave: bool,
+        /// The one source that it may report on; unless it has a slave, it may then report no usage
+        #[arg(long, value_name = "NAME", conflicts_with = "no_source")]
+        source: Option<String>,
+        /// Lift its binding to a source
+        #[arg(long)]
+        no_source: bool,
+    },
+    /// Set a password: your own, or anybody's with the right manage_users
+    Password {
+        /// The user's name
+        name: String,
+        /// File with the new password, - for standard input; without it you are prompted
+        #[arg(long, value_name = "FILE")]
+        new_password_file: Option<PathBuf>,
+    },
+    /// Lift a user's lock-outs after wrong passwords, from all addresses, and reset its daily limits
+    Unlock {
+        /// Its name
+        name: String,
+    },
+    /// Delete a user and its tokens
+    #[command(visible_alias = "rm", aliases = ["remove"])]
+    Delete {
+        /// Its name
+        name: String,
+        /// Do not ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
+    },
+    /// Show a user's rights, with each product's names for them; without a name, show all rights
+    Rights {
+        /// Its name
+        name: Option<String>,
+    },
+    /// Show who you are, and what you may do
+    Whoami,
+}
+
+const COLUMNS: [Field; 7] = [
+    ("NAME", pointer!(User.name), Kind::Plain),
+    ("ROLES", pointer!(User.roles), Kind::Plain),
+    ("GROUPS", pointer!(User.groups), Kind::Plain),
+    ("DISABLED", pointer!(User.disabled), Kind::Plain),
+    ("SLAVE", pointer!(User.slave), Kind::Plain),
+    ("CREATED", pointer!(User.created), Kind::Plain),
+    ("SOURCE", pointer!(User.source), Kind::Plain),
+];
+
+const WHOAMI: [Field; 8] = [
+    ("Name", pointer!(Identity.username), Kind::Plain),
+    ("Signed in by", pointer!(Identity.credential), Kind::Plain),
+    ("Roles", pointer!(Identity.roles), Kind::Plain),
+    ("Groups", pointer!(Identity.groups), Kind::Plain),
+    ("Rights", pointer!(Identity.rights), Kind::Plain),
+    ("Slave", pointer!(Identity.slave), Kind::Plain),
+    ("Notices", pointer!(Identity.notices), Kind::Plain),
+    ("Source", pointer!(Identity.source), Kind::Plain),
+];
+
+impl UserCommand {
+    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let client = context.client.connect()?;
+        let out = context.out;
+        match self {
+            UserCommand::List { search } => out.list(
+                &search
+                    .list(&client, Request::get(["users"]).query("all", true), |user: &User| vec![&user.name])
+                    .await?,
+                &COLUMNS,
+            ),
+            UserCommand::Show { name } => show(out, &Response::to(Request::get(["users", &name]), &client).await?),
+            UserCommand::Create { name, roles, slave, source, new_password_file, no_password } => {
+                let slave = slave_id(&client, slave).await?;
+                let password = first_password(new_password_file.as_deref(), no_password)?;
+                let mut body =
+                    json!({ "name": name, "password": password.expose(), "roles": list::all(roles), "slave": slave });
+                // Older nodes refuse the field.
+                if let Some(source) = source {
+                    body["source"] = source.into();
+                }
+                out.one(&client.send(Request::post(["users"]).json(&body)).await?.json()?, &COLUMNS)
+            }
+            UserCommand::Edit { name, roles, disable, enable, slave, any_slave, source, no_source } => {
+                let mut body = Map::new();
+                if !roles.is_empty() {
+                    body.insert("roles".to_owned(), list::all(roles).into());
+                }
+                if disable || enable {
+                    body.insert("disabled".to_owned(), disable.into());
+                }
+                if any_slave || slave.is_some() {
+                    body.insert("slave".to_owned(), slave_id(&client, slave).await?.into());
+                }
+                if no_source || source.is_some() {
+                    body.insert("source".to_owned(), source.into());
+                }
+                if body.is_empty() {
+                    return Err(Failure::usage("nothing to change").hint("see quartermaster user edit --help"));
+                }
+                out.one(&client.send(Request::patch(["users", &name]).json(&body)).await?.json()?, &COLUMNS)
+            }
+            UserCommand::Password { name, new_password_file } => {
+                let password = ask::new_secret(new_password_file.as_deref(), "password", "--new-password-file FILE")?;
+                let body = json!({ "password": password.expose() });
+                client.send(Request::put(["users", &name, "password"]).json(&body)).await?;
+                out.say(&format!("{name} has a new password"));
+                Ok(())
+            }
+            UserCommand::Unlock { name } => {
+                client.send(Request::post(["users", &name, "unlock"])).await?;
+                out.say(&format!("{name} can log in again from every address"));
+                Ok(())
+            }
+            UserCommand::Delete { name, yes } => {
+                context.client.confirm_if_signed_in(&format!("delete user {name} and its tokens?"), yes)?;
+                client.send(Request::delete(["users", &name])).await?;
+                out.say(&format!("deleted user {name}"));
+                Ok(())
+            }
+            UserCommand::Rights { name: None } => {
+                let reply = Response::<Page<KnownRight>>::to(Request::get(["rights"]), &client).await?;
+                out.either(&reply.json, || rights_table(&reply.items))
+            }
+            UserCommand::Rights { name: Some(name) } => {
+                let reply = Response::<Rights>::to(Request::get(["users", &name, "rights"]), &client).await?;
+                out.either(&reply.json, || rights(&reply))
+            }
+            UserCommand::Whoami => out.one(&client.send(Request::get(["whoami"])).await?.json()?, &WHOAMI),
+        }
+    }
+}
+
+fn show(out: Output, user: &Response<User>) -> Result<(), Failure> {
+    if out.is_csv() {
+        return out.one(&user.json, &COLUMNS);
+    }
+    out.either(&user.json, || lines(&user.json, &COLUMNS) + &user.lock_outs.iter().map(lock_out).collect::<String>())
+}
+
+fn first_password(file: Option<&Path>, is_unknown: bool) -> Result<Secret, Failure> {
+    if is_unknown {
+        return Ok(ask::unknown_password());
+    }
+    ask::new_secret(file, "password", "--new-password-file FILE, or --no-password")
+}
+
+async fn slave_id(client: &Client, slave: Option<String>) -> Result<Option<String>, Failure> {
+    Ok(labels::slaves(client, slave.into_iter().collect()).await?.pop())
+}
+
+fn lock_out(lock: &LockOut) -> String {
+    let (address, since) = (shown(&lock.address, Kind::Plain), shown(lock.since, Kind::Plain));
+    format!("locked out from {address} since {since} until {}\n", lock.until)
+}
+
+/// A user's rights, one per line, followed by each product's names for them.
+fn rights(all: &Rights) -> String {
+    let ours: String = all.rights.iter().map(|right| format!("{right}\n")).collect();
+    let products = all.dialects.iter().map(|(product, its)| {
+        [("privileges", &its.privileges), ("roles", &its.roles)]
+            .map(|(what, names)| format!("{product:<8} {what:<10}  {}\n", shown(names, Kind::Plain)))
+            .concat()
+    });
+    format!("{ours}\n{}", products.collect::<String>())
+}
+
+/// All rights, with a column for each product's names.
+fn rights_table(rights: &[KnownRight]) -> String {
+    let products: BTreeSet<&String> = rights.iter().flat_map(|right| right.dialects.keys()).collect();
+    let heads: Vec<String> = products.iter().map(|product| product.to_uppercase()).collect();
+    let heads: Vec<&str> = std::iter::once("RIGHT").chain(heads.iter().map(String::as_str)).collect();
+    let row = |right: &KnownRight| -> Vec<String> {
+        let names = products.iter().map(|product| shown(right.dialects.get(*product), Kind::Plain));
+        std::iter::once(right.name.clone()).chain(names).collect()
+    };
+    grid(&heads, rights.iter().map(row).collect(), &[])
+}

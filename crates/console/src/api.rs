@@ -1,0 +1,185 @@
+//! Calls `/api/v1` inside this node, on behalf of a browser.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use hyper::header::{HeaderValue, USER_AGENT};
+use hyper::{HeaderMap, Method, StatusCode};
+use quartermaster_api::api::error::ApiError;
+use quartermaster_api::api::refusal_messages::for_people;
+use quartermaster_api::api::request::{Head, Raw, Request};
+use quartermaster_api::api::response::{Content, Response};
+use quartermaster_api::api::{Context, DialectId};
+use quartermaster_api::auth::Credentials;
+use quartermaster_types::api::{Done, ErrorDetail, ErrorResponse, Refusal};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tokio::time::Instant;
+
+use super::url::Url;
+
+/// How long one call may take.
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+pub(super) type Result<T> = std::result::Result<T, Problem>;
+
+/// Why something could not be shown or done, mostly in the API's words.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Problem {
+    pub(super) status: StatusCode,
+    pub(super) message: String,
+    /// The API's `error` object, if it was the API that refused.
+    pub(super) error: Box<ErrorDetail>,
+    /// The journal record of a rule's refusal.
+    pub(super) record: Option<String>,
+}
+
+impl Problem {
+    pub(super) fn new(status: StatusCode, message: impl Into<String>) -> Problem {
+        Problem { status, message: message.into(), ..Problem::default() }
+    }
+
+    pub(super) fn bad_input(message: impl Into<String>) -> Problem {
+        Problem::new(StatusCode::BAD_REQUEST, message)
+    }
+
+    pub(super) fn no_page() -> Problem {
+        Problem::new(StatusCode::NOT_FOUND, "there is no such page")
+    }
+
+    pub(super) fn of(head: &Head, error: impl Into<ApiError>) -> Problem {
+        Problem::in_reply(&DialectId::Native.error(head, &error.into()))
+    }
+
+    fn in_reply(response: &Response) -> Problem {
+        let error = Box::new(body::<ErrorResponse>(response).unwrap_or_default().error);
+        let record = header(response, "quartermaster-record").map(str::to_owned);
+        let message = for_people(Refusal::from_parts(&error.code, &error.numbers), &error.message);
+        Problem { status: response.status, message, error, record }
+    }
+
+    /// The rule's refusal, if it was one.
+    pub(super) fn refusal(&self) -> Option<Refusal> {
+        Refusal::from_parts(&self.error.code, &self.error.numbers)
+    }
+
+    pub(super) fn may_have_been_done(&self) -> bool {
+        self.error.done == Done::Unknown
+    }
+}
+
+/// A request to the API.
+#[derive(Clone)]
+pub(super) struct Call {
+    pub(super) method: Method,
+    pub(super) url: Url,
+    pub(super) body: Bytes,
+    /// The idempotency key; may be empty.
+    pub(super) key: String,
+    /// A person's reason, for the journal; may be empty.
+    pub(super) reason: String,
+    /// `If-Match` or `If-None-Match`, and its value.
+    pub(super) condition: Option<(&'static str, String)>,
+}
+
+impl Call {
+    pub(super) fn new(method: Method, url: Url, body: impl Into<Bytes>) -> Call {
+        Call { method, url, body: body.into(), key: String::new(), reason: String::new(), condition: None }
+    }
+}
+
+/// The API, as one browser's request reaches it.
+#[derive(Clone)]
+pub(super) struct Api {
+    pub(super) cx: Arc<Context>,
+    /// The browser's request.
+    pub(super) head: Arc<Head>,
+    pub(super) credential: Option<Credentials>,
+    /// The past moment that reads are about; empty for now.
+    pub(super) at: String,
+}
+
+impl Api {
+    pub(super) const fn new(cx: Arc<Context>, head: Arc<Head>) -> Api {
+        Api { cx, head, credential: None, at: String::new() }
+    }
+
+    /// Reads what this node has. A visit has waited before until that is up to date, or says how old it is.
+    pub(super) fn read(&self, url: Url) -> BoxFuture<'static, Result<Response>> {
+        self.send(&Call::new(Method::GET, url.with("consistency", "stale").with("at", &self.at), ""))
+    }
+
+    pub(super) async fn get<T: DeserializeOwned>(&self, url: Url) -> Result<T> {
+        body(&self.read(url).await?)
+    }
+
+    /// Sends a write, and once more if a failover got in its way. Its key keeps it from being done twice.
+    pub(super) async fn write(&self, call: &Call) -> Result<Response> {
+        match self.send(call).await {
+            Err(first) if first.status.is_server_error() && self.has_majority() => {
+                // only a rule's answer shows what became of the first attempt
+                let is_open = |second: &Problem| first.may_have_been_done() && second.record.is_none();
+                self.send(call).await.map_err(|second| if is_open(&second) { first.clone() } else { second })
+            }
+            answer => answer,
+        }
+    }
+
+    pub(super) fn has_majority(&self) -> bool {
+        self.cx.replica.status().quorum_lost.is_none()
+    }
+
+    pub(super) fn send(&self, call: &Call) -> BoxFuture<'static, Result<Response>> {
+        let (cx, request) = (Arc::clone(&self.cx), self.request(call));
+        Box::pin(async move {
+            let response = DialectId::Native.serve(cx, request?).await;
+            if response.status.is_success() { Ok(response) } else { Err(Problem::in_reply(&response)) }
+        })
+    }
+
+    fn request(&self, call: &Call) -> Result<Request> {
+        let mut headers = HeaderMap::new();
+        headers.insert(USER_AGENT, HeaderValue::from_static("quartermaster-console"));
+        let condition = call.condition.as_ref().map(|(name, text)| (*name, text));
+        for (name, text) in
+            [("idempotency-key", &call.key), ("quartermaster-reason", &call.reason)].into_iter().chain(condition)
+        {
+            if !text.is_empty() {
+                let value = HeaderValue::from_bytes(text.as_bytes());
+                headers.insert(name, value.map_err(|_invalid| Problem::bad_input("the form has control characters"))?);
+            }
+        }
+        let raw = Raw { method: call.method.clone(), path: call.url.path.clone(), query: call.url.query(), headers };
+        let (mut head, _always_utf8) = Head::of(raw, self.head.peer, Instant::now() + TIMEOUT);
+        head.credentials = self.credential.clone().map(Box::new);
+        Ok(Request { head: Arc::new(head), body: call.body.clone().into() })
+    }
+}
+
+/// A reply's JSON as a type.
+pub(super) fn body<T: DeserializeOwned>(response: &Response) -> Result<T> {
+    let bytes = match &response.body {
+        Content::Whole(bytes) => &bytes[..],
+        Content::Stream(_) => &[],
+    };
+    let unreadable = |error| {
+        Problem::new(StatusCode::INTERNAL_SERVER_ERROR, format!("the API's response is not as expected: {error}"))
+    };
+    serde_json::from_slice(bytes).map_err(unreadable)
+}
+
+pub(super) fn header<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
+    response.headers.iter().find(|(other, _)| other == name)?.1.to_str().ok()
+}
+
+/// A value as text, without JSON's quotes.
+pub(super) fn plain(value: &Value) -> String {
+    match value {
+        Value::Null => String::new(),
+        Value::String(text) => text.clone(),
+        Value::Array(items) => items.iter().map(plain).collect::<Vec<_>>().join(", "),
+        other => other.to_string(),
+    }
+}

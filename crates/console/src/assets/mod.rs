@@ -1,0 +1,29 @@
+//! The style sheet, the script and the icon. Their addresses hold a hash of all three, so browsers keep them for long.
+
+use std::sync::LazyLock;
+
+use hyper::StatusCode;
+use quartermaster_api::api::response::Response;
+use quartermaster_core::domain::name::{hex, sha256};
+
+use super::api::{Problem, Result};
+
+const FILES: [(&str, &str, &str); 3] = [
+    ("console.css", "text/css; charset=utf-8", include_str!("console.css")),
+    ("console.js", "text/javascript; charset=utf-8", include_str!("console.js")),
+    ("icon.svg", "image/svg+xml", include_str!("icon.svg")),
+];
+
+static HASH: LazyLock<String> = LazyLock::new(|| hex(&sha256(&FILES.map(|(_, _, text)| text.as_bytes()))[..6]));
+
+pub(super) fn address(name: &str) -> String {
+    format!("/ui/assets/{}-{name}", *HASH)
+}
+
+/// During an upgrade, a page may come from a node with other files. It gets ours, but must not keep them.
+pub(super) fn serve(file: &str) -> Result<Response> {
+    let (hash, name) = file.split_once('-').ok_or_else(Problem::no_page)?;
+    let (_, kind, text) = FILES.into_iter().find(|(known, _, _)| *known == name).ok_or_else(Problem::no_page)?;
+    let keep = if hash == *HASH { "public, max-age=31536000, immutable" } else { "no-store" };
+    Ok(Response::of(StatusCode::OK, kind, text).with("cache-control", keep))
+}

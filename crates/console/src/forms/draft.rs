@@ -1,0 +1,351 @@
+//! A form with what was typed so far: how it is sent, and the page that shows it.
+
+use hyper::{Method, StatusCode};
+use quartermaster_api::api::error::ApiError;
+use quartermaster_api::api::login::check_password;
+use quartermaster_api::api::response::Response;
+use quartermaster_api::auth::AuthError;
+use quartermaster_api::auth::password::ONE_TIME;
+use quartermaster_core::domain::state::RULES_7;
+use quartermaster_replica::Consistency;
+use quartermaster_types::api::{Refusal, SignedPosition, TokenAnswer};
+
+use super::action::{Action, Confirm, Then, fingerprint};
+use super::field::{Field, Kind, REPEATED};
+use super::subject::{Current, Subject};
+use super::{Values, asked_for, edits, preview, slaves, token};
+use crate::api::{self, Call, Problem, Result, header};
+use crate::export::attachment;
+use crate::url::Url;
+use crate::view::{Block, Control, Form, Input, Link, Notice, Page, Section, Tone, readable};
+use crate::visit::Visit;
+
+/// The idempotency key: a form that is sent twice is done once.
+pub(super) const KEY: &str = "_key";
+/// The version of the subject that the form began with.
+pub(super) const ETAG: &str = "_etag";
+pub(super) const REASON: &str = "_reason";
+/// The old password, when users set their own.
+const OLD_PASSWORD: &str = "_old_password";
+/// The fingerprint of the request whose preview was shown.
+const PREVIEWED: &str = "_previewed";
+/// The subject's name, as typed to confirm.
+const CONFIRMED: &str = "_confirmed";
+
+pub(super) struct Draft<'a> {
+    visit: &'a Visit,
+    screen: &'static str,
+    action: &'static Action,
+    current: Current,
+    values: Values,
+    /// The slaves that were typed, and have never reported.
+    unknown_slaves: Vec<String>,
+}
+
+impl<'a> Draft<'a> {
+    pub(super) async fn new(visit: &'a Visit, values: Values) -> Result<Draft<'a>> {
+        let (screen, action) = asked_for(&visit.api.head).ok_or_else(Problem::no_page)?;
+        if let Some(needs) = action.missing_right(visit) {
+            return Err(Problem::of(&visit.api.head, AuthError::Forbidden { needs }));
+        }
+        let current = match action.subject.load(visit).await {
+            // A double click on Delete: the subject is gone, and the key gives the first answer again.
+            Err(problem) if problem.status == StatusCode::NOT_FOUND && was_answered(visit, values.get(KEY)).await => {
+                Current { label: values.get(CONFIRMED).to_owned(), ..Current::default() }
+            }
+            current => current?,
+        };
+        Ok(Draft { visit, screen, action, current, values, unknown_slaves: Vec::new() })
+    }
+
+    /// A form that is filled with what holds now.
+    pub(super) async fn open(visit: &'a Visit) -> Result<Draft<'a>> {
+        let mut draft = Draft::new(visit, Values::default()).await?;
+        draft.rebase();
+        Ok(draft)
+    }
+
+    /// Puts what was typed on top of the subject as it is now.
+    fn rebase(&mut self) {
+        for field in self.action.fields {
+            edits::rebase(field, &mut self.values, field.text(&self.current.values[field.name]));
+        }
+        self.values.set(ETAG, &self.current.etag);
+    }
+
+    fn call(&self) -> Result<Call> {
+        let mut call = self.action.call(self.visit.param("name"), &self.values)?;
+        if self.creates_token() {
+            call.body = token::body(self.visit, &self.values, &call.body);
+        }
+        let condition = match self.action.subject {
+            _ if !self.action.is_conditional() || self.visit.rules < RULES_7 => None,
+            Subject::New(_) => Some(("if-none-match", "*".to_owned())),
+            _ => Some(("if-match", self.values.get(ETAG).to_owned())),
+        };
+        let (key, reason) = (self.values.get(KEY).to_owned(), self.values.get(REASON).trim().to_owned());
+        Ok(Call { key, reason, condition, ..call })
+    }
+
+    fn field(&self, kind: Kind) -> Option<&'static Field> {
+        self.action.fields.iter().find(|field| field.kind == kind)
+    }
+
+    /// A slave that nobody knows may be a typing error, so it is shown first.
+    fn needs_preview(&self) -> bool {
+        self.action.confirm == Confirm::Preview || !self.unknown_slaves.is_empty()
+    }
+
+    async fn resolve_slaves(&mut self) -> Result<()> {
+        if let Some(field) = self.field(Kind::Slaves) {
+            let (typed, before) = (self.values.get(field.name), self.values.get(&field.before()));
+            let (lines, unknown) = slaves::resolve(self.visit, typed, before).await?;
+            self.values.set(field.name, lines);
+            self.unknown_slaves = unknown;
+        }
+        Ok(())
+    }
+
+    fn read_only(&self) -> Option<Problem> {
+        self.visit.read_only().filter(|_| self.action.writes())
+    }
+
+    /// Takes the action. `None` if its preview must be seen first.
+    pub(super) async fn send(&mut self) -> Result<Option<Response>> {
+        if let Some(problem) = self.read_only() {
+            return Err(problem);
+        }
+        self.resolve_slaves().await?;
+        let one_time = self.one_time_password();
+        let call = self.call()?;
+        if self.needs_preview() && self.values.get(PREVIEWED) != fingerprint(&call.body) {
+            return Ok(None);
+        }
+        if self.action.confirm == Confirm::Name && !is_same_name(self.values.get(CONFIRMED), &self.current.label) {
+            return Err(Problem::bad_input("the name does not match, so nothing was done"));
+        }
+        if self.sets_own_password() {
+            self.check_own_password(OLD_PASSWORD, "the old password is wrong").await?;
+        }
+        if self.creates_token() && token::needs_password(self.visit, &self.values) {
+            if self.values.get(token::OWN_PASSWORD).is_empty() {
+                return Err(Problem::bad_input("an unrestricted token needs your password"));
+            }
+            self.check_own_password(token::OWN_PASSWORD, "your password is wrong").await?;
+        }
+        let api = &self.visit.api;
+        // before rules 7, nothing but this look keeps a new role or group from replacing an old one
+        if let (Subject::New(list), None) = (self.action.subject, &call.condition)
+            && api.read(Url::api(list).join(self.values.get("name").trim())).await.is_ok()
+        {
+            return Err(Problem::new(StatusCode::CONFLICT, "this name is taken: edit what has it, or choose another"));
+        }
+        let answer = if self.action.writes() { api.write(&call).await? } else { api.read(call.url).await? };
+        Ok(Some(match one_time {
+            Some(password) => self.secret_page("The one-time password", "Give it to the user.", password),
+            None => self.after(answer)?,
+        }))
+    }
+
+    /// Fills in somebody else's password if it was left empty. A form that is sent twice gets the same one.
+    fn one_time_password(&mut self) -> Option<String> {
+        let field = self.field(Kind::Password).filter(|_| !self.sets_own_password())?;
+        if !self.values.get(field.name).is_empty() || self.values.get(KEY).is_empty() {
+            return None;
+        }
+        let password = format!("{ONE_TIME}{}", self.visit.seal(&[ONE_TIME, self.values.get(KEY)]));
+        [field.name, REPEATED].into_iter().for_each(|name| self.values.set(name, &password));
+        Some(password)
+    }
+
+    fn sets_own_password(&self) -> bool {
+        self.action.id == "set-password" && self.visit.param("name") == self.visit.identity.username
+    }
+
+    fn creates_token(&self) -> bool {
+        self.action.id == token::ACTION
+    }
+
+    /// A browser that was left open must not be enough to take the account. A wrong password counts as a failed login.
+    async fn check_own_password(&self, field: &str, if_wrong: &str) -> Result<()> {
+        let (api, user) = (&self.visit.api, self.visit.identity.username.clone());
+        match check_password(&api.cx, &api.head, user, self.values.get(field).to_owned()).await {
+            Ok(_) => Ok(()),
+            Err(ApiError::AuthError(AuthError::Wrong)) => Err(Problem::bad_input(if_wrong)),
+            Err(error) => Err(Problem::of(&api.head, error)),
+        }
+    }
+
+    fn secret_page(&self, title: &str, lead: &str, secret: String) -> Response {
+        let section =
+            Section::new("").block(Block::Secret(secret)).block(Block::Links(vec![Link::new("Done", self.back())]));
+        let page = Page::form(self.screen, title).lead(&format!("{lead} It is not shown again."));
+        self.visit.show(Ok(page.section(section)))
+    }
+
+    fn after(&self, answer: Response) -> Result<Response> {
+        Ok(match self.action.then {
+            Then::Screen | Then::Page(_) => {
+                let record = header(&answer, "quartermaster-record").unwrap_or_default();
+                let seal = self.visit.seal(&[self.action.id, record]);
+                self.back().with("done", self.action.id).with("record", record).with("seal", seal).redirect()
+            }
+            Then::Token => self.secret_page("Your new token", "Copy it now.", api::body::<TokenAnswer>(&answer)?.token),
+            Then::Download(ending) => {
+                // a signed position comes inside of JSON
+                let position = (ending == "position").then(|| api::body::<SignedPosition>(&answer)).transpose()?;
+                let file = position.map_or(answer, |position| {
+                    Response::of(StatusCode::OK, "text/plain; charset=utf-8", position.text)
+                });
+                let clock = &self.visit.clock;
+                attachment(file, &format!("quartermaster-{}.{ending}", clock.zone.format(clock.now, "%Y%m%d-%H%M%S")))
+            }
+        })
+    }
+
+    fn back(&self) -> Url {
+        match self.action.then {
+            Then::Page(page) => Url::page(page).with("name", self.visit.param("name")),
+            Then::Screen | Then::Token | Then::Download(_) => Url::page(self.screen),
+        }
+    }
+
+    /// The form, below its preview or the reason why it did not go through.
+    pub(super) async fn page(mut self, problem: Option<Problem>) -> Page {
+        let (action, label) = (self.action, &self.current.label);
+        let title = if label.is_empty() { action.title.to_owned() } else { format!("{}: {label}", action.title) };
+        let mut page =
+            Page::form(self.screen, &title).lead(format!("{} {}", self.current.details, action.effect).trim());
+        if let Some(notice) = token::notice(self.visit).filter(|_| self.creates_token()) {
+            page = page.notice(notice);
+        }
+        let mut preview = match problem.or_else(|| self.read_only()) {
+            Some(problem) => Err(problem),
+            None => self.preview().await,
+        };
+        // with its old key, a form that was refused would get the same answer again
+        if preview.as_ref().is_err_and(|problem| problem.record.is_some()) {
+            self.values.set(KEY, "");
+        }
+        if preview.as_ref().is_err_and(|problem| matches!(problem.refusal(), Some(Refusal::ChangedMeanwhile { .. }))) {
+            (page, preview) = match self.catch_up().await {
+                Ok((notice, theirs)) => (page.notice(notice).section(theirs), self.preview().await),
+                Err(problem) => (page, Err(problem)),
+            };
+            page.status = StatusCode::PRECONDITION_FAILED;
+        }
+        let page = match preview {
+            Ok(sections) => sections.into_iter().fold(page, Page::section),
+            Err(problem) if self.was_sent() => page.problem(problem),
+            Err(problem) => page.notice(Notice::from(problem)),
+        };
+        page.section(Section::new("").block(self.form().await))
+    }
+
+    /// Takes in what somebody else has changed since the form was opened. Says who it was, and what.
+    async fn catch_up(&mut self) -> Result<(Notice, Option<Section>)> {
+        self.current = self.action.subject.load(self.visit).await?;
+        let fields = self.action.fields;
+        let now: Vec<String> = fields.iter().map(|field| field.text(&self.current.values[field.name])).collect();
+        let texts = fields.iter().zip(&now).map(|(field, now)| (field, [self.values.get(&field.before()), now]));
+        let theirs = edits::differences(texts).or("Nothing that this form shows.");
+        self.rebase();
+        let last = edits::last(self.visit).await;
+        let who = last.as_ref().map_or("Somebody", |record| &record.actor);
+        let notice = Notice::new(Tone::Warning, format!("{who} changed this meanwhile, so nothing was done."));
+        let notice = match fields {
+            [] => notice.more("Look at it again before you go on."),
+            _ => notice.more("The form now has that change, and what you typed. Check it, and send it again."),
+        };
+        let section = (!fields.is_empty()).then(|| Section::new(&format!("Changed by {who}")).block(theirs));
+        Ok(match last {
+            Some(record) => (notice.link("See the record", Url::page("record").with("name", record.seq)), section),
+            None => (notice, section),
+        })
+    }
+
+    fn was_sent(&self) -> bool {
+        self.visit.api.head.method == Method::POST
+    }
+
+    async fn preview(&mut self) -> Result<Vec<Section>> {
+        let is_filled = self.was_sent() || self.action.fields.is_empty();
+        if self.action.confirm != Confirm::Name && !(self.needs_preview() && is_filled) {
+            return Ok(Vec::new());
+        }
+        self.values.set(PREVIEWED, "");
+        let call = self.call()?;
+        let mut sections = preview::sections(self.visit, self.action, &call).await?;
+        if self.needs_preview() && self.action.fields.iter().any(|field| field.kind != Kind::Document) {
+            sections.insert(0, self.own_changes(&call));
+        }
+        self.values.set(PREVIEWED, fingerprint(&call.body));
+        Ok(sections)
+    }
+
+    /// What was typed, against what the form began with.
+    fn own_changes(&self, call: &Call) -> Section {
+        let texts = |field: &'static Field| (field, [self.values.get(&field.before()), self.values.get(field.name)]);
+        let changes = edits::differences(self.action.fields.iter().map(texts)).or("You have changed nothing.");
+        let unknown = (!self.unknown_slaves.is_empty()).then(|| {
+            let text = format!("No slave has reported as {} yet.", edits::few(&self.unknown_slaves));
+            Block::Notice(
+                Notice::new(Tone::Warning, text).more("Check the spelling, or go on if they are still to come."),
+            )
+        });
+        let is_settings = self.action.subject == Subject::Settings;
+        let warnings =
+            if is_settings { preview::of_settings(self.visit, &self.current.values, call) } else { Vec::new() };
+        Section::new("Your changes").block(changes).blocks(unknown).blocks(warnings)
+    }
+
+    async fn form(mut self) -> Form {
+        let action = self.action;
+        let mut inputs = Vec::new();
+        if self.sets_own_password() {
+            let old = Input::new(OLD_PASSWORD, "Old password", Control::Line("password"));
+            inputs.push(Input { autocomplete: "current-password", is_required: true, ..old });
+        }
+        for field in action.fields {
+            inputs.extend(field.inputs(self.visit, &self.values).await);
+        }
+        if self.creates_token() {
+            inputs.extend(token::inputs(self.visit, &self.values));
+        }
+        // changes of members are Raft's own, and have no record for a reason
+        if action.writes() && action.subject != Subject::Member {
+            let reason = Input::new(REASON, "Reason", Control::Line("text")).value(self.values.get(REASON));
+            inputs.push(Input { hint: "Optional. The journal keeps it.", ..reason });
+        }
+        if action.confirm == Confirm::Name {
+            let name =
+                Input::new(CONFIRMED, &format!("Type “{}” to confirm", self.current.label), Control::Line("text"));
+            inputs.push(Input { hint: "This cannot be undone.", is_required: true, ..name });
+        }
+        if self.values.get(KEY).is_empty() {
+            self.values.set(KEY, uuid::Uuid::new_v4().to_string());
+        }
+        let hidden = action.fields.iter().map(Field::before).chain([KEY, ETAG, PREVIEWED].map(str::to_owned));
+        let needs_preview = action.confirm == Confirm::Preview && self.values.get(PREVIEWED).is_empty();
+        let button = if action.id.starts_with("edit-") { "Save" } else { action.title };
+        Form {
+            hidden: self.values.only(hidden).into_pairs(),
+            is_dangerous: action.confirm == Confirm::Name,
+            // what was typed already can be sent again once there is a leader
+            is_disabled: self.read_only().is_some() && !self.was_sent(),
+            cancel: Some(self.back()),
+            ..Form::post(&self.visit.here(), inputs, if needs_preview { "Preview" } else { button })
+        }
+    }
+}
+
+/// Whether the cluster has answered a request of this user with this key.
+async fn was_answered(visit: &Visit, key: &str) -> bool {
+    let view = visit.api.cx.replica.view(Consistency::Stale, visit.api.head.deadline).await;
+    view.is_ok_and(|view| view.state.answered.keys.get(&visit.identity.username.as_str().into(), &key.into()).is_some())
+}
+
+/// Whether somebody typed a name as a page shows it.
+fn is_same_name(typed: &str, name: &str) -> bool {
+    readable(typed).split_whitespace().eq(readable(name).split_whitespace())
+}

@@ -1,0 +1,105 @@
+//! How the texts of a form differ from those that it began with, and what to do when somebody else was faster.
+
+use std::collections::BTreeSet;
+
+use quartermaster_types::api::{JournalPage, JournalRecord};
+
+use super::Values;
+use super::field::{Field, Kind};
+use super::slaves;
+use crate::url::Url;
+use crate::view::{Cell, Table, grouped};
+use crate::visit::Visit;
+
+/// Most names that are shown as added, and as removed.
+const NAMES: usize = 15;
+
+/// Among how many of the last records about something its last edit is sought.
+const RECORDS: usize = 1_000;
+
+/// The commands that edit something with a version.
+const EDITS: [&str; 14] = [
+    "create_pool",
+    "edit_pool",
+    "move_slaves",
+    "edit_slave",
+    "create_user",
+    "edit_user",
+    "delete_user",
+    "put_role",
+    "put_user_group",
+    "edit_user_group",
+    "set_seat_rules",
+    "reserve_seats",
+    "change_settings",
+    "set_policy",
+];
+
+/// The lines of a text that another lacks. A slave is the same under another label.
+fn only_in<'a>(field: &Field, text: &'a str, other: &str) -> Vec<&'a str> {
+    let key = if field.kind == Kind::Slaves { slaves::id } else { str::trim };
+    let other: BTreeSet<&str> = other.lines().map(key).chain([""]).collect();
+    text.lines().filter(|line| !other.contains(key(line))).collect()
+}
+
+/// Some names, and how many more there are.
+pub(super) fn few(names: &[impl AsRef<str>]) -> String {
+    let first: Vec<&str> = names.iter().take(NAMES).map(AsRef::as_ref).collect();
+    match names.len() - first.len() {
+        0 => first.join(", "),
+        more => format!("{} and {} more", first.join(", "), grouped(more as u64)),
+    }
+}
+
+/// A row for each field that differs between two texts of it. A list has what was added, and what was removed.
+pub(super) fn differences<'a>(fields: impl Iterator<Item = (&'a Field, [&'a str; 2])>) -> Table {
+    let mut rows = Vec::new();
+    for (field, [before, after]) in fields {
+        let mut add = |how, what: String| rows.push(vec![Cell::text(field.label), Cell::text(how), Cell::text(what)]);
+        if field.is_list() {
+            let lists = [("added", only_in(field, after, before)), ("removed", only_in(field, before, after))];
+            for (how, lines) in lists.into_iter().filter(|(_, lines)| !lines.is_empty()) {
+                let names: Vec<&str> =
+                    lines.iter().map(|line| line.rsplit_once(" / ").map_or(*line, |(label, _)| label)).collect();
+                add(how, few(&names));
+            }
+        } else if before.trim() != after.trim() {
+            let [before, after] = [before, after].map(|text| match (field.kind, text.trim()) {
+                (Kind::Flag, "") => "no",
+                (Kind::Flag, _) => "yes",
+                (_, "") => "nothing",
+                (_, text) => text,
+            });
+            add("changed", format!("from {before} to {after}"));
+        }
+    }
+    Table::new(&["Field", "How", "What"], rows)
+}
+
+/// Puts what was typed into a field on top of its text of `now`. Where both changed one value, the typed one stays.
+pub(super) fn rebase(field: &Field, values: &mut Values, now: String) {
+    let (typed, before) = (values.get(field.name), values.get(&field.before()));
+    let merged = if field.is_list() {
+        let removed = only_in(field, before, typed).join("\n");
+        let added = only_in(field, typed, before).join("\n");
+        [only_in(field, &now, &removed), only_in(field, &added, &now)].concat().join("\n")
+    } else if typed == before {
+        now.clone()
+    } else {
+        typed.to_owned()
+    };
+    values.set(field.name, merged);
+    values.set(&field.before(), now);
+}
+
+/// The record of the last edit of what the form is about; `None` for those who may not read the journal.
+pub(super) async fn last(visit: &Visit) -> Option<JournalRecord> {
+    let url = Url::api("journal").with("audit", true).with("outcome", "done").with("before", u64::MAX);
+    // the settings have no name
+    let url = match visit.param("name") {
+        "" => url.with("kind", "change_settings"),
+        name => url.with("object", name),
+    };
+    let records = visit.api.get::<JournalPage>(url.with("limit", RECORDS)).await.ok()?.records;
+    records.into_iter().rfind(|record| EDITS.contains(&record.command.as_str()) && !record.events.is_empty())
+}

@@ -1,0 +1,220 @@
+//! A field of a form: from the API's JSON to a text that people edit, and back.
+
+use quartermaster_api::api::shown;
+use quartermaster_core::domain::cluster::policy::Policy;
+use quartermaster_types::api::{KnownRight, Page, Pool, Role, Stack};
+use quartermaster_types::duration::{self, millis};
+use quartermaster_types::quantity;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use super::{Values, slaves};
+use crate::api::{Problem, Result, plain};
+use crate::url::Url;
+use crate::view::{Choice, Control, Input, glossary};
+use crate::visit::Visit;
+
+/// Most choices that a field offers.
+const CHOICES: usize = 1_000;
+/// The input in which a new password is typed once more.
+pub(super) const REPEATED: &str = "_repeated";
+
+pub(crate) struct Field {
+    /// Its name in the API.
+    pub(crate) name: &'static str,
+    pub(crate) label: &'static str,
+    pub(super) kind: Kind,
+    hint: &'static str,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// A line that must be given.
+    Name,
+    /// A line; null if it is empty.
+    NameOrNull,
+    Line,
+    Text,
+    /// A list with a name on each line.
+    Names,
+    /// The slaves of a pool, one on each line; see `slaves.rs`.
+    Slaves,
+    /// Any of the slaves that are in the pool that the form is about.
+    PoolSlaves,
+    /// One of the pools.
+    Pool,
+    /// A list with a name on each line; null if it is empty.
+    NamesOrNull,
+    Number,
+    NumberOrNull,
+    Bytes,
+    /// Milliseconds, typed as `15m`.
+    Span,
+    Date,
+    Flag,
+    Password,
+    Document,
+    /// One of the stacks.
+    Stack,
+    /// One of the choices of the policy that the form is about.
+    Choice,
+    /// Any of the roles.
+    Roles,
+    /// Any of the rights.
+    Rights,
+}
+
+pub(super) const fn field(name: &'static str, label: &'static str, kind: Kind, hint: &'static str) -> Field {
+    Field { name, label, kind, hint }
+}
+
+impl Field {
+    /// The name of the hidden field with the text that this one began with.
+    pub(super) fn before(&self) -> String {
+        format!("_before.{}", self.name)
+    }
+
+    pub(super) fn text(&self, value: &Value) -> String {
+        match (self.kind, value.as_u64(), value.as_array()) {
+            // a field that only shares its name with one of the subject
+            (Kind::Pool, ..) => String::new(),
+            (Kind::Bytes, Some(bytes), _) => quantity::exact(bytes),
+            (Kind::Span, Some(ms @ 1..), _) => duration::format(ms),
+            (Kind::Flag, ..) if *value == false => String::new(),
+            (_, _, Some(names)) => names.iter().map(plain).collect::<Vec<_>>().join("\n"),
+            _ => plain(value),
+        }
+    }
+
+    pub(super) fn parse(&self, values: &Values) -> Result<Value> {
+        let typed = values.get(self.name);
+        let text = typed.trim();
+        let parsed = match self.kind {
+            Kind::NameOrNull | Kind::NamesOrNull | Kind::NumberOrNull if text.is_empty() => Ok(Value::Null),
+            Kind::Document if text.is_empty() => Err("choose a file, or paste its text".to_owned()),
+            Kind::Document if is_private_key(text) => {
+                Err("this is a private key. Keep it secret, and give the file that ends in .pub".to_owned())
+            }
+            Kind::PoolSlaves if text.is_empty() => Err("choose at least one".to_owned()),
+            _ if text.is_empty() && self.is_required() => Err("this must be filled in".to_owned()),
+            Kind::Password if typed != values.get(REPEATED) => Err("the two differ".to_owned()),
+            Kind::Password | Kind::Document => Ok(typed.into()),
+            Kind::Name
+            | Kind::NameOrNull
+            | Kind::Line
+            | Kind::Text
+            | Kind::Date
+            | Kind::Stack
+            | Kind::Pool
+            | Kind::Choice => Ok(text.into()),
+            Kind::Names | Kind::NamesOrNull => {
+                Ok(text.lines().map(str::trim).filter(|name| !name.is_empty()).collect())
+            }
+            Kind::Slaves | Kind::PoolSlaves => Ok(text.lines().map(slaves::id).filter(|id| !id.is_empty()).collect()),
+            Kind::Roles | Kind::Rights => Ok(typed.lines().filter(|name| !name.is_empty()).collect()),
+            Kind::Number | Kind::NumberOrNull => text
+                .parse::<u32>()
+                .map(Value::from)
+                .map_err(|_invalid| format!("`{}` is not a whole number", shown(text))),
+            Kind::Bytes => quantity::bytes(text).map(Value::from).map_err(|error| error.to_string()),
+            Kind::Span if text == "0" => Ok(0.into()),
+            Kind::Span => duration::parse(text).map(|span| millis(span).into()).map_err(|error| error.to_string()),
+            Kind::Flag => Ok((text == "true").into()),
+        };
+        parsed.map_err(|why| Problem::bad_input(format!("{}: {why}", self.label)))
+    }
+
+    const fn is_required(&self) -> bool {
+        matches!(
+            self.kind,
+            Kind::Name
+                | Kind::Number
+                | Kind::Bytes
+                | Kind::Span
+                | Kind::Date
+                | Kind::Password
+                | Kind::Stack
+                | Kind::Pool
+        )
+    }
+
+    /// Whether its text is a set of lines.
+    pub(super) const fn is_list(&self) -> bool {
+        matches!(self.kind, Kind::Names | Kind::NamesOrNull | Kind::Slaves | Kind::Roles | Kind::Rights)
+    }
+
+    /// Its inputs with what was typed. A password or a private key is never sent back to the browser.
+    pub(super) async fn inputs(&self, visit: &Visit, values: &Values) -> Vec<Input> {
+        let input =
+            |name, label, control| Input { is_required: self.is_required(), ..Input::new(name, label, control) };
+        let control = match self.kind {
+            Kind::Password => {
+                let is_own = visit.param("name") == visit.identity.username;
+                let secret = |name, label| Input {
+                    autocomplete: "new-password",
+                    is_required: is_own,
+                    ..input(name, label, Control::Line("password"))
+                };
+                return vec![
+                    Input {
+                        hint: if is_own { "At least 8 characters." } else { self.hint },
+                        ..secret(self.name, self.label)
+                    },
+                    secret(REPEATED, "The password again"),
+                ];
+            }
+            Kind::Text | Kind::Names | Kind::NamesOrNull | Kind::Slaves => Control::Lines,
+            Kind::PoolSlaves => slaves::picker(visit).await,
+            Kind::Pool => pool_control(visit, false).await,
+            Kind::Date => Control::Line("date"),
+            Kind::Flag => Control::Checkbox,
+            Kind::Document => Control::Document,
+            Kind::Stack => choices::<Stack>(visit, "stacks").await.map_or(Control::Line("text"), |mut stacks| {
+                stacks.sort_by_key(|stack| !stack.active);
+                Control::select(stacks.iter().map(|stack| &stack.id))
+            }),
+            Kind::Roles => checkboxes(choices(visit, "roles").await, |role: &Role| {
+                Choice::new(&role.name, &role.name, &glossary::role(role))
+            }),
+            Kind::Rights => checkboxes(choices(visit, "rights").await, |right: &KnownRight| {
+                Choice::new(&right.name, &right.name, glossary::right(&right.name))
+            }),
+            Kind::Choice => {
+                let choices = Policy::named(visit.param("name")).into_iter().flat_map(Policy::choices);
+                Control::words(choices.map(|choice| choice.name()))
+            }
+            _ => Control::Line("text"),
+        };
+        let text = Some(values.get(self.name)).filter(|text| !is_private_key(text)).unwrap_or_default();
+        vec![Input { hint: self.hint, ..input(self.name, self.label, control).value(text) }]
+    }
+}
+
+/// A list of the API; `None` if it is too long to be offered, so that names must be typed.
+async fn choices<T: DeserializeOwned>(visit: &Visit, list: &'static str) -> Option<Vec<T>> {
+    let page: Page<T> = visit.api.get(Url::api(list).with("limit", CHOICES)).await.ok()?;
+    page.next.is_none().then_some(page.items)
+}
+
+fn checkboxes<T>(choices: Option<Vec<T>>, choice: fn(&T) -> Choice) -> Control {
+    choices.map_or(Control::Lines, |choices| Control::Checkboxes(choices.iter().map(choice).collect()))
+}
+
+/// One of the pools that count now, with what it has used. With `any`, also none.
+pub(crate) async fn pool_control(visit: &Visit, any: bool) -> Control {
+    let all = visit.api.get::<Page<Pool>>(Url::api("pools").with("limit", 1)).await.ok().and_then(|page| page.total);
+    let pools = if all <= Some(CHOICES) { choices::<Pool>(visit, "pools").await } else { None };
+    let Some(pools) = pools else { return Control::Line("text") };
+    let choice = |pool: &Pool| {
+        let [used, quota] = [pool.used_bytes, pool.effective_quota_bytes].map(quantity::human);
+        Choice::new(&pool.name, &pool.name, &if any { String::new() } else { format!("{used} of {quota} today") })
+    };
+    let offered = pools.iter().filter(|pool| if any { true } else { !pool.fixed && pool.name != visit.param("name") });
+    Control::Select(
+        [Choice::new("", if any { "All" } else { "Choose one" }, "")].into_iter().chain(offered.map(choice)).collect(),
+    )
+}
+
+pub(super) fn is_private_key(text: &str) -> bool {
+    text.contains("PRIVATE KEY-----")
+}

@@ -1,0 +1,89 @@
+//! Forms under `/ui/do/`: opened, previewed, confirmed and sent. `actions.rs` is the table of all of them.
+
+mod action;
+mod actions;
+mod draft;
+mod edits;
+mod field;
+mod preview;
+mod slaves;
+mod subject;
+mod token;
+mod values;
+
+use action::{Action, Confirm};
+pub(super) use actions::{SEAT_RULES, SETTINGS};
+use draft::{Draft, ETAG, KEY, REASON};
+pub(super) use field::pool_control;
+use field::{Kind, is_private_key};
+use quartermaster_api::api::request::Head;
+use quartermaster_api::api::response::Response;
+use quartermaster_core::domain::account::user::Right;
+pub(super) use values::Values;
+
+use super::api::Result;
+use super::url::Url;
+use super::view::{Link, Notice, Page, Tone, readable, sentence};
+use super::visit::Visit;
+
+/// The button that leads to an action, for those who may take it.
+pub(super) fn button(visit: &Visit, id: &str, name: &str) -> Option<Link> {
+    let (_, action) =
+        actions::find(id).filter(|(_, action)| !visit.is_past() && action.missing_right(visit).is_none())?;
+    let mut link = Link::new(action.button, Url::page("do").join(id).with("name", name));
+    link.about = readable(name);
+    link.is_dangerous = action.confirm == Confirm::Name;
+    link.disabled = visit.read_only().filter(|_| action.writes()).map(|problem| sentence(&problem.message));
+    Some(link)
+}
+
+/// The note on the action that led to this page.
+pub(super) fn done(visit: &Visit) -> Option<Notice> {
+    let (_, action) = actions::find(visit.param("done"))?;
+    // a link from somebody else must not claim it
+    if visit.param("seal") != visit.seal(&[action.id, visit.param("record")]) {
+        return None;
+    }
+    let notice = Notice::new(Tone::Good, format!("Done: {}.", action.title.to_lowercase()));
+    let Ok(record) = visit.param("record").parse::<u64>() else { return Some(notice) };
+    let notice = notice.more(format!("It holds on all nodes, as record {record}."));
+    let url = Url::page("record").with("name", record);
+    Some(if visit.may(Right::ReadJournal) { notice.link("See the record", url) } else { notice })
+}
+
+/// What the sign-in form may carry of a form: the action's own fields, but no secret.
+pub(super) fn carried(head: &Head, values: &Values) -> Values {
+    let Some((_, action)) = asked_for(head) else { return Values::default() };
+    let fields =
+        action.fields.iter().filter(|field| field.kind != Kind::Password && !is_private_key(values.get(field.name)));
+    let names = fields.flat_map(|field| [field.name.to_owned(), field.before()]);
+    values.only(names.chain([KEY, REASON, ETAG].map(str::to_owned)))
+}
+
+fn asked_for(head: &Head) -> Option<(&'static str, &'static Action)> {
+    match head.path.as_slice() {
+        [_, folder, id] if folder == "do" => actions::find(id),
+        _ => None,
+    }
+}
+
+/// A new form, filled with what holds now.
+pub(super) async fn open(visit: &Visit) -> Result<Page> {
+    Ok(Draft::open(visit).await?.page(None).await)
+}
+
+/// The form that an ended session had interrupted.
+pub(super) async fn resume(visit: &Visit, values: Values) -> Result<Page> {
+    let notice = Notice::new(Tone::Info, "You are signed in again.").more("Check your form, and send it.");
+    Ok(Draft::new(visit, values).await?.page(None).await.notice(notice))
+}
+
+pub(super) async fn submit(visit: &Visit, values: Values) -> Result<Response> {
+    let mut draft = Draft::new(visit, values).await?;
+    let problem = match draft.send().await {
+        Ok(Some(response)) => return Ok(response),
+        Ok(None) => None,
+        Err(problem) => Some(problem),
+    };
+    Ok(visit.show(Ok(draft.page(problem).await)))
+}

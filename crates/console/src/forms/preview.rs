@@ -1,0 +1,86 @@
+//! What an action would change: the API's dry run, and what the last days would have been like.
+
+use quartermaster_api::fields::name;
+use quartermaster_core::domain::state::RULES_7;
+use quartermaster_types::api::{DryRunChanges, DryRunReplay, Replay};
+use serde_json::Value;
+
+use super::action::Action;
+use crate::api::{Call, Result, body};
+use crate::screens::licenses;
+use crate::view::{Block, Cell, Notice, Section, Table, Tone, sentence, words};
+use crate::visit::Visit;
+
+/// How far back a change is tried.
+const REPLAY: &str = "30d";
+
+pub(super) async fn sections(visit: &Visit, action: &Action, call: &Call) -> Result<Vec<Section>> {
+    let replay = if action.replays { REPLAY } else { "" };
+    let url = call.url.clone().with("dry_run", true).with("changes", true).with("replay", replay);
+    let url = url.with("instead_of", if action.id == "renew-license" { visit.param("name") } else { "" });
+    let response = visit.api.write(&Call { url, ..call.clone() }).await?;
+    // The reply has the fields of each of these that applies.
+    let license =
+        body(&response).ok().map(|license| Section::new("The license").block(licenses::facts(visit, &license)));
+    let all = body::<DryRunChanges>(&response).ok().filter(|all| action.replays || !all.changes.is_empty());
+    let changes = all.map(|all| changes(visit, &all));
+    let replay = body(&response).ok().map(|DryRunReplay { replay }| replayed(visit, &replay));
+    Ok([license, changes, replay].into_iter().flatten().collect())
+}
+
+/// What follows from a change of the settings that their values do not tell, and that cannot be undone.
+pub(super) fn of_settings(visit: &Visit, now: &Value, call: &Call) -> Vec<Block> {
+    let asked: Value = serde_json::from_slice(&call.body).unwrap_or_default();
+    let shrinks = |name: &str| asked[name].as_u64().is_some_and(|asked| Some(asked) < now[name].as_u64());
+    let zone = asked[name!(Settings.zone)].as_str().map(|zone| match visit.rules {
+        RULES_7.. => format!(
+            "Today still ends at {}. From then on, license days end at midnight in {zone}.",
+            visit.clock.minute(visit.clock.calendar.ends.into())
+        ),
+        _ => format!("If it is tomorrow in {zone}, the license day closes at once. That cannot be undone."),
+    });
+    let records = (shrinks(name!(Settings.retention_days)) || shrinks(name!(Settings.retention_bytes))).then(|| {
+        "Usage records beyond the new limit are dropped permanently, and with them the view of those days.".to_owned()
+    });
+    let backups =
+        shrinks(name!(Settings.backup_keep)).then(|| "Older backups are deleted after the next one.".to_owned());
+    [zone, records, backups].into_iter().flatten().map(|text| Block::Notice(Notice::new(Tone::Warning, text))).collect()
+}
+
+fn changes(visit: &Visit, answer: &DryRunChanges) -> Section {
+    // the form itself says which slaves come and go
+    let rows =
+        answer.changes.iter().filter(|change| !change.before.is_array() && !change.after.is_array()).map(|change| {
+            let value = |value| Cell::field(&visit.clock, &change.field, value);
+            let what = Cell::text(&change.name).note(words(&change.kind));
+            let from = change.from.map(|from| format!("From {}.", visit.clock.minute(from)));
+            vec![
+                what,
+                Cell::text(words(&change.field)).note(from.unwrap_or_default()),
+                value(&change.before),
+                value(&change.after),
+            ]
+        });
+    let more = answer.more_changes;
+    Section::new("What changes")
+        .block(Table::new(&["Of", "What", "Before", "After"], rows).or("No quota, seat, feature or state changes."))
+        .blocks((more > 0).then(|| Block::text(format!("And {more} more."))))
+}
+
+fn replayed(visit: &Visit, replay: &Replay) -> Section {
+    let over = |is_over| if is_over { Cell::badge(Tone::Bad, "over") } else { Cell::badge(Tone::Good, "within") };
+    let rows = replay.days.iter().map(|day| {
+        vec![
+            Cell::text(day.day.to_string()),
+            Cell::text(&day.name).note(words(&day.kind)),
+            Cell::volume(day.used_bytes, day.quota_bytes),
+            over(day.was_over),
+            over(day.over),
+        ]
+    });
+    let seats = &replay.seats;
+    Section::new(&format!("Had it held since {}", replay.from))
+        .block(Table::new(&["Day", "Of", "Used", "Was", "Would be"], rows).or("It would have put no day over a quota."))
+        .blocks((!seats.is_empty()).then(|| Block::Table(Table::of_objects(&visit.clock, seats))))
+        .blocks(replay.notes.iter().map(|note| Block::text(sentence(note))))
+}

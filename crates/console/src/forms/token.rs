@@ -1,0 +1,46 @@
+//! What is special about the form for a new token: the token is restricted, unless the user's password is given.
+
+use bytes::Bytes;
+use quartermaster_core::domain::state::RULES_8;
+use serde_json::Value;
+
+use super::Values;
+use crate::view::{Control, Input, Notice, Tone};
+use crate::visit::Visit;
+
+/// The id of the action.
+pub(super) const ACTION: &str = "create-token";
+/// The user's own password.
+pub(super) const OWN_PASSWORD: &str = "_own_password";
+const UNRESTRICTED: &str = "unrestricted";
+
+/// Before rules 8 there are no restricted tokens, and no password is asked for.
+pub(super) fn needs_password(visit: &Visit, values: &Values) -> bool {
+    visit.rules >= RULES_8 && values.get(UNRESTRICTED) == "true"
+}
+
+/// Adds the field `restricted` to the request's body.
+pub(super) fn body(visit: &Visit, values: &Values, fields: &[u8]) -> Bytes {
+    let mut fields: Value = serde_json::from_slice(fields).unwrap_or_default();
+    fields["restricted"] = (visit.rules >= RULES_8 && !needs_password(visit, values)).into();
+    fields.to_string().into()
+}
+
+pub(super) fn inputs(visit: &Visit, values: &Values) -> Vec<Input> {
+    if visit.rules < RULES_8 {
+        return Vec::new();
+    }
+    let choice = Input::new(UNRESTRICTED, "Unrestricted", Control::Checkbox).value(values.get(UNRESTRICTED));
+    let password = Input::new(OWN_PASSWORD, "Your password", Control::Line("password"));
+    vec![
+        Input { hint: "Only an unrestricted token can create tokens, passwords, users and tickets.", ..choice },
+        Input { hint: "Needed only for an unrestricted token.", autocomplete: "current-password", ..password },
+    ]
+}
+
+pub(super) fn notice(visit: &Visit) -> Option<Notice> {
+    (visit.rules < RULES_8).then(|| {
+        Notice::new(Tone::Info, "This token will be unrestricted: it can create tokens and passwords.")
+            .more("Restricted tokens need every node upgraded, and the upgrade finalized.")
+    })
+}

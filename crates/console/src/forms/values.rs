@@ -1,0 +1,85 @@
+//! What a browser sent in a form.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+
+use bytes::Bytes;
+use futures_util::stream;
+use hyper::header::CONTENT_TYPE;
+use quartermaster_api::api::request::{Request, split_query};
+use quartermaster_types::text;
+
+use crate::api::{Problem, Result};
+
+/// Most fields of a form, with one for each checkbox.
+const FIELDS: usize = 10_000;
+
+/// Texts by the names of their fields. Lines end with `\n`, and checkboxes of one name have a line each.
+#[derive(Default)]
+pub(crate) struct Values(BTreeMap<String, String>);
+
+impl Values {
+    pub(crate) async fn read(request: &mut Request, limit: usize) -> Result<Values> {
+        let Request { head, body } = request;
+        let body = body.read(head, limit).await.map_err(|error| Problem::of(head, error))?;
+        if let Ok(boundary) = multer::parse_boundary(head.header(CONTENT_TYPE).unwrap_or_default()) {
+            return Values::multipart(body, boundary).await;
+        }
+        let text = std::str::from_utf8(&body).ok().filter(|text| text.split('&').count() <= FIELDS);
+        let mut values = Values::default();
+        for (name, value) in text.and_then(split_query).ok_or_else(|| Problem::bad_input("the form cannot be read"))? {
+            values.add(name, &value);
+        }
+        Ok(values)
+    }
+
+    /// A file takes the place of a text with the same name.
+    async fn multipart(body: Bytes, boundary: String) -> Result<Values> {
+        let unreadable = |error: multer::Error| Problem::bad_input(format!("the form cannot be read: {error}"));
+        let mut parts = multer::Multipart::new(stream::iter([Ok::<_, Infallible>(body)]), boundary);
+        let (mut values, mut files) = (Values::default(), Values::default());
+        for _ in 0..=FIELDS {
+            let Some(part) = parts.next_field().await.map_err(unreadable)? else {
+                values.0.extend(files.0.into_iter().filter(|(_, text)| !text.is_empty()));
+                return Ok(values);
+            };
+            let (name, is_file) = (part.name().unwrap_or_default().to_owned(), part.file_name().is_some());
+            let bytes = part.bytes().await.map_err(unreadable)?;
+            let text = text::decode(&bytes)
+                .map_err(|error| Problem::bad_input(format!("text is needed, and this is {error}")))?;
+            if is_file { files.add(name, &text) } else { values.add(name, &text) }
+        }
+        Err(Problem::bad_input(format!("a form has at most {FIELDS} fields")))
+    }
+
+    fn add(&mut self, name: String, value: &str) {
+        let text = self.0.entry(name).and_modify(|text| text.push('\n')).or_default();
+        text.push_str(&value.replace("\r\n", "\n").replace('\r', "\n"));
+    }
+
+    /// A field's text; empty if it is absent.
+    pub(crate) fn get(&self, name: &str) -> &str {
+        self.0.get(name).map_or("", String::as_str)
+    }
+
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.0.contains_key(name)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn set(&mut self, name: &str, value: impl Into<String>) {
+        self.0.insert(name.to_owned(), value.into());
+    }
+
+    /// Only the fields with these names.
+    pub(super) fn only(&self, names: impl Iterator<Item = String>) -> Values {
+        Values(names.filter_map(|name| self.0.get(&name).map(|value| (name.clone(), value.clone()))).collect())
+    }
+
+    pub(crate) fn into_pairs(self) -> Vec<(String, String)> {
+        self.0.into_iter().collect()
+    }
+}

@@ -1,0 +1,153 @@
+//! The web console under `/ui/`. It is a client of `/api/v1` inside the node, so it has the API's commands, rights and
+//! refusals, and nothing else.
+//!
+//! A request becomes a `Visit`. A screen or a form asks the API through it and returns a `Page`, which the templates
+//! in `templates/` turn into HTML.
+
+mod api;
+mod assets;
+mod export;
+mod forms;
+mod list;
+mod manual;
+mod screens;
+mod session;
+mod url;
+mod view;
+mod visit;
+
+use std::sync::Arc;
+
+use api::{Api, Problem, Result};
+use forms::Values;
+use hyper::StatusCode;
+use hyper::header::CACHE_CONTROL;
+pub use manual::Manual;
+use quartermaster_api::api::Context;
+use quartermaster_api::api::error::BadRequest;
+use quartermaster_api::api::request::{Head, Request};
+use quartermaster_api::api::request_metrics::Kind;
+use quartermaster_api::api::response::Response;
+use session::Sessions;
+use tokio::time::Instant;
+use url::Url;
+use view::{Page, bare_page};
+use visit::Visit;
+
+/// Pages load nothing but the console's own files, and have no inline script or style.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+                      form-action 'self'; frame-ancestors 'none'; base-uri 'none'";
+
+/// A node's console.
+#[derive(Clone)]
+pub struct Console {
+    cx: Arc<Context>,
+    sessions: Arc<Sessions>,
+    manual: Manual,
+}
+
+impl Console {
+    /// The console in front of this API.
+    #[must_use]
+    pub fn new(cx: Arc<Context>, manual: Manual) -> Console {
+        Console { cx, sessions: Arc::default(), manual }
+    }
+
+    /// Answers a request.
+    pub async fn serve(&self, request: Request) -> Response {
+        let started = Instant::now();
+        let method = ["GET", "POST"].into_iter().find(|method| request.head.method == *method).unwrap_or("other");
+        let work = Box::pin(self.clone().answer(request));
+        let mut response = match &self.cx.offload {
+            Some(offload) => offload.run(work).await,
+            None => work.await,
+        };
+        let kind = Kind { dialect: "console", route: "/ui", method, code: response.status.as_u16() };
+        self.cx.request_metrics.record_request(kind, started.elapsed());
+        if !response.headers.iter().any(|(name, _)| name == CACHE_CONTROL) {
+            response = response.with("cache-control", "no-store");
+        }
+        response
+            .with("content-security-policy", POLICY)
+            .with("x-content-type-options", "nosniff")
+            .with("referrer-policy", "same-origin")
+    }
+
+    async fn answer(self, mut request: Request) -> Response {
+        let response = match (request.head.method.as_str(), request.head.path.as_slice()) {
+            (_, []) => Ok(Url::page("").redirect()),
+            ("GET" | "HEAD", [_, folder, name]) if folder == "assets" => assets::serve(name),
+            ("GET" | "HEAD", [_, folder, page @ ..]) if folder == "manual" => self.manual.serve(&page.join("/")),
+            ("GET" | "HEAD", _) => self.admit(&request.head, None).await,
+            ("POST", _) => self.post(&mut request).await,
+            _ => {
+                let allow = "GET, HEAD, POST";
+                let problem = Problem::of(&request.head, BadRequest::WrongMethod { allow: allow.to_owned() });
+                Ok(bare_page(&problem.into()).with("allow", allow))
+            }
+        };
+        request.body.drain().await;
+        response.unwrap_or_else(|problem| bare_page(&problem.into()))
+    }
+
+    async fn post(&self, request: &mut Request) -> Result<Response> {
+        session::check_origin(&request.head, &self.cx.own_url())?;
+        let values = Values::read(request, self.cx.limits.body_bytes).await?;
+        self.admit(&request.head, Some(values)).await
+    }
+
+    /// Finds out who asks. Whoever is not signed in gets the sign-in form at the same address, and goes on from there.
+    async fn admit(&self, head: &Arc<Head>, posted: Option<Values>) -> Result<Response> {
+        let mut api = Api::new(Arc::clone(&self.cx), Arc::clone(head));
+        api.credential = self.sessions.credential(head);
+        if posted.is_some() && head.path[1..] == ["sign-out"] {
+            return Ok(self.sessions.sign_out(&api).await);
+        }
+        let carried = posted.as_ref().map(|values| forms::carried(head, values)).unwrap_or_default();
+        if let Some(values) = posted.as_ref().filter(|values| session::is_sign_in(values)) {
+            let cookie = match self.sessions.sign_in(&mut api, values).await {
+                Ok(cookie) => cookie,
+                Err(problem) => return Ok(session::refused_page(head, values, carried, problem)),
+            };
+            let response = if carried.is_empty() {
+                Url::of(head).redirect()
+            } else {
+                let mut visit = Visit::begin(api).await?;
+                visit.with_attention().await;
+                visit.show(forms::resume(&visit, carried).await)
+            };
+            return Ok(response.with("set-cookie", &cookie));
+        }
+        match Visit::begin(api).await {
+            Ok(mut visit) => Ok(route(&mut visit, posted).await.unwrap_or_else(|problem| visit.show(Err(problem)))),
+            Err(problem) if problem.status == StatusCode::UNAUTHORIZED => {
+                Ok(session::sign_in_page(head, carried, None))
+            }
+            Err(problem) if problem.status.is_client_error() => Ok(session::sign_in_page(head, carried, Some(problem))),
+            Err(problem) => Err(problem),
+        }
+    }
+}
+
+async fn route(visit: &mut Visit, posted: Option<Values>) -> Result<Response> {
+    visit.go_to_moment().await?;
+    if visit.api.head.path.get(1).is_none_or(|folder| folder != "export") {
+        visit.with_attention().await;
+    }
+    let path: Vec<&str> = visit.api.head.path[1..].iter().map(String::as_str).collect();
+    let page: Result<Page> = match (path.as_slice(), posted) {
+        (["do", _], Some(values)) => return forms::submit(visit, values).await,
+        (["do", _], None) => forms::open(visit).await,
+        (["export", file], None) => return export::serve(visit, file).await,
+        ([], None) => screens::show(visit, "").await,
+        ([name], None) => screens::show(visit, name).await,
+        _ => Err(Problem::no_page()),
+    };
+    Ok(visit.show(page))
+}
+
+/// Whether an `Accept` header puts HTML first. Java's `HttpURLConnection` does so by default, with `image/gif` next, and
+/// is no browser.
+pub fn prefers_html(accept: &str) -> bool {
+    accept.split(',').next().is_some_and(|first| first.trim() == "text/html") && !accept.contains("image/gif")
+}

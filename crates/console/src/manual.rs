@@ -1,0 +1,63 @@
+//! The manual, for the links in alerts and dashboards. It needs neither a login nor a majority.
+
+use hyper::StatusCode;
+use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
+use quartermaster_api::api::response::Response;
+
+use super::api::{Problem, Result};
+use super::assets;
+
+/// The files of the manual. The binary embeds them, so that a change to the manual recompiles no library.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Manual {
+    /// The Markdown of the start page. Its links to other pages begin with `docs/`.
+    pub index: &'static str,
+    /// The path below `docs/` and the Markdown of each page.
+    pub pages: &'static [(&'static str, &'static str)],
+    /// The screenshot of the console, in PNG format.
+    pub screenshot: &'static [u8],
+}
+
+impl Manual {
+    pub(crate) fn serve(&self, path: &str) -> Result<Response> {
+        let text = match path {
+            "" => self.index.replace("](docs/", "](/ui/manual/"),
+            "console.png" => return Ok(Response::of(StatusCode::OK, "image/png", self.screenshot)),
+            _ => self.pages.iter().find(|(known, _)| *known == path).ok_or_else(Problem::no_page)?.1.to_owned(),
+        };
+        let mut events: Vec<Event<'_>> = Parser::new_ext(&text, Options::ENABLE_TABLES).collect();
+        // Files outside of the manual are in the package, and not here.
+        let mut is_outside = false;
+        events.retain(|event| match event {
+            Event::Start(Tag::Link { dest_url, .. }) => {
+                let page = dest_url.split('#').next().and_then(|path| path.rsplit('/').next()).unwrap_or_default();
+                is_outside =
+                    !page.is_empty() && !self.pages.iter().any(|(known, _)| known.rsplit('/').next() == Some(page));
+                !is_outside
+            }
+            Event::End(TagEnd::Link) => !is_outside,
+            _ => true,
+        });
+        for at in 0..events.len() {
+            if let [Event::Start(Tag::Heading { id, .. }), rest @ ..] = &mut events[at..] {
+                *id = Some(anchor(rest).into());
+            }
+        }
+        let style = assets::address("console.css");
+        let mut html = format!(
+            "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><meta name=\"viewport\" content=\"width=device-width\">\
+         <title>Quartermaster manual</title><link rel=\"stylesheet\" href=\"{style}\"><main class=\"manual\">"
+        );
+        pulldown_cmark::html::push_html(&mut html, events.into_iter());
+        Ok(Response::of(StatusCode::OK, "text/html; charset=utf-8", html + "</main></html>"))
+    }
+}
+
+/// The anchor of the heading that these events are in, as the pages' own links spell it.
+fn anchor(events: &[Event<'_>]) -> String {
+    let heading = events.iter().take_while(|event| !matches!(event, Event::End(TagEnd::Heading(_))));
+    let texts = heading
+        .filter_map(|event| if let Event::Text(text) | Event::Code(text) = event { Some(&**text) } else { None });
+    let kept = texts.flat_map(str::chars).filter(|letter| letter.is_alphanumeric() || " -_".contains(*letter));
+    kept.collect::<String>().to_lowercase().replace(' ', "-")
+}

@@ -1,0 +1,66 @@
+//! What needs attention: the same list on Today and in the frame of every page.
+
+use quartermaster_types::api::{AttentionItem, Severity, Topic};
+
+use super::licenses;
+use crate::view::{Cell, Summary, Table, Tone, sentence};
+use crate::visit::Visit;
+
+pub(super) const HEADS: [&str; 3] = ["Level", "What", "Look at"];
+
+pub(crate) fn summary(visit: &Visit, items: &[AttentionItem]) -> Summary {
+    let badge = match items {
+        [] => Cell::badge(Tone::Good, "Nothing needs attention"),
+        [one] => Cell::badge(tone(one.severity), "1 needs attention"),
+        [worst, ..] => Cell::badge(tone(worst.severity), &format!("{} need attention", items.len())),
+    };
+    Summary { badge, list: (!items.is_empty()).then(|| table(visit, items)) }
+}
+
+pub(super) fn table(visit: &Visit, items: &[AttentionItem]) -> Table {
+    let row = |item: &AttentionItem| {
+        let what = Cell::text(sentence(&item.text)).note(sentence(&item.next_step));
+        vec![level(item.severity), what, place(visit, item)]
+    };
+    Table::new(&HEADS, items.iter().map(row))
+}
+
+pub(super) const fn tone(severity: Severity) -> Tone {
+    match severity {
+        Severity::Error => Tone::Bad,
+        Severity::Warn => Tone::Warning,
+        _ => Tone::Info,
+    }
+}
+
+pub(super) fn level(severity: Severity) -> Cell {
+    let word = match severity {
+        Severity::Error => "error",
+        Severity::Warn => "warning",
+        _ => "notice",
+    };
+    Cell::badge(tone(severity), word)
+}
+
+/// The page on which the next step is taken.
+fn place(visit: &Visit, item: &AttentionItem) -> Cell {
+    let screen = |title, page| Cell::text(title).link(visit.page(page));
+    match (item.topic, item.name.as_deref()) {
+        (Topic::License, Some(id)) => licenses::link(visit, "License", id),
+        (Topic::Pool, Some(name)) => visit.named("pool", name),
+        (Topic::Slave, Some(id)) => visit.slave(id, Some("Slave")),
+        (Topic::Seats, Some(name)) => visit.named("seat-type", name),
+        (Topic::Source, Some(name)) => visit.named("source", name),
+        (Topic::Source, None) => screen("Sources", "sources"),
+        (Topic::License, None) => screen("Licenses", "licenses"),
+        (Topic::Token, _) => screen("Tokens", "people"),
+        (Topic::Stack, _) => screen("Usage", "usage"),
+        (Topic::Pool, None) => Cell::text("Pools").link(visit.page("pools").with("sort", "pools.-Used today")),
+        (Topic::Slave, None) => {
+            let state = if item.kind == "slave_silent" { "silent" } else { "orphan" };
+            Cell::text("Slaves").link(visit.page("pools").with("slaves.state", state))
+        }
+        (Topic::Seats, None) => screen("Seats", "seats"),
+        _ => screen("Cluster", "cluster"),
+    }
+}

@@ -1,0 +1,115 @@
+//! Cluster: does it take writes, and how many more nodes may fail?
+
+use quartermaster_api::health;
+use quartermaster_types::api::{AttentionItem, Cluster, Member, MemberRole, Topic};
+use quartermaster_types::duration;
+
+use super::attention;
+use crate::api::Result;
+use crate::url::Url;
+use crate::view::{Block, Cell, Notice, Page, Section, Table, Tone, sentence};
+use crate::visit::Visit;
+
+const WITHOUT_MAJORITY: &[(&str, &str)] = &[
+    ("Start the nodes that are down. Nothing is lost once a majority is back.", "systemctl start quartermaster"),
+    (
+        "If they run, repair the network between their peer ports. Ask each node whom it hears.",
+        "quartermaster status --addr URL",
+    ),
+    (
+        "Only if the majority is permanently lost: stop the node with the newest record, and rescue the cluster from it.",
+        "quartermaster cluster rescue --data-dir /var/lib/quartermaster --operator-dir operator",
+    ),
+];
+
+const NODE_DOWN: &[(&str, &str)] = &[
+    ("Start the node. It catches up by itself, and nothing is lost meanwhile.", "systemctl start quartermaster"),
+    ("If it does not start, its log says why.", "journalctl --unit quartermaster --lines 50"),
+    ("If it runs, repair the network between the peer ports. Ask it whom it hears.", "quartermaster status --addr URL"),
+    (
+        "Only if its disk is lost: remove it, and join the machine again with a new ticket.",
+        "quartermaster cluster ticket --operator-dir operator --out ticket --host HOST",
+    ),
+];
+
+pub(super) async fn screen(visit: &Visit) -> Result<Page> {
+    let cluster: Cluster = visit.api.get(Url::api("cluster")).await?;
+    let members = &cluster.members;
+    let can_finalize = members.iter().all(|member| member.newest_rules > Some(cluster.rules));
+    let mut page = Page::new("cluster", "Cluster")
+        .links(visit.actions(if can_finalize { &["back-up", "finalize"] } else { &["back-up"] }, ""));
+    if visit.is_past() {
+        let rows = members.iter().map(|member| [&member.name, &member.api, &member.peer].map(Cell::text).into());
+        let table = Block::Table(Table::new(&["Node", "API", "Peers"], rows));
+        page = page
+            .section(Section::new("Nodes").block(table).block(Block::Empty("The journal does not say who was up.")));
+    } else {
+        let own = visit.attention.iter().flatten().filter(|item| item.topic == Topic::Cluster);
+        let is_one_down = visit.age.is_none() && !members.iter().all(health::is_up);
+        let steps = if visit.age.is_some() { Some(WITHOUT_MAJORITY) } else { is_one_down.then_some(NODE_DOWN) };
+        page = page
+            .section(Section::new("").block(tiles(visit, &cluster)))
+            .section(Section::new("Nodes").block(nodes(visit, &cluster)))
+            .section(steps.map(|steps| Section::new("What to do").block(Block::steps(steps))));
+        page = own.map(notice).fold(page, Page::notice);
+    }
+    let restored = cluster.restored_from.first().map(|old| ("Restored from", Cell::code(&old.cluster_id)));
+    let facts = [
+        ("Name", Cell::text(&cluster.name)),
+        ("Id", Cell::code(&cluster.cluster_id)),
+        ("Last record", Cell::text(cluster.applied_seq.to_string())),
+        ("Digest", Cell::code(&cluster.digest)),
+        ("Rules", Cell::number(cluster.rules.into())),
+    ];
+    Ok(page.section(Section::new("Identity").block(Block::facts(facts.into_iter().chain(restored)))))
+}
+
+fn notice(item: &AttentionItem) -> Notice {
+    Notice::new(attention::tone(item.severity), sentence(&item.text)).more(sentence(&item.next_step))
+}
+
+fn tiles(visit: &Visit, cluster: &Cluster) -> Block {
+    let voters = health::Voters::of(cluster);
+    let advice = if voters.all < 3 { "Three voters survive the loss of one" } else { "" };
+    let backup = match cluster.backups.as_ref().and_then(|backups| backups.last_good.as_ref()) {
+        None => Cell::badge(Tone::Warning, "none"),
+        Some(backup) => visit.clock.relative(backup.ended).note(format!("Up to record {}", backup.seq)),
+    };
+    Block::tiles([
+        (
+            "Takes writes",
+            if visit.age.is_none() { Cell::badge(Tone::Good, "yes") } else { Cell::badge(Tone::Bad, "no") },
+        ),
+        ("Voters up", Cell::text(format!("{} of {}", voters.up, voters.all))),
+        ("Can lose", Cell::number(voters.can_lose() as u64).note(advice)),
+        ("Last verified backup", backup),
+    ])
+}
+
+fn nodes(visit: &Visit, cluster: &Cluster) -> Block {
+    let newest = health::furthest(cluster);
+    let rows = cluster.members.iter().map(|member: &Member| {
+        let (role, actions): (_, &[&str]) = match member.role {
+            _ if !health::is_up(member) => (Cell::badge(Tone::Bad, "down"), &["remove-node"]),
+            _ if member.disk_hangs_ms.is_some() => (Cell::badge(Tone::Bad, "disk hangs"), &["remove-node"]),
+            MemberRole::Learner => (Cell::badge(Tone::Info, "learner"), &["promote-node", "remove-node"]),
+            // without a majority, the last leader is none
+            _ if visit.age.is_some() => (Cell::badge(Tone::Warning, "voter"), &[]),
+            MemberRole::Leader => (Cell::badge(Tone::Good, "leader"), &["remove-node"]),
+            other => (Cell::badge(Tone::Good, other.as_str()), &["hand-over", "remove-node"]),
+        };
+        let heard = member.last_contact_ms.map(|ms| format!("{} ago", duration::rough(ms / 1_000)));
+        let disk = member.disk_total_bytes.zip(member.disk_free_bytes);
+        vec![
+            Cell::text(&member.name).note(&member.api),
+            role,
+            Cell::text(heard.unwrap_or_default()),
+            member.applied_seq.map_or(Cell::figure(""), |seq| Cell::number(newest - seq)),
+            Cell::figure(member.clock_ahead_ms.map(|ms| format!("{ms:+} ms")).unwrap_or_default()),
+            Cell::text(member.version.as_deref().unwrap_or_default()),
+            disk.map_or(Cell::text(""), |(total, free)| Cell::volume(total.saturating_sub(free), total)),
+            Cell::links(visit.actions(actions, &member.id.to_string())),
+        ]
+    });
+    Block::Table(Table::new(&["Node", "Role", "Last heard", "Behind by", "Clock", "Version", "Disk", "Actions"], rows))
+}

@@ -1,0 +1,165 @@
+//! Journal: what happened, who did it, and why not?
+
+use quartermaster_api::api::refusal_messages::for_people;
+use quartermaster_types::api::{Event, Explanation, JournalPage, JournalRecord, Origin, TokenKind};
+use serde_json::{Value, json};
+
+use crate::api::Problem;
+use crate::api::{Result, plain};
+use crate::list::{Filter, List, ROWS};
+use crate::url::Url;
+use crate::view::{Block, Cell, Link, Page, Section, Table, Tone, sentence, words};
+use crate::visit::Visit;
+
+pub(super) const HEADS: [&str; 6] = ["Record", "Time", "Who", "What", "Outcome", "Explanation"];
+/// Most events of one record that are shown.
+const EVENTS: usize = 20;
+/// The field that says what kind of event it is.
+const TAG: &str = "event";
+
+pub(super) async fn screen(visit: &Visit) -> Result<Page> {
+    let has_bulk = visit.param("bulk") == "true";
+    let list = List {
+        title: "Newest first",
+        name: "journal",
+        only: &[("audit", if has_bulk { "" } else { "true" })],
+        filters: &[
+            Filter::Typed("search", "Who or what", "search"),
+            Filter::Typed("object", "All about the name", "text"),
+            Filter::Choice("outcome", "Outcome", &["done", "refused", "repeated"]),
+            Filter::Typed("from", "From", "datetime-local"),
+            Filter::Typed("to", "To", "datetime-local"),
+        ],
+        heads: &HEADS,
+        empty: "Nothing has happened yet.",
+        ..List::default()
+    };
+    let toggle = if has_bulk { ("Hide reports and heartbeats", "") } else { ("Show reports and heartbeats", "true") };
+    let page = Page::new("journal", "Journal")
+        .links([Link::new(toggle.0, visit.here().with("bulk", toggle.1))])
+        .links(visit.actions(&["signed-position"], ""));
+    let before = list.param(visit, "after").parse().unwrap_or(u64::MAX);
+    let url = Url::api("journal").with("brief", true).with("before", before).with("limit", ROWS);
+    Ok(match visit.api.get::<JournalPage>(list.filtered(visit, url)).await {
+        Ok(found) => {
+            let next = found.previous.filter(|seq| *seq > 1).map(|seq| seq.to_string()).unwrap_or_default();
+            page.section(list.with_rows(visit, rows(visit, &found), &next).links([list.export(
+                visit,
+                "JSON lines",
+                "jsonl",
+            )]))
+        }
+        Err(problem) => page.problem(problem).section(Section::new("").blocks(list.form(visit))),
+    })
+}
+
+/// The records of a page of the journal, newest first.
+pub(super) fn rows(visit: &Visit, page: &JournalPage) -> Vec<Vec<Cell>> {
+    let row = |record: &JournalRecord| {
+        let seq = record.seq.to_string();
+        let mut why = Link::new("Why?", visit.page("record").with("name", &seq));
+        why.about = format!("record {seq}");
+        vec![
+            visit.named("record", &seq),
+            visit.clock.time(record.time),
+            Cell::text(&record.actor).note(origin(record).address),
+            Cell::text(what(record)).note(about(record)),
+            outcome(record),
+            Cell::links(record.refusal.is_some().then_some(why).into_iter().collect()),
+        ]
+    };
+    page.records.iter().rev().map(row).collect()
+}
+
+/// Where a record's request came from; empty if the record does not say.
+fn origin(record: &JournalRecord) -> Origin {
+    record.origin.clone().unwrap_or_default()
+}
+
+fn about(record: &JournalRecord) -> &str {
+    record.about.as_deref().unwrap_or_default()
+}
+
+/// What was done, as people call it.
+fn what(record: &JournalRecord) -> String {
+    match record.events.first() {
+        Some(Event::TokenPut { token }) if token.kind == TokenKind::Session => "Sign-in".to_owned(),
+        _ => words(&record.command),
+    }
+}
+
+fn outcome(record: &JournalRecord) -> Cell {
+    let badge = |tone| Cell::badge(tone, record.outcome.as_str());
+    match (&record.refusal, record.repeats) {
+        (Some(refusal), _) => badge(Tone::Bad).note(sentence(&for_people(refusal.refusal(), &refusal.message))),
+        (None, Some(first)) => badge(Tone::Info).note(format!("Answered by record {first}")),
+        (None, None) => badge(Tone::Good).note(origin(record).reason),
+    }
+}
+
+pub(super) async fn record(visit: &Visit) -> Result<Page> {
+    // A word could be another route of the journal, such as `digest`.
+    let seq: u64 = visit.name()?.parse().map_err(|_no_number| Problem::no_page())?;
+    let url = Url::api("journal").join(&seq.to_string());
+    // a record stays longer than the state that explains it
+    let (record, why) =
+        match visit.api.get::<JournalRecord>(url.clone().with("explain", true).with("plain", true)).await {
+            Ok(mut record) => {
+                let why = explanation(visit, &record.explanation.take().unwrap_or_default());
+                (record, why)
+            }
+            Err(problem) => (visit.api.get(url).await?, vec![Section::new("Why").half().block(problem)]),
+        };
+    let (seq, origin) = (record.seq, origin(&record));
+    let token = record.token_id.map(|id| id.to_string()).unwrap_or_default();
+    let facts = [
+        ("Outcome", outcome(&record)),
+        ("Time", visit.clock.time(record.time)),
+        ("Who", Cell::text(&record.actor).note(format!("{} {token}", record.credential))),
+        ("From", Cell::text(&origin.address).note(&origin.client)),
+        ("Reason", Cell::text(&origin.reason)),
+        ("Request", Cell::code(&origin.request_id)),
+        ("Digest", Cell::code(&record.digest)),
+    ];
+    let neighbor = |label, seq: u64| Link::new(label, Url::page("record").with("name", seq));
+    let mut page = Page::new("journal", &format!("Record {seq}: {}", what(&record).to_lowercase()))
+        .lead(about(&record))
+        .links((seq > 1).then(|| neighbor("Previous", seq - 1)))
+        .links((seq < visit.api.cx.replica.status().applied_seq).then(|| neighbor("Next", seq + 1)))
+        .links([Link::new("Everything as of then", Url::page("").with("at", seq))])
+        .section(Section::new("Request").half().block(Block::facts(facts)));
+    page.is_live = false;
+    let events = &record.events;
+    let effects = events
+        .iter()
+        .take(EVENTS)
+        .map(|event| json!(event))
+        .map(|event| Section::new(&words(&plain(&event[TAG]))).half().block(fields(visit, &event)));
+    let more = (events.len() > EVENTS)
+        .then(|| Block::text(format!("{} more events are in the export.", events.len() - EVENTS)));
+    Ok(why.into_iter().chain(effects).chain(more.map(|more| Section::new("").block(more))).fold(page, Page::section))
+}
+
+fn explanation(visit: &Visit, why: &Explanation) -> Vec<Section> {
+    let rule = Section::new("Why").half().block(Block::text(sentence(&why.rule)));
+    let note = why.note.as_ref().map(|note| Block::text(sentence(note)));
+    let mut sections = vec![rule.block(fields(visit, &json!(why.numbers))).blocks(note)];
+    for (title, lines) in [("It would have passed if", &why.would_pass_if), ("Since then", &why.since)] {
+        // each line continues the title, and may begin with a name
+        let lines = lines.iter().map(|line| Block::text(format!("… {line}")));
+        sections.extend((lines.len() > 0).then(|| Section::new(title).half().blocks(lines)));
+    }
+    for (name, rows) in &why.then {
+        let table = Table::of_objects(&visit.clock, rows);
+        sections.push(Section::new(&format!("{} at that moment", words(name))).block(table.or("None.")));
+    }
+    sections
+}
+
+/// An object's fields, and those of the objects in it.
+fn fields(visit: &Visit, object: &Value) -> Block {
+    let outer = object.as_object().into_iter().flatten().filter(|(name, _)| *name != TAG);
+    let all = outer
+        .flat_map(|field| field.1.as_object().map_or_else(|| vec![field], |inner| inner.iter().take(ROWS).collect()));
+    Block::facts(all.map(|(name, value)| (words(name), Cell::field(&visit.clock, name, value))))
+}

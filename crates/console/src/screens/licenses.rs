@@ -1,0 +1,130 @@
+//! Licenses: what do we own, until when, and does it count?
+
+use quartermaster_api::fields::{name, names};
+use quartermaster_types::api::{self as api, Group, Key, License, LicenseState, Term};
+use quartermaster_types::quantity;
+use serde_json::json;
+
+use crate::api::Result;
+use crate::list::{Filter, List, SEARCH};
+use crate::url::Url;
+use crate::view::{Block, Cell, Page, Section, Table, Tone, grouped, joined, words};
+use crate::visit::Visit;
+
+pub(super) async fn screen(visit: &Visit) -> Result<Page> {
+    let groups: api::Page<Group> = visit.api.get(Url::api("groups")).await?;
+    let active = groups.items.iter().find(|group| group.active).map(|group| &group.name);
+    let licenses = List {
+        title: "Installed",
+        name: "licenses",
+        filters: &[SEARCH, Filter::Choice("state", "State", LicenseState::WORDS)],
+        heads: &["License", "State", "Gives", "Ends", "Format"],
+        empty: "No license yet: slaves are counted, but nothing is allowed.",
+        ..List::default()
+    };
+    let licenses = licenses.section(visit, |license: &License| {
+        let is_elsewhere = |term: &Term| matches!(term, Term::Volume { group, .. } if Some(group) != active);
+        let is_idle = license.state == LicenseState::Valid && license.terms.iter().any(is_elsewhere);
+        vec![
+            link(visit, name(license), &license.id).note(&license.owner),
+            if is_idle { Cell::badge(Tone::Info, "valid").note("Its group is not active") } else { state(license) },
+            gives(license),
+            visit.clock.end(license.expires),
+            Cell::text(words(&license.format)),
+        ]
+    });
+    let rows = groups.items.iter().map(|group| {
+        let state = if group.active {
+            Cell::badge(Tone::Good, "active")
+        } else {
+            Cell::links(visit.actions(&["activate-group"], &group.name))
+        };
+        vec![Cell::text(&group.name), Cell::names(&group.stacks), state]
+    });
+    let groups = Table::new(&["Group", "Stacks", "State"], rows).or("No groups yet.");
+    Ok(Page::new("licenses", "Licenses")
+        .links(visit.actions(&["install-license"], ""))
+        .section(licenses.await)
+        .section(Section::new("Groups").half().block(groups))
+        .section(keys(visit).await.half()))
+}
+
+async fn keys(visit: &Visit) -> Section {
+    let list = List {
+        title: "Issuer keys",
+        name: "keys",
+        heads: &["Key", "State", "Actions"],
+        empty: "No key is trusted yet, so no license can be installed.",
+        ..List::default()
+    };
+    let section = list.section(visit, |key: &Key| {
+        let (state, actions) = match key.distrusted_since {
+            None => (Cell::badge(Tone::Good, "trusted"), visit.actions(&["distrust-key"], &key.id)),
+            Some(_) => (Cell::badge(Tone::Bad, "distrusted"), Vec::new()),
+        };
+        vec![Cell::text(&key.label).note(&key.id), state, Cell::links(actions)]
+    });
+    section.await.links(visit.actions(&["trust-key"], ""))
+}
+
+pub(super) async fn license(visit: &Visit) -> Result<Page> {
+    let license: License = visit.api.get(Url::api("licenses").join(visit.name()?)).await?;
+    let (id, all) = (&license.id, json!(license));
+    let field = |name: &str, value| (words(name), Cell::field(&visit.clock, name, value));
+    let origin = names!(License: format kind issue key created installed id).map(|name| field(name, &all[name]));
+    let page = Page::new("licenses", name(&license))
+        .links(visit.history(id))
+        .links(visit.actions(&["renew-license", "license-text", "remove-license", "revoke-license"], id))
+        .section(Section::new("License").half().block(facts(visit, &license)))
+        .section(Section::new("Origin").half().block(Block::facts(origin)));
+    let terms = all[name!(License.terms)].as_array().into_iter().flatten();
+    Ok(terms.filter_map(|term| term.as_object()).fold(page, |page, term| {
+        page.section(
+            Section::new("Term").half().block(Block::facts(term.iter().map(|(name, value)| field(name, value)))),
+        )
+    }))
+}
+
+pub(crate) fn facts(visit: &Visit, license: &License) -> Block {
+    Block::facts([
+        ("Label", Cell::text(&license.label)),
+        ("Owner", Cell::text(&license.owner)),
+        ("State", state(license)),
+        ("Gives", gives(license)),
+        ("Starts", visit.clock.time(license.starts)),
+        ("Ends", visit.clock.end(license.expires)),
+    ])
+}
+
+pub(super) fn link(visit: &Visit, text: &str, id: &str) -> Cell {
+    Cell::text(text).link(visit.page("license").with("name", id))
+}
+
+fn name(license: &License) -> &str {
+    if license.label.trim().is_empty() { &license.id } else { &license.label }
+}
+
+/// Whether it counts, and why not.
+fn state(license: &License) -> Cell {
+    let (tone, why) = match license.state {
+        LicenseState::Valid => (Tone::Good, ""),
+        LicenseState::Expired => (Tone::Bad, "It is no longer valid"),
+        LicenseState::Untrusted => (Tone::Bad, "Its key is not trusted"),
+        LicenseState::NotYetValid => (Tone::Info, "It is valid from its start"),
+        LicenseState::Other => (Tone::Warning, ""),
+    };
+    Cell::badge(tone, license.state.as_str()).note(why)
+}
+
+fn gives(license: &License) -> Cell {
+    let gift = |term: &Term| match term {
+        Term::Volume { quota_bytes, stack, .. } => Some(format!("{} a day in {stack}", quantity::human(*quota_bytes))),
+        Term::Seats { count, seats, .. } => Some(format!("{} × {seats} seat", grouped(*count))),
+        Term::Accounts { accounts, .. } => Some(format!("{} accounts", grouped(*accounts))),
+        Term::Level { level, limit } => Some(format!("{} {level}", limit.map_or("unlimited".to_owned(), grouped))),
+        Term::Features { features } if !features.is_empty() => Some(joined(features)),
+        Term::Program { releases_until: Some(until), .. } => Some(format!("releases until {}", until.0.date_naive())),
+        _ => None,
+    };
+    Cell::text(license.terms.iter().filter_map(gift).collect::<Vec<_>>().join("; "))
+}

@@ -1,0 +1,147 @@
+//! People: who may do what?
+
+use quartermaster_core::domain::account::user::Right;
+use quartermaster_types::api::{Rights, Role, Slave, Token, TokenKind, User, UserGroup};
+
+use crate::api::Result;
+use crate::list::{List, SEARCH};
+use crate::url::Url;
+use crate::view::{Block, Cell, Page, Section, Table, Tone, glossary, sentence, words};
+use crate::visit::Visit;
+
+pub(super) async fn screen(visit: &Visit) -> Result<Page> {
+    let page = Page::new("people", "People");
+    let page = if visit.may(Right::ManageUsers) {
+        page.section(users(visit).await).section(groups(visit).await)
+    } else {
+        page.lead("Other users and their groups are shown with the right manage_users.")
+    };
+    let roles = if visit.may(Right::View) { Some(roles(visit).await) } else { None };
+    Ok(page.section(roles).section(tokens(visit, "").await))
+}
+
+async fn users(visit: &Visit) -> Section {
+    let heads = &["User", "State", "Roles", "Groups", "Actions"];
+    let list = List { title: "Users", name: "users", filters: &[SEARCH], heads, ..List::default() };
+    let row = |user: &User| {
+        let name = &user.name;
+        let actions = visit.actions(if is_locked(user) { &["unlock-user", "edit-user"] } else { &["edit-user"] }, name);
+        vec![
+            visit.named("user", name),
+            state(user),
+            Cell::names(&user.roles),
+            Cell::names(&user.groups),
+            Cell::links(actions),
+        ]
+    };
+    list.section(visit, row).await.links(visit.actions(&["create-user"], ""))
+}
+
+async fn groups(visit: &Visit) -> Section {
+    let heads = &["Group", "Roles", "Members", "Actions"];
+    let empty = "A group gives roles and reserved seats to many users at once.";
+    let list = List { title: "Groups", name: "user-groups", filters: &[SEARCH], heads, empty, ..List::default() };
+    let row = |group: &UserGroup| {
+        let actions = visit.actions(&["edit-user-group", "delete-user-group"], &group.name);
+        vec![
+            Cell::text(&group.name),
+            Cell::names(&group.roles),
+            Cell::number(group.member_count as u64),
+            Cell::links(actions),
+        ]
+    };
+    list.section(visit, row).await.links(visit.actions(&["create-user-group"], ""))
+}
+
+async fn roles(visit: &Visit) -> Section {
+    let list = List { title: "Roles", name: "roles", heads: &["Role", "Allows", "Actions"], ..List::default() };
+    let row = |role: &Role| {
+        let actions = visit.actions(if role.builtin { &[] } else { &["edit-role", "delete-role"] }, &role.name);
+        vec![Cell::text(&role.name), Cell::text(sentence(&glossary::role(role))), Cell::links(actions)]
+    };
+    list.section(visit, row).await.links(visit.actions(&["create-role"], ""))
+}
+
+/// The tokens of a user, or all that the reader may see.
+async fn tokens(visit: &Visit, user: &str) -> Section {
+    let list = List {
+        title: "Tokens",
+        name: "tokens",
+        only: &[("user", user)],
+        filters: &[SEARCH],
+        heads: &["Token", "User", "Label", "Kind", "Made", "Last used", "Ends", "Actions"],
+        empty: "No tokens.",
+        ..List::default()
+    };
+    let row = |token: &Token| {
+        vec![
+            Cell::text(token.id.to_string()).amount(token.id).note(if Some(token.id) == visit.identity.token_id {
+                "This session"
+            } else {
+                ""
+            }),
+            visit.named("user", &token.user),
+            Cell::text(&token.label),
+            Cell::text(if token.kind == TokenKind::Session { "sign-in" } else { token.kind.as_str() })
+                .note(if token.restricted { "Restricted" } else { "" }),
+            visit.clock.relative(token.created),
+            visit.clock.relative(token.last_used),
+            visit.clock.relative(token.expires),
+            Cell::links(visit.actions(&["revoke-token"], &token.id.to_string())),
+        ]
+    };
+    list.section(visit, row).await.links(visit.actions(&["create-token"], ""))
+}
+
+pub(super) async fn user(visit: &Visit) -> Result<Page> {
+    let name = visit.name()?;
+    let url = Url::api("users").join(name);
+    let (user, rights): (User, Rights) = (visit.api.get(url.clone()).await?, visit.api.get(url.join("rights")).await?);
+    let slave = match &user.slave {
+        None => Cell::text(""),
+        Some(id) => visit
+            .api
+            .get(Url::api("slaves").join(id))
+            .await
+            .map_or(Cell::text(id), |slave: Slave| visit.slave(id, Some(&slave.label))),
+    };
+    let facts = [
+        ("State", state(&user)),
+        ("Roles", Cell::names(&user.roles)),
+        ("Groups", Cell::names(&user.groups)),
+        ("Rights", Cell::names(&rights.rights)),
+        ("Reports only for", slave),
+        ("Watches only", Cell::text(user.source.as_deref().unwrap_or_default())),
+        ("Created", visit.clock.time(user.created)),
+    ];
+    let products = rights
+        .dialects
+        .iter()
+        .map(|(product, its)| vec![Cell::text(words(product)), Cell::names(&its.roles), Cell::names(&its.privileges)]);
+    let products = Block::Table(Table::new(&["Product", "Roles", "Privileges"], products));
+    let lock_outs = is_locked(&user).then(|| {
+        let table = Block::Table(Table::of_objects(&visit.clock, &user.lock_outs));
+        Section::new("Locked out").links(visit.actions(&["unlock-user"], name)).block(table)
+    });
+    Ok(Page::new("people", name)
+        .links(visit.history(name))
+        .links(visit.actions(&["edit-user", "set-password", "delete-user"], name))
+        .section(lock_outs)
+        .section(Section::new("Account").half().block(Block::facts(facts)))
+        .section(Section::new("In each product's words").half().block(products))
+        .section(tokens(visit, name).await))
+}
+
+const fn is_locked(user: &User) -> bool {
+    !user.lock_outs.is_empty()
+}
+
+fn state(user: &User) -> Cell {
+    if user.disabled {
+        Cell::badge(Tone::Info, "disabled")
+    } else if is_locked(user) {
+        Cell::badge(Tone::Warning, "locked out")
+    } else {
+        Cell::badge(Tone::Good, "enabled")
+    }
+}

@@ -1,0 +1,163 @@
+//! Pools and slaves: who is over, and who belongs where?
+
+use quartermaster_core::domain::state::RULES_7;
+use quartermaster_types::api::{self as api, Pool, Slave, SlaveState, Stack};
+
+use super::{top, usage};
+use crate::api::Result;
+use crate::list::{Filter, List, SEARCH};
+use crate::url::Url;
+use crate::view::{Block, Cell, Link, Page, Section, Table, Tone, joined};
+use crate::visit::Visit;
+
+/// Most stacks on a page.
+const STACKS: usize = 1_000;
+/// Most days of a window that get a box.
+const BOXES: u16 = 60;
+
+pub(super) async fn screen(visit: &Visit) -> Result<Page> {
+    let stacks = stacks(visit).await?;
+    let rows = stacks.iter().filter(|stack| stack.active).map(|stack| {
+        let pools = visit.page("pools").with("pools.stack", &stack.id);
+        vec![
+            Cell::text(&stack.id).note(&stack.group),
+            Cell::volume(stack.used_bytes, stack.quota_bytes),
+            Cell::text(format!("{} warnings in {} days", stack.max_violations, stack.window_days)),
+            Cell::number(stack.pools.len() as u64).link(pools),
+        ]
+    });
+    let table =
+        Table::new(&["Stack", "Used today", "Violation at", "Pools"], rows).or("The active group has no license.");
+    let pools = List {
+        title: "Pools",
+        name: "pools",
+        filters: &[SEARCH, Filter::Typed("stack", "Stack", "text")],
+        heads: &["Pool", "State", "Used today", "Days over", "Slaves"],
+        empty: "The first license brings one pool that takes everybody.",
+        ..List::default()
+    };
+    let pools = pools.section(visit, |pool: &Pool| {
+        let name = &pool.name;
+        let slaves = Cell::number(pool.slave_count).link(visit.page("pool").with("name", name));
+        vec![visit.named("pool", name).note(&pool.stack), state(pool), used(pool), window(visit, &stacks, pool), slaves]
+    });
+    Ok(Page::new("pools", "Pools and slaves")
+        .links(visit.actions(&["create-pool"], ""))
+        .section(Section::new("Active stacks").block(table))
+        .section(pools.await)
+        .section(slaves(visit, "").await))
+}
+
+pub(super) async fn pool(visit: &Visit) -> Result<Page> {
+    let pool: Pool = visit.api.get(Url::api("pools").join(visit.name()?)).await?;
+    let name = &pool.name;
+    let tiles = [
+        ("State", state(&pool).note(format!("Stack {}", pool.stack))),
+        ("Used today", used(&pool)),
+        ("Days over", window(visit, &stacks(visit).await?, &pool)),
+        ("Slaves", Cell::number(pool.slave_count).note(format!("{} in violation", pool.violating_slaves))),
+    ];
+    let is_kept = visit.rules >= RULES_7;
+    let more = is_kept
+        .then(|| Link::new("Other periods, CSV", visit.page("usage").with("pool", name).with("by", "sourcetype")));
+    let largest =
+        async |by| if is_kept { Some(top::section(visit, by, name, visit.param("day")).await.half()) } else { None };
+    let (of_slaves, of_sourcetypes) = (largest("slave").await, largest("sourcetype").await);
+    Ok(Page::new("pools", name)
+        .lead(&pool.description)
+        .links(visit.history(name))
+        .links(visit.actions(if pool.fixed { &[] } else { &["edit-pool", "move-slaves", "delete-pool"] }, name))
+        .section(Section::new("").block(Block::tiles(tiles)))
+        .section(Section::new("Last 30 days").links(more).block(usage::of_pool(visit, name).await))
+        .section(is_kept.then(|| top::days(visit, &pool.warning_days)))
+        .section(of_slaves)
+        .section(of_sourcetypes)
+        .section(slaves(visit, name).await))
+}
+
+pub(super) async fn slave(visit: &Visit) -> Result<Page> {
+    let slave: Slave = visit.api.get(Url::api("slaves").join(visit.name()?)).await?;
+    let id = &slave.slave;
+    let off = slave.features.iter().filter(|(_, is_on)| !**is_on).map(|(name, _)| name);
+    let facts = [
+        ("GUID", Cell::code(id)),
+        ("State", slave_state(&slave)),
+        ("Pool", visit.named("pool", slave.pool.as_deref().unwrap_or_default())),
+        ("Used today", Cell::bytes(slave.used_bytes)),
+        ("Not allowed today", Cell::bytes(slave.disallowed_bytes)),
+        ("Warnings", Cell::number(slave.warning_count).note(joined(&slave.warning_days))),
+        ("First report", visit.clock.time(slave.first_report)),
+        ("Last report", visit.clock.relative(slave.last_report)),
+        ("Features that are off", Cell::names(off)),
+    ];
+    Ok(Page::new("pools", &slave.label)
+        .links(visit.history(id))
+        .links(visit.actions(&["move-slave", "label-slave", "forget-slave"], id))
+        .section(Section::new("Slave").half().block(Block::facts(facts)))
+        .section(Section::new("Last 30 days").half().block(usage::of_slave(visit, id).await)))
+}
+
+/// The slaves of a pool, or all.
+async fn slaves(visit: &Visit, pool: &str) -> Section {
+    let list = List {
+        title: "Slaves",
+        name: "slaves",
+        only: &[("pool", pool)],
+        filters: &[SEARCH, Filter::Choice("state", "State", SlaveState::WORDS)],
+        heads: &["Slave", "State", "Pool", "Used today", "Warnings", "Last report"],
+        empty: "Slaves appear with their first report.",
+        orders: &[("Slave", "label"), ("Used today", "used"), ("Warnings", "warnings"), ("Last report", "last_report")],
+        sorted_by: "-Used today",
+    };
+    let row = |slave: &Slave| {
+        vec![
+            visit.slave(&slave.slave, Some(&slave.label)),
+            slave_state(slave),
+            visit.named("pool", slave.pool.as_deref().unwrap_or_default()),
+            Cell::bytes(slave.used_bytes),
+            Cell::number(slave.warning_count),
+            visit.clock.relative(slave.last_report),
+        ]
+    };
+    list.section(visit, row).await
+}
+
+pub(super) async fn stacks(visit: &Visit) -> Result<Vec<Stack>> {
+    Ok(visit.api.get::<api::Page<Stack>>(Url::api("stacks").with("limit", STACKS)).await?.items)
+}
+
+/// What a pool has used of its quota.
+pub(super) fn used(pool: &Pool) -> Cell {
+    Cell::volume(pool.used_bytes, pool.effective_quota_bytes)
+}
+
+fn state(pool: &Pool) -> Cell {
+    if !pool.active {
+        Cell::badge(Tone::Info, "not active")
+    } else if pool.in_violation {
+        Cell::badge(Tone::Bad, "in violation")
+    } else if pool.used_bytes > pool.effective_quota_bytes {
+        Cell::badge(Tone::Warning, "over quota")
+    } else {
+        Cell::badge(Tone::Good, "within quota")
+    }
+}
+
+fn slave_state(slave: &Slave) -> Cell {
+    match slave.state {
+        SlaveState::Active => Cell::badge(Tone::Good, "active"),
+        SlaveState::Violating => Cell::badge(Tone::Bad, "violating"),
+        SlaveState::Orphan => Cell::badge(Tone::Warning, "orphan").note("In no pool"),
+        other => Cell::badge(Tone::Warning, other.as_str()),
+    }
+}
+
+/// A box for each day of the window in which a pool's warnings count.
+fn window(visit: &Visit, stacks: &[Stack], pool: &Pool) -> Cell {
+    let days = stacks.iter().find(|stack| stack.id == pool.stack).map_or(0, |stack| stack.window_days);
+    let boxes = (1..=u16::try_from(days).unwrap_or(BOXES).min(BOXES)).rev().map(|ago| {
+        let day = visit.clock.days_ago(ago);
+        (day.to_string(), pool.warning_days.contains(&day))
+    });
+    Cell::days(&format!("{} in {days} days", pool.warning_count), boxes.collect())
+}

@@ -1,0 +1,40 @@
+//! Settings: what holds for the whole cluster?
+
+use quartermaster_api::api::native::default_settings;
+use quartermaster_core::domain::cluster::policy::Policy;
+use quartermaster_types::api::Settings;
+use serde_json::{Value, json};
+
+use crate::api::Result;
+use crate::forms::SETTINGS;
+use crate::url::Url;
+use crate::view::{Block, Cell, Page, Section, Table, glossary, words};
+use crate::visit::Visit;
+
+pub(super) async fn screen(visit: &Visit) -> Result<Page> {
+    let all: Settings = visit.api.get(Url::api("settings")).await?;
+    let page = Page::new("settings", "Settings").links(visit.actions(&["edit-settings"], ""));
+    Ok(page.section(settings(visit, &all)).section(policies(visit, &all)))
+}
+
+fn settings(visit: &Visit, settings: &Settings) -> Section {
+    let [settings, defaults] = [settings, &default_settings()].map(|all| json!(all));
+    let rows = SETTINGS.iter().map(|setting| {
+        let value = |of: &Value| Cell::field(&visit.clock, setting.name, &of[setting.name]);
+        vec![Cell::text(setting.label), value(&settings), value(&defaults)]
+    });
+    let table = Table::new(&["Setting", "Value", "Default"], rows);
+    Section::new("Cluster").half().block(Block::Table(table))
+}
+
+fn policies(visit: &Visit, settings: &Settings) -> Section {
+    let rows = settings.policies.iter().map(|(name, choice)| {
+        let meaning = Policy::named(name).map_or("", glossary::policy);
+        vec![
+            Cell::text(words(name)).note(meaning),
+            Cell::text(words(choice)),
+            Cell::links(visit.actions(&["set-policy"], name)),
+        ]
+    });
+    Section::new("Policies").half().block(Block::Table(Table::new(&["Policy", "Choice", "Actions"], rows)))
+}

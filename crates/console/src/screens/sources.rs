@@ -1,0 +1,122 @@
+//! Sources: which licenses do other servers have, how much of them is used, and until when?
+
+use std::collections::BTreeSet;
+
+use quartermaster_types::api::{
+    self as api, Source, SourceDay, SourceLicense, SourceMeter, SourceState, WatchedLicense, amount_text,
+};
+
+use crate::api::Result;
+use crate::list::{List, SEARCH};
+use crate::url::Url;
+use crate::view::{Bar, Block, Cell, Chart, Page, Section, Table, Tone, Unit, joined, words};
+use crate::visit::Visit;
+
+/// How many days a chart shows.
+const DAYS: u16 = 30;
+
+pub(super) async fn screen(visit: &Visit) -> Result<Page> {
+    let licenses = List {
+        title: "Licenses",
+        name: "source-licenses",
+        heads: &["License", "Sources", "Gives", "In use", "Expires"],
+        empty: "No license of another server is known.",
+        sorted_by: "Expires",
+        ..List::default()
+    };
+    let licenses = licenses.section(visit, |WatchedLicense { license, sources, used, limit }: &WatchedLicense| {
+        let sources = match &sources[..] {
+            [one] => visit.named("source", one),
+            many => Cell::text(joined(many)),
+        };
+        let used = usage(*used, *limit, &license.unit).note(&license.meter);
+        vec![label(license), sources, gives(license), used, visit.clock.end(license.expires)]
+    });
+    let sources = List {
+        title: "Servers",
+        name: "sources",
+        filters: &[SEARCH],
+        heads: &["Source", "Product", "State", "Last read"],
+        empty: "None yet. An agent with a [[source]] in its settings reads Splunk, Elasticsearch or Redis Enterprise.",
+        ..List::default()
+    };
+    let sources = sources.section(visit, |source: &Source| {
+        let product = Cell::text(words(source.kind.as_str()));
+        vec![visit.named("source", &source.name), product, state(source), visit.clock.relative(source.read_at)]
+    });
+    let lead = "What other license servers say about themselves. It grants nothing here.";
+    Ok(Page::new("sources", "Sources").lead(lead).section(licenses.await).section(sources.await))
+}
+
+pub(super) async fn source(visit: &Visit) -> Result<Page> {
+    let source: Source = visit.api.get(Url::api("sources").join(visit.name()?)).await?;
+    let facts = Block::facts([
+        ("Product", Cell::text(words(source.kind.as_str()))),
+        ("State", state(&source)),
+        ("Last read", visit.clock.relative(source.read_at)),
+    ]);
+    let licenses = source.licenses.iter().map(|one| vec![label(one), gives(one), visit.clock.end(one.expires)]);
+    let meters = source.meters.iter().map(|one| {
+        let name = Cell::text(&one.name).link(visit.here().with("meter", &one.name));
+        vec![name, usage(one.used, one.limit, &one.unit), visit.clock.relative(one.read_at)]
+    });
+    let with_license: BTreeSet<&String> = source.licenses.iter().map(|license| &license.meter).collect();
+    let licensed = |meter: &&SourceMeter| with_license.contains(&meter.name);
+    let chosen = source.meters.iter().find(|meter| meter.name == visit.param("meter"));
+    let history = match chosen.or_else(|| source.meters.iter().find(licensed)) {
+        Some(meter) => Some(history(visit, &source.name, meter).await?),
+        None => None,
+    };
+    Ok(Page::new("sources", &source.name)
+        .links(visit.history(&source.name))
+        .links(visit.actions(&["forget-source"], &source.name))
+        .section(Section::new("Source").half().block(facts))
+        .section(
+            Section::new("Licenses").half().block(Table::new(&["License", "Gives", "Expires"], licenses).or("None.")),
+        )
+        .section(history)
+        .section(Section::new("Meters").block(Table::new(&["Meter", "In use", "Read"], meters).or("None."))))
+}
+
+/// Days without a reading have no bar, and no row.
+async fn history(visit: &Visit, source: &str, meter: &SourceMeter) -> Result<Section> {
+    let url = Url::api("sources").join(source).join("days").with("meter", &meter.name);
+    let days: api::Page<SourceDay> = visit.api.get(url.with("from", visit.clock.days_ago(DAYS - 1))).await?;
+    let bar = |one: &SourceDay| Bar {
+        names: (one.day.to_string(), one.day.0.format("%m-%d").to_string()),
+        parts: vec![one.used],
+        limit: one.limit,
+    };
+    let (unit, title) = if meter.daily { (Unit::Bytes, "Used at least") } else { (Unit::Seats, "Highest of each day") };
+    let bars: Vec<Bar> = days.items.iter().map(bar).collect();
+    let section = Section::new(&format!("{}: the days that were read", meter.name));
+    Ok(if bars.is_empty() {
+        section.block(Block::text("It was not read in the last 30 days."))
+    } else {
+        section.block(Block::Chart(Chart::new(title, unit, &[&meter.name], &bars)))
+    })
+}
+
+fn label(license: &SourceLicense) -> Cell {
+    Cell::text(&license.label).note(&license.kind)
+}
+
+fn gives(license: &SourceLicense) -> Cell {
+    let Some(amount) = license.amount else { return Cell::text("") };
+    let daily = if license.unit == "bytes" { " a day" } else { "" };
+    Cell::text(format!("{}{daily}", amount_text(amount, &license.unit))).amount(amount)
+}
+
+fn usage(used: Option<u64>, limit: Option<u64>, unit: &str) -> Cell {
+    match (used, limit) {
+        (None, _) => Cell::text("not known"),
+        (Some(used), None) => Cell::text(amount_text(used, unit)),
+        (Some(used), Some(limit)) if unit == "bytes" => Cell::volume(used, limit),
+        (Some(used), Some(limit)) => Cell::share(used, limit),
+    }
+}
+
+fn state(source: &Source) -> Cell {
+    let tone = if source.state == SourceState::Ok { Tone::Good } else { Tone::Warning };
+    Cell::badge(tone, source.state.as_str()).note(source.problem.map(|one| words(one.as_str())).unwrap_or_default())
+}

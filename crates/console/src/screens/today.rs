@@ -1,0 +1,154 @@
+//! Today: is anything wrong, and what first?
+
+use std::cmp::Reverse;
+
+use quartermaster_types::api::{
+    self as api, Cluster, Forecast, ForecastKind, Key, License, Message, Pool, SeatDay, SeatType, Severity, Slave,
+};
+
+use super::{attention, licenses, pools, seats, usage};
+use crate::api::Result;
+use crate::list::{Filter, List};
+use crate::url::Url;
+use crate::view::{Block, Cell, Link, Notice, Page, Section, Step, Table, Tone, sentence};
+use crate::visit::Visit;
+
+/// Rows of each short list.
+const FEW: usize = 5;
+/// How far back a first seat is looked for, in days.
+const YEAR: u16 = 365;
+/// Most seat types among which the scarcest are sought.
+const SEAT_TYPES: usize = 1_000;
+
+pub(super) async fn screen(visit: &Visit) -> Result<Page> {
+    let few = |list, sort: &str| Url::api(list).with("sort", sort).with("limit", FEW);
+    let cluster: Cluster = visit.api.get(Url::api("cluster")).await?;
+    let stacks = pools::stacks(visit).await?;
+    let slaves = visit.api.get::<api::Page<Slave>>(few("slaves", "")).await?.total.unwrap_or(0) as u64;
+    let mut seats = visit.api.get::<api::Page<SeatType>>(Url::api("seats").with("limit", SEAT_TYPES)).await?.items;
+    seats.sort_by_key(|seats| (Reverse(seats.waiting), seats.free));
+    seats.truncate(FEW);
+    let active = stacks.iter().filter(|stack| stack.active);
+    let tiles = active.take(FEW).map(|stack| {
+        ("Used today", Cell::volume(stack.used_bytes, stack.quota_bytes).note(format!("Stack {}", stack.id)))
+    });
+    let tiles = tiles.chain([
+        ("Day ends", visit.clock.end(Some(cluster.day_ends))),
+        ("Known slaves", Cell::number(slaves).link(visit.page("pools"))),
+    ]);
+    let fullest: api::Page<Pool> = visit.api.get(few("pools", "fullest")).await?;
+    let fullest = fullest.items.iter().filter(|pool| pool.active);
+    let fullest = fullest.map(|pool| vec![visit.named("pool", &pool.name), pools::used(pool)]);
+    let held = Table::new(&seats::TYPE_HEADS[..3], seats.iter().map(|seats| seats::type_row(visit, seats)));
+    Ok(Page::new("", "Today")
+        .lead(&format!("License day {}", cluster.day))
+        .section(Section::new("").block(Block::tiles(tiles)))
+        .section(needs_attention(visit))
+        .section(first_steps(visit, slaves, &seats).await?)
+        .section(
+            Section::new("Fullest pools")
+                .half()
+                .block(Table::new(&["Pool", "Used today"], fullest).or("No pools yet.")),
+        )
+        .section(Section::new("Seats").half().block(held.or(seats::NO_SEATS)))
+        .section(Section::new("Last 48 hours").block(usage::hours(visit).await))
+        .section(Section::new("Forecast").block(forecast(visit).await)))
+}
+
+fn needs_attention(visit: &Visit) -> Option<Section> {
+    let items = visit.attention.as_ref()?;
+    if items.is_empty() {
+        return Some(Section::new("").block(Block::Notice(Notice::new(Tone::Good, "Nothing needs attention."))));
+    }
+    let section = Section::new("Needs attention").links([Link::new("All messages", visit.page("messages"))]);
+    Some(section.block(Block::Table(attention::table(visit, items))))
+}
+
+/// The way from a new cluster to its first use, until that has come.
+async fn first_steps(visit: &Visit, slaves: u64, seats: &[SeatType]) -> Result<Option<Section>> {
+    if slaves > 0 {
+        return Ok(None);
+    }
+    for kind in seats {
+        let url = Url::api("seats").join(&kind.product).join("history").with("from", visit.clock.days_ago(YEAR));
+        if visit.api.get::<api::Page<SeatDay>>(url).await?.items.iter().any(|day| day.peak_used > 0) {
+            return Ok(None);
+        }
+    }
+    let has_key = !visit.api.get::<api::Page<Key>>(Url::api("keys").with("limit", 1)).await?.items.is_empty();
+    let licenses: api::Page<License> = visit.api.get(Url::api("licenses")).await?;
+    let has_license = licenses.items.iter().any(|license| license.format != "builtin");
+    let step = |text, command, is_done| Step { text, command, is_done };
+    let mut steps = vec![
+        step(
+            "Get the public key of your license's issuer, or create a key to issue your own.",
+            "quartermaster license keygen --out issuer.pem",
+            has_key,
+        ),
+        step("Trust the public key.", "quartermaster key trust issuer.pem.pub", has_key),
+        step(
+            "Get a license file from the issuer, or sign your own.",
+            "echo 'quota = \"100GB\"' | quartermaster license sign --key issuer.pem --claims - --out acme.lic",
+            has_license,
+        ),
+        step("Install it.", "quartermaster license add acme.lic", has_license),
+        step("Send a first report.", "quartermaster usage report --slave web-1 --sequence 1 --bytes 120MB", false),
+    ];
+    steps.extend(
+        (!seats.is_empty())
+            .then(|| step("Or run a program under a seat.", "quartermaster seat run TYPE -- sleep 60", false)),
+    );
+    let next: &[&str] = match (has_key, has_license) {
+        (false, _) => &["trust-key"],
+        (true, false) => &["install-license"],
+        (true, true) => &[],
+    };
+    Ok(Some(Section::new("First steps").links(visit.actions(next, "")).block(Block::Steps(steps))))
+}
+
+fn message_row(visit: &Visit, message: &Message) -> Vec<Cell> {
+    let level = match message.severity {
+        Severity::Info => Cell::badge(Tone::Warning, "over quota"),
+        other => attention::level(other),
+    };
+    let about = match message {
+        Message { license: Some(id), .. } => licenses::link(visit, "License", id),
+        Message { slave: Some(slave), .. } => visit.slave(slave, Some("Slave")),
+        Message { pool: Some(pool), .. } => visit.named("pool", pool),
+        Message { stack: Some(stack), .. } => Cell::text(stack).link(visit.page("pools")),
+        Message { .. } => Cell::text("Licenses").link(visit.page("licenses")),
+    };
+    vec![level, Cell::text(sentence(&message.text)), about]
+}
+
+async fn forecast(visit: &Visit) -> Result<Block> {
+    if visit.age.is_some() && !visit.is_past() {
+        return Ok(Block::Empty("There is no forecast while no reports come in."));
+    }
+    let forecast: Forecast = visit.api.get(Url::api("forecast")).await?;
+    let rows = forecast.items.iter().take(2 * FEW).map(|item| {
+        let name = &item.name;
+        let about = match item.kind {
+            ForecastKind::License => licenses::link(visit, name, item.license.as_deref().unwrap_or_default()),
+            ForecastKind::Seats => visit.named("seat-type", name),
+            ForecastKind::Stack => Cell::text(name).link(visit.page("pools")),
+            _ => visit.named("pool", name),
+        };
+        vec![visit.clock.end(Some(item.runs_out_at)), Cell::text(&item.text), about]
+    });
+    Ok(Table::new(&["Runs out", "What", "Look at"], rows).or("At the present pace, nothing runs out."))
+}
+
+pub(super) async fn messages(visit: &Visit) -> Result<Page> {
+    let list = List {
+        title: "Messages",
+        name: "messages",
+        only: &[("plain", "true")],
+        filters: &[Filter::Choice("severity", "Level", &["ERROR", "WARN", "INFO"])],
+        heads: &attention::HEADS,
+        empty: "There are no messages.",
+        ..List::default()
+    };
+    let section = list.section(visit, |message| message_row(visit, message)).await;
+    Ok(Page::new("", "All messages").lead("A message goes when its cause goes.").section(section))
+}

@@ -1,0 +1,49 @@
+//! Who used most on a day, beside what is usual for them.
+
+use quartermaster_types::api::{Date, UsageTop, UsageTopRow};
+
+use super::usage;
+use crate::url::Url;
+use crate::view::{Block, Cell, Control, Form, Input, Link, Section, Table};
+use crate::visit::Visit;
+
+const ROWS: usize = 10;
+/// How many of the last days with a warning get a link.
+const DAYS_OVER: usize = 10;
+
+/// The largest of one dimension: in a pool unless that is empty, on a day or else today.
+pub(super) async fn section(visit: &Visit, by: &'static str, pool: &str, day: &str) -> Section {
+    let (head, title) = usage::head_and_title(by);
+    let url = Url::api("usage/top").with("by", by).with("pool", pool).with("day", day).with("limit", ROWS);
+    let top: UsageTop = match visit.api.get(url).await {
+        Ok(top) => top,
+        Err(problem) => return Section::new(title).block(problem),
+    };
+    let known = |bytes: Option<u64>| bytes.map_or(Cell::figure(""), Cell::bytes);
+    let row = |row: &UsageTopRow| {
+        vec![
+            usage::name(visit, by, &row.name, row.label.as_deref()),
+            Cell::part(row.used_bytes, row.share_permille),
+            known(row.average_bytes),
+            known(row.peak_bytes),
+            row.before_bytes.map_or(Cell::figure(""), |before| Cell::change(before, row.used_bytes)),
+        ]
+    };
+    let heads = [head, "Used", "Average", "Highest", "Change"];
+    let table = Table::sorted(&heads, top.rows.iter().map(row), &visit.sorting(by, "-Used"));
+    let mut section = Section::new(title).block(table.or("Nothing was reported on this day."));
+    section.note = if top.day == visit.clock.days_ago(0) { "today".to_owned() } else { top.day.to_string() };
+    section
+}
+
+/// Chooses the day: any, or one on which the pool was over.
+pub(super) fn days(visit: &Visit, over: &[Date]) -> Section {
+    let today = visit.clock.days_ago(0).to_string();
+    let chosen = Some(visit.param("day")).filter(|day| !day.is_empty()).unwrap_or(&today);
+    let form = Form::get(visit.here(), vec![Input::new("day", "Day", Control::Line("date")).value(chosen)], "Show");
+    let link = |day: &Date| Link::new(day.to_string(), visit.here().with("day", day));
+    let links: Vec<Link> = over.iter().rev().take(DAYS_OVER).map(link).collect();
+    let mut section = Section::new("Who used it?");
+    section.note = if links.is_empty() { "" } else { "The buttons are days on which it was over." }.to_owned();
+    section.links(links).block(Block::Form(form))
+}

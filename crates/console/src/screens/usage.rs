@@ -1,0 +1,209 @@
+//! Usage: who grew? Also the charts of volume on other pages.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use quartermaster_core::domain::state::RULES_7;
+use quartermaster_types::api::{Date, Timestamp, UsageChanges, UsageHistory, UsageHours, UsageRow};
+
+use super::{pools, top};
+use crate::api::Result;
+use crate::forms;
+use crate::url::Url;
+use crate::view::{
+    Bar, Block, Cell, Chart, Control, Form, Input, Link, Notice, Page, Section, Table, Tone, Unit, sentence,
+};
+use crate::visit::Visit;
+
+const DIMENSIONS: [&str; 7] = ["pool", "stack", "slave", "sourcetype", "host", "source", "index"];
+/// Those that are kept for each pool.
+const IN_POOLS: [&str; 2] = ["sourcetype", "slave"];
+/// The API's name for what it does not keep by name.
+const OTHER: &str = "(other)";
+/// What stands for the empty name.
+const NO_NAME: &str = "(none given)";
+/// How many hours a chart has.
+const HOURS: u64 = 48;
+/// How many days before today a chart begins.
+pub(super) const MONTH: u16 = 29;
+/// Names with a color of their own.
+const SERIES: usize = 5;
+/// Names that are read of each day. A smaller one counts among the others on that day.
+const NAMES: usize = 50;
+/// Rows of the tables.
+const LARGEST: usize = 10;
+const NO_USAGE: &str = "Nothing was reported in this time.";
+
+pub(super) async fn screen(visit: &Visit) -> Result<Page> {
+    let pool = visit.param("pool").trim();
+    let offered = if pool.is_empty() { &DIMENSIONS[..] } else { &IN_POOLS[..] };
+    let by = offered.iter().copied().find(|by| *by == visit.param("by")).unwrap_or(offered[0]);
+    let day = |name, ago| match visit.param(name) {
+        "" => visit.clock.days_ago(ago).to_string(),
+        day => day.to_owned(),
+    };
+    let (from, to) = (day("from", MONTH), day("to", 0));
+    let query = |url: Url| url.with("by", by).with("pool", pool).with("from", &from).with("to", &to);
+    let inputs = vec![
+        Input::new("pool", "Pool", forms::pool_control(visit, true).await).value(pool),
+        Input::new("by", "Split by", Control::select(offered)).value(by),
+        Input::new("from", "From", Control::Line("date")).value(&from),
+        Input::new("to", "To", Control::Line("date")).value(&to),
+    ];
+    let days = Section::new("By day").block(Form::get(visit.here(), inputs, "Show"));
+    let page = Page::new("usage", "Usage").links(visit.actions(&["true-up"], ""));
+    let history: UsageHistory = match visit.api.get(query(Url::api("usage/days")).with("limit", NAMES)).await {
+        Ok(history) => history,
+        Err(problem) => return Ok(page.problem(problem).section(days)),
+    };
+    let chart = split(&history, &quotas(visit, &history, pool).await?);
+    let open =
+        Notice::new(Tone::Warning, "Today is not complete.").more("Slaves keep their reports until there is a leader.");
+    let csv = Link::new("CSV", query(visit.page("export/usage.csv")));
+    Ok(page
+        .notice(visit.age.map(|_| open))
+        .section(days.links([csv]).block(chart).blocks(forgotten(&history)))
+        .section(top::section(visit, by, pool, &history.to.to_string()).await.half())
+        .section(changes(visit, by, pool, history.to).await.half())
+        .section(Section::new("Last 48 hours").block(hours(visit).await)))
+}
+
+/// What one name of a dimension is called, and the largest of them.
+pub(super) fn head_and_title(by: &str) -> (&'static str, &'static str) {
+    match by {
+        "pool" => ("Pool", "Largest pools"),
+        "stack" => ("Stack", "Largest stacks"),
+        "slave" => ("Slave", "Largest slaves"),
+        "sourcetype" => ("Source type", "Largest source types"),
+        "host" => ("Host", "Largest hosts"),
+        "source" => ("Source", "Largest sources"),
+        _ => ("Index", "Largest indexes"),
+    }
+}
+
+/// The quota on each day of a history: of a pool, or of the stacks that are active or were used. Of a day without
+/// usage, none is kept.
+async fn quotas(visit: &Visit, history: &UsageHistory, pool: &str) -> Result<BTreeMap<Date, u64>> {
+    let url = Url::api("usage/days").with("from", history.from).with("to", history.to);
+    let url = if pool.is_empty() { url.with("by", "stack") } else { url.with("name", pool) };
+    let (wholes, stacks): (UsageHistory, _) = (visit.api.get(url).await?, pools::stacks(visit).await?);
+    let counts =
+        |row: &&UsageRow| row.used_bytes > 0 || stacks.iter().any(|stack| stack.id == row.name && stack.active);
+    let days = wholes.days.iter().filter(|day| !day.rows.is_empty());
+    Ok(days.map(|day| (day.day, sum(day.rows.iter().filter(counts).filter_map(|row| row.quota_bytes)))).collect())
+}
+
+/// Says from when there are numbers: no bar looks the same as a bar of nothing.
+fn forgotten(history: &UsageHistory) -> Option<Block> {
+    let kept = history.kept_from.filter(|kept| *kept > history.from)?;
+    Some(Block::text(format!("Numbers by {} begin on {kept}.", history.by)))
+}
+
+/// Each day by the largest names of the period, against its quota.
+fn split(history: &UsageHistory, quotas: &BTreeMap<Date, u64>) -> Block {
+    let mut sums: BTreeMap<&str, (u128, &str)> = BTreeMap::new();
+    for row in history.days.iter().flat_map(|day| &day.rows).filter(|row| row.used_bytes > 0 && row.name != OTHER) {
+        let shown = row.label.as_deref().unwrap_or(if row.name.is_empty() { NO_NAME } else { &row.name });
+        sums.entry(&row.name).or_insert((0, shown)).0 += u128::from(row.used_bytes);
+    }
+    let mut names: Vec<&str> = sums.keys().copied().collect();
+    names.sort_by_key(|name| Reverse(sums[name].0));
+    names.truncate(SERIES);
+    let mut bars = daily_bars(history.from, history.to, |date| {
+        let day = history.days.iter().find(|day| day.day == date)?;
+        let used = |name: &&str| sum(day.rows.iter().filter(|row| row.name == *name).map(|row| row.used_bytes));
+        let mut parts: Vec<u64> = names.iter().map(used).collect();
+        parts.push(parts.iter().copied().fold(day.bytes, u64::saturating_sub));
+        Some((parts, quotas.get(&date).copied()))
+    });
+    let mut series: Vec<&str> = names.iter().map(|name| sums[name].1).collect();
+    if bars.iter().any(|bar| bar.parts.last() > Some(&0)) {
+        series.push("All others");
+    }
+    bars.iter_mut().for_each(|bar| bar.parts.truncate(series.len()));
+    volume_chart("Volume by day", &series, &bars)
+}
+
+fn sum(bytes: impl Iterator<Item = u64>) -> u64 {
+    bytes.fold(0, u64::saturating_add)
+}
+
+/// The last month of a pool, by sourcetype where the cluster keeps that.
+pub(super) async fn of_pool(visit: &Visit, name: &str) -> Result<Block> {
+    if visit.rules < RULES_7 {
+        return of_one(visit, "pool", name).await;
+    }
+    let url = Url::api("usage/days").with("by", "sourcetype").with("pool", name).with("limit", NAMES);
+    let history: UsageHistory = visit.api.get(url.with("from", visit.clock.days_ago(MONTH))).await?;
+    Ok(split(&history, &quotas(visit, &history, name).await?))
+}
+
+/// The last month of a slave.
+pub(super) async fn of_slave(visit: &Visit, id: &str) -> Result<Block> {
+    of_one(visit, "slave", id).await
+}
+
+async fn of_one(visit: &Visit, by: &str, name: &str) -> Result<Block> {
+    let url = Url::api("usage/days").with("by", by).with("name", name).with("from", visit.clock.days_ago(MONTH));
+    let history: UsageHistory = visit.api.get(url).await?;
+    let bars = daily_bars(history.from, history.to, |date| {
+        let rows = &history.days.iter().find(|day| day.day == date)?.rows;
+        Some((vec![sum(rows.iter().map(|row| row.used_bytes))], rows.first()?.quota_bytes))
+    });
+    Ok(volume_chart("Volume by day", &["Used"], &bars))
+}
+
+/// A bar for each day of a period. `values` gives parts and limit of a day that the API knows.
+pub(super) fn daily_bars(from: Date, to: Date, values: impl Fn(Date) -> Option<(Vec<u64>, Option<u64>)>) -> Vec<Bar> {
+    let bar = |date: Date| {
+        let (parts, limit) = values(date).unwrap_or_default();
+        Bar { names: (date.to_string(), date.0.format("%b %-d").to_string()), parts, limit }
+    };
+    from.0.iter_days().map(Date).take_while(|date| *date <= to).map(bar).collect()
+}
+
+pub(super) async fn hours(visit: &Visit) -> Result<Block> {
+    let answer: UsageHours = visit.api.get(Url::api("usage/hours")).await?;
+    let last = answer.hours.last().map_or(visit.clock.now, |hour| hour.start);
+    let bars = (0..HOURS).rev().map(|ago| {
+        let start = Timestamp::from_millis(last.millis().saturating_sub(ago * 3_600_000));
+        let parts = answer.hours.iter().filter(|hour| hour.start == start).map(|hour| hour.bytes).collect();
+        let name = |format| visit.clock.zone.format(start, format);
+        Bar { names: (name("%Y-%m-%d %H:%M"), name("%a %H:%M")), parts, limit: None }
+    });
+    Ok(volume_chart("Volume by hour", &["Reported in the hour"], &bars.collect::<Vec<_>>()))
+}
+
+fn volume_chart(title: &'static str, series: &[&str], bars: &[Bar]) -> Block {
+    let is_empty = bars.iter().flat_map(|bar| &bar.parts).all(|bytes| *bytes == 0);
+    if is_empty { Block::Empty(NO_USAGE) } else { Block::Chart(Chart::new(title, Unit::Bytes, series, bars)) }
+}
+
+/// The last closed day of the period, against the same weekday before it.
+async fn changes(visit: &Visit, by: &'static str, pool: &str, to: Date) -> Section {
+    let url = Url::api("usage/changes").with("by", by).with("pool", pool).with("limit", LARGEST);
+    let mut section = Section::new("Largest changes");
+    let changes: UsageChanges = match visit.api.get(url.with("day", visit.clock.days_ago(1).min(to))).await {
+        Ok(changes) => changes,
+        Err(problem) => return section.block(Block::text(sentence(&problem.message))),
+    };
+    section.note = format!("{} against {}", changes.day, &changes.against);
+    let rows = changes.rows.iter().map(|row| {
+        let (before, used) = (row.before_bytes, row.used_bytes);
+        let name = name(visit, by, &row.name, row.label.as_deref());
+        vec![name, Cell::bytes(before), Cell::bytes(used), Cell::change(before, used)]
+    });
+    let heads = [head_and_title(by).0, "A week before", "That day", "Change"];
+    section.block(Table::sorted(&heads, rows, &visit.sorting("changes", "")).or("There is nothing to compare yet."))
+}
+
+/// A name of a dimension, which leads to its page if it has one.
+pub(super) fn name(visit: &Visit, by: &'static str, name: &str, label: Option<&str>) -> Cell {
+    match (by, name) {
+        (_, "") => Cell::text(NO_NAME),
+        (_, OTHER) => Cell::text("All others"),
+        ("slave", _) => visit.slave(name, label),
+        ("pool", _) => visit.named(by, name),
+        _ => Cell::text(name),
+    }
+}

@@ -1,0 +1,231 @@
+//! Signing in and out, the session cookie, and the check that a form comes from the console itself.
+
+use std::collections::VecDeque;
+use std::net::IpAddr;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use hyper::header::{COOKIE, HOST, ORIGIN};
+use hyper::http::uri::Authority;
+use hyper::{Method, StatusCode};
+use quartermaster_api::api::login::check_password;
+use quartermaster_api::api::request::Head;
+use quartermaster_api::api::response::Response;
+use quartermaster_api::auth::password::ONE_TIME;
+use quartermaster_api::auth::{Credentials, token};
+use quartermaster_core::domain::name::{Hash, sha256};
+use quartermaster_replica::Consistency;
+use quartermaster_types::api::LoginAnswer;
+use serde_json::json;
+use tokio::time::Instant;
+
+use super::api::{self, Api, Call, Problem, Result};
+use super::forms::Values;
+use super::url::Url;
+use super::view::{Control, Form, Input, Notice, Page, Section, Tone, bare_page};
+
+/// The cookie with the token. Browsers take a name like this only over HTTPS, and only from this very host.
+const SECURE_COOKIE: &str = "__Host-qm";
+/// The same over plain HTTP, which nodes speak on loopback only.
+const PLAIN_COOKIE: &str = "qm";
+/// How long a sign-in lasts that only this node knows.
+const LOCAL_TIME: Duration = Duration::from_secs(600);
+/// Most of those at a time; one more ends the oldest.
+const LOCAL_SESSIONS: usize = 1_000;
+
+const USER: &str = "_user";
+const PASSWORD: &str = "_password";
+/// The password that takes the place of a one-time password, twice.
+const NEW_PASSWORD: [&str; 2] = ["_new_password", "_repeated"];
+
+/// A session is a token of the API's login. That is a write, so without a majority a node keeps read-only sessions of its
+/// own here.
+#[derive(Default)]
+pub(super) struct Sessions(Mutex<VecDeque<LocalSession>>);
+
+struct LocalSession {
+    hash: Hash,
+    credential: Credentials,
+    ends: Instant,
+}
+
+impl Sessions {
+    /// What a request's cookie stands for.
+    pub(super) fn credential(&self, head: &Head) -> Option<Credentials> {
+        let token = cookie(head)?;
+        let hash = sha256(&[token.as_bytes()]);
+        let local = self.local().iter().find(|session| session.hash == hash).map(|session| session.credential.clone());
+        local.or_else(|| Some(Credentials::Token(token.to_owned())))
+    }
+
+    fn local(&self) -> MutexGuard<'_, VecDeque<LocalSession>> {
+        let mut sessions = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = Instant::now();
+        sessions.retain(|session| session.ends > now);
+        sessions
+    }
+
+    /// Checks the sign-in form, and gives `api` the new credential. Returns the `Set-Cookie` header.
+    pub(super) async fn sign_in(&self, api: &mut Api, values: &Values) -> Result<String> {
+        if is_plain(&api.head) && !is_loopback(&api.head) {
+            return Err(Problem::bad_input("open the console with https://; plain HTTP works on loopback only"));
+        }
+        let (user, mut password) = (values.get(USER), values.get(PASSWORD));
+        if password.starts_with(ONE_TIME) {
+            password = replace_one_time(api, values).await?;
+        }
+        if api.has_majority() {
+            let body = json!({"username": user, "password": password, "label": "console"});
+            match api.write(&Call::new(Method::POST, Url::api("login"), body.to_string())).await {
+                Ok(response) => {
+                    let login: LoginAnswer = api::body(&response)?;
+                    api.credential = Some(Credentials::Token(login.token.clone()));
+                    return Ok(set_cookie(&api.head, &login.token));
+                }
+                Err(problem) if api.has_majority() => return Err(problem),
+                Err(_majority_lost) => {}
+            }
+        }
+        self.sign_in_here(api, Credentials::Password { user: user.to_owned(), password: password.to_owned() }).await
+    }
+
+    async fn sign_in_here(&self, api: &mut Api, password: Credentials) -> Result<String> {
+        let head = &api.head;
+        let view = api.cx.replica.view(Consistency::Stale, head.deadline).await;
+        let state = view.map_err(|error| Problem::of(head, error))?.state;
+        let caller = api.cx.access.authenticate(&password, &state, head.peer).await;
+        let credential = Credentials::Verified(caller.map_err(|error| Problem::of(head, error))?.actor);
+        let (token, hash) = token::fresh().map_err(|why| Problem::of(head, why))?;
+        let mut sessions = self.local();
+        sessions.truncate(LOCAL_SESSIONS - 1);
+        sessions.push_front(LocalSession { hash, credential: credential.clone(), ends: Instant::now() + LOCAL_TIME });
+        api.credential = Some(credential);
+        Ok(set_cookie(head, &token))
+    }
+
+    /// Ends the session. The browser forgets it, even if the cluster cannot.
+    pub(super) async fn sign_out(&self, api: &Api) -> Response {
+        let hash = cookie(&api.head).map(|token| sha256(&[token.as_bytes()]));
+        self.local().retain(|session| Some(session.hash) != hash);
+        let logout = Call::new(Method::POST, Url::api("logout"), "");
+        let is_left = matches!(api.credential, Some(Credentials::Token(_)))
+            && (!api.has_majority() || api.write(&logout).await.is_err_and(|problem| problem.status.is_server_error()));
+        let response = if is_left {
+            let text = "This browser has forgotten the session. The cluster could not revoke its token, which expires by itself.";
+            let notice = Notice::new(Tone::Warning, text).link("Sign in", Url::page(""));
+            bare_page(&Page::new("", "Signed out").notice(notice))
+        } else {
+            Url::page("").redirect()
+        };
+        response.with("set-cookie", &format!("{}; Max-Age=0", set_cookie(&api.head, "")))
+    }
+}
+
+/// Sets the password that the form has besides a one-time password, and returns it.
+async fn replace_one_time<'a>(api: &Api, values: &'a Values) -> Result<&'a str> {
+    let (user, old) = (values.get(USER), values.get(PASSWORD));
+    let [new, repeated] = NEW_PASSWORD.map(|name| values.get(name));
+    let checked = check_password(&api.cx, &api.head, user.to_owned(), old.to_owned()).await;
+    let (caller, _) = checked.map_err(|error| Problem::of(&api.head, error))?;
+    if new.is_empty() || new.starts_with(ONE_TIME) {
+        return Err(Problem::bad_input("this is a one-time password: type it again, and choose your own"));
+    }
+    if new != repeated {
+        return Err(Problem::bad_input("the two new passwords differ"));
+    }
+    let call =
+        Call::new(Method::PUT, Url::api("users").join(user).join("password"), json!({"password": new}).to_string());
+    Api { credential: Some(Credentials::Verified(caller.actor)), ..api.clone() }.write(&call).await?;
+    Ok(new)
+}
+
+pub(super) fn is_sign_in(values: &Values) -> bool {
+    values.has(USER)
+}
+
+/// The sign-in form. It carries along what was typed into another form.
+pub(super) fn sign_in_page(head: &Head, carried: Values, problem: Option<Problem>) -> Response {
+    form_page(head, carried, problem, None)
+}
+
+/// The sign-in form once more. After a one-time password, it asks for a new one.
+pub(super) fn refused_page(head: &Head, sent: &Values, carried: Values, problem: Problem) -> Response {
+    let newcomer = sent.get(PASSWORD).starts_with(ONE_TIME).then(|| sent.get(USER));
+    form_page(head, carried, Some(problem), newcomer)
+}
+
+fn form_page(head: &Head, carried: Values, problem: Option<Problem>, newcomer: Option<&str>) -> Response {
+    let mut page = Page::new("", "Sign in");
+    page.status = problem.as_ref().map_or(StatusCode::UNAUTHORIZED, |problem| problem.status);
+    page.notices.extend(problem.map(|problem| match problem.status {
+        StatusCode::UNAUTHORIZED => Notice::new(Tone::Bad, "The user name or the password is wrong."),
+        _ => problem.into(),
+    }));
+    if !carried.is_empty() {
+        page = page.notice(Notice::new(Tone::Info, "Your session has expired. Sign in to go on with your form."));
+    }
+    let input = |name, label, kind, autocomplete| Input {
+        is_required: true,
+        autocomplete,
+        ..Input::new(name, label, Control::Line(kind))
+    };
+    let mut inputs = vec![
+        input(USER, "User name", "text", "username").value(newcomer.unwrap_or_default()),
+        input(PASSWORD, "Password", "password", "current-password"),
+    ];
+    if newcomer.is_some() {
+        let names = NEW_PASSWORD.into_iter().zip(["New password", "The new password again"]);
+        inputs.extend(names.map(|(name, label)| input(name, label, "password", "new-password")));
+    }
+    let form = Form { hidden: carried.into_pairs(), ..Form::post(&Url::of(head), inputs, "Sign in") };
+    bare_page(&page.section(Section::new("").block(form))).with("www-authenticate", "Cookie realm=\"quartermaster\"")
+}
+
+/// Refuses a form that another site has sent. Browsers say so in `Sec-Fetch-Site`, older ones only by `Origin`.
+pub(super) fn check_origin(head: &Head, own_url: &str) -> Result<()> {
+    let is_ours = match (head.header("sec-fetch-site"), head.header(ORIGIN)) {
+        (Some(site), _) => site == "same-origin",
+        (None, Some(origin)) => {
+            let scheme = if is_plain(head) && is_loopback(head) { "http" } else { "https" };
+            origin == own_url || head.header(HOST).is_some_and(|host| origin == format!("{scheme}://{host}"))
+        }
+        (None, None) => false,
+    };
+    let is_open = |host| head.header(ORIGIN).is_some_and(|origin| origin.strip_prefix("http://") == Some(host));
+    let message = if head.header(HOST).is_some_and(is_open) {
+        "the console takes forms from other machines only over HTTPS: give the proxy a certificate, and use https://"
+    } else {
+        "this form did not come from the console, so nothing was done"
+    };
+    if is_ours { Ok(()) } else { Err(Problem::new(StatusCode::FORBIDDEN, message)) }
+}
+
+fn cookie(head: &Head) -> Option<&str> {
+    // by bytes: other applications on this host may set cookies that are not ASCII
+    let named = |name: &str| {
+        let mut all = head.headers.get_all(COOKIE).iter().flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
+        all.find_map(|pair| std::str::from_utf8(pair).ok()?.trim().strip_prefix(name)?.strip_prefix('='))
+    };
+    named(PLAIN_COOKIE).filter(|_| is_loopback(head)).or_else(|| named(SECURE_COOKIE))
+}
+
+/// `SameSite=Strict` would send everybody who follows a link in an alert to the sign-in form.
+fn set_cookie(head: &Head, token: &str) -> String {
+    if is_plain(head) {
+        format!("{PLAIN_COOKIE}={token}; Path=/ui; HttpOnly; SameSite=Lax")
+    } else {
+        format!("{SECURE_COOKIE}={token}; Path=/; Secure; HttpOnly; SameSite=Lax")
+    }
+}
+
+/// Whether the browser that sent a form uses plain HTTP. Only it can tell: a proxy may stand in between.
+fn is_plain(head: &Head) -> bool {
+    head.header(ORIGIN).is_some_and(|origin| origin.starts_with("http://"))
+}
+
+fn is_loopback(head: &Head) -> bool {
+    head.header(HOST).and_then(|host| host.parse::<Authority>().ok()).is_some_and(|authority| {
+        let host = authority.host().trim_matches(['[', ']']);
+        host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
+    })
+}

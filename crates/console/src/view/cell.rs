@@ -1,0 +1,256 @@
+//! One value on a page: a text, a number, a state, a meter or some buttons.
+
+use askama::Template;
+use quartermaster_api::fields::name;
+use quartermaster_types::api::Timestamp;
+use quartermaster_types::duration;
+use quartermaster_types::quantity;
+use serde_json::Value;
+
+use super::Clock;
+use crate::api::plain;
+use crate::url::Url;
+
+/// Most characters of one text on a page. Exports have all.
+const TEXT_CHARS: usize = 1_000;
+/// From how many percent a meter warns.
+const NEARLY_FULL: u128 = 80;
+
+/// How good something is. It sets a color and a symbol, and always comes with words.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Tone {
+    #[default]
+    Info,
+    Good,
+    Warning,
+    Bad,
+}
+
+impl Tone {
+    pub(super) const fn class(self) -> &'static str {
+        match self {
+            Tone::Info => "info",
+            Tone::Good => "good",
+            Tone::Warning => "warning",
+            Tone::Bad => "bad",
+        }
+    }
+}
+
+/// A link that looks like a button.
+#[derive(Template)]
+#[template(path = "link.html")]
+pub(crate) struct Link {
+    pub(super) label: String,
+    pub(crate) url: Url,
+    /// What it acts on, for those who hear it without its row.
+    pub(crate) about: String,
+    pub(crate) is_dangerous: bool,
+    /// Why it cannot be used now.
+    pub(crate) disabled: Option<String>,
+}
+
+impl Link {
+    pub(crate) fn new(label: impl Into<String>, url: Url) -> Link {
+        Link { label: label.into(), url, about: String::new(), is_dangerous: false, disabled: None }
+    }
+}
+
+#[derive(Default, Template)]
+#[template(path = "cell.html")]
+pub(crate) struct Cell {
+    text: String,
+    /// The exact value, shown on hover.
+    exact: String,
+    /// A second line.
+    note: String,
+    url: Option<Url>,
+    look: Look,
+    /// What it is sorted by, before its text.
+    amount: Option<i128>,
+}
+
+#[derive(Default)]
+enum Look {
+    #[default]
+    Text,
+    Number,
+    Code,
+    Time,
+    Badge(Tone),
+    /// A bar that is so many percent full.
+    Meter(u128, Tone),
+    /// Days, and whether each has a warning.
+    Days(Vec<(String, bool)>),
+    Links(Vec<Link>),
+}
+
+impl Cell {
+    pub(crate) fn text(text: impl AsRef<str>) -> Cell {
+        let text = text.as_ref();
+        Cell { text: if text.is_empty() { "–".to_owned() } else { readable(text) }, ..Cell::default() }
+    }
+
+    pub(crate) fn names(names: impl IntoIterator<Item = impl ToString>) -> Cell {
+        Cell::text(joined(names))
+    }
+
+    pub(crate) fn code(text: &str) -> Cell {
+        Cell { look: Look::Code, ..Cell::text(text) }
+    }
+
+    /// A text that is aligned like a number.
+    pub(crate) fn figure(text: impl AsRef<str>) -> Cell {
+        Cell { look: Look::Number, ..Cell::text(text) }
+    }
+
+    pub(crate) fn number(number: u64) -> Cell {
+        Cell::figure(grouped(number)).amount(number)
+    }
+
+    pub(crate) fn bytes(bytes: u64) -> Cell {
+        Cell { exact: format!("{} bytes", grouped(bytes)), ..Cell::figure(quantity::human(bytes)) }.amount(bytes)
+    }
+
+    /// By how much a volume rose or fell.
+    pub(crate) fn change(before: u64, now: u64) -> Cell {
+        let sign = if now < before { '−' } else { '+' };
+        Cell::figure(format!("{sign}{}", quantity::human(now.abs_diff(before))))
+            .amount(i128::from(now) - i128::from(before))
+    }
+
+    /// A volume, and how many thousandths of the whole it is.
+    pub(crate) fn part(bytes: u64, permille: u64) -> Cell {
+        let percent = (permille + 5) / 10;
+        let text = format!("{} · {percent}%", quantity::human(bytes));
+        Cell { text, look: Look::Meter(percent.into(), Tone::Info), ..Cell::bytes(bytes) }
+    }
+
+    pub(crate) fn amount(self, amount: impl Into<i128>) -> Cell {
+        Cell { amount: Some(amount.into()), ..self }
+    }
+
+    pub(super) fn sort_key(&self) -> (Option<i128>, String) {
+        (self.amount, self.text.to_lowercase())
+    }
+
+    pub(super) const fn is_amount(&self) -> bool {
+        self.amount.is_some()
+    }
+
+    /// A moment in some words, and in RFC 3339.
+    pub(super) fn time(text: &str, exact: Timestamp) -> Cell {
+        Cell { look: Look::Time, exact: exact.to_string(), ..Cell::text(text) }.amount(exact.millis())
+    }
+
+    pub(crate) fn badge(tone: Tone, text: &str) -> Cell {
+        Cell { look: Look::Badge(tone), ..Cell::text(words(text)) }
+    }
+
+    /// So many bytes of a quota.
+    pub(crate) fn volume(used: u64, quota: u64) -> Cell {
+        let exact = format!("{} of {} bytes", grouped(used), grouped(quota));
+        Cell { exact, ..Cell::meter(used, quota, quantity::human) }
+    }
+
+    /// So many things of all.
+    pub(crate) fn share(used: u64, all: u64) -> Cell {
+        Cell::meter(used, all, grouped)
+    }
+
+    fn meter(used: u64, all: u64, unit: fn(u64) -> String) -> Cell {
+        let percent = (u128::from(used) * 100).checked_div(all.into());
+        let (filled, tone) = match percent.unwrap_or(0) {
+            _ if used > all => (100, Tone::Bad),
+            filled @ NEARLY_FULL.. => (filled, Tone::Warning),
+            filled => (filled, Tone::Info),
+        };
+        let percent =
+            percent.filter(|percent| *percent < 1_000).map(|percent| format!(" · {percent}%")).unwrap_or_default();
+        let fullness = i128::from(used) * 1_000_000 / i128::from(all.max(1));
+        Cell { look: Look::Meter(filled, tone), ..Cell::text(format!("{} of {}{percent}", unit(used), unit(all))) }
+            .amount(fullness)
+    }
+
+    pub(crate) fn days(text: &str, days: Vec<(String, bool)>) -> Cell {
+        let over = days.iter().filter(|(_, is_over)| *is_over).count() as u64;
+        Cell { look: Look::Days(days), ..Cell::text(text) }.amount(over)
+    }
+
+    pub(crate) fn links(links: Vec<Link>) -> Cell {
+        Cell { look: Look::Links(links), ..Cell::default() }
+    }
+
+    /// Any field of the API. Its name tells its unit.
+    pub(crate) fn field(clock: &Clock, name: &str, value: &Value) -> Cell {
+        match (value, value.as_u64()) {
+            (_, Some(bytes)) if name.ends_with("bytes") => Cell::bytes(bytes),
+            (_, Some(ms @ 1..)) if name.ends_with("_ms") => Cell::figure(duration::format(ms)),
+            (_, Some(0)) if name == name!(Settings.backup_every_ms) => Cell::figure("never"),
+            (Value::String(word), _) if name == "state" => Cell::text(words(word)),
+            (_, Some(number)) => Cell::figure(number.to_string()),
+            (Value::Bool(yes), _) => Cell::text(if *yes { "yes" } else { "no" }),
+            (Value::String(text), _) => text.parse().map_or_else(|_| Cell::text(text), |time| clock.time(time)),
+            (other, _) => Cell::text(plain(other)),
+        }
+    }
+
+    pub(crate) fn link(self, url: Url) -> Cell {
+        Cell { url: Some(url), ..self }
+    }
+
+    /// Adds a second line, unless it repeats the first.
+    pub(crate) fn note(self, note: impl AsRef<str>) -> Cell {
+        let note = readable(note.as_ref());
+        if note == self.text { self } else { Cell { note, ..self } }
+    }
+
+    /// The class of its column.
+    pub(super) const fn class(&self) -> &'static str {
+        match self.look {
+            Look::Number => "number",
+            Look::Links(_) => "buttons",
+            _ => "",
+        }
+    }
+
+    pub(super) fn is_blank(&self) -> bool {
+        matches!(&self.look, Look::Links(links) if links.is_empty())
+    }
+}
+
+/// A text that can neither fill the page, nor turn the words after it around.
+pub(crate) fn readable(text: &str) -> String {
+    let is_control = |c: char| {
+        matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}') || (c.is_control() && !c.is_whitespace())
+    };
+    let mut letters = text.chars().map(|c| if is_control(c) { char::REPLACEMENT_CHARACTER } else { c });
+    let mut shown: String = letters.by_ref().take(TEXT_CHARS).collect();
+    shown.extend(letters.next().map(|_| '…'));
+    shown
+}
+
+/// Names with commas between them.
+pub(crate) fn joined(names: impl IntoIterator<Item = impl ToString>) -> String {
+    names.into_iter().map(|name| name.to_string()).collect::<Vec<_>>().join(", ")
+}
+
+/// A number with commas between its thousands.
+pub(crate) fn grouped(number: u64) -> String {
+    if number < 1_000 { number.to_string() } else { format!("{},{:03}", grouped(number / 1_000), number % 1_000) }
+}
+
+/// A name of the API in words: `quota_bytes` is "Quota", `not_yet_valid` is "Not yet valid".
+pub(crate) fn words(name: &str) -> String {
+    capitalized(&name.trim_end_matches("_bytes").trim_end_matches("_ms").replace('_', " "))
+}
+
+/// A message of the API as a sentence.
+pub(crate) fn sentence(text: &str) -> String {
+    if text.is_empty() || text.ends_with('.') { capitalized(text) } else { capitalized(text) + "." }
+}
+
+fn capitalized(text: &str) -> String {
+    let mut letters = text.chars();
+    letters.next().map(|first| first.to_ascii_uppercase()).into_iter().chain(letters).collect()
+}

@@ -1,0 +1,137 @@
+//! Stacked bars in SVG. Positions are percentages, so a chart takes any width while its text keeps its size; colors
+//! come from the style sheet. The same numbers follow as a table.
+
+use askama::Template;
+use quartermaster_types::quantity;
+
+use super::cell::readable;
+use super::{Cell, Table, grouped};
+
+/// About how many bars have a label.
+const LABELS: usize = 5;
+/// Most steps of the vertical axis.
+const STEPS: u64 = 4;
+/// A limit of more than so many times the highest bar is not drawn: it would flatten the bars.
+const FAR: u64 = 4;
+/// How much of its place a bar fills.
+const FILL: f64 = 0.72;
+
+#[derive(Clone, Copy)]
+pub(crate) enum Unit {
+    Bytes,
+    Seats,
+}
+
+pub(crate) struct Bar {
+    /// Its full name, and the short one on the axis.
+    pub(crate) names: (String, String),
+    /// A value for each series.
+    pub(crate) parts: Vec<u64>,
+    pub(crate) limit: Option<u64>,
+}
+
+#[derive(Template)]
+#[template(path = "chart.html")]
+pub(crate) struct Chart {
+    title: &'static str,
+    series: Vec<String>,
+    /// What the line is called; empty without one.
+    limit: &'static str,
+    rectangles: Vec<Rectangle>,
+    /// The pieces of the line: left, right and height.
+    lines: Vec<(f64, f64, f64)>,
+    x_labels: Vec<(f64, String)>,
+    y_labels: Vec<(f64, String)>,
+    table: Table,
+}
+
+struct Rectangle {
+    x: f64,
+    y: f64,
+    width: f64,
+    height: f64,
+    series: usize,
+    title: String,
+}
+
+impl Unit {
+    fn text(self, value: u64) -> String {
+        match self {
+            Unit::Bytes => quantity::human(value),
+            Unit::Seats => grouped(value),
+        }
+    }
+
+    fn cell(self, value: u64) -> Cell {
+        match self {
+            Unit::Bytes => Cell::bytes(value),
+            Unit::Seats => Cell::number(value),
+        }
+    }
+
+    /// What a limit is called, and how many of one unit make the next.
+    const fn limit_and_base(self) -> (&'static str, u64) {
+        match self {
+            Unit::Bytes => ("Quota", 1_024),
+            Unit::Seats => ("Licensed", 1_000),
+        }
+    }
+}
+
+impl Chart {
+    pub(crate) fn new(title: &'static str, unit: Unit, series: &[&str], bars: &[Bar]) -> Chart {
+        let (limit, base) = unit.limit_and_base();
+        let highest = bars.iter().map(|bar| bar.parts.iter().copied().fold(0, u64::saturating_add)).max().unwrap_or(0);
+        let near = |bar: &Bar| bar.limit.filter(|limit| limit / FAR <= highest);
+        let highest = bars.iter().filter_map(near).fold(highest.max(1), u64::max);
+        let step = round_step(highest, base);
+        let steps = highest.div_ceil(step);
+        let percent = |value: u64| 100.0 * value as f64 / (step as f64 * steps as f64);
+        let marks = (0..=steps).map(|nth| step.saturating_mul(nth));
+        let series: Vec<String> = series.iter().map(|name| readable(name)).collect();
+        let mut chart = Chart {
+            title,
+            limit: if bars.iter().any(|bar| near(bar).is_some()) { limit } else { "" },
+            rectangles: Vec::new(),
+            lines: Vec::new(),
+            x_labels: Vec::new(),
+            y_labels: marks.map(|value| (100.0 - percent(value), unit.text(value))).collect(),
+            table: numbers(unit, &series, bars),
+            series,
+        };
+        let place = 100.0 / bars.len() as f64;
+        for (nth, bar) in bars.iter().enumerate() {
+            let (left, mut y) = (place * nth as f64, 100.0);
+            for (series, value) in bar.parts.iter().copied().enumerate().filter(|(_, value)| *value > 0) {
+                let (x, width, height) = (left + place * (1.0 - FILL) / 2.0, place * FILL, percent(value));
+                let title = format!("{}, {}: {}", bar.names.0, chart.series[series], unit.text(value));
+                y -= height;
+                chart.rectangles.push(Rectangle { x, y, width, height, series, title });
+            }
+            chart.lines.extend(near(bar).map(|limit| (left, left + place, 100.0 - percent(limit))));
+            if (bars.len() - 1 - nth).is_multiple_of(bars.len().div_ceil(LABELS)) {
+                chart.x_labels.push((left + place / 2.0, bar.names.1.clone()));
+            }
+        }
+        chart
+    }
+}
+
+/// The smallest round number of which [`STEPS`] reach `highest`.
+fn round_step(highest: u64, base: u64) -> u64 {
+    let units = std::iter::successors(Some(1_u64), |unit| unit.checked_mul(base));
+    let mut round =
+        units.flat_map(|unit| [1, 2, 5, 10, 20, 50, 100, 200, base / 2].map(|times| unit.saturating_mul(times)));
+    round.find(|step| step.saturating_mul(STEPS) >= highest).unwrap_or(highest)
+}
+
+fn numbers(unit: Unit, series: &[String], bars: &[Bar]) -> Table {
+    let limit = bars.iter().any(|bar| bar.limit.is_some()).then_some(unit.limit_and_base().0);
+    let heads: Vec<&str> = ["When"].into_iter().chain(series.iter().map(String::as_str)).chain(limit).collect();
+    let row = |bar: &Bar| {
+        let limit = bar.limit.map_or_else(|| Cell::figure(""), |limit| unit.cell(limit));
+        let values = bar.parts.iter().map(|value| unit.cell(*value));
+        [Cell::text(&bar.names.0)].into_iter().chain(values).chain([limit]).collect()
+    };
+    Table::new(&heads, bars.iter().rev().filter(|bar| !bar.parts.is_empty()).map(row))
+}

@@ -1,0 +1,54 @@
+//! Times for people. All are in the cluster's zone, in which license days begin and end.
+
+use chrono::Days;
+use quartermaster_core::domain::time::{Calendar, Moment};
+use quartermaster_replica::Zone;
+use quartermaster_types::api::{Date, Timestamp};
+use quartermaster_types::duration;
+
+use super::Cell;
+
+pub(crate) struct Clock {
+    /// The moment that the page shows.
+    pub(crate) now: Timestamp,
+    pub(crate) zone: Zone,
+    /// The latest license days. After a change of zone, they are not the local dates for a while.
+    pub(crate) calendar: Calendar,
+}
+
+impl Clock {
+    /// The license day so many days before the one that is shown.
+    pub(crate) fn days_ago(&self, days: u16) -> Date {
+        let day = self.calendar.day_of(Moment(self.now.millis())).map(|day| Date::from(day).0);
+        Date(day.unwrap_or_else(|| self.zone.local(self.now).date()) - Days::new(days.into()))
+    }
+
+    /// A time in a sentence.
+    pub(crate) fn minute(&self, time: Timestamp) -> String {
+        self.zone.format(time, "%F %R")
+    }
+
+    /// A time with its date.
+    pub(crate) fn time(&self, time: Timestamp) -> Cell {
+        Cell::time(&self.zone.format(time, "%F %T"), time)
+    }
+
+    /// A time as "in 3d" or "5m ago".
+    pub(crate) fn relative(&self, time: impl Into<Option<Timestamp>>) -> Cell {
+        let Some(time) = time.into() else { return Cell::text("") };
+        let seconds = (time.0 - self.now.0).num_seconds();
+        let span = duration::rough(seconds.unsigned_abs());
+        match seconds {
+            0 => Cell::time("now", time),
+            1.. => Cell::time(&format!("in {span}"), time),
+            _ => Cell::time(&format!("{span} ago"), time),
+        }
+    }
+
+    /// When something ends, if it does.
+    pub(crate) fn end(&self, time: Option<Timestamp>) -> Cell {
+        time.map_or(Cell::text("never").amount(u64::MAX), |time| {
+            self.relative(time).note(self.zone.format(time, "%F\u{a0}%R"))
+        })
+    }
+}

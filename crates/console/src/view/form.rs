@@ -1,0 +1,100 @@
+//! A form and its inputs.
+
+use askama::Template;
+
+use super::cell::{readable, words};
+use crate::url::Url;
+
+#[derive(Default, Template)]
+#[template(path = "form.html")]
+pub(crate) struct Form {
+    /// Whether it changes something. Otherwise it is a filter.
+    pub(crate) is_post: bool,
+    pub(crate) address: String,
+    pub(crate) hidden: Vec<(String, String)>,
+    pub(crate) inputs: Vec<Input>,
+    pub(crate) button: &'static str,
+    pub(crate) is_dangerous: bool,
+    pub(crate) is_disabled: bool,
+    pub(crate) cancel: Option<Url>,
+}
+
+pub(crate) struct Input {
+    pub(crate) name: String,
+    pub(crate) label: String,
+    pub(crate) hint: &'static str,
+    /// Of checkboxes: a line for each one that is checked.
+    pub(crate) value: String,
+    pub(crate) control: Control,
+    pub(crate) is_required: bool,
+    pub(crate) autocomplete: &'static str,
+}
+
+pub(crate) enum Control {
+    /// An `input` of this type.
+    Line(&'static str),
+    Lines,
+    /// A file, or its text.
+    Document,
+    Checkbox,
+    Select(Vec<Choice>),
+    Checkboxes(Vec<Choice>),
+}
+
+/// One option of a select, or one checkbox.
+pub(crate) struct Choice {
+    value: String,
+    label: String,
+    /// What it means; may be empty.
+    note: String,
+}
+
+impl Choice {
+    pub(crate) fn new(value: &str, label: &str, note: &str) -> Choice {
+        Choice { value: value.to_owned(), label: readable(label), note: readable(note) }
+    }
+
+    /// A name that stands for itself. The empty one is "any".
+    pub(crate) fn name(name: &str) -> Choice {
+        Choice::new(name, if name.is_empty() { "any" } else { name }, "")
+    }
+}
+
+impl Form {
+    pub(crate) fn post(url: &Url, inputs: Vec<Input>, button: &'static str) -> Form {
+        Form { is_post: true, address: url.to_string(), inputs, button, ..Form::default() }
+    }
+
+    /// A form that sets some parameters of an address, and keeps the others.
+    pub(crate) fn get(url: Url, inputs: Vec<Input>, button: &'static str) -> Form {
+        let Url { path, pairs } = inputs.iter().fold(url, |url, input| url.with(&input.name, ""));
+        Form { address: path, hidden: pairs, inputs, button, ..Form::default() }
+    }
+}
+
+impl Input {
+    pub(crate) fn new(name: &str, label: &str, control: Control) -> Input {
+        let (name, label) = (name.to_owned(), readable(label));
+        Input { name, label, hint: "", value: String::new(), control, is_required: false, autocomplete: "off" }
+    }
+
+    pub(crate) fn value(self, value: &str) -> Input {
+        Input { value: value.to_owned(), ..self }
+    }
+
+    fn has(&self, choice: &str) -> bool {
+        self.value.lines().any(|line| line == choice)
+    }
+}
+
+impl Control {
+    pub(crate) fn select(choices: impl IntoIterator<Item = impl ToString>) -> Control {
+        Control::Select(choices.into_iter().map(|choice| Choice::name(&choice.to_string())).collect())
+    }
+
+    /// A select of the API's words, shown in plain ones.
+    pub(crate) fn words<'a>(choices: impl IntoIterator<Item = &'a str>) -> Control {
+        let choice = |word: &str| Choice::new(word, &words(if word.is_empty() { "any" } else { word }), "");
+        Control::Select(choices.into_iter().map(choice).collect())
+    }
+}

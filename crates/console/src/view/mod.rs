@@ -1,0 +1,31 @@
+//! What pages are made of. Each part has a template of its name in `templates/`, which escapes all text.
+
+mod cell;
+mod chart;
+mod clock;
+mod form;
+pub(super) mod glossary;
+mod notice;
+mod page;
+mod sorting;
+mod table;
+
+use askama::filters::HtmlSafe;
+pub(super) use cell::{Cell, Link, Tone, grouped, joined, readable, sentence, words};
+pub(super) use chart::{Bar, Chart, Unit};
+pub(super) use clock::Clock;
+pub(super) use form::{Choice, Control, Form, Input};
+pub(super) use notice::Notice;
+pub(super) use page::{Block, Frame, Page, Section, Step, Summary, bare_page, framed_page};
+pub(super) use sorting::Sorting;
+pub(super) use table::Table;
+
+// A part that stands in another one is HTML already.
+impl HtmlSafe for Cell {}
+impl HtmlSafe for Chart {}
+impl HtmlSafe for Form {}
+impl HtmlSafe for Link {}
+impl HtmlSafe for Notice {}
+impl HtmlSafe for Section {}
+impl HtmlSafe for Table {}
+impl HtmlSafe for glossary::Term {}

@@ -1,0 +1,52 @@
+//! A message in a box: what was done, what was refused and why, or what the reader must know first.
+
+use askama::Template;
+
+use super::cell::readable;
+use super::{Link, Tone, sentence};
+use crate::api::Problem;
+use crate::url::Url;
+
+/// The errors whose hints name a route of the API.
+const FOR_PROGRAMMERS: [&str; 4] = ["bad_body", "membership", "unauthenticated", "unknown_path"];
+
+#[derive(Template)]
+#[template(path = "notice.html")]
+pub(crate) struct Notice {
+    tone: Tone,
+    text: String,
+    more: Vec<String>,
+    link: Option<Link>,
+}
+
+impl Notice {
+    pub(crate) fn new(tone: Tone, text: impl AsRef<str>) -> Notice {
+        Notice { tone, text: readable(text.as_ref()), more: Vec::new(), link: None }
+    }
+
+    pub(crate) fn more(mut self, text: impl AsRef<str>) -> Notice {
+        self.more.push(readable(text.as_ref()));
+        self
+    }
+
+    pub(crate) fn link(self, label: &'static str, url: Url) -> Notice {
+        Notice { link: Some(Link::new(label, url)), ..self }
+    }
+}
+
+impl From<Problem> for Notice {
+    fn from(problem: Problem) -> Notice {
+        if problem.may_have_been_done() {
+            return Notice::new(Tone::Warning, "It may have been done.")
+                .more("The cluster did not respond in time. Send the form again as it is: it is not done twice.");
+        }
+        let mut notice = Notice::new(Tone::Bad, sentence(&problem.message));
+        if !FOR_PROGRAMMERS.contains(&problem.error.code.as_str()) {
+            notice = notice.more(sentence(&problem.error.hint));
+        }
+        match problem.record {
+            Some(record) => notice.link("Why?", Url::page("record").with("name", record)),
+            None => notice,
+        }
+    }
+}

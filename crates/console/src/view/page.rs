@@ -1,0 +1,234 @@
+//! A page: sections of blocks, in the frame that all pages share.
+
+use std::collections::BTreeMap;
+
+use askama::Template;
+use hyper::StatusCode;
+use quartermaster_api::api::response::Response;
+
+use super::cell::readable;
+use super::glossary::Term;
+use super::{Cell, Chart, Form, Link, Notice, Table};
+use crate::api::{Problem, Result};
+use crate::assets;
+use crate::url::Url;
+
+#[derive(Default)]
+pub(crate) struct Page {
+    /// The screen that it belongs to.
+    screen: Option<&'static str>,
+    title: String,
+    lead: String,
+    links: Vec<Link>,
+    sections: Vec<Section>,
+    pub(crate) notices: Vec<Notice>,
+    pub(crate) status: StatusCode,
+    /// Whether the script keeps it up to date.
+    pub(crate) is_live: bool,
+    /// Whether it is a form, which has no past.
+    is_form: bool,
+}
+
+#[derive(Default, Template)]
+#[template(path = "section.html")]
+pub(crate) struct Section {
+    title: String,
+    /// Some words beside the title.
+    pub(crate) note: String,
+    links: Vec<Link>,
+    blocks: Vec<Block>,
+    is_half: bool,
+}
+
+pub(crate) enum Block {
+    Text(String),
+    /// What stands in place of rows.
+    Empty(&'static str),
+    /// A secret that is shown once.
+    Secret(String),
+    /// A few large numbers.
+    Tiles(Vec<(Term, Cell)>),
+    Facts(Vec<(Term, Cell)>),
+    /// What to do, each with its command.
+    Steps(Vec<Step>),
+    Links(Vec<Link>),
+    Notice(Notice),
+    Table(Table),
+    Chart(Chart),
+    Form(Form),
+}
+
+/// One thing to do.
+pub(crate) struct Step {
+    pub(crate) text: &'static str,
+    pub(crate) command: &'static str,
+    pub(crate) is_done: bool,
+}
+
+/// What needs attention, as the frame shows it.
+pub(crate) struct Summary {
+    pub(crate) badge: Cell,
+    pub(crate) list: Option<Table>,
+}
+
+/// What is around the page of somebody who is signed in.
+pub(crate) struct Frame<'a> {
+    pub(crate) cluster: &'a str,
+    pub(crate) user: Cell,
+    pub(crate) node: &'a str,
+    /// Names and URLs of the other nodes, for when this one stops answering.
+    pub(crate) others: Vec<(&'a str, &'a str)>,
+    pub(crate) takes_writes: bool,
+    pub(crate) attention: Option<Summary>,
+    pub(crate) shown: String,
+    pub(crate) screens: Vec<(&'static str, &'static str, Url)>,
+    /// Where the time control leads, and its value.
+    pub(crate) here: Url,
+    pub(crate) at: String,
+}
+
+#[derive(Template)]
+#[template(path = "page.html")]
+struct Document<'a> {
+    page: &'a Page,
+    frame: Option<Frame<'a>>,
+}
+
+pub(crate) fn framed_page(page: &Page, frame: Frame<'_>) -> Response {
+    Document { page, frame: Some(frame) }.response()
+}
+
+/// A page for somebody who is not signed in. It says nothing about the cluster.
+pub(crate) fn bare_page(page: &Page) -> Response {
+    Document { page, frame: None }.response()
+}
+
+impl Document<'_> {
+    fn response(&self) -> Response {
+        Response::of(self.page.status, "text/html; charset=utf-8", self.to_string())
+    }
+}
+
+impl Page {
+    pub(crate) fn new(screen: &'static str, title: &str) -> Page {
+        Page { screen: Some(screen), title: readable(title), is_live: true, ..Page::default() }
+    }
+
+    pub(crate) fn form(screen: &'static str, title: &str) -> Page {
+        Page { is_live: false, is_form: true, ..Page::new(screen, title) }
+    }
+
+    /// Says what went wrong, in words and in the status.
+    pub(crate) fn problem(self, problem: Problem) -> Page {
+        Page { status: problem.status, ..self }.notice(Notice::from(problem))
+    }
+
+    /// Sets the line below the title.
+    pub(crate) fn lead(self, lead: &str) -> Page {
+        if lead == self.title { self } else { Page { lead: readable(lead), ..self } }
+    }
+
+    pub(crate) fn links(mut self, links: impl IntoIterator<Item = Link>) -> Page {
+        self.links.extend(links);
+        self
+    }
+
+    pub(crate) fn notice(mut self, notice: impl Into<Option<Notice>>) -> Page {
+        self.notices.extend(notice.into());
+        self
+    }
+
+    pub(crate) fn section(mut self, section: impl Into<Option<Section>>) -> Page {
+        self.sections.extend(section.into());
+        self
+    }
+
+    fn belongs_to(&self, screen: &str) -> bool {
+        self.screen == Some(screen)
+    }
+
+    /// The definitions of the numbers on this page.
+    fn definitions(&self) -> BTreeMap<&str, &'static str> {
+        let terms = self.sections.iter().flat_map(|section| &section.blocks).flat_map(|block| match block {
+            Block::Tiles(facts) | Block::Facts(facts) => facts.iter().map(|(term, _)| term).collect(),
+            Block::Table(table) => table.heads.iter().collect(),
+            _ => Vec::new(),
+        });
+        terms.filter_map(|term| Some((term.label.as_str(), term.definition?))).collect()
+    }
+}
+
+impl From<Problem> for Page {
+    fn from(problem: Problem) -> Page {
+        let title = match problem.status {
+            StatusCode::NOT_FOUND => "Not found",
+            StatusCode::FORBIDDEN => "Not allowed",
+            StatusCode::GONE => "No longer kept",
+            _ => "That did not work",
+        };
+        Page { title: title.to_owned(), ..Page::default() }.problem(problem)
+    }
+}
+
+impl Section {
+    pub(crate) fn new(title: &str) -> Section {
+        Section { title: readable(title), ..Section::default() }
+    }
+
+    /// Lets it share a row with another one, where there is room.
+    pub(crate) fn half(self) -> Section {
+        Section { is_half: true, ..self }
+    }
+
+    pub(crate) fn links(mut self, links: impl IntoIterator<Item = Link>) -> Section {
+        self.links.extend(links);
+        self
+    }
+
+    pub(crate) fn block(self, block: impl Into<Block>) -> Section {
+        self.blocks([block])
+    }
+
+    pub(crate) fn blocks(mut self, blocks: impl IntoIterator<Item = impl Into<Block>>) -> Section {
+        self.blocks.extend(blocks.into_iter().map(Into::into));
+        self
+    }
+}
+
+impl Block {
+    pub(crate) fn text(text: impl AsRef<str>) -> Block {
+        Block::Text(readable(text.as_ref()))
+    }
+
+    /// Steps of which none is known to be done.
+    pub(crate) fn steps(steps: &[(&'static str, &'static str)]) -> Block {
+        Block::Steps(steps.iter().map(|&(text, command)| Step { text, command, is_done: false }).collect())
+    }
+
+    pub(crate) fn tiles(tiles: impl IntoIterator<Item = (&'static str, Cell)>) -> Block {
+        Block::Tiles(tiles.into_iter().map(|(label, cell)| (Term::new(label), cell)).collect())
+    }
+
+    pub(crate) fn facts(facts: impl IntoIterator<Item = (impl AsRef<str>, Cell)>) -> Block {
+        Block::Facts(facts.into_iter().map(|(label, cell)| (Term::new(label.as_ref()), cell)).collect())
+    }
+}
+
+impl From<Form> for Block {
+    fn from(form: Form) -> Block {
+        Block::Form(form)
+    }
+}
+
+impl From<Problem> for Block {
+    fn from(problem: Problem) -> Block {
+        Block::Notice(problem.into())
+    }
+}
+
+/// A part that cannot be shown says why, and the rest of the page stays.
+impl From<Result<Block>> for Block {
+    fn from(block: Result<Block>) -> Block {
+        block.unwrap_or_else(Block::from)
+    }
+}

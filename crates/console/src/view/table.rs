@@ -1,0 +1,79 @@
+//! A table. On a narrow screen, the style sheet makes a card of each row.
+
+use askama::Template;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::glossary::Term;
+use super::{Block, Cell, Clock, Sorting, words};
+use crate::url::Url;
+
+/// Fields that say what a row is about, and so come first.
+const NAMES: [&str; 8] = ["day", "user", "name", "label", "type", "pool", "slave", "stack"];
+
+#[derive(Template)]
+#[template(path = "table.html")]
+pub(crate) struct Table {
+    pub(super) heads: Vec<Term>,
+    rows: Vec<Vec<Cell>>,
+    /// For each column that sorts: where its head leads, and its `aria-sort`.
+    orders: Vec<Option<(Url, &'static str)>>,
+}
+
+impl Table {
+    /// A last column in which no row has a button is left out.
+    pub(crate) fn new(heads: &[impl AsRef<str>], rows: impl IntoIterator<Item = Vec<Cell>>) -> Table {
+        let mut heads: Vec<Term> = heads.iter().map(|head| Term::new(head.as_ref())).collect();
+        let rows: Vec<Vec<Cell>> = rows.into_iter().collect();
+        if rows.iter().all(|row| row.last().is_some_and(Cell::is_blank)) {
+            heads.pop();
+        }
+        Table { heads, rows, orders: Vec::new() }
+    }
+
+    /// Makes links of the heads that `sorts` says yes to. The rows are in their order already.
+    pub(crate) fn sortable(self, sorting: &Sorting, sorts: impl Fn(&str) -> bool) -> Table {
+        let order = |(column, head): (usize, &Term)| {
+            let cells = || self.rows.iter().filter_map(|row| row.get(column));
+            let can_sort = self.rows.len() > 1 && sorts(&head.label) && cells().all(|cell| cell.class() != "buttons");
+            can_sort.then(|| sorting.link(&head.label, cells().any(Cell::is_amount)))
+        };
+        Table { orders: self.heads.iter().enumerate().map(order).collect(), ..self }
+    }
+
+    /// A table that has all its rows, and so sorts them itself.
+    pub(crate) fn sorted(heads: &[&str], rows: impl IntoIterator<Item = Vec<Cell>>, sorting: &Sorting) -> Table {
+        let mut rows: Vec<Vec<Cell>> = rows.into_iter().collect();
+        sorting.sort(heads, &mut rows);
+        Table::new(heads, rows).sortable(sorting, |_| true)
+    }
+
+    fn order(&self, column: usize) -> Option<&(Url, &'static str)> {
+        self.orders.get(column)?.as_ref()
+    }
+
+    fn is_sortable(&self) -> bool {
+        self.orders.iter().any(Option::is_some)
+    }
+
+    /// Objects of any kind, with a column for each field.
+    pub(crate) fn of_objects(clock: &Clock, objects: &[impl Serialize]) -> Table {
+        let objects: Vec<Value> = objects.iter().map(|object| json!(object)).collect();
+        let mut names: Vec<&String> = objects.iter().filter_map(Value::as_object).flat_map(|row| row.keys()).collect();
+        names.sort_by_key(|name| (NAMES.iter().position(|first| first == name).unwrap_or(NAMES.len()), *name));
+        names.dedup();
+        let row = |object: &Value| names.iter().map(|name| Cell::field(clock, name, &object[name])).collect();
+        Table::new(&names.iter().map(|name| words(name)).collect::<Vec<_>>(), objects.iter().map(row))
+    }
+
+    /// The table, or this text if it has no rows.
+    pub(crate) fn or(self, empty: &'static str) -> Block {
+        if self.rows.is_empty() { Block::Empty(empty) } else { Block::Table(self) }
+    }
+
+    /// Each column's head and class. Only a column of nothing but numbers is aligned as such.
+    fn columns(&self) -> Vec<(&Term, &'static str)> {
+        let class = |column: usize| self.rows.iter().filter_map(|row| row.get(column)).map(Cell::class).min();
+        self.heads.iter().enumerate().map(|(column, head)| (head, class(column).unwrap_or_default())).collect()
+    }
+}

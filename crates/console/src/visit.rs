@@ -1,0 +1,203 @@
+//! One request of somebody who is signed in: who it is, which moment is shown, and whether anything can be changed.
+
+use std::time::Duration;
+
+use hyper::{Method, StatusCode};
+use quartermaster_api::api::response::Response;
+use quartermaster_api::auth::Credentials;
+use quartermaster_core::domain::account::user::Right;
+use quartermaster_core::domain::name::{hex, sha256};
+use quartermaster_replica::{Consistency, Zone};
+use quartermaster_types::api::{Attention, AttentionItem, Identity, Timestamp};
+use quartermaster_types::duration;
+use tokio::time::Instant;
+
+use super::api::{Api, Problem, Result, header};
+use super::screens::{self, attention};
+use super::url::Url;
+use super::view::{Cell, Clock, Frame, Link, Notice, Page, Sorting, Tone, framed_page};
+use super::{forms, list};
+
+/// How long a page waits for a leader before it shows what this node has. A failover takes a quarter of it.
+const FAILOVER: Duration = Duration::from_secs(2);
+
+pub(super) struct Visit {
+    pub(super) api: Api,
+    /// The API's answer to `whoami`.
+    pub(super) identity: Identity,
+    /// The moment that is shown, in the cluster's zone.
+    pub(super) clock: Clock,
+    /// How old this node's state is, if no leader has confirmed it.
+    pub(super) age: Option<Duration>,
+    /// The record of the past that is shown.
+    record: Option<String>,
+    cluster: String,
+    /// The rules in force.
+    pub(super) rules: u32,
+    /// What needs attention; `None` for those who may not see it.
+    pub(super) attention: Option<Vec<AttentionItem>>,
+}
+
+impl Visit {
+    pub(super) async fn begin(api: Api) -> Result<Visit> {
+        if api.credential.is_none() {
+            return Err(Problem::new(StatusCode::UNAUTHORIZED, "sign in first"));
+        }
+        let (replica, deadline) = (&api.cx.replica, Instant::now() + FAILOVER);
+        let is_fresh = api.has_majority() && replica.view(Consistency::Linearizable, deadline).await.is_ok();
+        // a read-only session ends with its reason
+        let is_local = matches!(api.credential, Some(Credentials::Verified(_)));
+        if is_local && is_fresh {
+            return Err(Problem::new(StatusCode::UNAUTHORIZED, "sign in again"));
+        }
+        let identity = api.get(Url::api("whoami")).await?;
+        let view = replica.view(Consistency::Stale, deadline).await.map_err(|error| Problem::of(&api.head, error))?;
+        let clock = Clock {
+            now: view.state.now.into(),
+            zone: Zone::named(&view.state.settings.zone),
+            calendar: view.state.calendar,
+        };
+        let cluster = view.state.cluster_name.to_string();
+        let (age, rules) = ((!is_fresh).then_some(view.age), view.state.rules);
+        Ok(Visit { identity, clock, age, record: None, cluster, rules, attention: None, api })
+    }
+
+    /// From here on, reads are about the moment in the parameter `at`, if there is one.
+    pub(super) async fn go_to_moment(&mut self) -> Result<()> {
+        if self.param("at").is_empty() {
+            return Ok(());
+        }
+        let past = Api { at: self.param("at").to_owned(), ..self.api.clone() };
+        let response = past.read(Url::api("rights")).await?;
+        let time = header(&response, "quartermaster-at-time").and_then(|time| time.parse().ok());
+        self.clock.now = time.unwrap_or(self.clock.now);
+        self.record = header(&response, "quartermaster-at-record").map(str::to_owned);
+        self.api = past;
+        Ok(())
+    }
+
+    /// Asks what needs attention, for the frame.
+    pub(super) async fn with_attention(&mut self) {
+        if self.may(Right::View) {
+            self.attention = self.api.get::<Attention>(Url::api("attention")).await.ok().map(|all| all.items);
+        }
+    }
+
+    /// A text that follows from these parts, and that nobody can make without this session.
+    pub(super) fn seal(&self, parts: &[&str]) -> String {
+        let secret = if let Some(Credentials::Token(token)) = &self.api.credential { token } else { "" };
+        hex(&sha256(&[parts.join("\n").as_bytes(), b"\n", secret.as_bytes()])[..12])
+    }
+
+    pub(super) fn is_past(&self) -> bool {
+        !self.api.at.is_empty()
+    }
+
+    /// Why nothing can be changed, if that is so. A form that was sent waits for a leader as long as the API does.
+    pub(super) fn read_only(&self) -> Option<Problem> {
+        let is_local = matches!(self.api.credential, Some(Credentials::Verified(_)));
+        let may_wait = self.api.head.method == Method::POST && !is_local && self.api.has_majority();
+        if self.is_past() {
+            Some(Problem::bad_input("the past cannot be changed"))
+        } else if self.age.is_some() && !may_wait {
+            Some(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "this has to wait until the cluster has a leader again"))
+        } else {
+            None
+        }
+    }
+
+    pub(super) fn may(&self, right: Right) -> bool {
+        self.identity.rights.iter().any(|name| name == right.name())
+    }
+
+    /// A parameter of the page's address; empty if it is absent.
+    pub(super) fn param(&self, name: &str) -> &str {
+        self.api.head.param(name).unwrap_or_default()
+    }
+
+    /// The name of what the page is about. It is a parameter, since browsers take names such as `..` out of a path.
+    pub(super) fn name(&self) -> Result<&str> {
+        Some(self.param("name")).filter(|name| !name.is_empty()).ok_or_else(Problem::no_page)
+    }
+
+    /// This page, without the note on what was just done.
+    pub(super) fn here(&self) -> Url {
+        Url::of(&self.api.head).with("done", "").with("record", "").with("seal", "")
+    }
+
+    /// Another page, as of the same moment.
+    pub(super) fn page(&self, page: &'static str) -> Url {
+        Url::page(page).with("at", &self.api.at)
+    }
+
+    /// A name that leads to its page.
+    pub(super) fn named(&self, page: &'static str, name: &str) -> Cell {
+        if name.is_empty() { Cell::text("") } else { Cell::text(name).link(self.page(page).with("name", name)) }
+    }
+
+    /// A slave by its label, which leads to its page.
+    pub(super) fn slave(&self, id: &str, label: Option<&str>) -> Cell {
+        let label = label.filter(|label| !label.trim().is_empty()).unwrap_or(id);
+        Cell::text(label).link(self.page("slave").with("name", id))
+    }
+
+    /// How the table with this name is sorted. `default` is a head, with `-` in front for descending.
+    pub(super) fn sorting(&self, table: &str, default: &str) -> Sorting {
+        Sorting::new(list::first_pages(self.here()), table, default)
+    }
+
+    /// The link to the journal's records about something.
+    pub(super) fn history(&self, object: &str) -> Option<Link> {
+        self.may(Right::ReadJournal).then(|| Link::new("History", self.page("journal").with("journal.object", object)))
+    }
+
+    /// The buttons for those of these actions that the user may take, on the thing with this name.
+    pub(super) fn actions(&self, ids: &[&str], name: &str) -> Vec<Link> {
+        ids.iter().filter_map(|id| forms::button(self, id, name)).collect()
+    }
+
+    /// A page in its frame, or why there is none.
+    pub(super) fn show(&self, page: Result<Page>) -> Response {
+        let mut page = page.unwrap_or_else(Page::from);
+        page.notices.splice(0..0, self.banners());
+        page.is_live &= !self.is_past();
+        let status = self.api.cx.replica.status();
+        let own = status.members.iter().find(|member| member.id == status.node);
+        let others = status.members.iter().filter(|member| member.id != status.node && member.down_since.is_none());
+        let frame = Frame {
+            cluster: &self.cluster,
+            user: self.named("user", &self.identity.username),
+            node: own.map_or("this node", |own| &own.member.name),
+            others: others.map(|other| (&*other.member.name, other.member.api.trim_end_matches('/'))).collect(),
+            takes_writes: self.age.is_none(),
+            shown: self.shown(),
+            screens: screens::open_to(self).map(|(name, title)| (name, title, self.page(name))).collect(),
+            attention: self.attention.as_ref().map(|items| attention::summary(self, items)),
+            here: list::first_pages(self.here()).with("at", ""),
+            at: if self.is_past() { self.clock.zone.format(self.clock.now, "%FT%T") } else { String::new() },
+        };
+        framed_page(&page, frame)
+    }
+
+    /// The moment that the page's data are of.
+    fn shown(&self) -> String {
+        let age = self.age.filter(|_| !self.is_past()).unwrap_or_default();
+        let at = Timestamp::from_millis(self.clock.now.millis().saturating_sub(duration::millis(age)));
+        format!("{} {}", self.clock.zone.format(at, "%F %T"), self.clock.zone.abbreviation(at))
+    }
+
+    fn banners(&self) -> impl Iterator<Item = Notice> {
+        let stale = self.age.map(|age| {
+            let age = duration::rough(age.as_secs());
+            Notice::new(Tone::Bad, "Nothing can be changed now.")
+                .more(format!("This node has no leader. It shows what it has, which is {age} old."))
+                .link("See the cluster", Url::page("cluster"))
+        });
+        let past = self.record.as_ref().map(|record| {
+            Notice::new(Tone::Info, "This is the past.")
+                .more(format!("It is what held at {}, after record {record}.", self.shown()))
+                .link("Back to now", self.here().with("at", ""))
+        });
+        stale.into_iter().chain(past).chain(forms::done(self))
+    }
+}

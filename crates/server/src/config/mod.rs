@@ -1,0 +1,462 @@
+//! A node's configuration. Flags override the environment, which overrides the file, which overrides the defaults.
+//!
+//! Each field of `Settings` defines one setting: its doc comment is the help text of `quartermaster serve`, and its
+//! name is the key in the file and, in upper case with the prefix `QUARTERMASTER_`, the environment variable.
+
+mod folders;
+mod network;
+mod node_file;
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+pub use network::Network;
+pub use node_file::NodeFile;
+pub use quartermaster_console::Manual;
+pub use quartermaster_types::LogFormat;
+use quartermaster_types::text;
+use serde::Deserialize;
+
+/// Default log filter. openraft logs each failed attempt to reach a peer; Quartermaster logs an unreachable peer once.
+const DEFAULT_LOG: &str = "info,openraft=error";
+/// Maximum size of a configuration file, in bytes.
+const FILE_BYTES: usize = 1 << 20;
+/// Minimum heartbeat interval, in milliseconds: with a shorter one, a busy machine causes unnecessary elections.
+const HEARTBEAT_LEAST_MS: u64 = 10;
+
+/// An invalid configuration.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ConfigError {
+    /// A file cannot be read or written.
+    #[error("{}: {why}", path.display())]
+    File {
+        /// The file.
+        path: PathBuf,
+        /// The error from the system or the parser.
+        why: String,
+    },
+    /// An unknown key in a file.
+    #[error("{} line {line}: `{key}` is no setting; the nearest is `{nearest}`", path.display())]
+    UnknownKey {
+        /// The file.
+        path: PathBuf,
+        /// The key's line, from 1.
+        line: usize,
+        /// The key.
+        key: String,
+        /// The most similar setting.
+        nearest: String,
+    },
+    /// Settings that contradict each other or are not safe.
+    #[error("{0}")]
+    Refused(String),
+}
+
+/// The settings from one source; absent ones are `None`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize, clap::Args)]
+#[serde(default, deny_unknown_fields)]
+#[command(next_help_heading = "Node settings")]
+pub struct Settings {
+    /// Address of the API [default: 127.0.0.1:8089]
+    #[arg(long, env = "QUARTERMASTER_LISTEN", value_name = "IP:PORT")]
+    pub listen: Option<SocketAddr>,
+    /// Additional address of the API, such as 127.0.0.1:9200; may be given several times
+    #[arg(long, env = "QUARTERMASTER_EXTRA_LISTEN", value_name = "IP:PORT", value_delimiter = ',')]
+    pub extra_listen: Option<Vec<SocketAddr>>,
+    /// Address for connections from other nodes [default: 127.0.0.1:8090]
+    #[arg(long, env = "QUARTERMASTER_PEER_LISTEN", value_name = "IP:PORT")]
+    pub peer_listen: Option<SocketAddr>,
+    /// Another address to try for a node, such as 2=10.0.0.12:8090; may be given several times
+    #[arg(long, env = "QUARTERMASTER_PEER_ADDRESS", value_name = "ID=HOST:PORT", value_delimiter = ',')]
+    pub peer_address: Option<Vec<String>>,
+    /// Address for metrics and health checks without credentials [default: 127.0.0.1:8091]
+    #[arg(long, env = "QUARTERMASTER_METRICS_LISTEN", value_name = "IP:PORT")]
+    pub metrics_listen: Option<SocketAddr>,
+    /// Serve the API without TLS; on loopback addresses only
+    #[arg(long, env = "QUARTERMASTER_PLAIN_HTTP", num_args = 0..=1, default_missing_value = "true", require_equals = true,
+          value_parser = clap::builder::BoolishValueParser::new(), value_name = "BOOL")]
+    pub plain_http: Option<bool>,
+    /// Connect to the other nodes without TLS; on loopback addresses only
+    #[arg(long, env = "QUARTERMASTER_PLAIN_PEERS", num_args = 0..=1, default_missing_value = "true", require_equals = true,
+          value_parser = clap::builder::BoolishValueParser::new(), value_name = "BOOL")]
+    pub plain_peers: Option<bool>,
+    /// The API's certificate chain in PEM, instead of the one in the data directory
+    #[arg(long, env = "QUARTERMASTER_TLS_CERT", value_name = "FILE", requires = "tls_key")]
+    pub tls_cert: Option<PathBuf>,
+    /// The private key of --tls-cert in PEM
+    #[arg(long, env = "QUARTERMASTER_TLS_KEY", value_name = "FILE", requires = "tls_cert")]
+    pub tls_key: Option<PathBuf>,
+    /// This node's file from `cluster prepare`, if it is there: an empty data directory becomes that node, and new
+    /// certificates in it are taken [default: none]
+    #[arg(long, env = "QUARTERMASTER_PREPARED", value_name = "FILE")]
+    pub prepared: Option<PathBuf>,
+    /// The only directory from which license files can be installed by name [default: none]
+    #[arg(long, env = "QUARTERMASTER_LICENSE_FOLDER", value_name = "DIR")]
+    pub license_folder: Option<PathBuf>,
+    /// Directory for the backups that `settings set --backup-every` schedules [default: this node creates none]
+    #[arg(long, env = "QUARTERMASTER_BACKUP_FOLDER", value_name = "DIR")]
+    pub backup_folder: Option<PathBuf>,
+    /// When the disk is nearly full, drop the oldest usage records before their retention ends; otherwise a full disk
+    /// stops the node [default: true]
+    #[arg(long, env = "QUARTERMASTER_DROP_WHEN_FULL", num_args = 0..=1, default_missing_value = "true", require_equals = true,
+          value_parser = clap::builder::BoolishValueParser::new(), value_name = "BOOL")]
+    pub drop_when_full: Option<bool>,
+    /// Maximum number of API connections [default: 4096]
+    #[arg(long, env = "QUARTERMASTER_CONNECTIONS", value_name = "N")]
+    pub connections: Option<usize>,
+    /// Maximum number of API connections from one address [default: 1024]
+    #[arg(long, env = "QUARTERMASTER_CONNECTIONS_PER_ADDRESS", value_name = "N")]
+    pub connections_per_address: Option<usize>,
+    /// Address of a proxy, or a network such as 10.0.0.0/8, whose X-Forwarded-For header names the client; may be given
+    /// several times [default: none]
+    #[arg(long, env = "QUARTERMASTER_TRUSTED_PROXY", value_name = "ADDRESS", value_delimiter = ',')]
+    pub trusted_proxy: Option<Vec<Network>>,
+    /// Number of threads that handle requests; with 0, the replica's thread handles short requests and one thread the
+    /// others [default: 0 on one or two cores, otherwise one less than the number of cores, at most 8]
+    #[arg(long, env = "QUARTERMASTER_REQUEST_THREADS", value_name = "N")]
+    pub request_threads: Option<usize>,
+    /// How long a request may wait for the cluster, in milliseconds [default: 5000]
+    #[arg(long, env = "QUARTERMASTER_REQUEST_TIMEOUT_MS", value_name = "MS")]
+    pub request_timeout_ms: Option<u64>,
+    /// Interval of the leader's heartbeats, in milliseconds [default: 50]
+    #[arg(long, env = "QUARTERMASTER_HEARTBEAT_MS", value_name = "MS")]
+    pub heartbeat_ms: Option<u64>,
+    /// Minimum time without a heartbeat before an election, in milliseconds [default: 150]
+    #[arg(long, env = "QUARTERMASTER_ELECTION_MIN_MS", value_name = "MS")]
+    pub election_min_ms: Option<u64>,
+    /// Maximum time without a heartbeat before an election, in milliseconds [default: 300]
+    #[arg(long, env = "QUARTERMASTER_ELECTION_MAX_MS", value_name = "MS")]
+    pub election_max_ms: Option<u64>,
+    /// How long a stopping node reports that it is not ready before it closes its listeners, in milliseconds [default:
+    /// 0]
+    #[arg(long, env = "QUARTERMASTER_SHUTDOWN_DELAY_MS", value_name = "MS")]
+    pub shutdown_delay_ms: Option<u64>,
+    /// How long running requests may take when the node stops, in milliseconds [default: 10000]
+    #[arg(long, env = "QUARTERMASTER_DRAIN_TIMEOUT_MS", value_name = "MS")]
+    pub drain_timeout_ms: Option<u64>,
+    /// Log filter, such as info or quartermaster=debug [default: info,openraft=error]
+    #[arg(long, env = "QUARTERMASTER_LOG", value_name = "FILTER")]
+    pub log: Option<String>,
+    /// Format of log lines [default: auto]
+    #[arg(long, env = "QUARTERMASTER_LOG_FORMAT", value_name = "FORMAT")]
+    pub log_format: Option<LogFormat>,
+}
+
+/// A node's complete configuration, with defaults filled in.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeConfig {
+    /// The node's data directory; created by `cluster init`, `cluster join` or `serve --form`.
+    pub data_dir: PathBuf,
+    /// Address of the API.
+    pub listen: SocketAddr,
+    /// Additional addresses of the API.
+    pub extra_listen: Vec<SocketAddr>,
+    /// Address for connections from other nodes.
+    pub peer_listen: SocketAddr,
+    /// Other addresses to try for nodes, by their ids.
+    pub peer_address: BTreeMap<u64, String>,
+    /// Address for metrics and health checks.
+    pub metrics_listen: SocketAddr,
+    /// Whether the API is served without TLS.
+    pub plain_http: bool,
+    /// Whether connections between nodes use no TLS.
+    pub plain_peers: bool,
+    /// The API's certificate chain and key, instead of those in the data directory.
+    pub tls: Option<(PathBuf, PathBuf)>,
+    /// This node's file from `cluster prepare`; it need not exist.
+    pub prepared: Option<PathBuf>,
+    /// The only directory from which license files can be installed by name.
+    pub license_folder: Option<PathBuf>,
+    /// Directory for scheduled backups; `None` if this node creates none.
+    pub backup_folder: Option<PathBuf>,
+    /// Whether the oldest usage records are dropped early when the disk is nearly full.
+    pub drop_when_full: bool,
+    /// Maximum number of API connections.
+    pub connections: usize,
+    /// Maximum number of API connections from one address.
+    pub connections_per_address: usize,
+    /// Proxies whose `X-Forwarded-For` header names the client.
+    pub trusted_proxy: Vec<Network>,
+    /// Number of threads that handle requests; 0 uses the replica's thread, `None` depends on the number of cores.
+    pub request_threads: Option<usize>,
+    /// How long a request may wait for the cluster.
+    pub request_timeout: Duration,
+    /// Interval of the leader's heartbeats.
+    pub heartbeat: Duration,
+    /// Minimum and maximum time without a heartbeat before an election.
+    pub election: (Duration, Duration),
+    /// How long a stopping node reports that it is not ready before it closes its listeners.
+    pub shutdown_delay: Duration,
+    /// How long running requests may take when the node stops.
+    pub drain_timeout: Duration,
+    /// Log filter.
+    pub log: String,
+    /// Format of log lines.
+    pub log_format: LogFormat,
+    /// The manual that the console serves. The binary provides it; it is not a setting.
+    pub manual: Manual,
+}
+
+impl Settings {
+    /// Reads a TOML file.
+    ///
+    /// # Errors
+    /// If the file cannot be read, or has an unknown setting.
+    pub fn read(path: &Path) -> Result<Settings, ConfigError> {
+        Settings::parse(path, &read_bounded(path)?)
+    }
+
+    fn parse(path: &Path, text: &str) -> Result<Settings, ConfigError> {
+        let wrong = |error| not_toml(path, text, &error);
+        let known = Settings::names();
+        let table = toml::de::DeTable::parse(text).map_err(wrong)?;
+        if let Some(key) = table.get_ref().keys().find(|key| !known.iter().any(|name| name == key.get_ref())) {
+            let line = text[..key.span().start].matches('\n').count() + 1;
+            let nearest =
+                known.iter().min_by_key(|name| strsim::levenshtein(name, key.get_ref())).cloned().unwrap_or_default();
+            return Err(ConfigError::UnknownKey {
+                path: path.to_owned(),
+                line,
+                key: key.get_ref().to_string(),
+                nearest,
+            });
+        }
+        toml::from_str(text).map_err(wrong)
+    }
+
+    /// The names of all settings, as used in the file.
+    #[must_use]
+    pub fn names() -> Vec<String> {
+        let command = <Settings as clap::Args>::augment_args(clap::Command::new("settings"));
+        command.get_arguments().map(|argument| argument.get_id().to_string()).collect()
+    }
+
+    /// Merges two sources: these settings take precedence over those in `under`.
+    #[must_use]
+    pub fn over(self, under: Settings) -> Settings {
+        Settings {
+            listen: self.listen.or(under.listen),
+            extra_listen: self.extra_listen.or(under.extra_listen),
+            peer_listen: self.peer_listen.or(under.peer_listen),
+            peer_address: self.peer_address.or(under.peer_address),
+            metrics_listen: self.metrics_listen.or(under.metrics_listen),
+            plain_http: self.plain_http.or(under.plain_http),
+            plain_peers: self.plain_peers.or(under.plain_peers),
+            tls_cert: self.tls_cert.or(under.tls_cert),
+            tls_key: self.tls_key.or(under.tls_key),
+            prepared: self.prepared.or(under.prepared),
+            license_folder: self.license_folder.or(under.license_folder),
+            backup_folder: self.backup_folder.or(under.backup_folder),
+            drop_when_full: self.drop_when_full.or(under.drop_when_full),
+            connections: self.connections.or(under.connections),
+            connections_per_address: self.connections_per_address.or(under.connections_per_address),
+            trusted_proxy: self.trusted_proxy.or(under.trusted_proxy),
+            request_threads: self.request_threads.or(under.request_threads),
+            request_timeout_ms: self.request_timeout_ms.or(under.request_timeout_ms),
+            heartbeat_ms: self.heartbeat_ms.or(under.heartbeat_ms),
+            election_min_ms: self.election_min_ms.or(under.election_min_ms),
+            election_max_ms: self.election_max_ms.or(under.election_max_ms),
+            shutdown_delay_ms: self.shutdown_delay_ms.or(under.shutdown_delay_ms),
+            drain_timeout_ms: self.drain_timeout_ms.or(under.drain_timeout_ms),
+            log: self.log.or(under.log),
+            log_format: self.log_format.or(under.log_format),
+        }
+    }
+
+    /// Fills in defaults and validates the settings, for the node in `data_dir`.
+    ///
+    /// # Errors
+    /// If settings contradict each other, or secrets would be sent without encryption.
+    pub fn decide(self, data_dir: PathBuf) -> Result<NodeConfig, ConfigError> {
+        let ms = |given: Option<u64>, default: u64| Duration::from_millis(given.unwrap_or(default));
+        let config = NodeConfig {
+            data_dir,
+            listen: self.listen.unwrap_or(loopback(8089)),
+            extra_listen: self.extra_listen.unwrap_or_default(),
+            peer_listen: self.peer_listen.unwrap_or(loopback(8090)),
+            peer_address: peer_addresses(&self.peer_address.unwrap_or_default())?,
+            metrics_listen: self.metrics_listen.unwrap_or(loopback(8091)),
+            plain_http: self.plain_http.unwrap_or(false),
+            plain_peers: self.plain_peers.unwrap_or(false),
+            tls: match (self.tls_cert, self.tls_key) {
+                (Some(cert), Some(key)) => Some((cert, key)),
+                (None, None) => None,
+                _ => return Err(refused("tls_cert and tls_key must be set together")),
+            },
+            prepared: self.prepared,
+            license_folder: self.license_folder,
+            backup_folder: self.backup_folder,
+            drop_when_full: self.drop_when_full.unwrap_or(true),
+            connections: self.connections.unwrap_or(4_096),
+            connections_per_address: self.connections_per_address.unwrap_or(1_024),
+            trusted_proxy: self.trusted_proxy.unwrap_or_default(),
+            request_threads: self.request_threads,
+            request_timeout: ms(self.request_timeout_ms, 5_000),
+            heartbeat: ms(self.heartbeat_ms, 50),
+            election: (ms(self.election_min_ms, 150), ms(self.election_max_ms, 300)),
+            shutdown_delay: ms(self.shutdown_delay_ms, 0),
+            drain_timeout: ms(self.drain_timeout_ms, 10_000),
+            log: self.log.unwrap_or_else(|| DEFAULT_LOG.to_owned()),
+            log_format: self.log_format.unwrap_or_default(),
+            manual: Manual::default(),
+        };
+        config.check()?;
+        Ok(config)
+    }
+}
+
+/// Whether an address is a host and a port that can be connected to.
+#[must_use]
+pub fn is_host_and_port(address: &str) -> bool {
+    address
+        .rsplit_once(':')
+        .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok_and(|port| port > 0))
+}
+
+/// Parses `ID=HOST:PORT`.
+fn peer_addresses(given: &[String]) -> Result<BTreeMap<u64, String>, ConfigError> {
+    let parse = |text: &String| {
+        let (node, address) = text.split_once('=')?;
+        Some((node.parse().ok()?, address.to_owned())).filter(|_| is_host_and_port(address))
+    };
+    let wrong = |text: &String| refused(format!("peer_address {text}: write ID=HOST:PORT, such as 2=10.0.0.12:8090"));
+    given.iter().map(|text| parse(text).ok_or_else(|| wrong(text))).collect()
+}
+
+impl NodeConfig {
+    fn check(&self) -> Result<(), ConfigError> {
+        let open = |address: &&SocketAddr| !address.ip().is_loopback();
+        if self.plain_http
+            && let Some(address) = std::iter::once(&self.listen).chain(&self.extra_listen).find(open)
+        {
+            return Err(refused(format!(
+                "the API would serve {address} without TLS: plain_http is for loopback only; leave it out, and clients \
+                 use the cluster's ca.pem"
+            )));
+        }
+        if self.plain_peers && open(&&self.peer_listen) {
+            let address = self.peer_listen;
+            return Err(refused(format!(
+                "nodes would connect to {address} without TLS: plain_peers is for loopback only"
+            )));
+        }
+        let (least, most) = self.election;
+        if self.heartbeat < Duration::from_millis(HEARTBEAT_LEAST_MS) || self.heartbeat * 2 > least || least >= most {
+            return Err(refused(format!(
+                "heartbeat_ms {} (at least {HEARTBEAT_LEAST_MS}), election_min_ms {} (at least twice the heartbeat) \
+                 and election_max_ms {} (more than the minimum) do not go together",
+                self.heartbeat.as_millis(),
+                least.as_millis(),
+                most.as_millis()
+            )));
+        }
+        folders::check(self)?;
+        if self.connections == 0 || self.connections_per_address == 0 || self.request_timeout.is_zero() {
+            return Err(refused("connections, connections_per_address and request_timeout_ms must be at least 1"));
+        }
+        Ok(())
+    }
+}
+
+fn read_bounded(path: &Path) -> Result<String, ConfigError> {
+    text::read_at_most(path, FILE_BYTES)
+        .map_err(|error| ConfigError::File { path: path.to_owned(), why: error.to_string() })
+}
+
+/// The parser's own report would quote the line, which may hold a secret.
+fn not_toml(path: &Path, text: &str, error: &toml::de::Error) -> ConfigError {
+    let why = text::parse_error(text, error.span().map(|span| span.start), error.message());
+    ConfigError::File { path: path.to_owned(), why }
+}
+
+const fn loopback(port: u16) -> SocketAddr {
+    SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port)
+}
+
+fn refused(why: impl Into<String>) -> ConfigError {
+    ConfigError::Refused(why.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(text: &str) -> Result<Settings, ConfigError> {
+        Settings::parse(Path::new("node.conf"), text)
+    }
+
+    #[test]
+    fn without_a_word_everything_is_on_loopback_and_encrypted() {
+        let config = Settings::default().decide("/d".into()).expect("the defaults go together");
+        assert_eq!(config.listen.to_string(), "127.0.0.1:8089");
+        assert_eq!(config.peer_listen.to_string(), "127.0.0.1:8090");
+        assert_eq!(config.metrics_listen.to_string(), "127.0.0.1:8091");
+        assert!(!config.plain_http && !config.plain_peers);
+        assert_eq!(config.heartbeat, Duration::from_millis(50));
+    }
+
+    #[test]
+    fn flags_win_over_the_file_and_the_file_over_defaults() {
+        let file = parse("listen = '127.0.0.1:1'\nheartbeat_ms = 60\nlog_format = 'json'\n").expect("good");
+        let flags = Settings { listen: Some(loopback(2)), ..Settings::default() };
+        let config = flags.over(file).decide("/d".into()).expect("good");
+        assert_eq!((config.listen, config.heartbeat.as_millis()), (loopback(2), 60));
+        assert_eq!((config.log_format, config.metrics_listen), (LogFormat::Json, loopback(8091)));
+    }
+
+    #[test]
+    fn a_misspelled_key_is_named_with_its_line_and_the_nearest() {
+        let error = parse("# a node\nlisten = '127.0.0.1:1'\nheartbeet_ms = 50\n").expect_err("no such key");
+        assert_eq!(error.to_string(), "node.conf line 3: `heartbeet_ms` is no setting; the nearest is `heartbeat_ms`");
+        assert!(parse("listen = 5").expect_err("no address").to_string().contains("line 1"));
+        assert!(parse("listen = '").is_err());
+    }
+
+    #[test]
+    fn nothing_secret_goes_over_an_open_wire() {
+        let open: SocketAddr = "10.0.0.1:8089".parse().expect("an address");
+        let plain = |listen, peer_listen| {
+            let settings = Settings {
+                listen: Some(listen),
+                peer_listen: Some(peer_listen),
+                plain_http: Some(true),
+                plain_peers: Some(true),
+                ..Settings::default()
+            };
+            settings.decide("/d".into())
+        };
+        assert!(plain(loopback(1), loopback(2)).is_ok());
+        assert!(plain(open, loopback(2)).expect_err("public").to_string().contains("plain_http is for loopback"));
+        assert!(plain(loopback(1), open).expect_err("public").to_string().contains("plain_peers is for loopback"));
+        let encrypted = Settings { listen: Some(open), peer_listen: Some(open), ..Settings::default() };
+        assert!(encrypted.decide("/d".into()).is_ok());
+        let extra = Settings { extra_listen: Some(vec![open]), plain_http: Some(true), ..Settings::default() };
+        assert!(extra.decide("/d".into()).is_err());
+    }
+
+    #[test]
+    fn timers_that_would_elect_for_ever_are_refused() {
+        for (heartbeat, least, most) in [(50, 60, 300), (50, 300, 300), (1, 150, 300)] {
+            let settings = Settings {
+                heartbeat_ms: Some(heartbeat),
+                election_min_ms: Some(least),
+                election_max_ms: Some(most),
+                ..Settings::default()
+            };
+            assert!(settings.decide("/d".into()).is_err());
+        }
+    }
+
+    #[test]
+    fn every_setting_has_a_name_help_and_a_variable() {
+        let command = <Settings as clap::Args>::augment_args(clap::Command::new("settings"));
+        for argument in command.get_arguments() {
+            let id = argument.get_id().as_str();
+            let variable = argument.get_env().map(|name| name.to_string_lossy().into_owned());
+            assert_eq!(variable, Some(format!("QUARTERMASTER_{}", id.to_uppercase())));
+            assert!(argument.get_help().is_some(), "{id}");
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! Health checks without credentials: `/livez` (the process responds and its replica has not failed), `/readyz` (the
+//! node can serve requests) and `/healthz` (the same). They accept `?verbose` and `?exclude=`; `/readyz/<check>` runs
+//! one check.
+
+use std::time::Duration;
+
+use hyper::header::ACCEPT;
+use hyper::{Method, StatusCode};
+use quartermaster_api::api::request::Head;
+use quartermaster_api::api::response::Response;
+use quartermaster_replica::{Consistency, Replica, Status};
+use serde::Serialize;
+use tokio::time::Instant;
+
+use super::ServerState;
+
+/// How long a check may wait for the replica's local state, which is available at once unless something is stuck.
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The kind of health check.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Probe {
+    /// Whether the process should keep running.
+    Live,
+    /// Whether the node should receive requests.
+    Ready,
+}
+
+impl Probe {
+    /// The name in metrics.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Probe::Live => "livez",
+            Probe::Ready => "readyz",
+        }
+    }
+}
+
+/// The result of one check.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Check {
+    /// The check's name.
+    pub name: &'static str,
+    /// Whether it passes.
+    pub ok: bool,
+    /// The reason for a failure, or the current status.
+    pub detail: String,
+}
+
+/// A node's health.
+pub struct Health {
+    replica: Replica,
+}
+
+impl Health {
+    /// The health of a node with this replica.
+    #[must_use]
+    pub fn new(replica: Replica) -> Health {
+        Health { replica }
+    }
+
+    /// Runs all checks of one kind. `local` omits those that depend on other nodes.
+    pub async fn checks(&self, probe: Probe, local: bool, stopping: bool) -> Vec<Check> {
+        let status = self.replica.status();
+        // the liveness check decides about restarts, so it must not report problems that a restart does not solve
+        let failed = if probe == Probe::Live { status.failure.clone() } else { status.problem.clone() };
+        let mut checks = vec![Check {
+            name: "replica",
+            ok: failed.is_none(),
+            detail: failed.unwrap_or_else(|| format!("applied {}", status.applied_seq)),
+        }];
+        if probe == Probe::Live {
+            return checks;
+        }
+        checks.push(Check {
+            name: "not_stopping",
+            ok: !stopping,
+            detail: if stopping { "this node stops" } else { "serving" }.to_owned(),
+        });
+        if !local {
+            checks.push(leader(&status));
+        }
+        let view = self.replica.view(Consistency::Stale, Instant::now() + TIMEOUT).await;
+        let (ok, detail) = match &view {
+            Ok(view) => (!view.state.cluster_id.is_empty(), format!("license day {}", view.state.calendar.today)),
+            Err(error) => (false, error.to_string()),
+        };
+        checks.push(Check { name: "state", ok, detail });
+        checks
+    }
+}
+
+/// Whether this node takes writes.
+fn leader(status: &Status) -> Check {
+    let detail = match (status.quorum_lost, status.leader) {
+        (Some(_), _) if status.is_removed => "this node was removed from the cluster".to_owned(),
+        (Some(lost), _) => format!("no majority has confirmed a leader for {} s", lost.as_secs()),
+        (None, _) if status.is_busy => "busy: this node gets no writes through".to_owned(),
+        (None, Some(leader)) => format!("node {leader}"),
+        (None, None) => "an election is under way".to_owned(),
+    };
+    Check { name: "raft_leader", ok: status.quorum_lost.is_none() && !status.is_busy, detail }
+}
+
+#[derive(Serialize)]
+struct HealthReport<'a> {
+    status: &'static str,
+    checks: &'a [Check],
+}
+
+/// Handles all health paths.
+pub(super) async fn handle(state: &ServerState, head: &Head) -> Response {
+    if head.method != Method::GET && head.method != Method::HEAD {
+        return Response::of(StatusCode::METHOD_NOT_ALLOWED, "text/plain; charset=utf-8", "only GET\n")
+            .with("allow", "GET, HEAD");
+    }
+    let segments: Vec<&str> = head.path.iter().map(String::as_str).collect();
+    let (probe, one) = match segments.as_slice() {
+        ["livez"] => (Probe::Live, None),
+        ["livez", name] => (Probe::Live, Some(*name)),
+        ["readyz" | "healthz"] => (Probe::Ready, None),
+        ["readyz" | "healthz", name] => (Probe::Ready, Some(*name)),
+        _ => return Response::of(StatusCode::NOT_FOUND, "text/plain; charset=utf-8", "no such check\n"),
+    };
+    let local = head.param("local").is_some_and(|value| matches!(value, "" | "true" | "1"));
+    let excluded: Vec<&str> =
+        head.query.iter().filter(|(name, _)| name == "exclude").map(|(_, value)| value.as_str()).collect();
+    let mut checks = state.health.checks(probe, local, state.is_stopping()).await;
+    checks.retain(|check| one.is_none_or(|name| name == check.name) && !excluded.contains(&check.name));
+    if one.is_some() && checks.is_empty() {
+        return Response::of(StatusCode::NOT_FOUND, "text/plain; charset=utf-8", "no such check\n");
+    }
+    let ok = checks.iter().all(|check| check.ok);
+    let status = if ok { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+    let response = if head.header(ACCEPT).is_some_and(|accept| accept.contains("application/json")) {
+        Response::json(status, &HealthReport { status: if ok { "ok" } else { "fail" }, checks: &checks })
+    } else {
+        let verbose = head.param("verbose").is_some() || !ok;
+        let text = if verbose { lines(&checks, probe, ok) } else { "ok\n".to_owned() };
+        Response::of(status, "text/plain; charset=utf-8", text)
+    };
+    response.with("cache-control", "no-store")
+}
+
+fn lines(checks: &[Check], probe: Probe, ok: bool) -> String {
+    let mut text: String = checks
+        .iter()
+        .map(|check| {
+            let (mark, word) = if check.ok { ('+', "ok") } else { ('-', "failed") };
+            format!("[{mark}]{} {word}: {}\n", check.name, check.detail)
+        })
+        .collect();
+    text.push_str(&format!("{} check {}\n", probe.name(), if ok { "passed" } else { "failed" }));
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_busy_node_is_not_ready_and_says_so() {
+        let check = |is_busy| leader(&Status { leader: Some(2), is_busy, ..Status::default() });
+        assert!(check(false).ok);
+        assert!(!check(true).ok && check(true).detail.starts_with("busy"));
+    }
+}

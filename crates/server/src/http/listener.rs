@@ -1,0 +1,299 @@
+//! The accept loop, with connection limits, TLS, timeouts and graceful shutdown, which `warp::serve` does not provide.
+
+use std::convert::Infallible;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use ::metrics::{counter, gauge};
+use futures_util::future::{Either, ready};
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
+use hyper::body::{Body as _, Incoming};
+use hyper::header::CONTENT_LENGTH;
+use hyper::service::service_fn;
+use hyper::{Method, Version};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::server::conn::auto;
+use quartermaster_replica::metrics;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio_util::task::AbortOnDropHandle;
+use tower_service::Service as _;
+
+use super::connection::{Idle, StallLimited};
+use super::filters::{Arrival, no_path, routes};
+use super::limits::{ConnectionLimiter, Limits};
+use super::response_body::ResponseBody;
+use super::tls::Tls;
+use super::write_batching::{Socket, WriteBatcher};
+use super::{ServerState, Serves};
+
+/// How long the accept loop waits after an error, such as a lack of file descriptors.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// Maximum number of connections to the port for metrics.
+const METRICS_CONNECTIONS: usize = 64;
+/// How much of a plain HTTP request on the TLS port is read and thrown away, and for how long.
+const PLAIN_BYTES: u64 = 64 << 10;
+const PLAIN_TIME: Duration = Duration::from_secs(2);
+/// Maximum number of open streams on one HTTP/2 connection.
+const STREAMS: u32 = 100;
+/// The idle timeout of an HTTP/2 connection, as a multiple of the timeout for a request's head. On HTTP/1 both are
+/// equal, since the wait for the next head counts into its timeout.
+const IDLE_FACTOR: u32 = 12;
+
+/// A running listener.
+pub struct Listener {
+    /// The address it listens on.
+    pub address: SocketAddr,
+    task: tokio::task::JoinHandle<()>,
+    stop: watch::Sender<bool>,
+}
+
+impl Listener {
+    /// Binds the address and serves connections on `runtime` until it is stopped.
+    ///
+    /// # Errors
+    /// If the address cannot be bound.
+    pub async fn start(
+        state: Arc<ServerState>,
+        serves: Serves,
+        address: SocketAddr,
+        tls: Option<Tls>,
+        runtime: &Handle,
+    ) -> io::Result<Listener> {
+        let listener = runtime.spawn(TcpListener::bind(address)).await.map_err(io::Error::other)??;
+        let address = listener.local_addr()?;
+        let (stop, stopping) = watch::channel(false);
+        // Batching only helps if all connections share one thread; otherwise each sends its own responses.
+        let batcher = state.context.offload.is_some().then(Arc::default);
+        let task = runtime.spawn(accept(Accepting { state, serves, tls, stopping, batcher }, listener));
+        Ok(Listener { address, task, stop })
+    }
+
+    /// Accepts no more connections, waits up to [`Limits::drain`] for running requests, then closes the remaining
+    /// connections.
+    pub async fn stop(self) {
+        self.stop.send_replace(true);
+        if let Err(error) = self.task.await {
+            tracing::error!(%error, address = %self.address, "a listener failed");
+        }
+    }
+}
+
+#[derive(Clone)]
+struct Accepting {
+    state: Arc<ServerState>,
+    serves: Serves,
+    tls: Option<Tls>,
+    stopping: watch::Receiver<bool>,
+    batcher: Option<Arc<WriteBatcher>>,
+}
+
+async fn accept(accepting: Accepting, listener: TcpListener) {
+    let mut stopping = accepting.stopping.clone();
+    let limiter = match accepting.serves {
+        Serves::Api => accepting.state.connections.clone(),
+        Serves::Metrics => ConnectionLimiter::default(),
+    };
+    let mut connections = JoinSet::new();
+    let _sending = accepting.batcher.clone().zip(accepting.state.context.offload.as_ref()).map(|(batcher, offload)| {
+        let helping = offload.run(Arc::clone(&batcher).run_helper());
+        (AbortOnDropHandle::new(tokio::spawn(batcher.run())), helping)
+    });
+    loop {
+        tokio::select! {
+            () = stop_requested(&mut stopping) => break,
+            accepted = listener.accept() => match accepted {
+                Ok((stream, peer)) => admit(&accepting, &limiter, &mut connections, stream, peer.ip()),
+                Err(error) => {
+                    tracing::warn!(%error, "cannot accept a connection");
+                    sleep(ACCEPT_PAUSE).await;
+                }
+            },
+            Some(_) = connections.join_next(), if !connections.is_empty() => {}
+        }
+    }
+    drop(listener);
+    let all = async { while connections.join_next().await.is_some() {} };
+    if timeout(accepting.state.limits.drain, all).await.is_err() {
+        connections.shutdown().await;
+    }
+}
+
+/// Waits until the listener must stop, or its [`Listener`] was dropped.
+async fn stop_requested(stopping: &mut watch::Receiver<bool>) {
+    if stopping.wait_for(|stop| *stop).await.is_err() {
+        tracing::debug!("a listener was dropped without being stopped");
+    }
+}
+
+/// Serves a connection, or closes it at once if a connection limit is reached.
+fn admit(accepting: &Accepting, limiter: &ConnectionLimiter, tasks: &mut JoinSet<()>, stream: TcpStream, peer: IpAddr) {
+    let limits = match accepting.serves {
+        Serves::Api => accepting.state.limits.clone(),
+        Serves::Metrics => Limits { connections: METRICS_CONNECTIONS, ..accepting.state.limits.clone() },
+    };
+    let slot = match limiter.acquire(peer.to_canonical(), &limits) {
+        Ok(slot) => slot,
+        Err(full) => {
+            counter!(metrics::HTTP_REFUSED_CONNECTIONS, "limit" => full.name()).increment(1);
+            return;
+        }
+    };
+    let accepting = accepting.clone();
+    tasks.spawn(async move {
+        let _slot = slot;
+        gauge!(metrics::HTTP_CONNECTIONS).increment(1.0);
+        let _open = OpenConnection;
+        connect(accepting, stream, peer).await;
+    });
+}
+
+/// Decrements the gauge of open connections when it is dropped.
+struct OpenConnection;
+
+impl Drop for OpenConnection {
+    fn drop(&mut self) {
+        gauge!(metrics::HTTP_CONNECTIONS).decrement(1.0);
+    }
+}
+
+async fn connect(accepting: Accepting, stream: TcpStream, peer: IpAddr) {
+    if let Err(error) = stream.set_nodelay(true) {
+        tracing::debug!(%error, "a connection was closed before it was served");
+        return;
+    }
+    let limits = accepting.state.limits.clone();
+    let until = Instant::now() + limits.handshake;
+    if accepting.tls.is_some() && speaks_plain_http(&stream, until).await {
+        answer_plain_http(stream).await;
+        return;
+    }
+    let stream = Socket::new(stream, accepting.batcher.clone());
+    match accepting.tls.clone() {
+        None => serve(accepting, stream, peer, &limits).await,
+        Some(tls) => match timeout_at(until, tls.accept(stream)).await {
+            Ok(Ok(stream)) => serve(accepting, stream, peer, &limits).await,
+            Ok(Err(error)) => tracing::debug!(peer = %peer.to_canonical(), %error, "the TLS handshake failed"),
+            Err(_elapsed) => tracing::debug!(peer = %peer.to_canonical(), "the TLS handshake timed out"),
+        },
+    }
+}
+
+/// Whether a client begins with a letter, as HTTP's methods do, where a TLS handshake begins with the byte 22.
+async fn speaks_plain_http(stream: &TcpStream, until: Instant) -> bool {
+    let mut first = [0];
+    matches!(timeout_at(until, stream.peek(&mut first)).await, Ok(Ok(1))) && first[0].is_ascii_uppercase()
+}
+
+/// Tells a client that it has to use https, in words that it can show.
+async fn answer_plain_http(mut stream: TcpStream) {
+    let text = "this port speaks HTTPS: begin the address with https://\n";
+    let response = format!(
+        "HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain; charset=utf-8\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{text}",
+        text.len()
+    );
+    let sent = async {
+        stream.write_all(response.as_bytes()).await?;
+        stream.shutdown().await?;
+        // closing with bytes unread would reset the connection before the client has read the answer
+        tokio::io::copy(&mut stream.take(PLAIN_BYTES), &mut tokio::io::sink()).await
+    };
+    if let Ok(Err(error)) = timeout(PLAIN_TIME, sent).await {
+        tracing::debug!(%error, "a client of plain HTTP went away");
+    }
+}
+
+fn protocol(limits: &Limits) -> auto::Builder<TokioExecutor> {
+    let mut builder = auto::Builder::new(TokioExecutor::new());
+    builder
+        .http1()
+        // The connection's idle timeout replaces this timer, see `connection`.
+        .header_read_timeout(None)
+        // `max_headers` keeps its default of 100: if it is set, hyper allocates the headers' buffer for each request.
+        // `half_close` stays off: with it, a client that disconnects while it waits for a seat is not noticed, and the
+        // seat is taken for nobody.
+        .max_buf_size(limits.head_bytes.max(8192));
+    builder
+        .http2()
+        .timer(TokioTimer::new())
+        .max_header_list_size(u32::try_from(limits.head_bytes).unwrap_or(u32::MAX))
+        .max_concurrent_streams(STREAMS)
+        .keep_alive_interval(limits.head)
+        .keep_alive_timeout(limits.head);
+    builder
+}
+
+async fn serve<T>(accepting: Accepting, stream: T, peer: IpAddr, limits: &Limits)
+where
+    T: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+{
+    let Accepting { state, serves, mut stopping, .. } = accepting;
+    let idle = Arc::new(Idle::new());
+    let (filters, requests) = (warp::service(routes(serves)), Arc::clone(&idle));
+    let head = limits.head;
+    let service = service_fn(move |mut request: hyper::Request<Incoming>| {
+        // On HTTP/1 the wait for a head counts into its timeout; an HTTP/2 connection may be idle for longer.
+        let patience = if request.version() == Version::HTTP_2 { head * IDLE_FACTOR } else { head };
+        let running = requests.begin(patience);
+        let is_head = request.method() == Method::HEAD;
+        let response = if request.uri().path_and_query().is_some() && request.method() != Method::CONNECT {
+            let has_body = !request.body().is_end_stream();
+            request.extensions_mut().insert(Arrival { state: Arc::clone(&state), peer, has_body });
+            Either::Left(filters.clone().call(request))
+        } else {
+            Either::Right(ready(Ok::<_, Infallible>(no_path(request.method().clone(), peer))))
+        };
+        response.map(move |Ok(response)| {
+            let response = if is_head { without_body(response) } else { response };
+            Ok::<_, Infallible>(response.map(|body| ResponseBody::new(body, running)))
+        })
+    });
+    let protocol = protocol(limits);
+    let connection =
+        protocol.serve_connection(TokioIo::new(StallLimited::new(stream, limits.stall, Arc::clone(&idle))), service);
+    tokio::pin!(connection);
+    // These events are rare; `FuturesUnordered` polls each only when it is woken.
+    let mut ends = FuturesUnordered::from_iter([
+        sleep(limits.age).map(|()| End::Graceful).boxed(),
+        stop_requested(&mut stopping).map(|()| End::Graceful).boxed(),
+        idle.wait_until_idle(limits.head).map(|()| End::Immediate).boxed(),
+    ]);
+    loop {
+        tokio::select! {
+            biased;
+            ended = connection.as_mut() => {
+                if let Err(error) = ended {
+                    tracing::debug!(peer = %peer.to_canonical(), %error, "a connection ended");
+                }
+                return;
+            }
+            Some(end) = ends.next() => match end {
+                End::Graceful => connection.as_mut().graceful_shutdown(),
+                End::Immediate => return,
+            },
+        }
+    }
+}
+
+/// The response to HEAD: as long as it says, and without a body, which hyper would send over HTTP/2.
+fn without_body(mut response: warp::reply::Response) -> warp::reply::Response {
+    if let Some(length) = std::mem::take(response.body_mut()).size_hint().exact() {
+        response.headers_mut().entry(CONTENT_LENGTH).or_insert(length.into());
+    }
+    response
+}
+
+/// Why the server ends a connection.
+enum End {
+    /// Its maximum age is reached or the listener stops: running requests are completed.
+    Graceful,
+    /// It has been idle for too long.
+    Immediate,
+}

@@ -1,0 +1,331 @@
+//! `/metrics`: without credentials on the metrics listener; on the API's listeners it requires the right
+//! `read_metrics`.
+
+use std::collections::BTreeMap;
+
+use ::metrics::counter;
+use hyper::{Method, StatusCode};
+use quartermaster_api::api::DialectId;
+use quartermaster_api::api::error::{ApiError, BadRequest};
+use quartermaster_api::api::request::Head;
+use quartermaster_api::api::response::Response;
+use quartermaster_api::auth::Credentials;
+use quartermaster_core::domain::account::token_use;
+use quartermaster_core::domain::account::user::Right;
+use quartermaster_core::domain::license::{LicenseStatus, Term};
+use quartermaster_core::domain::name::{Name, hex};
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::NEVER;
+use quartermaster_core::projection::excess::exceeded;
+use quartermaster_core::projection::expiry::Coverage;
+use quartermaster_core::projection::forecast::{Basis, Item, forecast};
+use quartermaster_core::projection::messages::{self, Category};
+use quartermaster_core::projection::pools::{self, PoolView};
+use quartermaster_core::projection::seats::{self, TypeView};
+use quartermaster_core::projection::sources::{current, expiries, is_silent, one_line};
+use quartermaster_core::signing::format_name;
+use quartermaster_replica::metrics::{self, Exposition, value};
+use quartermaster_replica::{Consistency, Status, Unavailable};
+use quartermaster_types::api::MemberRole;
+
+use super::ServerState;
+use super::health::Probe;
+use super::seat_releases::SeatReleases;
+
+/// The content type of Prometheus' text format.
+const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
+/// Maximum number of pools, of stacks, of seat types and of tokens with their own series; the others are omitted.
+const SERIES: usize = 1_000;
+
+/// Maximum number of messages that a scrape counts.
+const MESSAGES: usize = 10_000;
+
+/// Serves the metrics without checking credentials.
+pub async fn serve(state: &ServerState, head: &Head) -> Response {
+    if head.method != Method::GET && head.method != Method::HEAD {
+        let wrong = BadRequest::WrongMethod { allow: "GET, HEAD".to_owned() };
+        return DialectId::Native.error(head, &ApiError::BadRequest(wrong));
+    }
+    match render(state, head).await {
+        Ok(text) => Response::of(StatusCode::OK, TEXT, text),
+        Err(error) => DialectId::Native.error(head, &error),
+    }
+}
+
+/// Serves the metrics to users with the right `read_metrics`.
+pub(super) async fn serve_authorized(state: &ServerState, head: &Head) -> Response {
+    match authorize(state, head).await {
+        Ok(()) => serve(state, head).await,
+        Err(error) => DialectId::Native.error(head, &error),
+    }
+}
+
+async fn authorize(state: &ServerState, head: &Head) -> Result<(), ApiError> {
+    let credentials = Credentials::from_headers(&head.headers)?;
+    let view = state.context.replica.view(Consistency::Stale, head.deadline).await?;
+    let caller = state.context.access.authenticate(&credentials, &view.state, head.peer).await?;
+    Ok(caller.must(Right::ReadMetrics)?)
+}
+
+async fn render(state: &ServerState, head: &Head) -> Result<String, ApiError> {
+    let view = state.context.replica.view(Consistency::Stale, head.deadline).await;
+    let status = state.context.replica.status();
+    let mut text = Exposition::default();
+    build_info(&mut text, &status, view.as_ref().map(|view| &*view.state.cluster_id).unwrap_or_default());
+    raft(&mut text, &status);
+    let lag = state.context.replica.stats().map(|stats| stats.lag).unwrap_or_default();
+    text.gauge(metrics::RAFT_PEER_LAG, lag.into_iter().map(|(peer, lag)| (vec![peer.to_string()], value(lag))));
+    health(state, &mut text).await;
+    if let Ok(view) = &view {
+        let releases = std::sync::Arc::clone(&state.seat_releases);
+        let context = std::sync::Arc::clone(&state.context);
+        let view = view.clone();
+        let walked = tokio::task::spawn_blocking(move || {
+            let state = view.state;
+            licenses(&mut text, &state);
+            sources(&mut text, &state);
+            runs_out(&mut text, &forecast(&state, &view.usage));
+            shortfalls(&mut text, &state);
+            volumes(&mut text, &state);
+            // A counter that is born with its first report would hide that report from `rate`.
+            let mut reported = context.request_metrics.bytes_by_pool(&state.pools);
+            for pool in state.pools.by_name.values().take(SERIES) {
+                reported.entry(vec![pool.stack.to_string(), pool.name.to_string()]).or_default();
+            }
+            text.gauge(metrics::USAGE_BYTES, reported);
+            backups(&mut text, &state);
+            tokens(&mut text, &state);
+            quartermaster_api::api::gauges(&mut text, &state);
+            slaves(&mut text, &state);
+            seats(&mut text, &state, &releases);
+            self::messages(&mut text, &state);
+            text
+        });
+        text = walked.await.map_err(|error| Unavailable::NotServing(format!("the scrape failed: {error}")))?;
+    }
+    let recorded = state.recorder.as_ref().map(metrics::Recorder::render).unwrap_or_default();
+    Ok(text.text() + &recorded)
+}
+
+fn build_info(text: &mut Exposition, status: &Status, cluster_id: &str) {
+    let build = [
+        env!("CARGO_PKG_VERSION"),
+        quartermaster_api::build_info::REVISION,
+        quartermaster_api::build_info::RUSTC,
+        quartermaster_api::build_info::OPENRAFT,
+        quartermaster_api::build_info::ROCKSDB,
+    ];
+    text.gauge(metrics::BUILD_INFO, [(build.to_vec(), 1.0)]);
+    let me = status.members.iter().find(|member| member.id == status.node);
+    let name = me.map(|member| member.member.name.clone()).unwrap_or_default();
+    text.gauge(metrics::NODE_INFO, [(vec![status.node.to_string(), name, cluster_id.to_owned()], 1.0)]);
+}
+
+fn yes(yes: bool) -> f64 {
+    value(u64::from(yes))
+}
+
+fn raft(text: &mut Exposition, status: &Status) {
+    let role = status.members.iter().find(|member| member.id == status.node).map_or("", |member| member.role.as_str());
+    text.one(metrics::RAFT_HAS_LEADER, yes(status.quorum_lost.is_none()));
+    text.one(metrics::RAFT_QUORUM_LOST, status.quorum_lost.map_or(0.0, |lost| lost.as_secs_f64()));
+    text.one(metrics::RAFT_IS_LEADER, yes(status.leader == Some(status.node)));
+    let states = ["leader", "follower", "learner", "candidate", "shutdown"];
+    text.gauge(metrics::RAFT_STATE, states.map(|state| (vec![state], yes(state == role))));
+    text.one(metrics::CLOCKS_AGREE, yes(status.clocks_ahead_ms.is_some()));
+    text.one(metrics::RAFT_TERM, value(status.term));
+    let learners = status.members.iter().filter(|member| member.role == MemberRole::Learner).count() as u64;
+    text.one(metrics::RAFT_VOTERS, value(status.members.len() as u64 - learners));
+    text.one(metrics::RAFT_LEARNERS, value(learners));
+    text.one(metrics::JOURNAL_SEQ, value(status.applied_seq));
+}
+
+async fn health(state: &ServerState, text: &mut Exposition) {
+    let mut series = Vec::new();
+    for probe in [Probe::Live, Probe::Ready] {
+        let checks = state.health.checks(probe, false, state.is_stopping()).await;
+        series.extend(checks.into_iter().map(|check| (vec![probe.name(), check.name], yes(check.ok))));
+    }
+    text.gauge(metrics::HEALTHCHECK, series);
+}
+
+fn licenses(text: &mut Exposition, state: &State) {
+    let (mut info, mut starts, mut ends) = (Vec::new(), Vec::new(), Vec::new());
+    let mut counts: BTreeMap<(&'static str, &'static str), u64> = BTreeMap::new();
+    for status in ["valid", "expired", "not_yet_valid", "untrusted"] {
+        counts.insert(("native", status), 0);
+    }
+    for (id, license) in state.licensing.licenses.iter() {
+        let (id, dialect) = (hex(&id[..6]), format_name(license.format));
+        let status = match license.standing(state, state.now) {
+            LicenseStatus::Valid => "valid",
+            LicenseStatus::Expired => "expired",
+            LicenseStatus::NotYetValid => "not_yet_valid",
+            LicenseStatus::Untrusted => "untrusted",
+        };
+        *counts.entry((dialect, status)).or_default() += 1;
+        let stack = match license.terms.first() {
+            Some(Term::Meter(meter)) => meter.stack.to_string(),
+            Some(Term::Seats(grant)) => grant.seat_type.to_string(),
+            Some(Term::SeatLimits(limits)) => limits.seat_type.to_string(),
+            Some(Term::Accounts(_)) => license.kind.to_string(),
+            Some(Term::Level(_) | Term::Features(_) | Term::Cluster(_) | Term::Issue(_) | Term::Program(_)) | None => {
+                String::new()
+            }
+        };
+        let (kind, owner) = (license.kind.to_string(), license.owner.to_string());
+        info.push((vec![id.clone(), dialect.to_owned(), stack.clone(), kind, owner, license.label.to_string()], 1.0));
+        starts.push((vec![id.clone(), stack.clone()], value(license.starts.seconds())));
+        if license.expires != NEVER {
+            ends.push((vec![id, stack], value(license.expires.seconds())));
+        }
+    }
+    text.gauge(metrics::LICENSE_INFO, info);
+    text.gauge(metrics::LICENSE_START, starts);
+    text.gauge(metrics::LICENSE_EXPIRY, ends);
+    text.gauge(
+        metrics::LICENSES,
+        counts.into_iter().map(|((dialect, word), count)| (vec![dialect, word], value(count))),
+    );
+}
+
+/// What drops when licenses end, and which limits are exceeded.
+fn shortfalls(text: &mut Exposition, state: &State) {
+    let (coverage, mut covered, mut lost) = (Coverage::new(state), Vec::new(), Vec::new());
+    for license in state.licensing.licenses.values().filter(|license| license.expires != NEVER) {
+        let (id, losses) = (hex(&license.id[..6]), coverage.losses(license));
+        for loss in &losses {
+            let [kind, name] = loss.of.labels().map(str::to_owned);
+            let amount = if loss.before == u64::MAX { f64::INFINITY } else { value(loss.before - loss.after) };
+            lost.push((vec![id.clone(), kind, name], amount));
+        }
+        covered.push((vec![id], yes(losses.is_empty())));
+    }
+    text.gauge(metrics::LICENSE_COVERED, covered);
+    text.gauge(metrics::LICENSE_LOSS, lost);
+    let over = exceeded(state).take(SERIES).map(|over| (over.of.labels().to_vec(), value(over.used - over.limit)));
+    text.gauge(metrics::LIMIT_EXCESS, over);
+}
+
+fn runs_out(text: &mut Exposition, forecast: &[Item<'_>]) {
+    let series = forecast.iter().filter_map(|item| {
+        let kind = match item.basis {
+            Basis::Stack(_) => "stack",
+            Basis::Pool(_) => "pool",
+            Basis::Warnings { .. } => "warnings",
+            Basis::NoSeats { .. } | Basis::Seats { .. } => "seats",
+            Basis::License(_) => return None,
+        };
+        Some((vec![kind, item.name], value(item.at.seconds())))
+    });
+    text.gauge(metrics::RUNS_OUT, series.rev().collect::<BTreeMap<_, _>>());
+}
+
+fn sources(text: &mut Exposition, state: &State) {
+    let [mut up, mut read, mut used, mut limits] = [(); 4].map(|()| Vec::new());
+    let mut ends = Vec::new();
+    for (name, source) in &state.sources {
+        up.push((vec![name, &source.kind], yes(source.problem.is_empty() && !is_silent(source, state.now))));
+        read.extend(source.read.map(|at| (vec![name], value(at.seconds()))));
+        for meter in &source.description.meters {
+            let series = |number| (vec![name, &meter.name, &meter.unit], value(number));
+            used.extend(current(source, meter, state.now).map(series));
+            limits.extend(meter.limit.map(series));
+        }
+        ends.extend(expiries(source, state.now).map(|one| (name, one, Name::from(one_line(&one.label)))));
+    }
+    text.gauge(metrics::SOURCE_UP, up);
+    text.gauge(metrics::SOURCE_READ, read);
+    text.gauge(metrics::SOURCE_USED, used);
+    text.gauge(metrics::SOURCE_LIMIT, limits);
+    let ends = ends.iter().map(|(name, one, label)| (vec![*name, &one.id, label], value(one.expires.seconds())));
+    text.gauge(metrics::SOURCE_EXPIRY, ends);
+}
+
+/// Only the id is a label: the metrics port has no credentials, and the names of users are not public.
+fn tokens(text: &mut Exposition, state: &State) {
+    let expiring = token_use::expiring(state).take(SERIES);
+    text.gauge(
+        metrics::TOKEN_EXPIRY,
+        expiring.map(|token| (vec![token.id.to_string()], value(token.expires.seconds()))),
+    );
+}
+
+fn backups(text: &mut Exposition, state: &State) {
+    let last = state.backups.last_success(state.now).map_or(0, |ended| ended.seconds());
+    text.one(metrics::BACKUP_LAST_SUCCESS, value(last));
+    text.one(metrics::BACKUP_INTERVAL, value(state.backups.every_ms / 1_000));
+}
+
+fn volumes(text: &mut Exposition, state: &State) {
+    // a node that is cut off over midnight knows of no new day: nothing of it is used yet
+    let (today, over) = (state.calendar.today, state.now >= state.calendar.ends);
+    let used = |bytes: u64| if over { 0 } else { bytes };
+    let stacks = || state.licensing.stacks.values().take(SERIES);
+    text.gauge(metrics::STACK_QUOTA, stacks().map(|stack| (vec![&stack.id], value(stack.quota_bytes))));
+    text.gauge(metrics::STACK_USED, stacks().map(|stack| (vec![&stack.id], value(used(stack.used.on(today))))));
+    let views: Vec<PoolView<'_>> = pools::pools(state).take(SERIES).collect();
+    let mut each = |name: &str, number: &dyn Fn(&PoolView<'_>) -> u64| {
+        text.gauge(name, views.iter().map(|view| (vec![&view.pool.stack, &view.pool.name], value(number(view)))));
+    };
+    let limit = |view: &PoolView<'_>| {
+        state.licensing.stacks.get(&view.pool.stack).map_or(0, |stack| u64::from(stack.max_violations))
+    };
+    each(metrics::POOL_USED, &|view| used(view.used_bytes));
+    each(metrics::POOL_QUOTA, &|view| view.effective_quota_bytes);
+    each(metrics::POOL_WARNINGS, &|view| view.days_over.len() as u64);
+    each(metrics::POOL_WARNINGS_LIMIT, &limit);
+    each(metrics::POOL_VIOLATION, &|view| u64::from(view.in_violation));
+    text.one(metrics::DAY_ROLLOVER, value(state.calendar.starts[0].seconds()));
+    text.one(metrics::DAY_ENDS, value(state.calendar.ends.seconds()));
+}
+
+/// Counts slaves by state. This iterates over all slaves, which takes 0.1 seconds for a million, so it must not run on
+/// a thread that handles requests.
+fn slaves(text: &mut Exposition, state: &State) {
+    let (known, orphans) = (state.slaves.len() as u64, state.placements.orphans.len() as u64);
+    let violating = pools::pools(state).map(|view| view.warnings.violating).sum::<u64>();
+    let heard = state.now.minus_ms(state.settings.silent_after_ms);
+    let silent = state.slaves.values().filter(|slave| slave.last_report < heard).count() as u64;
+    let series = [("active", known - silent), ("silent", silent), ("orphan", orphans), ("violating", violating)];
+    text.gauge(metrics::SLAVES, series.map(|(state, count)| (vec![state], value(count))));
+}
+
+/// All results of checkouts. Each gets a series for each seat type from the start; otherwise an alert would miss the
+/// first occurrence.
+const CHECKOUTS: [(&str, &str); 6] = [
+    ("granted", "ok"),
+    ("denied", "no_seats"),
+    ("denied", "no_workers"),
+    ("denied", "expired"),
+    ("denied", "rules"),
+    ("error", "no_quorum"),
+];
+
+fn seats(text: &mut Exposition, state: &State, releases: &SeatReleases) {
+    let views: Vec<TypeView<'_>> = seats::types(state).take(SERIES).collect();
+    let mut each = |name: &str, number: &dyn Fn(&TypeView<'_>) -> u64| {
+        text.gauge(name, views.iter().map(|view| (vec![&view.kind.name], value(number(view)))));
+    };
+    each(metrics::SEATS_LIMIT, &|view| view.kind.count);
+    each(metrics::SEATS_IN_USE, &|view| view.tally.held);
+    each(metrics::SEATS_KEPT, &|view| view.tally.held_back);
+    each(metrics::SEATS_BORROWED, &|view| view.tally.borrowed);
+    each(metrics::SEATS_WAITING, &|view| view.tally.waiting);
+    each(metrics::WORKERS_LIMIT, &|view| view.kind.workers);
+    each(metrics::WORKERS_IN_USE, &|view| view.tally.workers);
+    for (view, (result, reason)) in views.iter().flat_map(|view| CHECKOUTS.map(|of| (view, of))) {
+        let seat_type = view.kind.name.to_string();
+        counter!(metrics::SEAT_CHECKOUTS, "product" => seat_type, "result" => result, "reason" => reason).increment(0);
+    }
+    releases.record(state);
+}
+
+fn messages(text: &mut Exposition, state: &State) {
+    let mut counts: BTreeMap<Category, u64> = Category::ALL.into_iter().map(|category| (category, 0)).collect();
+    for message in messages::messages(state).take(MESSAGES) {
+        *counts.entry(message.category).or_default() += 1;
+    }
+    let series = counts.into_iter().map(|(category, count)| (vec![category.name(), category.severity()], value(count)));
+    text.gauge(metrics::MESSAGES, series);
+}

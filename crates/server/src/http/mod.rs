@@ -1,0 +1,105 @@
+//! The HTTP server: listeners, TLS, limits, request dispatch, health and metrics endpoints. The only module that uses
+//! warp.
+//!
+//! It knows neither the dialects' routes nor the licensing rules. It limits the resources that clients can use.
+
+mod client_address;
+mod connection;
+mod filters;
+pub mod health;
+pub mod limits;
+pub mod listener;
+pub mod metrics_endpoint;
+mod response_body;
+mod seat_releases;
+pub mod tls;
+pub mod waiting;
+mod write_batching;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use ::metrics::{Gauge, gauge};
+use health::Health;
+use limits::{ConnectionLimiter, Limits};
+use quartermaster_api::api::Context;
+use quartermaster_console::{Console, Manual};
+use quartermaster_replica::metrics::{self, Recorder};
+use seat_releases::SeatReleases;
+
+use crate::config::Network;
+
+/// What a listener serves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Serves {
+    /// The dialects, the console, health checks, and metrics for users with the right to read them.
+    Api,
+    /// Health checks and metrics without credentials, for a loopback address or a protected network.
+    Metrics,
+}
+
+/// The state that all listeners of a node share.
+pub struct ServerState {
+    /// The context for the dialects.
+    pub context: Arc<Context>,
+    console: Console,
+    /// This node's health.
+    pub health: Health,
+    /// The recorded metrics; `None` if the process records none (in tests).
+    pub recorder: Option<Recorder>,
+    /// Limits for clients.
+    pub limits: Limits,
+    /// The connections of all addresses of the API.
+    connections: ConnectionLimiter,
+    /// Proxies whose `X-Forwarded-For` header names the client.
+    trusted_proxies: Vec<Network>,
+    /// The number of requests in flight. The gauge is kept here because each request updates it twice.
+    in_flight: Gauge,
+    seat_releases: Arc<SeatReleases>,
+    stopping: AtomicBool,
+}
+
+impl ServerState {
+    /// The state of a node that serves requests.
+    #[must_use]
+    pub fn new(context: Arc<Context>, recorder: Option<Recorder>, limits: Limits) -> Arc<ServerState> {
+        ServerState::behind(Vec::new(), context, recorder, limits, Manual::default())
+    }
+
+    /// The same, behind proxies whose `X-Forwarded-For` header names the client.
+    #[must_use]
+    pub fn behind(
+        trusted_proxies: Vec<Network>,
+        context: Arc<Context>,
+        recorder: Option<Recorder>,
+        limits: Limits,
+        manual: Manual,
+    ) -> Arc<ServerState> {
+        let health = Health::new(context.replica.clone());
+        let in_flight = gauge!(metrics::HTTP_IN_FLIGHT);
+        Arc::new(ServerState {
+            console: Console::new(context.clone(), manual),
+            context,
+            health,
+            recorder,
+            limits,
+            connections: ConnectionLimiter::default(),
+            trusted_proxies,
+            in_flight,
+            seat_releases: Arc::default(),
+            stopping: AtomicBool::new(false),
+        })
+    }
+
+    /// Makes the readiness check fail, so that load balancers use other nodes. Call it some time before the listeners
+    /// stop.
+    pub fn begin_stop(&self) {
+        self.stopping.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether this node is stopping.
+    #[must_use]
+    pub fn is_stopping(&self) -> bool {
+        self.stopping.load(Ordering::Relaxed)
+    }
+}

@@ -1,0 +1,47 @@
+//! How many sessions ended, as a counter that never falls. The state keeps sums by day, and drops old days.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+
+use ::metrics::counter;
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::Day;
+use quartermaster_replica::metrics;
+
+const CAUSES: [&str; 3] = ["returned", "lease_ended", "taken_away"];
+
+/// Sessions that ended, by day, seat type and cause.
+type Sums = BTreeMap<(Day, Name), [u64; CAUSES.len()]>;
+
+/// The sums of the last scrape; `None` before the first one.
+#[derive(Default)]
+pub(super) struct SeatReleases(Mutex<Option<Sums>>);
+
+impl SeatReleases {
+    /// Adds what has ended since the last scrape. Only today and yesterday still grow.
+    pub(super) fn record(&self, state: &State) {
+        let since = state.calendar.today.back(1);
+        let days = state.seats.days.iter().filter(|((day, _), _)| *day >= since);
+        let now: Sums = days.map(|(key, day)| (key.clone(), [day.returned, day.lease_ended, day.taken_away])).collect();
+        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let series = |seat_type: &Name, cause| counter!(metrics::SEAT_RELEASES, "product" => seat_type.to_string(), "cause" => cause);
+        for (seat_type, cause) in state.seats.types.keys().flat_map(|seat_type| CAUSES.map(|cause| (seat_type, cause)))
+        {
+            series(seat_type, cause).increment(0);
+        }
+        let Some(last) = last.as_mut() else {
+            *last = Some(now);
+            return;
+        };
+        last.retain(|(day, _), _| *day >= since);
+        for (key, counts) in now {
+            let known = last.entry(key.clone()).or_default();
+            for ((cause, count), known) in CAUSES.into_iter().zip(counts).zip(known) {
+                series(&key.1, cause).increment(count.saturating_sub(*known));
+                // a scrape at the same time may have seen more
+                *known = count.max(*known);
+            }
+        }
+    }
+}

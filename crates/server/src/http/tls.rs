@@ -1,0 +1,92 @@
+//! TLS for clients, with a certificate that can be replaced while the node runs.
+
+use std::io;
+use std::path::Path;
+use std::sync::{Arc, PoisonError, RwLock};
+
+use ::metrics::gauge;
+use quartermaster_replica::metrics;
+use quartermaster_types::text;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
+
+use super::write_batching::Socket;
+
+/// Why TLS cannot be set up.
+#[derive(Debug, thiserror::Error)]
+pub enum TlsError {
+    /// A file cannot be read or is not valid PEM.
+    #[error("{file}: {what}")]
+    File {
+        file: String,
+        /// What is wrong.
+        what: String,
+    },
+    /// The certificate and the key are unsuitable or do not match.
+    #[error("certificate and key: {0}")]
+    Pair(#[from] rustls::Error),
+}
+
+/// The TLS configuration for clients.
+#[derive(Clone)]
+pub struct Tls {
+    config: Arc<RwLock<Arc<rustls::ServerConfig>>>,
+}
+
+impl Tls {
+    /// Reads a certificate chain and its key.
+    ///
+    /// # Errors
+    /// If a file is missing or invalid.
+    pub fn load(certificate: &Path, key: &Path) -> Result<Tls, TlsError> {
+        Ok(Tls { config: Arc::new(RwLock::new(config(certificate, key)?)) })
+    }
+
+    /// Reads the files again; new connections use the new certificate.
+    ///
+    /// # Errors
+    /// If a file is missing or invalid; the old certificate then stays in use.
+    pub fn reload(&self, certificate: &Path, key: &Path) -> Result<(), TlsError> {
+        let fresh = config(certificate, key)?;
+        *self.config.write().unwrap_or_else(PoisonError::into_inner) = fresh;
+        Ok(())
+    }
+
+    pub(super) async fn accept(&self, stream: Socket) -> io::Result<TlsStream<Socket>> {
+        let config = self.config.read().unwrap_or_else(PoisonError::into_inner).clone();
+        TlsAcceptor::from(config).accept(stream).await
+    }
+}
+
+fn config(certificate: &Path, key: &Path) -> Result<Arc<rustls::ServerConfig>, TlsError> {
+    let problem = |path: &Path, what: String| TlsError::File { file: path.display().to_string(), what };
+    let read = |path: &Path| {
+        let bytes = text::read_bytes(path, text::MAX_FILE_BYTES).map_err(|error| problem(path, error.to_string()))?;
+        Ok::<_, TlsError>(text::unmarked(&bytes).map_or(bytes, String::into_bytes))
+    };
+    let chain = CertificateDer::pem_slice_iter(&read(certificate)?)
+        .collect::<Result<Vec<_>, _>>()
+        .map_err(|_quotes| problem(certificate, text::INVALID_PEM.to_owned()))?;
+    if chain.is_empty() {
+        return Err(problem(certificate, "there is no certificate in it".to_owned()));
+    }
+    let secret =
+        PrivateKeyDer::from_pem_slice(&read(key)?).map_err(|_quotes| problem(key, text::INVALID_PEM.to_owned()))?;
+    if let Some(expires) = chain.first().and_then(expiry) {
+        gauge!(metrics::TLS_EXPIRY, "use" => "server").set(metrics::value(expires));
+    }
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let mut config = rustls::ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()?
+        .with_no_client_auth()
+        .with_single_cert(chain, secret)?;
+    config.alpn_protocols = [&b"h2"[..], b"http/1.1", b"http/1.0"].map(<[u8]>::to_vec).into();
+    Ok(Arc::new(config))
+}
+
+fn expiry(certificate: &CertificateDer<'_>) -> Option<u64> {
+    let (_, certificate) = x509_parser::parse_x509_certificate(certificate).ok()?;
+    u64::try_from(certificate.validity().not_after.timestamp()).ok()
+}

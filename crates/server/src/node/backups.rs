@@ -1,0 +1,287 @@
+//! Scheduled backups. The nodes that have a `backup_folder` take turns: each waits a little longer the later its turn is,
+//! and the first to say so in the log makes the next backup.
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, BufWriter};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Command as Process, Stdio};
+use std::sync::Arc;
+use std::time::Duration;
+
+use chrono::{DateTime, Utc};
+use quartermaster_api::backup::{self, Head, write};
+use quartermaster_core::domain::account::user::{Actor, Credential};
+use quartermaster_core::domain::cluster::backup::{Backup, BackupCommand, BackupEvent};
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::record::Outcome;
+use quartermaster_core::domain::state::RULES_6;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_replica::durable;
+use quartermaster_replica::identity::CurrentSigner;
+use quartermaster_replica::{Consistency, Phase, Replica, Unavailable};
+use tokio::time::{Instant, sleep};
+
+/// How often a node looks whether a backup is due.
+const LOOK: Duration = Duration::from_secs(5);
+/// How much longer each next node waits for its turn, in milliseconds: it must hear of the one before it.
+const TURN_MS: u64 = 15_000;
+/// How long after a failed backup the next one is due, in milliseconds.
+const RETRY_MS: u64 = 300_000;
+/// How long one attempt to record something may take.
+const ATTEMPT: Duration = Duration::from_secs(30);
+/// How often the end of a backup is proposed.
+const ATTEMPTS: u32 = 20;
+
+/// What a node needs to make backups.
+pub(super) struct Backups {
+    pub(super) replica: Replica,
+    pub(super) node: u64,
+    pub(super) folder: PathBuf,
+    /// The CA's certificate, to check the node's own signature with.
+    pub(super) ca: PathBuf,
+    pub(super) signer: CurrentSigner,
+}
+
+impl Backups {
+    /// Makes backups when they are due, until the task is aborted.
+    pub(super) async fn run(self) {
+        if self.replica.phase().wait_for(Phase::serves).await.is_err() {
+            return;
+        }
+        let this = Arc::new(self);
+        this.warn_if_missing().await;
+        this.end_interrupted().await;
+        loop {
+            sleep(LOOK).await;
+            let deadline = Instant::now() + ATTEMPT;
+            let Ok(view) = this.replica.view(Consistency::Stale, deadline).await else { continue };
+            let members: Vec<u64> = this.replica.status().members.iter().map(|member| member.id).collect();
+            let is_due = due(&view.state, this.node, &members).is_some_and(|due| view.state.now >= due);
+            drop(view);
+            if is_due && this.begin().await {
+                this.make().await;
+            }
+        }
+    }
+
+    /// The folder is never created: below a share that is not mounted, it would be on the node's own disk.
+    async fn warn_if_missing(&self) {
+        let folder = self.folder.clone();
+        if !tokio::task::spawn_blocking(move || folder.is_dir()).await.unwrap_or(true) {
+            let folder = self.folder.display();
+            tracing::warn!(%folder, "backup_folder is no directory that this user can see: backups fail until it is");
+        }
+    }
+
+    /// Ends the backup that this node was making when it went down, so that others need not wait for it.
+    async fn end_interrupted(&self) {
+        let Ok(view) = self.replica.view(Consistency::Linearizable, Instant::now() + ATTEMPT).await else { return };
+        let running = view.state.backups.running;
+        drop(view);
+        if let Some((_, began)) = running.filter(|(node, _)| *node == self.node) {
+            self.end(began, Err(io::Error::other("the node went down"))).await;
+        }
+    }
+
+    /// Whether it is this node's turn: the cluster lets one begin.
+    async fn begin(&self) -> bool {
+        let begin = BackupCommand::Begin { node: self.node };
+        match self.propose(begin).await {
+            Ok(Outcome::Done(events)) => {
+                events.iter().any(|event| matches!(event, Event::Backup(BackupEvent::Began { .. })))
+            }
+            Ok(_) | Err(_) => false,
+        }
+    }
+
+    async fn make(self: &Arc<Self>) {
+        let view = match self.replica.view(Consistency::Stale, Instant::now() + ATTEMPT).await {
+            Ok(view) => view,
+            Err(error) => return self.end(Moment(0), Err(io::Error::other(error))).await,
+        };
+        let (head, began, keep) = (Head::new(&view.state, self.node), view.state.now, view.state.backups.keep as usize);
+        // not held meanwhile: state that changes would have to be copied
+        drop(view);
+        let made = self.save(head, keep).await;
+        self.end(began, made).await;
+    }
+
+    /// Records what became of a backup: its last record and its size, or why it failed.
+    async fn end(&self, began: Moment, made: io::Result<(u64, u64)>) {
+        let (seq, bytes, error) = match made {
+            Ok((seq, bytes)) => (seq, bytes, String::new()),
+            Err(error) => {
+                tracing::error!(folder = %self.folder.display(), %error, "the scheduled backup failed");
+                (0, 0, error.to_string())
+            }
+        };
+        let end = Backup { node: self.node, began, ended: began, seq, bytes, error: error.into(), scheduled: true };
+        for _ in 0..ATTEMPTS {
+            if self.propose(BackupCommand::End(end.clone())).await.is_ok() {
+                return;
+            }
+            sleep(LOOK).await;
+        }
+    }
+
+    /// Saves a backup, checks it and removes old ones. Returns its last record and its size.
+    async fn save(self: &Arc<Self>, head: Head, keep: usize) -> io::Result<(u64, u64)> {
+        let signer = self.signer.at(head.made).map_err(io::Error::other)?;
+        let files = self.replica.backup().await.map_err(io::Error::other)?;
+        let head = head.at(files.seq, &files.digest);
+        let this = Arc::clone(self);
+        let work = move || {
+            let prefix = format!("{}-node{}-", head.cluster_id, this.node);
+            let made = DateTime::from_timestamp(i64::try_from(head.made).unwrap_or_default(), 0).unwrap_or_default();
+            let name = format!("{prefix}{}.backup", made.with_timezone(&Utc).format("%Y%m%dT%H%M%SZ"));
+            let path = this.folder.join(name);
+            clear_parts(&this.folder, &prefix)?;
+            // also beforehand: a lower `keep` must make room in a full folder
+            remove_old(&this.folder, &prefix, keep)?;
+            let part = path.with_extension("part");
+            let save = || {
+                let mut to = BufWriter::new(OpenOptions::new().write(true).create_new(true).mode(0o600).open(&part)?);
+                write(&head, files.dir(), &signer, &mut to)?;
+                to.get_ref().sync_all()?;
+                drop(files);
+                check(&part, &this.ca)?;
+                durable::rename(&part, &path)
+            };
+            save().and(clear_parts(&this.folder, &prefix))?;
+            let bytes = fs::metadata(&path)?.len();
+            tracing::info!(path = %path.display(), record = head.seq, bytes, "saved and verified a backup");
+            remove_old(&this.folder, &prefix, keep)?;
+            Ok::<_, io::Error>((head.seq, bytes))
+        };
+        let done = tokio::task::spawn_blocking(work).await?;
+        done.map_err(|error| io::Error::other(format!("{}: {error}", self.folder.display())))
+    }
+
+    async fn propose(&self, command: BackupCommand) -> Result<Outcome, Unavailable> {
+        let actor = Actor { user: "system".into(), credential: Credential::System };
+        let (command, deadline) = (Command::Backup(command), Instant::now() + ATTEMPT);
+        Ok(self.replica.submit(&actor, None, &command, deadline).await?.outcome)
+    }
+}
+
+/// When it is this node's turn to make the next backup; `None` if none is scheduled, or one is being made.
+fn due(state: &State, node: u64, members: &[u64]) -> Option<Moment> {
+    let backups = &state.backups;
+    if backups.every_ms == 0 || state.rules < RULES_6 || backups.running(state.now).is_some() {
+        return None;
+    }
+    // one of a later date is from before cluster time was set back
+    let last = backups.last_scheduled.as_ref().filter(|last| last.began.max(last.ended) <= state.now);
+    let Some(last) = last else { return Some(Moment(0)) };
+    let due = if last.error.is_empty() {
+        last.began.plus_ms(backups.every_ms)
+    } else {
+        last.ended.plus_ms(backups.every_ms.min(RETRY_MS))
+    };
+    // the nodes after the last one in order, then those before it, then itself
+    let (after, before): (Vec<u64>, Vec<u64>) = members.iter().partition(|member| **member > last.node);
+    let turn = after.iter().chain(&before).position(|member| *member == node).unwrap_or(members.len());
+    let is_last = if node == last.node { members.len() } else { 0 };
+    Some(due.plus_ms(TURN_MS * turn.max(is_last) as u64))
+}
+
+/// Loads the backup on trial in a process of its own: the memory for another state is free again when it ends.
+fn check(file: &Path, ca: &Path) -> io::Result<()> {
+    let mut verify = Process::new(std::env::current_exe()?);
+    verify.args(["backup", "verify"]).arg(file).arg("--ca").arg(ca).env_clear();
+    // not /tmp unasked: that may be memory, or the disk of the node's data
+    verify.env("TMPDIR", std::env::var_os("TMPDIR").unwrap_or_else(|| file.with_file_name("").into()));
+    let done = verify.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).output()?;
+    if done.status.success() {
+        return Ok(());
+    }
+    Err(io::Error::other(format!("not valid: {}", String::from_utf8_lossy(&done.stderr).trim())))
+}
+
+/// This node's files of one cluster in the folder, with this ending.
+fn own_files(folder: &Path, prefix: &str, ending: &str) -> io::Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(folder)? {
+        let name = entry?.file_name();
+        if name.to_str().is_some_and(|name| name.starts_with(prefix) && name.ends_with(ending)) {
+            files.push(folder.join(name));
+        }
+    }
+    Ok(files)
+}
+
+/// Removes what an interrupted backup, or the check of one, left.
+fn clear_parts(folder: &Path, prefix: &str) -> io::Result<()> {
+    own_files(folder, prefix, ".part")?.iter().try_for_each(fs::remove_file)?;
+    own_files(folder, &format!(".{prefix}"), ".check")?.iter().try_for_each(fs::remove_dir_all)
+}
+
+/// Keeps the backups with the newest records: the dates in their names may be those of a wrong clock.
+fn remove_old(folder: &Path, prefix: &str, keep: usize) -> io::Result<()> {
+    let mut files = Vec::new();
+    for path in own_files(folder, prefix, ".backup")? {
+        match File::open(&path).map_err(backup::BackupError::Read).and_then(backup::head) {
+            Ok(head) => files.push((head.seq, path)),
+            Err(error) => tracing::warn!(path = %path.display(), %error, "a backup cannot be read; it is left alone"),
+        }
+    }
+    files.sort();
+    files.iter().rev().skip(keep).try_for_each(|(_, path)| fs::remove_file(path))
+}
+
+#[cfg(test)]
+mod tests {
+    use quartermaster_core::domain::cluster::backup::Backups;
+    use quartermaster_replica::identity::{ClusterCa, NodeIdentity, Signer};
+
+    use super::*;
+
+    #[test]
+    fn nodes_take_turns_and_the_next_one_steps_in() {
+        let last = Backup {
+            node: 2,
+            began: Moment(1_000_000),
+            ended: Moment(1_050_000),
+            seq: 7,
+            bytes: 9,
+            error: "".into(),
+            scheduled: true,
+        };
+        let with = |last: Backup| {
+            let backups = Backups { every_ms: 3_600_000, last_scheduled: Some(last), ..Backups::default() };
+            State { rules: RULES_6, backups: Arc::new(backups), now: Moment(2_000_000), ..State::default() }
+        };
+        let state = with(last.clone());
+        let turns = [3, 1, 2].map(|node| due(&state, node, &[1, 2, 3]).expect("scheduled").0 - 4_600_000);
+        assert_eq!(turns, [0, TURN_MS, 3 * TURN_MS]);
+        let failed = with(Backup { error: "disk full".into(), ..last });
+        assert_eq!(due(&failed, 3, &[1, 2, 3]), Some(Moment(1_050_000 + RETRY_MS)));
+        let alone = due(&failed, 2, &[2]).expect("scheduled");
+        assert_eq!(alone, Moment(1_050_000 + RETRY_MS + TURN_MS));
+        assert_eq!(due(&State::default(), 1, &[1]), None, "none are scheduled");
+        assert_eq!(due(&State { now: Moment(5), ..state }, 2, &[2]), Some(Moment(0)), "time was set back");
+    }
+
+    #[test]
+    fn the_backups_with_the_newest_records_are_kept() {
+        let [folder, empty] = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
+        let path = |date: &str| folder.path().join(format!("c-{date}.backup"));
+        let ca = ClusterCa::create("c").expect("a CA");
+        let signer = Signer::new(&NodeIdentity {
+            ca: ca.certificate().to_owned(),
+            node: ca.issue_node(1).expect("a certificate"),
+            api: ca.issue_api(1, &["localhost".to_owned()]).expect("a certificate"),
+        })
+        .expect("a signer");
+        for (date, seq) in [("0402", 5), ("0303", 6), ("0304", 7)] {
+            let (head, file) = (Head::new(&State::default(), 1).at(seq, &[0; 32]), File::create(path(date)));
+            write(&head, empty.path(), &signer, file.expect("created")).expect("written");
+        }
+        fs::write(path("0305"), "damaged").expect("written");
+        remove_old(folder.path(), "c-", 2).expect("removed");
+        assert_eq!(["0402", "0303", "0304", "0305"].map(|date| path(date).exists()), [false, true, true, true]);
+    }
+}

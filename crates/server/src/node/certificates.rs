@@ -1,0 +1,233 @@
+//! The node's certificates: new ones are taken when their files change or on SIGHUP, and the log warns before they end.
+
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use ::metrics::gauge;
+use quartermaster_core::domain::name::{Hash, hex, sha256};
+use quartermaster_replica::durable;
+use quartermaster_replica::identity::{
+    CurrentSigner, NodeIdentity, Prepared, Signer, days_left, expires, is_older_authority, peer_client, peer_server,
+};
+use quartermaster_replica::metrics;
+use quartermaster_replica::peers::Security;
+
+use super::NodeError;
+use crate::config::NodeConfig;
+use crate::http::tls::Tls;
+
+/// From how many days before its end the log warns of a certificate.
+const WARN_DAYS: i64 = 30;
+/// How often it does.
+const WARN_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
+/// How often the files are looked at.
+const WATCH_INTERVAL: Duration = Duration::from_secs(2);
+/// In the directory of the identity: the hash of the certificates that were last taken from the prepared file.
+const ADOPTED: &str = "prepared.sha256";
+/// How our own certificates are renewed.
+const RENEW: &str = "`quartermaster cluster cert`, see docs/operations.md#certificates";
+
+/// The certificates in use, shared with the parts of the node that show them.
+pub(super) struct Certificates {
+    node: u64,
+    /// The directory of the identity.
+    dir: PathBuf,
+    /// The API's certificate and key, if they are not those of the identity.
+    own_api: Option<(PathBuf, PathBuf)>,
+    /// The file of `cluster prepare`.
+    prepared: Option<PathBuf>,
+    /// For connections between nodes.
+    pub(super) peers: Security,
+    /// For clients; `None` without TLS.
+    pub(super) clients: Option<Tls>,
+    pub(super) signer: CurrentSigner,
+    /// What the node trusts: `ca.pem` as it was loaded last.
+    authority: Mutex<String>,
+    /// When the first certificate of the identity ends, in seconds since 1970.
+    pub(super) end: Arc<AtomicU64>,
+}
+
+impl Certificates {
+    /// Loads the certificates of a node.
+    pub(super) fn load(config: &NodeConfig, node: u64) -> Result<Certificates, NodeError> {
+        let dir = config.data_dir.join("identity");
+        let prepared = config.prepared.clone();
+        sync(&dir, config.tls.as_ref(), prepared.as_deref());
+        adopt(prepared.as_deref(), &dir, node);
+        let identity = NodeIdentity::load(&dir).map_err(NodeError::new)?;
+        let peers = if config.plain_peers {
+            Security::PlainLoopback
+        } else {
+            Security::Tls {
+                server: peer_server(&identity).map_err(NodeError::new)?.into(),
+                client: peer_client(&identity).map_err(NodeError::new)?.into(),
+                authority: identity.name().map_err(NodeError::new)?.cluster,
+            }
+        };
+        let own_api = config.tls.clone();
+        let (certificate, key) = api_files(&dir, own_api.as_ref());
+        let clients =
+            if config.plain_http { None } else { Some(Tls::load(&certificate, &key).map_err(NodeError::new)?) };
+        let signer = CurrentSigner::new(Arc::new(Signer::new(&identity).map_err(NodeError::new)?));
+        let authority = Mutex::new(identity.ca.clone());
+        let certificates =
+            Certificates { node, dir, own_api, prepared, peers, clients, signer, authority, end: Arc::default() };
+        certificates.note_end(&identity)?;
+        Ok(certificates)
+    }
+
+    /// Takes the certificates that are in the files now, for new connections. What is not usable changes nothing.
+    pub(super) fn reload(&self) {
+        sync(&self.dir, self.own_api.as_ref(), self.prepared.as_deref());
+        adopt(self.prepared.as_deref(), &self.dir, self.node);
+        match self.reload_peers() {
+            Ok(()) => tracing::info!("reloaded the certificate for other nodes"),
+            Err(error) => {
+                tracing::error!(%error, "cannot reload the certificate for other nodes; the old one stays in use");
+                if self.own_api.is_none() {
+                    return;
+                }
+            }
+        }
+        let Some(clients) = &self.clients else { return };
+        let (certificate, key) = api_files(&self.dir, self.own_api.as_ref());
+        match clients.reload(&certificate, &key) {
+            Ok(()) => tracing::info!("reloaded the API's certificate"),
+            Err(error) => tracing::error!(%error, "cannot reload the API's certificate; the old one stays in use"),
+        }
+        self.warn();
+    }
+
+    fn reload_peers(&self) -> Result<(), NodeError> {
+        let identity = NodeIdentity::load(&self.dir).map_err(NodeError::new)?;
+        let name = identity.name().map_err(NodeError::new)?;
+        if name.node != self.node {
+            return Err(NodeError(format!("node.pem is that of node {}, and this is node {}", name.node, self.node)));
+        }
+        let signer = Signer::new(&identity).map_err(NodeError::new)?;
+        let mut authority = self.authority.lock().unwrap_or_else(PoisonError::into_inner);
+        if is_older_authority(&identity.ca, &authority).map_err(NodeError::new)? {
+            let why =
+                "ca.pem has an older CA than the one that the other nodes trust: use the newest operator directory";
+            return Err(NodeError(why.to_owned()));
+        }
+        if let Security::Tls { server, client, .. } = &self.peers {
+            let (new_server, new_client) = (peer_server(&identity), peer_client(&identity));
+            server.set(new_server.map_err(NodeError::new)?);
+            client.set(new_client.map_err(NodeError::new)?);
+        }
+        self.signer.replace(signer);
+        authority.clone_from(&identity.ca);
+        self.note_end(&identity)
+    }
+
+    fn note_end(&self, identity: &NodeIdentity) -> Result<(), NodeError> {
+        let end = |pem: &str| Ok(u64::try_from(expires(pem).map_err(NodeError::new)?).unwrap_or_default());
+        let mut first = end(&identity.node.certificate)?;
+        gauge!(metrics::TLS_EXPIRY, "use" => "peer").set(metrics::value(first));
+        if self.own_api.is_none() {
+            let api = end(&identity.api.certificate)?;
+            gauge!(metrics::TLS_EXPIRY, "use" => "server").set(metrics::value(api));
+            first = first.min(api);
+        }
+        self.end.store(first, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Reloads when the files have changed, and then stayed the same: a key and its certificate come one after the other.
+    pub(super) async fn watch(self: Arc<Self>) {
+        let look = async || {
+            let own = Arc::clone(&self);
+            tokio::task::spawn_blocking(move || own.fingerprint()).await.unwrap_or_default()
+        };
+        let mut loaded = look().await;
+        let mut last = loaded;
+        loop {
+            tokio::time::sleep(WATCH_INTERVAL).await;
+            let now = look().await;
+            if std::mem::replace(&mut last, now) == now && std::mem::replace(&mut loaded, now) != now {
+                let own = Arc::clone(&self);
+                if let Err(error) = tokio::task::spawn_blocking(move || own.reload()).await {
+                    tracing::error!(%error, "cannot reload the certificates");
+                }
+            }
+        }
+    }
+
+    fn fingerprint(&self) -> Hash {
+        let own = ["ca.pem", "node.pem", "node-key.pem"].map(|name| self.dir.join(name));
+        let (certificate, key) = api_files(&self.dir, self.own_api.as_ref());
+        let files = own.into_iter().chain([certificate, key]).chain(self.prepared.clone());
+        sha256(&[&files
+            .flat_map(|file| {
+                quartermaster_types::text::read_bytes(&file, quartermaster_types::text::MAX_FILE_BYTES)
+                    .unwrap_or_default()
+            })
+            .collect::<Vec<u8>>()])
+    }
+
+    /// Warns of certificates that end soon, at once and then every day.
+    pub(super) async fn warn_daily(&self) {
+        loop {
+            self.warn();
+            tokio::time::sleep(WARN_INTERVAL).await;
+        }
+    }
+
+    fn warn(&self) {
+        let api = api_files(&self.dir, self.own_api.as_ref()).0;
+        let renewed_by = if self.own_api.is_some() { "whoever made it" } else { RENEW };
+        for (file, renew) in [(self.dir.join("node.pem"), RENEW), (api, renewed_by), (self.dir.join("ca.pem"), RENEW)] {
+            if let Some(days) = ends_soon(&file) {
+                let file = file.display();
+                tracing::warn!(%file, days, node = self.node, "a certificate expires soon: renew it by {renew}");
+            }
+        }
+    }
+}
+
+/// Syncs the files that the operator may have copied. Without them, the node would not start after a power cut.
+fn sync(dir: &Path, own_api: Option<&(PathBuf, PathBuf)>, prepared: Option<&Path>) {
+    durable::sync_foreign_dir(dir);
+    let own_api = own_api.into_iter().flat_map(|(certificate, key)| [certificate.as_path(), key.as_path()]);
+    own_api.chain(prepared).for_each(durable::sync_foreign);
+}
+
+/// Copies new certificates from the prepared file into the identity. Each is taken once, so that an old file does not undo
+/// a later `cluster cert`.
+fn adopt(prepared: Option<&Path>, dir: &Path, node: u64) {
+    let copy = |path| -> Result<(), NodeError> {
+        let new = Prepared::read(path).map_err(NodeError::new)?.ticket.identity;
+        let hash = hex(&sha256(&[new.ca.as_bytes(), new.node.certificate.as_bytes(), new.api.certificate.as_bytes()]));
+        if quartermaster_types::text::read(&dir.join(ADOPTED)).is_ok_and(|adopted| adopted == hash) {
+            return Ok(());
+        }
+        let (name, old) = (new.name().map_err(NodeError::new)?, NodeIdentity::load(dir).ok());
+        if name.node != node || old.as_ref().and_then(|old| old.name().ok()).is_some_and(|old| old != name) {
+            return Err(NodeError(format!(
+                "it is for node {} of cluster {}: that needs an empty disk",
+                name.node, name.cluster
+            )));
+        }
+        if old.is_some_and(|old| old.ca != new.ca && is_older_authority(&new.ca, &old.ca).unwrap_or(true)) {
+            return Err(NodeError("it has an older CA".to_owned()));
+        }
+        new.write(dir).map_err(NodeError::new)?;
+        durable::replace(&dir.join(ADOPTED), hash.as_bytes(), durable::PRIVATE).map_err(NodeError::new)
+    };
+    if let Some(Err(error)) = prepared.filter(|path| path.exists()).map(copy) {
+        tracing::warn!(%error, "the certificates of the prepared file are not used");
+    }
+}
+
+/// In how many days the certificate in a file ends, if that is soon.
+fn ends_soon(file: &Path) -> Option<i64> {
+    let days = days_left(&quartermaster_types::text::read(file).ok()?).ok()?;
+    (days < WARN_DAYS).then_some(days)
+}
+
+fn api_files(dir: &Path, own: Option<&(PathBuf, PathBuf)>) -> (PathBuf, PathBuf) {
+    own.cloned().unwrap_or_else(|| (dir.join("api.pem"), dir.join("api-key.pem")))
+}

@@ -1,0 +1,52 @@
+//! How nodes with empty disks find each other.
+//!
+//! Such a node offers a protocol name in the TLS handshake of its peer port (ALPN), and a node with data never does. So
+//! the handshake itself is the answer, and both sides have shown their certificates.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use quartermaster_dns::resolver;
+use quartermaster_replica::identity::{NodeIdentity, PeerName, TicketMember, peer_client, peer_server};
+use rustls::pki_types::ServerName;
+use tokio::net::{TcpListener, TcpStream};
+use tokio_rustls::{TlsAcceptor, TlsConnector};
+
+use super::NodeError;
+use crate::http::waiting::answer_each;
+
+const EMPTY: &[u8] = b"quartermaster-empty";
+/// How long a node may take to answer.
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Tells other nodes that this one is empty, until it is dropped. `called` is set when one of them calls it as a member.
+pub async fn answer(
+    listener: TcpListener,
+    identity: &NodeIdentity,
+    called: &AtomicBool,
+) -> Result<Infallible, NodeError> {
+    let mut config = Arc::unwrap_or_clone(peer_server(identity).map_err(NodeError::new)?);
+    config.alpn_protocols = vec![EMPTY.to_vec()];
+    let acceptor = TlsAcceptor::from(Arc::new(config));
+    Ok(answer_each(listener, async |stream| {
+        if acceptor.accept(stream).await.is_ok_and(|stream| stream.get_ref().1.alpn_protocol().is_none()) {
+            called.store(true, Ordering::Relaxed);
+        }
+    })
+    .await)
+}
+
+/// Whether another node is empty.
+pub async fn ask(identity: &NodeIdentity, other: &TicketMember) -> Result<bool, NodeError> {
+    let mut config = Arc::unwrap_or_clone(peer_client(identity).map_err(NodeError::new)?);
+    config.alpn_protocols = vec![EMPTY.to_vec()];
+    let name = PeerName { node: other.id, ..identity.name().map_err(NodeError::new)? };
+    let name = ServerName::try_from(name.dns()).map_err(NodeError::new)?;
+    let resolved = resolver().resolve_address(&other.peer, TIMEOUT).await.map_err(NodeError::new)?;
+    let handshake =
+        async { TlsConnector::from(Arc::new(config)).connect(name, TcpStream::connect(&*resolved).await?).await };
+    let stream = tokio::time::timeout(TIMEOUT, handshake).await.map_err(NodeError::new)?.map_err(NodeError::new)?;
+    Ok(stream.get_ref().1.alpn_protocol() == Some(EMPTY))
+}

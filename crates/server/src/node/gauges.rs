@@ -1,0 +1,101 @@
+//! Updates the metrics about the replica and the disk once a second.
+
+use std::path::Path;
+use std::time::Duration;
+
+use ::metrics::{counter, gauge};
+use quartermaster_replica::metrics::{self, value};
+use quartermaster_replica::store::Sizes;
+use quartermaster_replica::{Replica, Stats};
+use tokio::task::JoinHandle;
+
+/// Update interval; scrapes typically happen every 15 seconds.
+const EVERY: Duration = Duration::from_secs(1);
+/// The data directory's size is updated only every so many rounds, because finding it is more expensive.
+const DISK_ROUNDS: u32 = 15;
+
+/// Updates the metrics until the task is aborted.
+pub(super) async fn run(replica: Replica, data_dir: std::path::PathBuf) {
+    let (mut leader, mut measuring) = (None, None);
+    for round in 0_u32.. {
+        if let Some(stats) = replica.stats() {
+            carry(&stats);
+        }
+        let now = replica.status().leader;
+        if now.is_some() && now != leader {
+            // The first known leader does not count as a change.
+            counter!(metrics::RAFT_LEADER_CHANGES).increment(u64::from(leader.is_some()));
+            leader = now;
+        }
+        if round % DISK_ROUNDS == 0 && measuring.as_ref().is_none_or(JoinHandle::is_finished) {
+            // In another thread, and not awaited: the disk may hang, or have very many files.
+            let data_dir = data_dir.clone();
+            measuring = Some(tokio::task::spawn_blocking(move || disk(&data_dir)));
+        }
+        tokio::time::sleep(EVERY).await;
+    }
+}
+
+fn carry(stats: &Stats) {
+    let index = |name: &'static str, index: Option<u64>| gauge!(name).set(value(index.unwrap_or_default()));
+    index(metrics::RAFT_LAST_LOG_INDEX, stats.last_log);
+    index(metrics::RAFT_COMMITTED_INDEX, stats.committed);
+    index(metrics::RAFT_APPLIED_INDEX, stats.applied);
+    index(metrics::RAFT_SNAPSHOT_INDEX, stats.snapshot);
+    index(metrics::RAFT_PURGED_INDEX, stats.purged);
+    index(metrics::RAFT_PROPOSALS_PENDING, Some(stats.waiting));
+    let ack = if stats.is_leader { stats.age.as_secs_f64() } else { 0.0 };
+    gauge!(metrics::RAFT_QUORUM_ACK_AGE).set(ack);
+    gauge!(metrics::STATE_DIFFERS).set(f64::from(u8::from(stats.state_differs)));
+    gauge!(metrics::DB_DAMAGED_FILES).set(value(stats.damaged_files));
+    gauge!(metrics::LOG_FSYNC_PENDING).set(stats.pending_sync.as_secs_f64());
+    gauge!(metrics::CLUSTER_TIME_AHEAD).set(-seconds(stats.clock_behind_ms));
+    gauge!(metrics::CLOCK_SKEW).set(Duration::from_millis(stats.clock_skew_ms).as_secs_f64());
+    counter!(metrics::RAFT_PROPOSALS, "result" => "applied").absolute(stats.committed_intents);
+    counter!(metrics::RAFT_PROPOSALS, "result" => "failed").absolute(stats.unclear_intents);
+    counter!(metrics::RAFT_PROPOSALS, "result" => "forwarded").absolute(stats.forwarded);
+    counter!(metrics::LOG_APPEND_BYTES).absolute(stats.appended_bytes);
+    for (peer, traffic) in &stats.traffic {
+        let peer = peer.to_string();
+        counter!(metrics::RAFT_PEER_SENT_BYTES, "peer" => peer.clone()).absolute(traffic.sent_bytes);
+        counter!(metrics::RAFT_PEER_RECEIVED_BYTES, "peer" => peer.clone()).absolute(traffic.received_bytes);
+        counter!(metrics::RAFT_PEER_SEND_FAILURES, "peer" => peer).absolute(traffic.failures);
+    }
+    database("log", &stats.log_sizes);
+    database("state", &stats.state_sizes);
+}
+
+#[expect(clippy::cast_precision_loss, reason = "differences of clocks are far below 2^53 ms")]
+fn seconds(ms: i64) -> f64 {
+    ms as f64 / 1_000.0
+}
+
+fn database(name: &'static str, sizes: &Sizes) {
+    gauge!(metrics::DB_SIZE, "db" => name).set(value(sizes.tables + sizes.memory));
+    gauge!(metrics::DB_TABLES, "db" => name).set(value(sizes.files));
+    gauge!(metrics::DB_PENDING_COMPACTION, "db" => name).set(value(sizes.compaction));
+    gauge!(metrics::DB_WRITE_STALL, "db" => name).set(value(sizes.stopped));
+}
+
+fn disk(data_dir: &Path) {
+    // first: the directory's own size takes a while to find
+    match rustix::fs::statvfs(data_dir) {
+        Ok(disk) => {
+            gauge!(metrics::DATA_DIR_FREE).set(value(disk.f_bavail * disk.f_frsize));
+            gauge!(metrics::DATA_DIR_TOTAL).set(value(disk.f_blocks * disk.f_frsize));
+        }
+        Err(error) => tracing::warn!(%error, "cannot determine the free space of the data directory"),
+    }
+    gauge!(metrics::DATA_DIR_SIZE).set(value(size_of(data_dir)));
+}
+
+/// Total size of all files below `dir`, in bytes. Files deleted in the meantime count as 0.
+fn size_of(dir: &Path) -> u64 {
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
+    let sizes = entries.map(|entry| match entry.metadata() {
+        Ok(data) if data.is_dir() => size_of(&entry.path()),
+        Ok(data) => data.len(),
+        Err(_gone) => 0,
+    });
+    sizes.sum()
+}

@@ -1,0 +1,67 @@
+//! Joins a new node to a cluster.
+
+use std::time::Duration;
+
+use quartermaster_core::domain::cluster::node::NodeAddress;
+use quartermaster_replica::identity::{Ticket, peer_client, peer_server};
+use quartermaster_replica::peers::messages::{PeerCall, PeerReply};
+use quartermaster_replica::peers::{Local, Peers, Security};
+use quartermaster_replica::types::Member;
+use tokio::time::Instant;
+
+/// Timeout of one attempt to join: the member has to write an entry and change the membership.
+const JOIN_ATTEMPT: Duration = Duration::from_secs(10);
+
+/// Why a node has not joined.
+#[derive(Debug, thiserror::Error)]
+pub enum NotJoined {
+    #[error("the cluster refuses this node: {0}")]
+    Refused(String),
+    #[error("no member accepted this node: {0}")]
+    NoAnswer(String),
+}
+
+/// Adds the node of `ticket`, which peers reach at `address`, to the cluster. Tries the ticket's members in turn until
+/// one reaches the leader. The node can use its ticket again, for example after an interrupted attempt.
+///
+/// # Errors
+/// If no member accepts the node before `deadline`, or the cluster refuses it.
+pub async fn join(
+    ticket: &Ticket,
+    address: &NodeAddress,
+    plain_peers: bool,
+    deadline: Instant,
+) -> Result<(), NotJoined> {
+    let security = if plain_peers {
+        Security::PlainLoopback
+    } else {
+        let bad = |error: quartermaster_replica::identity::IdentityError| NotJoined::Refused(error.to_string());
+        Security::Tls {
+            server: peer_server(&ticket.identity).map_err(bad)?.into(),
+            client: peer_client(&ticket.identity).map_err(bad)?.into(),
+            authority: ticket.identity.name().map_err(bad)?.cluster,
+        }
+    };
+    let peers = Peers::new(Local { node: ticket.node, cluster: ticket.cluster.clone(), security });
+    let member =
+        Member { name: address.name.to_string(), peer: address.peer.to_string(), api: address.api.to_string() };
+    let mut why = "the ticket names no member".to_owned();
+    while Instant::now() < deadline {
+        for known in ticket.members.iter().filter(|known| known.id != ticket.node) {
+            let call =
+                PeerCall::Join { node: ticket.node, secret: ticket.secret.reveal().to_owned(), member: member.clone() };
+            let attempt = deadline.min(Instant::now() + JOIN_ATTEMPT);
+            why = match peers.join(known.id, &known.peer, call, attempt).await {
+                Ok(PeerReply::Joined { .. }) => return Ok(()),
+                Ok(PeerReply::Refused(why)) => {
+                    return Err(NotJoined::Refused(why));
+                }
+                Ok(PeerReply::NotLeader { .. }) => format!("{} could not ask the leader", known.peer),
+                Ok(other) => format!("{} answered {other:?}", known.peer),
+                Err(error) => format!("{}: {error}", known.peer),
+            };
+        }
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    Err(NotJoined::NoAnswer(why))
+}

@@ -1,0 +1,159 @@
+//! Logging to standard error: readable text on a terminal, otherwise one JSON object per line.
+
+use std::io::{self, IsTerminal as _};
+
+use tracing::level_filters::LevelFilter;
+use tracing_subscriber::EnvFilter;
+
+use super::NodeError;
+use crate::config::LogFormat;
+
+/// What people call the levels, besides `off`, `error`, `warn`, `info`, `debug` and `trace`.
+const SYNONYMS: [(&str, &str); 10] = [
+    ("warning", "warn"),
+    ("warnings", "warn"),
+    ("err", "error"),
+    ("errors", "error"),
+    ("critical", "error"),
+    ("fatal", "error"),
+    ("information", "info"),
+    ("notice", "info"),
+    ("verbose", "debug"),
+    ("none", "off"),
+];
+
+/// The crates whose own log lines a filter may choose by their name alone. A name chooses every target that begins with
+/// it, so `quartermaster` chooses all of ours.
+const CRATES: [&str; 16] = [
+    "quartermaster",
+    "quartermaster_agent",
+    "quartermaster_api",
+    "quartermaster_cli",
+    "quartermaster_client",
+    "quartermaster_console",
+    "quartermaster_dns",
+    "quartermaster_replica",
+    "quartermaster_server",
+    "openraft",
+    "h2",
+    "hyper",
+    "hyper_util",
+    "reqwest",
+    "rustls",
+    "warp",
+];
+
+/// Maps the module paths of earlier releases to the current log targets. The first matching prefix is used.
+const ALIASES: &[(&str, &str)] = &[
+    ("quartermaster::agent::connection", "quartermaster_agent::send"),
+    ("quartermaster::agent::contents", "quartermaster_agent::scan::contents"),
+    ("quartermaster::agent::kept", "quartermaster_agent::spool::kept"),
+    ("quartermaster::agent::known_cluster", "quartermaster_agent::spool::known_cluster"),
+    ("quartermaster::agent::login", "quartermaster_agent::send::login"),
+    ("quartermaster::agent::resending", "quartermaster_agent::meter::resending"),
+    ("quartermaster::agent::scan_result", "quartermaster_agent::scan::result"),
+    ("quartermaster::agent::sending", "quartermaster_agent::meter::sending"),
+    ("quartermaster::agent::tailer", "quartermaster_agent::scan::notices"),
+    ("quartermaster::agent::usage_log", "quartermaster_agent::scan::usage_log"),
+    ("quartermaster::agent", "quartermaster_agent"),
+    ("quartermaster::api", "quartermaster_api::api"),
+    ("quartermaster::audit", "quartermaster_api::audit"),
+    ("quartermaster::auth", "quartermaster_api::auth"),
+    ("quartermaster::backup", "quartermaster_api::backup"),
+    ("quartermaster::client", "quartermaster_client"),
+    ("quartermaster::cli", "quartermaster_cli"),
+    ("quartermaster::config", "quartermaster_server::config"),
+    ("quartermaster::console", "quartermaster_console"),
+    ("quartermaster::http", "quartermaster_server::http"),
+    ("quartermaster::node", "quartermaster_server::node"),
+    ("quartermaster::identity", "quartermaster_replica::identity"),
+    ("quartermaster::replica", "quartermaster_replica"),
+    ("quartermaster::store", "quartermaster_replica::store"),
+];
+
+/// Starts logging with this filter and format.
+///
+/// # Errors
+/// If the filter is invalid, or logging has already been started.
+pub fn start(filter: &str, format: LogFormat) -> Result<(), NodeError> {
+    let (directives, unknown) = directives(filter);
+    let filter = EnvFilter::try_new(&directives)
+        .map_err(|error| NodeError(format!("--log {filter}: {error}; use for example info")))?;
+    let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(super::systemd::Stderr::new());
+    let lines = if io::stderr().is_terminal() { lines } else { lines.with_ansi(false) };
+    let text = match format {
+        LogFormat::Text => true,
+        LogFormat::Json => false,
+        LogFormat::Auto => io::stderr().is_terminal(),
+    };
+    let started = if text { lines.try_init() } else { lines.json().flatten_event(true).try_init() };
+    started.map_err(NodeError::new)?;
+    for word in unknown {
+        tracing::warn!(word, "the log filter has an unknown level, and info is used");
+    }
+    Ok(())
+}
+
+/// The filter with the levels that it means, and the words that are no level. The library would take such a word for
+/// the name of a crate, and log nothing else.
+fn directives(filter: &str) -> (String, Vec<String>) {
+    let mut unknown = Vec::new();
+    let mut level = |word: &str| {
+        let lower = word.trim().to_lowercase();
+        let synonym = SYNONYMS.iter().find(|(name, _)| *name == lower).map(|(_, level)| *level);
+        if let Some(level) = synonym {
+            return level.to_owned();
+        }
+        if lower.parse::<LevelFilter>().is_ok() {
+            return lower;
+        }
+        unknown.push(word.trim().to_owned());
+        "info".to_owned()
+    };
+    let parts = filter.split(',').filter(|part| !part.trim().is_empty()).map(|part| match part.rsplit_once('=') {
+        Some((target, word)) if !word.ends_with(']') => format!("{}={}", target.trim(), level(word)),
+        Some(_) => part.trim().to_owned(),
+        None if CRATES.contains(&part.trim()) || part.contains("::") || part.contains('[') => part.trim().to_owned(),
+        None => level(part),
+    });
+    let parts: Vec<String> = parts.map(resolve_alias).collect();
+    (if parts.is_empty() { "info".to_owned() } else { parts.join(",") }, unknown)
+}
+
+fn resolve_alias(directive: String) -> String {
+    let resolved = |(alias, target): &(&str, &str)| Some(format!("{target}{}", directive.strip_prefix(alias)?));
+    ALIASES.iter().find_map(resolved).unwrap_or(directive)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_level_is_meant_as_people_write_it() {
+        for (filter, meant) in [
+            ("info,openraft=error", "info,openraft=error"),
+            ("WARN", "warn"),
+            ("warning", "warn"),
+            (" Warning , quartermaster = Err", "warn,quartermaster=error"),
+            ("quartermaster", "quartermaster"),
+            ("quartermaster::http=debug,2", "quartermaster_server::http=debug,2"),
+            ("quartermaster::api::native,quartermaster::client", "quartermaster_api::api::native,quartermaster_client"),
+            ("quartermaster::replica::peers=debug", "quartermaster_replica::peers=debug"),
+            ("error,quartermaster::agent::login", "error,quartermaster_agent::send::login"),
+            ("quartermaster_replica", "quartermaster_replica"),
+            ("openraft[append]", "openraft[append]"),
+            ("[request{id=7}]=trace", "[request{id=7}]=trace"),
+            ("", "info"),
+        ] {
+            assert_eq!(directives(filter), (meant.to_owned(), Vec::new()), "{filter}");
+            assert!(EnvFilter::try_new(meant).is_ok(), "{meant}");
+        }
+    }
+
+    #[test]
+    fn an_unknown_level_is_info_and_silences_nothing() {
+        assert_eq!(directives("loud"), ("info".to_owned(), vec!["loud".to_owned()]));
+        assert_eq!(directives("quartermaster=loud"), ("quartermaster=info".to_owned(), vec!["loud".to_owned()]));
+    }
+}

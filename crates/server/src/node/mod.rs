@@ -1,0 +1,344 @@
+//! Starts and stops a node: connects configuration, replica, HTTP listeners and metrics.
+
+mod admin_reset;
+mod backups;
+mod certificates;
+pub mod empty;
+mod gauges;
+mod join;
+mod logging;
+mod open_files;
+mod peers_left;
+mod promotion;
+mod signals;
+mod systemd;
+mod token_use;
+
+use std::fs::{File, OpenOptions};
+use std::net::{SocketAddr, TcpListener};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ::metrics::histogram;
+use certificates::Certificates;
+pub use join::{NotJoined, join};
+pub use logging::start as start_logging;
+pub use peers_left::answering;
+use quartermaster_api::api::offload::Offload;
+use quartermaster_api::api::{self, Context};
+use quartermaster_core::domain::cluster::InitCluster;
+use quartermaster_core::domain::ledger::known_rules;
+use quartermaster_core::domain::state::FIRST_RULES;
+use quartermaster_replica::apply::verify::Verified;
+use quartermaster_replica::identity::Prepared;
+use quartermaster_replica::metrics::{self, Recorder};
+pub use quartermaster_replica::types::Member;
+use quartermaster_replica::{Cluster, FlushPolicy, Options, Phase, Readers, Replica, Timing};
+pub use quartermaster_replica::{is_zone, recall_addresses};
+use rustix::fs::{FlockOperation, flock};
+use signals::Signal;
+pub use systemd::notify_ready;
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+
+use crate::config::{NodeConfig, NodeFile};
+use crate::http::limits::Limits;
+use crate::http::listener::Listener;
+use crate::http::tls::Tls;
+use crate::http::{ServerState, Serves};
+
+/// The file that a node locks while it uses the data directory.
+pub const LOCK_FILE: &str = "lock";
+/// Up to this number of cores, the replica's own thread also serves the connections: passing requests between threads
+/// would cost more in context switches than another thread gains. On two cores, two threads that handle requests, or
+/// that steal work from each other, took 10 to 28 % more CPU per request and had a lower throughput.
+const FEW_CORES: usize = 2;
+/// Maximum number of threads that handle requests on more cores; one core is left to the replica's thread.
+const REQUEST_THREADS: usize = 8;
+/// How often recorded samples are moved to their buckets, so that memory does not grow between scrapes.
+const METRICS_UPKEEP: Duration = Duration::from_secs(5);
+
+/// Why a node cannot run or join a cluster.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct NodeError(pub String);
+
+impl NodeError {
+    fn new(error: impl std::fmt::Display) -> NodeError {
+        NodeError(error.to_string())
+    }
+}
+
+/// Creates the databases of a new node. `first` creates a new cluster; it is `None` for a node that joins one.
+///
+/// # Errors
+/// If there are databases already, or they cannot be written.
+pub fn create(data_dir: &Path, first: Option<&InitCluster>) -> Result<(), NodeError> {
+    quartermaster_replica::create(data_dir, first).map_err(NodeError::new)
+}
+
+/// Recomputes both hash chains of a stopped node's journal. `seen` is called with the number of records read so far and
+/// their total number.
+///
+/// # Errors
+/// If the node is running, a record cannot be read, or a chain does not match.
+pub fn verify(data_dir: &Path, asked: Option<u64>, seen: impl FnMut(u64, u64)) -> Result<Verified, NodeError> {
+    NodeFile::read(data_dir).map_err(NodeError::new)?;
+    // nothing is written, so that anybody can verify a copy on a read-only disk
+    let _lock = File::open(data_dir.join(LOCK_FILE)).ok().map(|file| lock_file(data_dir, file)).transpose()?;
+    quartermaster_replica::apply::verify::verify(data_dir, asked, seen).map_err(NodeError::new)
+}
+
+/// Runs a node until it receives a signal to stop.
+///
+/// # Errors
+/// If the node cannot start, or fails while it runs.
+pub fn run(config: NodeConfig) -> Result<(), NodeError> {
+    run_forming(&config, None::<std::future::Ready<_>>)
+}
+
+/// Like [`run`]. If there is a `form`, it fills the locked data directory first, and the node makes itself a voter.
+pub fn run_forming<E: From<NodeError>>(
+    config: &NodeConfig,
+    form: Option<impl Future<Output = Result<(), E>>>,
+) -> Result<(), E> {
+    logging::start(&config.log, config.log_format)?;
+    let _lock = lock(&config.data_dir)?;
+    let threads = config.request_threads.unwrap_or_else(request_threads);
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(threads.max(1))
+        .thread_name("requests")
+        .enable_all()
+        .build()
+        .map_err(NodeError::new)?;
+    let mut signals = runtime.block_on(async { signals::listen() }).map_err(NodeError::new)?;
+    let promotes_itself = form.is_some();
+    if let Some(form) = form {
+        let Some(formed) = runtime.block_on(signals.unless_stopped(answering_probes(config, form))) else {
+            // does not wait for a name server
+            runtime.shutdown_background();
+            return Ok(());
+        };
+        formed?;
+    }
+    let readers = if threads == 0 { Readers::SameThread } else { Readers::OtherThreads };
+    let ran = runtime.block_on(serve(config, readers, signals, promotes_itself));
+    runtime.shutdown_timeout(config.drain_timeout);
+    Ok(ran?)
+}
+
+/// Waits for `form`, and tells probes meanwhile that the node is alive.
+async fn answering_probes<E: From<NodeError>>(
+    config: &NodeConfig,
+    form: impl Future<Output = Result<(), E>>,
+) -> Result<(), E> {
+    let probes = bind_async(config.metrics_listen)?;
+    tokio::select! {
+        formed = form => formed,
+        never = crate::http::waiting::serve(probes) => match never {},
+    }
+}
+
+pub fn bind_async(address: SocketAddr) -> Result<tokio::net::TcpListener, NodeError> {
+    let listener = bind(address)?;
+    listener.set_nonblocking(true).and_then(|()| tokio::net::TcpListener::from_std(listener)).map_err(NodeError::new)
+}
+
+/// Default number of threads that handle requests; 0 means the replica's own thread.
+fn request_threads() -> usize {
+    match std::thread::available_parallelism().map_or(1, usize::from) {
+        ..=FEW_CORES => 0,
+        cores => (cores - 1).min(REQUEST_THREADS),
+    }
+}
+
+/// Locks the data directory against other processes until the returned file is closed.
+pub fn lock(data_dir: &Path) -> Result<File, NodeError> {
+    let path = data_dir.join(LOCK_FILE);
+    let open = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
+    let file = open.map_err(|error| NodeError(format!("cannot open {}: {error}", path.display())))?;
+    lock_file(data_dir, file)
+}
+
+fn lock_file(data_dir: &Path, file: File) -> Result<File, NodeError> {
+    match flock(&file, FlockOperation::NonBlockingLockExclusive) {
+        Ok(()) => Ok(file),
+        Err(error) => Err(NodeError(format!("another node uses {}: {error}", data_dir.display()))),
+    }
+}
+
+/// Runs the node. With [`Readers::SameThread`], the replica's own thread serves the connections, and this runtime only
+/// runs requests that may take long.
+async fn serve(
+    config: &NodeConfig,
+    readers: Readers,
+    mut signals: signals::Signals,
+    promotes_itself: bool,
+) -> Result<(), NodeError> {
+    let together = readers == Readers::SameThread;
+    let recorder = Recorder::install().map_err(NodeError::new)?;
+    let file = NodeFile::read(&config.data_dir).map_err(NodeError::new)?;
+    known_rules(file.needs_a_quartermaster_that_knows_rules.unwrap_or_default()).map_err(NodeError::new)?;
+    let certificates = Arc::new(Certificates::load(config, file.node)?);
+    let peers = bind(config.peer_listen)?;
+    let cluster = Cluster::start(options(config, &file, &certificates, readers), peers).map_err(NodeError::new)?;
+    let api_runtime = if together { cluster.runtime().clone() } else { Handle::current() };
+    let replica = Replica::Cluster(cluster);
+    let phase = replica.phase();
+
+    let mut context = Context::new(replica.clone(), api::Limits::default());
+    context.offload = together.then(|| Offload::new(Handle::current()));
+    context.signer = Some(certificates.signer.clone());
+    let context = Arc::new(context.with_license_folder(config.license_folder.clone()));
+    let state = ServerState::behind(
+        config.trusted_proxy.clone(),
+        Arc::clone(&context),
+        Some(recorder.clone()),
+        limits(config),
+        config.manual,
+    );
+    let listeners = match listen(config, &state, certificates.clients.as_ref(), &api_runtime).await {
+        Ok(listeners) => listeners,
+        Err(error) => {
+            replica.stop().await;
+            return Err(error);
+        }
+    };
+    tracing::info!(
+        node = file.node, name = file.name, cluster = file.cluster, api = %config.listen, peers = %config.peer_listen,
+        metrics = %config.metrics_listen, "the ports are open"
+    );
+    notify_ready();
+    let upkeep = tokio::spawn(async move {
+        loop {
+            tokio::time::sleep(METRICS_UPKEEP).await;
+            recorder.upkeep();
+        }
+    });
+    let gauges = tokio::spawn(gauges::run(replica.clone(), config.data_dir.clone()));
+    let uses = tokio::spawn(token_use::run(Arc::clone(&context)));
+    let reset = tokio::spawn(admin_reset::run(replica.clone(), config.data_dir.clone()));
+    let backups = config.backup_folder.clone().map(|folder| {
+        let (replica, ca) = (replica.clone(), config.data_dir.join("identity/ca.pem"));
+        let signer = certificates.signer.clone();
+        tokio::spawn(backups::Backups { replica, node: file.node, folder, ca, signer }.run())
+    });
+    let prepared = config.prepared.as_ref().and_then(|path| Prepared::read(path).ok());
+    let prepared =
+        prepared.filter(|prepared| (prepared.ticket.node, &prepared.ticket.cluster) == (file.node, &file.cluster));
+    let promotion = promotes_itself.then(|| tokio::spawn(promotion::run(replica.clone(), file.clone(), prepared)));
+    let warned = Arc::clone(&certificates);
+    let warnings = tokio::spawn(async move { tokio::join!(Arc::clone(&warned).watch(), warned.warn_daily()) });
+    let ended = run_until_stopped(&mut signals, phase, || certificates.reload()).await;
+
+    state.begin_stop();
+    tokio::select! {
+        () = shut_down(config, listeners, &context) => {}
+        () = signals.wait_for_stop() => return Err(NodeError("a second signal ended the node at once".to_owned())),
+    }
+    warnings.abort();
+    for task in [upkeep, gauges, uses, reset].into_iter().chain(backups).chain(promotion) {
+        task.abort();
+    }
+    tracing::info!("the node has stopped");
+    ended
+}
+
+/// Stops the listeners, waits for running requests, then stops the replica.
+async fn shut_down(config: &NodeConfig, listeners: Vec<Listener>, context: &Context) {
+    tokio::time::sleep(config.shutdown_delay).await;
+    futures_util::future::join_all(listeners.into_iter().map(Listener::stop)).await;
+    token_use::finish(context).await;
+    context.replica.stop().await;
+}
+
+/// Waits for a signal to stop or a failure of the replica; reloads certificates on SIGHUP.
+async fn run_until_stopped(
+    signals: &mut signals::Signals,
+    mut phase: watch::Receiver<Phase>,
+    reload: impl Fn(),
+) -> Result<(), NodeError> {
+    loop {
+        tokio::select! {
+            signal = signals.next() => match signal {
+                Signal::Stop => return Ok(()),
+                Signal::Reload => reload(),
+            },
+            failed = phase.wait_for(|phase| matches!(phase, Phase::Failed(_))) => {
+                let reason = failed.map_or_else(|_| "the replica has ended".to_owned(), |phase| phase.to_string());
+                return Err(NodeError(format!("the node stays down: {reason}")));
+            }
+        }
+    }
+}
+
+fn bind(address: SocketAddr) -> Result<TcpListener, NodeError> {
+    TcpListener::bind(address).map_err(|error| NodeError(format!("cannot listen on {address}: {error}")))
+}
+
+fn options(config: &NodeConfig, file: &NodeFile, certificates: &Certificates, readers: Readers) -> Options {
+    let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+    let synced = histogram!(metrics::LOG_FSYNC);
+    Options {
+        dir: config.data_dir.clone(),
+        node: file.node,
+        cluster: file.cluster.clone(),
+        member: Member { name: file.name.clone(), peer: file.peer.clone(), api: file.api.clone() },
+        security: certificates.peers.clone(),
+        timing: Timing {
+            heartbeat_ms: ms(config.heartbeat),
+            election_min_ms: ms(config.election.0),
+            election_max_ms: ms(config.election.1),
+        },
+        flush_policy: FlushPolicy { drop_when_full: config.drop_when_full, ..FlushPolicy::default() },
+        readers,
+        is_upgraded: file.needs_a_quartermaster_that_knows_rules.is_some_and(|rules| rules > FIRST_RULES),
+        on_sync: Some(Arc::new(move |took: Duration| synced.record(took))),
+        on_rules: Some(Arc::new(need_rules(config.data_dir.clone()))),
+        certificates_end: Arc::clone(&certificates.end),
+        peer_address: config.peer_address.clone(),
+    }
+}
+
+/// Records the rules version in `node.toml` if it is newer than the first release's, so that the first release does not
+/// start in this directory.
+fn need_rules(data_dir: std::path::PathBuf) -> impl Fn(u32) -> std::io::Result<()> {
+    move |rules| {
+        if rules <= FIRST_RULES {
+            return Ok(());
+        }
+        NodeFile::need_rules(&data_dir, rules).map_err(std::io::Error::other)
+    }
+}
+
+fn limits(config: &NodeConfig) -> Limits {
+    let files = open_files::raise_limit();
+    let connections = open_files::connections(config.connections, files);
+    tracing::info!(open_files = files, connections, "limits of this process");
+    Limits {
+        connections,
+        connections_per_address: config.connections_per_address,
+        request: config.request_timeout,
+        drain: config.drain_timeout,
+        ..Limits::default()
+    }
+}
+
+/// Starts all listeners, first the one for health and metrics, so that it responds while the others start.
+async fn listen(
+    config: &NodeConfig,
+    state: &Arc<ServerState>,
+    tls: Option<&Tls>,
+    api_runtime: &Handle,
+) -> Result<Vec<Listener>, NodeError> {
+    let api = std::iter::once(config.listen).chain(config.extra_listen.iter().copied());
+    let api = api.map(|address| (Serves::Api, address, tls.cloned(), api_runtime.clone()));
+    let metrics = (Serves::Metrics, config.metrics_listen, None, Handle::current());
+    let mut listeners = Vec::new();
+    for (serves, address, tls, runtime) in std::iter::once(metrics).chain(api) {
+        let listener = Listener::start(Arc::clone(state), serves, address, tls, &runtime).await;
+        listeners.push(listener.map_err(|error| NodeError(format!("cannot listen on {address}: {error}")))?);
+    }
+    Ok(listeners)
+}

@@ -1,0 +1,85 @@
+//! What systemd is told: that the service has started, and the level of each log line.
+
+use std::io::{self, IsTerminal as _, Write};
+
+use quartermaster_types::text::escape_controls;
+use sd_notify::NotifyState;
+use tracing::{Level, Metadata};
+use tracing_subscriber::fmt::MakeWriter;
+
+/// Ends `systemctl start`. Without systemd, it does nothing.
+pub fn notify_ready() {
+    if let Err(error) = sd_notify::notify(false, &[NotifyState::Ready]) {
+        tracing::warn!(%error, "cannot tell systemd that the service has started");
+    }
+}
+
+/// Standard error. If that is the journal, each line begins with its priority, as in sd-daemon(3).
+pub(super) struct Stderr {
+    is_journal: bool,
+}
+
+pub(super) struct Line(&'static str);
+
+impl Stderr {
+    /// Children inherit the variable, so it counts only if it names this very stream.
+    pub(super) fn new() -> Stderr {
+        let stream = rustix::fs::fstat(io::stderr()).map(|about| format!("{}:{}", about.st_dev, about.st_ino));
+        Stderr { is_journal: stream.is_ok_and(|stream| std::env::var("JOURNAL_STREAM") == Ok(stream)) }
+    }
+}
+
+impl MakeWriter<'_> for Stderr {
+    type Writer = Line;
+
+    fn make_writer(&self) -> Line {
+        Line("")
+    }
+
+    fn make_writer_for(&self, event: &Metadata<'_>) -> Line {
+        Line(match *event.level() {
+            _ if !self.is_journal => "",
+            Level::ERROR => "<3>",
+            Level::WARN => "<4>",
+            Level::INFO => "<6>",
+            _ => "<7>",
+        })
+    }
+}
+
+/// Escapes control characters, which may come with the names of files and users. The formatter's colors stay.
+fn escaped(line: &str, has_colors: bool) -> String {
+    let is_color = |chunk: &str| {
+        let code =
+            chunk.strip_prefix('[').map(|code| code.trim_start_matches(|c: char| c.is_ascii_digit() || c == ';'));
+        has_colors && code.is_some_and(|rest| rest.starts_with('m'))
+    };
+    let mut chunks = line.split('\u{1b}');
+    let first = escape_controls(chunks.next().unwrap_or_default()).into_owned();
+    chunks.fold(first, |all, chunk| all + if is_color(chunk) { "\u{1b}" } else { "\\u001b" } + &escape_controls(chunk))
+}
+
+impl Write for Line {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let mut stderr = io::stderr().lock();
+        stderr.write_all(std::mem::take(&mut self.0).as_bytes())?;
+        let has_colors = stderr.is_terminal();
+        stderr.write_all(escaped(&String::from_utf8_lossy(bytes), has_colors).as_bytes()).map(|()| bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        io::stderr().flush()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_log_line_keeps_its_colors_but_no_other_control() {
+        let line = "\u{1b}[2mfile\u{1b}[0m=\u{1b}[2J\u{9b}\r\n";
+        assert_eq!(escaped(line, true), "\u{1b}[2mfile\u{1b}[0m=\\u001b[2J\\u009b\\u000d\n");
+        assert!(!escaped(line, false).contains('\u{1b}'));
+    }
+}

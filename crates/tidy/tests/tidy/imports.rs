@@ -1,0 +1,126 @@
+//! Checks the layers inside each crate. Between crates, Cargo does that.
+
+use super::source::{code, places, word_at};
+use super::{File, Violation, expect_none, line_of, snippet, sources};
+
+/// For each module, the top-level modules of its own crate that it may import. Other modules are not restricted.
+const LAYERS: &[(&str, &[&str])] = &[
+    ("crates/core/src/codec", &[]),
+    ("crates/core/src/domain", &["codec"]),
+    ("crates/core/src/projection", &["domain"]),
+    ("crates/core/src/signing", &["domain"]),
+    ("crates/replica/src/durable", &[]),
+    ("crates/replica/src/identity", &["durable"]),
+    ("crates/replica/src/metrics", &[]),
+    ("crates/replica/src/store", &["durable"]),
+    ("crates/api/src/audit", &["csv"]),
+    ("crates/api/src/auth", &[]),
+    ("crates/api/src/backup", &[]),
+    ("crates/api/src/health", &[]),
+    ("crates/server/src/config", &[]),
+    ("crates/server/src/http", &["config"]),
+];
+
+const DIALECTS: [&str; 6] = ["native", "splunk", "elastic", "redis", "immuta", "nuix"];
+
+/// Returns the offset and name of the segment after `prefix` in every path that begins with it. A glob is `*`.
+fn imports(code: &str, prefix: &str) -> Vec<(usize, String)> {
+    let mut found = Vec::new();
+    // With another `super::` in front, the path names a different module.
+    for at in places(code, prefix).into_iter().filter(|at| !code[..*at].ends_with("super::")) {
+        let rest = &code[at + prefix.len()..];
+        let Some(path) = rest.trim_start().strip_prefix("::") else { continue };
+        let from = code.len() - path.trim_start().len();
+        match code.as_bytes().get(from) {
+            Some(b'{') => found.extend(group(code, from)),
+            Some(b'*') => found.push((from, "*".to_owned())),
+            _ => found.extend(word_at(code, from).map(|word| (from, word.to_owned()))),
+        }
+    }
+    found
+}
+
+/// The first segment of each branch of the group that opens at `open`.
+fn group(code: &str, open: usize) -> Vec<(usize, String)> {
+    let mut found = Vec::new();
+    let mut depth = 0_usize;
+    let mut branch_begins = false;
+    for (offset, byte) in code.bytes().enumerate().skip(open) {
+        match byte {
+            b'{' => {
+                depth += 1;
+                branch_begins = depth == 1;
+            }
+            b'}' if depth == 1 => break,
+            b'}' => depth -= 1,
+            b',' if depth == 1 => branch_begins = true,
+            b'*' if branch_begins => {
+                found.push((offset, "*".to_owned()));
+                branch_begins = false;
+            }
+            _ if branch_begins && !byte.is_ascii_whitespace() => {
+                found.extend(word_at(code, offset).map(|word| (offset, word.to_owned())));
+                branch_begins = false;
+            }
+            _ => {}
+        }
+    }
+    found
+}
+
+fn layer_violations(file: &File) -> Vec<Violation> {
+    let Some((path, allowed)) = LAYERS.iter().find(|(path, _)| file.is_in(path)) else { return Vec::new() };
+    let own = path.rsplit('/').next().unwrap_or(path);
+    let code = code(&file.text, false);
+    // This many `super` segments also lead to the crate root.
+    let depth = 1 + file.path[path.len()..].trim_end_matches("/mod.rs").matches('/').count();
+    let all = imports(&code, "crate").into_iter().chain(imports(&code, &vec!["super"; depth].join("::")));
+    // In `mod tests`, one `super` less leads to the module itself.
+    let tests = code.find("mod tests {").unwrap_or(code.len());
+    all.filter(|(at, module)| *at < tests && module != own && !allowed.contains(&module.as_str()))
+        .map(|(at, module)| file.violation(line_of(&code, at), format!("`{own}` must not import `{module}`")))
+        .collect()
+}
+
+fn imports_between_dialects(file: &File) -> Vec<Violation> {
+    let Some(own) = DIALECTS.iter().find(|name| file.is_in(&format!("crates/api/src/api/{name}"))) else {
+        return Vec::new();
+    };
+    let code = code(&file.text, false);
+    let others =
+        imports(&code, "crate::api").into_iter().filter(|(_, name)| name != own && DIALECTS.contains(&&**name));
+    others.map(|(at, other)| file.violation(line_of(&code, at), format!("`{own}` must not import `{other}`"))).collect()
+}
+
+#[test]
+fn modules_import_only_lower_layers() {
+    let files = sources();
+    for (path, _) in LAYERS {
+        assert!(files.iter().any(|file| file.is_in(path)), "{path} does not exist");
+    }
+    expect_none(&files.iter().flat_map(layer_violations).collect::<Vec<_>>());
+}
+
+#[test]
+fn dialects_do_not_import_each_other() {
+    expect_none(&sources().iter().flat_map(imports_between_dialects).collect::<Vec<_>>());
+}
+
+#[test]
+fn a_forbidden_import_is_found_in_every_spelling() {
+    let check = |text| layer_violations(&snippet("crates/core/src/domain/pool.rs", text)).len();
+    for bad in [
+        "use crate::signing;",
+        "use crate::{codec::A, signing::{B, C}};",
+        "fn f() { crate::signing::sign() }",
+        "use super::super::signing::B;",
+        "use crate::*;",
+    ] {
+        assert_eq!(check(bad), 1, "{bad}");
+    }
+    for good in ["use crate::domain::state::State;", "// crate::signing", "use super::signing;"] {
+        assert_eq!(check(good), 0, "{good}");
+    }
+    let redis = snippet("crates/api/src/api/redis/handlers.rs", "use crate::api::{nuix::Seat, redis::Error};");
+    assert_eq!(imports_between_dialects(&redis).len(), 1);
+}
