@@ -21,7 +21,7 @@ LONGEST_LIFE = 2.5  # seconds between two kills
 
 
 def arguments():
-    parser = argparse.ArgumentParser(prog="scripts/campaign agent", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/soak agent", description=__doc__)
     parser.add_argument("what", choices=["agent"])
     parser.add_argument("--count", type=int, default=50, help="how many kills (default: 50)")
     parser.add_argument("--seed", type=int, default=None, help="of what is random (default: the time)")

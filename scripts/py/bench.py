@@ -25,9 +25,6 @@ import demo
 import etcd
 import local
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "tools"))
-from measure.proxy import Link, Proxy
-
 REPORT_BYTES = 1_234  # what the generator's reports carry
 POOLS = 256  # one for each connection that edits
 SEATS = 1_000  # more than connections: what is measured is taking and giving back, not being refused
@@ -163,8 +160,7 @@ class Bench:
         options = self.options
         local.say(f"three nodes of ours{'' if options.no_etcd else f' and of etcd {etcd.version(options.etcd)}'} in {self.folder}")
         if options.delay:
-            self.proxy = Proxy()
-            self.proxy.links.default_factory = lambda: Link(delay=options.delay / 2_000)
+            self.proxy = options.new_proxy(options.delay)
         self.ours = Ours(self.folder / "ours", options.tls, self.binary, self.advertise)
         if options.old:
             self.old = Ours(self.folder / "old", options.tls, shutil.which(options.old), self.advertise)
@@ -365,8 +361,9 @@ def measure(bench):
     print("\n".join([*table(bench), "", *(f"- {check}" for check in checks)]))
 
 
-def main():
+def main(new_proxy):
     options = arguments()
+    options.new_proxy = new_proxy
     folder = tempfile.mkdtemp(prefix="quartermaster-bench-")
     bench = Bench(options, folder)
     try:
@@ -380,7 +377,3 @@ def main():
     finally:
         bench.down()
         shutil.rmtree(folder, ignore_errors=True)
-
-
-if __name__ == "__main__":
-    main()

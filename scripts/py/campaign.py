@@ -27,7 +27,7 @@ HOSTILE_REQUESTS = 30_000
 
 
 def arguments():
-    parser = argparse.ArgumentParser(prog="scripts/campaign", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/soak", description=__doc__)
     parser.add_argument("what", choices=["kills", "pauses", "restarts", "hostile", "seats"],
                         help="kill -9 of the leader; SIGSTOP of the leader; kill -9 of every node; bad requests of every "
                         "kind; logins that race for seats")

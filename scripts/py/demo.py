@@ -198,9 +198,7 @@ def run_until_stopped(cluster, fleet):
         local.reap()
 
 
-def main():
-    from sample import Sample  # in scripts/tools, which the campaigns that import this file do not see
-
+def main(Sample):
     parser = argparse.ArgumentParser(prog="scripts/demo", description=__doc__)
     parser.add_argument("--once", action="store_true", help="check everything, kill the leader under load, and end")
     parser.add_argument("--dir", help="where the cluster lies (default: a new directory, removed at the end)")
@@ -247,7 +245,3 @@ def main():
         if not options.dir:
             shutil.rmtree(folder, ignore_errors=True)
     local.say("done")
-
-
-if __name__ == "__main__":
-    main()

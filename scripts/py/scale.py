@@ -39,7 +39,7 @@ TICKS = os.sysconf("SC_CLK_TCK")
 
 
 def arguments():
-    parser = argparse.ArgumentParser(prog="scripts/campaign scale", description=__doc__,
+    parser = argparse.ArgumentParser(prog="scripts/soak scale", description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)  # fmt: skip
     parser.add_argument("scale")
     parser.add_argument("--sizes", default=",".join(map(str, SIZES)), help="slaves (default: %(default)s)")

@@ -28,6 +28,7 @@ def script(name: str) -> Any:
 
 local = script("local")
 
+START_SECONDS = 60.0
 STOP_SECONDS = 20.0
 CLOCK_FORMAT = "%Y-%m-%d %H:%M:%S"
 
@@ -172,21 +173,34 @@ class Node:
         )
         self.daemon: Daemon | None = None
 
-    def start(self, seconds: float = 30) -> None:
+    def command_line(self) -> list[object]:
         listen = ["--listen", self.api.removeprefix("http://"), "--metrics-listen", self.metrics.removeprefix("http://")]
-        command = [self.binary, "serve", "--data-dir", self.data, *listen, "--peer-listen", self.peer, "--plain-http", *self.more]
-        daemon = self.daemon = Daemon(command, self.log, self.clock)
+        listen += ["--peer-listen", f"127.0.0.1:{self.peer_port}"]
+        return [self.binary, "serve", "--data-dir", self.data, *listen, "--plain-http", *self.more]
 
-        def ready() -> tuple[bool, str]:
-            if daemon.process.poll() is not None:
-                raise Problem(f"the node ended with {daemon.process.returncode}:\n{daemon.last_words()}")
-            try:
-                answer = ask(self.metrics, "GET", "/readyz?verbose")
-            except Problem as problem:
-                return False, str(problem)
-            return answer.status == 200, answer.text
+    def spawn(self) -> None:
+        """Starts the node without waiting for it."""
+        self.daemon = Daemon(self.command_line(), self.log, self.clock)
 
-        local.wait_for("the node serves", seconds, ready)
+    def start(self, seconds: float = START_SECONDS) -> None:
+        self.spawn()
+        self.wait_until_ready(seconds)
+
+    def readiness(self) -> tuple[bool, str]:
+        """Returns whether the node is ready, and the reason. Fails if its process has exited."""
+        if self.daemon and self.daemon.process.poll() is not None:
+            raise Problem(f"{self.data.name} exited with {self.daemon.process.returncode}:\n{self.daemon.last_words()}")
+        try:
+            answer = ask(self.metrics, "GET", "/readyz?verbose")
+        except Problem as problem:
+            return False, str(problem)
+        return answer.status == 200, answer.text
+
+    def is_ready(self) -> bool:
+        return self.readiness()[0]
+
+    def wait_until_ready(self, seconds: float = START_SECONDS) -> None:
+        local.wait_for(f"{self.data.name} is ready", seconds, self.readiness)
 
     def stop(self) -> int:
         """Its exit code; 0 if it does not run."""

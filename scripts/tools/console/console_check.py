@@ -344,7 +344,7 @@ STEPS += [Day.odd_names, Day.lose_leader, Day.lose_majority, Day.replace_node, D
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="scripts/campaign browser", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/soak browser", description=__doc__)
     parser.add_argument("--screenshots", type=Path, metavar="DIR", help="saves each page in light, dark and as on a phone")
     options = parser.parse_args()
     if options.screenshots:

@@ -11,22 +11,23 @@ import sys
 import tarfile
 import tempfile
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from datetime import datetime
 from pathlib import Path
 
 from author import PASSWORD, Author
 from compat import UTC
+from harness import Cluster, Member
 from nodes import Clock, Node, Problem, ask, local, run, say
 
-from measure.lists import begin
+from measure.lists import install_license
 
-# Elections are to happen where the campaign asks for them, also on a busy machine.
+# Elections are to happen where the test asks for them, also on a busy machine.
 TIMERS = ["--heartbeat-ms", 150, "--election-min-ms", 1000, "--election-max-ms", 2000]
 SLAVES = 20
 # The most files that released versions accept in a snapshot.
 RELEASED_FILES = 10_000
-MOST_TABLES = 300
+MAX_TABLES = 300
 FLUSHES = "quartermaster_db_flush_duration_seconds"
 
 
@@ -44,44 +45,23 @@ def until(what: str, holds: Callable[[], bool], seconds: int = 300) -> None:
 
 
 def wait_until_merged(node: Node) -> None:
-    until("its tables are merged", lambda: tables(node) < MOST_TABLES)
+    until("its tables are merged", lambda: tables(node) < MAX_TABLES)
 
 
-class Cluster:
-    """Nodes, and what was acknowledged to their one client."""
+class Workload:
+    """One client of a cluster, with the totals that were acknowledged to it."""
 
-    def __init__(self, binary: Path, home: Path, settings: Sequence[object]) -> None:
-        self.home, self.nodes = home, [Node(binary, home / "n1", home / "n1.log", None, settings)]
-        self.by = Author(self.nodes[0], Clock(home / "clock", datetime.now(UTC)), home)
-        self.hurry = Clock(home / "clock", datetime.now(UTC))
-        self.hurry.environment = {"LD_PRELOAD": str(home / "hurry.so")}
+    def __init__(self, cluster: Cluster[Member]) -> None:
+        self.cluster, self.home, self.nodes = cluster, cluster.home, cluster.members
+        self.by = Author(self.nodes[0], Clock(self.home / "clock", datetime.now(UTC)), self.home)
+        self.hurry = Clock(self.home / "clock", datetime.now(UTC))
+        self.hurry.environment = {"LD_PRELOAD": str(self.home / "hurry.so")}
         self.reports = self.used = self.sessions = self.most_tables = 0
-
-    def form(self) -> None:
         subprocess.run(
             ["gcc", "-shared", "-fPIC", "-O2", "-o", self.home / "hurry.so", Path(__file__).with_name("hurry.c")], check=True
         )
-        begin(self.by)
+        install_license(self.by)
         self.by.install(201, "seats", {"label": "Seats", "seats": [{"type": "review", "count": 5}]})
-        for _ in range(2):
-            self.join()
-
-    def join(self) -> Node:
-        name = f"n{len(self.nodes) + 1}"
-        node, ticket = (
-            Node(self.by.node.binary, self.home / name, self.home / f"{name}.log", None, self.by.node.more),
-            self.home / f"{name}.ticket",
-        )
-        self.nodes.append(node)
-        self.by.command(0, "cluster", "ticket", "--operator-dir", self.home / "operator", "--host", "127.0.0.1", "--out", ticket)
-        places = ["--data-dir", node.data, "--peer", node.peer, "--api", node.api]
-        self.by.offline(0, "cluster", "join", *places, "--ticket", ticket, "--node-name", name)
-        node.start(300)
-        self.by.command(
-            0, "cluster", "promote", max(member["id"] for member in self.by.do(200, "GET", "/api/v1/cluster")["members"])
-        )
-        self.check()
-        return node
 
     def check(self) -> None:
         if self.by.surprises:
@@ -165,7 +145,7 @@ class Cluster:
             raise Problem(f"{node.data.name} reports {found} bytes and sessions, not {self.used} and {self.sessions}")
 
     def join_by_snapshot(self) -> None:
-        node = self.join()
+        node = self.cluster.add_voter(300)
         if "the snapshot is installed" not in node.log.read_text(encoding="utf-8"):
             raise Problem("the new node got no snapshot")
         self.check_use(node)
@@ -178,7 +158,7 @@ class Cluster:
         self.by.command(0, "backup", "save", backup)
         for old in self.nodes:
             old.stop()
-        node = Node(self.by.node.binary, self.home / "restored", self.home / "restored.log", None)
+        node = Member(self.cluster, len(self.nodes) + 1)
         self.nodes.append(node)
         places = ["--data-dir", node.data, "--operator-dir", operator, "--peer", node.peer, "--api", node.api]
         self.by.offline(0, "cluster", "restore", backup, *places, "--host", "127.0.0.1", "--node-name", "restored")
@@ -195,37 +175,37 @@ def column_sum(report: Path, table: str, column: str) -> int:
         return sum(int(row[column]) for row in csv.DictReader(io.TextIOWrapper(file, encoding="utf-8-sig")))
 
 
-def grow_old(cluster: Cluster, flushes: int) -> None:
+def grow_old(workload: Workload, flushes: int) -> None:
     for tenth in range(1, 11):
-        cluster.age(flushes // 10, tenth)
+        workload.age(flushes // 10, tenth)
         say(f"{tenth * flushes // 10} flushes")
         if tenth in (1, 10):
-            cluster.measure(f"after {tenth * flushes // 10} flushes")
-    cluster.purge()
-    cluster.join_by_snapshot()
-    cluster.restore()
+            workload.measure(f"after {tenth * flushes // 10} flushes")
+    workload.purge()
+    workload.join_by_snapshot()
+    workload.restore()
 
 
-def upgrade(cluster: Cluster, new: Path) -> None:
+def upgrade(workload: Workload, new: Path) -> None:
     """A released cluster gets too many tables for a snapshot, which strands its third voter. Then it is upgraded."""
-    first, second, stranded = cluster.nodes
+    first, second, stranded = workload.nodes
     stranded.stop()
     for node in (first, second):
-        cluster.restart(node, hurried=True)
+        workload.restart(node, hurried=True)
     while min(tables(first), tables(second)) <= RELEASED_FILES + 500:
         for _ in range(200):
-            cluster.step()
+            workload.step()
             time.sleep(0.002)
     for node in (first, second):
-        cluster.restart(node, hurried=False)
-    cluster.purge()
+        workload.restart(node, hurried=False)
+    workload.purge()
     try:
         stranded.start(15)
     except local.Problem:
         say(f"the nodes have {tables(first)} and {tables(second)} tables")
     if "too many files" not in stranded.log.read_text(encoding="utf-8"):
         raise Problem(f"the third voter is not stranded:\n{stranded.log.read_text(encoding='utf-8')[-500:]}")
-    leads = cluster.by.do(200, "GET", "/api/v1/cluster")["leader"] == 1
+    leads = workload.by.do(200, "GET", "/api/v1/cluster")["leader"] == 1
     for node in (stranded, second, first) if leads else (stranded, first, second):
         node.stop()
         node.binary, began = new, time.monotonic()
@@ -234,14 +214,15 @@ def upgrade(cluster: Cluster, new: Path) -> None:
         wait_until_merged(node)
         merged = time.monotonic() - began
         say(f"{node.data.name} was ready after {ready:.0f} s, and had {tables(node)} tables after {merged:.0f} s")
-    client = ["--addr", first.api, "--user", "admin", "--password-file", cluster.by.password_file]
+    workload.cluster.binary = new
+    client = ["--addr", first.api, "--user", "admin", "--password-file", workload.by.password_file]
     until("it is finalized", lambda: run(new, ["cluster", "upgrade", "--finalize", "--yes", *client]).returncode == 0)
-    cluster.join_by_snapshot()
-    cluster.restore()
+    workload.join_by_snapshot()
+    workload.restore()
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="scripts/campaign age", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/soak age", description=__doc__)
     parser.add_argument("kind", choices=["age"], help=argparse.SUPPRESS)
     choice = parser.add_mutually_exclusive_group()
     choice.add_argument("--flushes", type=int, default=100_000, help="how often each node flushes (default: %(default)s)")
@@ -249,24 +230,26 @@ def main() -> None:
     choice.add_argument("--old", type=Path, help="instead: upgrade an aged cluster of this binary, with a stranded voter")
     options, binary = parser.parse_args(), Path(os.environ["QUARTERMASTER_BIN"]).resolve()
     with tempfile.TemporaryDirectory(prefix="quartermaster-age-") as folder:
-        cluster = Cluster(options.old.resolve() if options.old else binary, Path(folder), [] if options.minutes else TIMERS)
+        cluster = Cluster(
+            Member, options.old.resolve() if options.old else binary, Path(folder), [] if options.minutes else TIMERS
+        )
         try:
-            cluster.form()
+            cluster.form(3)
+            workload = Workload(cluster)
             if options.old:
-                upgrade(cluster, binary)
+                upgrade(workload, binary)
             elif options.minutes:
-                cluster.trickle(60 * options.minutes)
-                cluster.check_use(cluster.by.node)
-                cluster.measure(f"after {options.minutes} minutes")
+                workload.trickle(60 * options.minutes)
+                workload.check_use(workload.by.node)
+                workload.measure(f"after {options.minutes} minutes")
             else:
-                grow_old(cluster, options.flushes)
-            if cluster.most_tables > MOST_TABLES:
-                raise Problem(f"a node had {cluster.most_tables} tables")
+                grow_old(workload, options.flushes)
+            if workload.most_tables > MAX_TABLES:
+                raise Problem(f"a node had {workload.most_tables} tables")
         except (Problem, local.Problem) as problem:
             sys.exit(f"error: {problem}")
         finally:
-            for node in cluster.nodes:
-                node.kill()
+            cluster.close()
 
 
 if __name__ == "__main__":

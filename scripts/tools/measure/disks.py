@@ -11,9 +11,7 @@ import time
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
-from nodes import Daemon, Problem, local
-
-from measure.faults import START_SECONDS
+from nodes import START_SECONDS, Daemon, Problem, local
 
 # From linux/fs.h: the file system stops at once, and writes neither data nor its journal any more.
 FS_IOC_SHUTDOWN = 0x8004587D

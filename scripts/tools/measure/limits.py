@@ -1,4 +1,4 @@
-"""scripts/campaign limits: one hostile reporter among honest ones, on a node with a limited address space.
+"""scripts/soak limits: one hostile reporter among honest ones, on a node with a limited address space.
 
 The honest slaves send ten times a usual hour's load. The hostile one goes past each limit of its account, until the
 node takes nothing more from it. Only that account may be refused, and the honest totals must be exact.
@@ -115,7 +115,7 @@ def check(by: Author, slaves: int, floods: bool) -> None:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="scripts/campaign limits", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/soak limits", description=__doc__)
     parser.add_argument("kind", choices=["limits"], help=argparse.SUPPRESS)
     parser.add_argument("--slaves", type=int, default=100_000, help="honest slaves of one unbound account")
     parser.add_argument("--address-space", type=int, default=4, metavar="GIB", help="as `ulimit -v`")

@@ -1,4 +1,4 @@
-"""scripts/campaign lists: how long pages of /api/v1 and of the console take on one node with many slaves, pools and days.
+"""scripts/soak lists: how long pages of /api/v1 and of the console take on one node with many slaves, pools and days.
 
 Each slave is named by a pool. Every tenth pool is over its quota each day. One slave of each pool reports on the closed
 days, and all of them on the last. The node's clock is moved by libfaketime.
@@ -51,6 +51,11 @@ def begin(by: Author) -> None:
     names = ["--name", "lists", "--zone", "UTC", "--host", "127.0.0.1"]
     by.offline(0, "cluster", "init", *places, *names, "--admin-password-file", by.password_file)
     node.start()
+    install_license(by)
+
+
+def install_license(by: Author) -> None:
+    """Signs in, trusts a new issuer, and installs a large quota."""
     token = by.do(201, "POST", "/api/v1/tokens", {"label": "lists"})["token"]
     by.token("admin", token)
     by.who["browser"] = {"Cookie": f"qm={token}"}
@@ -93,7 +98,7 @@ def measure(by: Author, method: str, path: str, who: str = "admin") -> None:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="scripts/campaign", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/soak", description=__doc__)
     parser.add_argument("kind", choices=["lists"])
     parser.add_argument("--slaves", type=int, default=100_000)
     parser.add_argument("--pools", type=int, default=10_000)

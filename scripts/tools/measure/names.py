@@ -18,9 +18,10 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from author import PASSWORD
-from nodes import Answer, Daemon, Problem, local, run
+from harness import Member, done
+from nodes import START_SECONDS, Answer, Problem, local, run
 
-from measure.faults import START_SECONDS, Cluster, Member, done
+from measure.faults import FaultyCluster, FaultyMember
 
 DOMAIN = "cluster.test"
 HEADER_BYTES = 12
@@ -62,14 +63,14 @@ class NameServer:
         return query[:2] + struct.pack("!5H", flags, 1, bool(record), 0, 0) + question + record
 
 
-class NamedMember(Member):
+class NamedMember(FaultyMember):
     """A node from `cluster prepare`, with TLS on all ports but that of the metrics."""
 
     cluster: "NamedCluster"
 
     def __init__(self, cluster: "NamedCluster", number: int) -> None:
         super().__init__(cluster, number)
-        self.host, self.log = f"{self.name}.{DOMAIN}", cluster.home / f"{self.name}.log"
+        self.host = f"{self.name}.{DOMAIN}"
         self.api = f"https://{self.host}:{cluster.api_port}"
         self.move_to(number)
 
@@ -77,12 +78,12 @@ class NamedMember(Member):
         """Changes its address in the DNS. It listens there from its next start."""
         self.ip = self.cluster.addresses[self.host] = f"{self.cluster.subnet}.{last_byte}"
 
-    def start(self) -> None:
+    def command_line(self) -> list[object]:
         cluster = self.cluster
         listen = [f"--listen={self.ip}:{cluster.api_port}", f"--peer-listen={self.ip}:{cluster.peer_port}"]
         files = ["--data-dir", self.data, "--prepared", cluster.home / "nodes" / f"{self.name}.node"]
         metrics = f"--metrics-listen={self.metrics.removeprefix('http://')}"
-        self.daemon = Daemon([cluster.binary, "serve", *files, *listen, metrics], self.log, None)
+        return [cluster.binary, "serve", *files, *listen, metrics]
 
     def ask(self, method: str, path: str, body: object = None) -> Answer:
         # This process does not use the name servers.
@@ -104,7 +105,7 @@ class NamedMember(Member):
         return super().command(*arguments, "--ca", self.cluster.ca, then=then)
 
 
-class NamedCluster(Cluster):
+class NamedCluster(FaultyCluster):
     """Its `binary` is a script that enters the mount namespace."""
 
     def __init__(self, binary: Path, shim: Path, home: Path) -> None:
@@ -138,13 +139,11 @@ class NamedCluster(Cluster):
         password = ["--admin-password-file", self.home / "password"]
         done(run(self.binary, ["cluster", "prepare", *files, *ports, *password, *self.addresses]))
         for member in self.members:
-            member.start()
+            member.spawn()
         for member in self.members:
             member.wait_until_ready()
         first = self.members[0]
-        token = local.wait_for("there is a token", START_SECONDS, first.new_token)
-        local.write_secret(self.home / "token", token)
-        self.authorization = f"Bearer {token}"
+        self.sign_in()
 
         def all_vote() -> tuple[bool, str]:
             roles = [member["role"] for member in first.ask("GET", "cluster?consistency=stale").json()["members"]]

@@ -19,7 +19,7 @@ from typing import NamedTuple
 
 from nodes import Problem, local, run, say
 
-from measure.faults import HANGS, Cluster, Member, build_shim
+from measure.faults import HANGS, FaultyCluster, FaultyMember, build_shim
 from measure.names import NamedCluster, SlowlyNamedCluster
 
 AGREES_SECONDS = 5.0
@@ -52,7 +52,7 @@ class Word(NamedTuple):
     exit_code: int
 
     @staticmethod
-    def of(member: Member) -> "Word":
+    def of(member: FaultyMember) -> "Word":
         is_ready, status = member.is_ready(), member.command("status", "-o", "json", "--timeout", "3s")
         cluster = json.loads(status.stdout)["cluster"] if status.stdout else {}
         return Word(is_ready, cluster.get("leader") is not None and cluster.get("quorum_lost_ms") is None, status.returncode)
@@ -61,7 +61,7 @@ class Word(NamedTuple):
 class Trial:
     """One case on a cluster of its own. It goes on after a miss, to show all of them."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: FaultyCluster) -> None:
         self.cluster = cluster
         self.misses: list[str] = []
         self.since = time.monotonic()
@@ -79,10 +79,10 @@ class Trial:
     def elapsed(self) -> float:
         return time.monotonic() - self.since
 
-    def serve(self, members: Sequence[Member], seconds: float = SERVES_SECONDS) -> None:
+    def serve(self, members: Sequence[FaultyMember], seconds: float = SERVES_SECONDS) -> None:
         """Each of these nodes must take a write in time."""
 
-        def takes_write(member: Member) -> bool:
+        def takes_write(member: FaultyMember) -> bool:
             while self.elapsed() < NEVER_SECONDS:
                 if member.is_ready() and member.write() == 200:
                     return True
@@ -109,7 +109,7 @@ class Trial:
         with ThreadPoolExecutor(len(members)) as pool:
             before, answers, after = (
                 list(pool.map(Word.of, members)),
-                list(pool.map(Member.write, members)),
+                list(pool.map(FaultyMember.write, members)),
                 list(pool.map(Word.of, members)),
             )
         if any(answer != 200 for answer in answers):
@@ -149,7 +149,7 @@ def busy_slow_disks(trial: Trial) -> None:
     trial.cluster.slow_down(0, 500)
     trial.begin(f"syncs of 500 ms, and {WRITERS_PER_NODE} writers at each node")
 
-    def refused(member: Member) -> int:
+    def refused(member: FaultyMember) -> int:
         count = 0
         while trial.elapsed() < NEVER_SECONDS:
             count += member.write() != 200
@@ -231,7 +231,7 @@ def throttled(trial: Trial) -> None:
         leader.write({"bytes": 1, "source": secrets.token_hex(100)} for _ in range(100))
     for link in trial.cluster.links([away], [leader, other]):
         link.bits_per_second = THROTTLED_BITS_PER_SECOND
-    away.start()
+    away.spawn()
     trial.begin(f"{away.name} comes back over 1 Mbit/s, {BACKLOG_BYTES / 1e6:.0f} MB of log behind")
     trial.agree()
     least = 8 * BACKLOG_BYTES / THROTTLED_BITS_PER_SECOND
@@ -313,7 +313,7 @@ def dns_failover(trial: Trial) -> None:
     leader.kill()
     trial.begin(f"the first name server is dead, and the leader {leader.name} is killed")
     trial.serve(followers)
-    leader.start()
+    leader.spawn()
     trial.begin(f"{leader.name} starts again")
     trial.serve(trial.cluster.members, RESTART_SECONDS)
     expect_lookup_warning(trial, "takes more than")
@@ -327,7 +327,7 @@ def dns_restart(trial: Trial) -> None:
     for member in trial.cluster.members:
         member.kill()
     for member in trial.cluster.members:
-        member.start()
+        member.spawn()
     trial.begin("both name servers are dead, and all nodes start again")
     trial.serve(trial.cluster.members, RESTART_SECONDS)
     expect_lookup_warning(trial, "Temporary failure in name resolution")
@@ -341,7 +341,7 @@ def dns_moved(trial: Trial) -> None:
     for member in cluster.named:
         member.move_to(100 + member.id)
     for member in cluster.named:
-        member.start()
+        member.spawn()
     trial.begin("the first name server is dead, and all nodes start at new addresses")
     trial.serve(cluster.members, RESTART_SECONDS + RESOLVER_SECONDS)
 
@@ -410,7 +410,7 @@ def passes(name: str, binary: Path, shim: Path, home: Path) -> bool:
     say(name)
     home.mkdir()
     size, case = CASES[name]
-    kind = SlowlyNamedCluster if name == "dns-forming" else NamedCluster if name.startswith("dns-") else Cluster
+    kind = SlowlyNamedCluster if name == "dns-forming" else NamedCluster if name.startswith("dns-") else FaultyCluster
     try:
         trial = Trial(kind(binary, shim, home))
     except Problem as problem:
@@ -428,7 +428,7 @@ def passes(name: str, binary: Path, shim: Path, home: Path) -> bool:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="scripts/campaign network", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/soak network", description=__doc__)
     parser.add_argument("kind", choices=["network"], help=argparse.SUPPRESS)
     parser.add_argument("--case", action="append", choices=CASES, help="run only this case; may be given several times")
     parser.add_argument("--keep", type=Path, metavar="DIR", help="a new directory that keeps the nodes' data and logs")

@@ -47,7 +47,7 @@ def outage(by: Author, leader: int, days: int) -> None:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="scripts/campaign outage", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/soak outage", description=__doc__)
     parser.add_argument("kind", choices=["outage"], help=argparse.SUPPRESS)
     parser.add_argument("--old", type=Path, required=True, help="a released binary")
     binaries = {"old": parser.parse_args().old, "new": Path(os.environ["QUARTERMASTER_BIN"])}

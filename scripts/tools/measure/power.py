@@ -20,10 +20,11 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 from author import PASSWORD
-from nodes import Daemon, Problem, ask, ended, local, run, say
+from harness import done
+from nodes import START_SECONDS, Daemon, Problem, ask, ended, local, run, say
 
 from measure.disks import ALL_SYNCS, KINDS, NO_SYNCS, Disk, Mains, reaches_its_sync, system
-from measure.faults import START_SECONDS, Cluster, Member, done
+from measure.faults import FaultyCluster, FaultyMember
 
 # Longer than the minute in which any node may repeat its join.
 BOOT_SECONDS = 90
@@ -40,7 +41,7 @@ class Site:
     def __init__(self, mains: Mains, home: Path, cleanup: contextlib.ExitStack, count: int) -> None:
         self.mains, self.lot, self.home, self.cleanup, self.count = mains, mains.lot, home, cleanup, count
         self.disks: dict[str, Disk] = {}
-        self.cluster = Cluster(mains.binary, mains.shim, home)
+        self.cluster = FaultyCluster(mains.binary, mains.shim, home)
         home.mkdir()
 
     def disk(self, name: str, kind: str | None = None) -> Disk:
@@ -53,24 +54,24 @@ class Site:
         self.cleanup.callback(daemon.kill)
         return daemon
 
-    def form(self, size: int) -> list[Member]:
+    def form(self, size: int) -> list[FaultyMember]:
         for number in range(1, size + 1):
             self.disk(f"n{number}")
         self.cleanup.callback(self.cluster.close)
         self.cluster.form(size)
         return self.cluster.members
 
-    def cut(self, members: Sequence[Member], at_random: bool = True) -> None:
+    def cut(self, members: Sequence[FaultyMember], at_random: bool = True) -> None:
         daemons = [member.daemon for member in members if member.daemon]
         self.mains.cut(daemons, [self.disks[member.name] for member in members], at_random)
 
-    def boot(self, members: Sequence[Member]) -> None:
+    def boot(self, members: Sequence[FaultyMember]) -> None:
         for member in members:
-            member.start()
+            member.spawn()
         for member in self.cluster.members:
             member.wait_until_ready()
 
-    def counted(self, member: Member) -> int:
+    def counted(self, member: FaultyMember) -> int:
         """The bytes of all days, by a linearizable read."""
 
         def days() -> tuple[list[int] | None, str]:
@@ -92,14 +93,14 @@ class Site:
 class Load:
     """A slave for each node. It repeats a report until that is acknowledged, and never afterwards."""
 
-    def __init__(self, members: Sequence[Member], lot: random.Random) -> None:
+    def __init__(self, members: Sequence[FaultyMember], lot: random.Random) -> None:
         self.acknowledged: list[int] = []
         self.is_ending, self.is_aborted = threading.Event(), threading.Event()
         self.threads = [threading.Thread(target=self.report, args=(one, random.Random(lot.random()))) for one in members]
         for thread in self.threads:
             thread.start()
 
-    def report(self, member: Member, lot: random.Random) -> None:
+    def report(self, member: FaultyMember, lot: random.Random) -> None:
         for sequence in itertools.takewhile(lambda _: not self.is_ending.is_set(), itertools.count(1)):
             sizes = [lot.randrange(1, 100) for _ in range(lot.randrange(1, 20))]
             rows = [{"bytes": size, "source": f"source {lot.randrange(100)}"} for size in sizes]
@@ -144,7 +145,7 @@ def nodes(site: Site) -> Case:
             starting = lot.choice(victims)
             starting.sync_file.write_text(f"{lot.randrange(1, START_SYNCS)}\n", encoding="utf-8")
             for member in victims:
-                member.start()
+                member.spawn()
             assert starting.daemon
             reaches_its_sync(starting.daemon)
             starting.sync_file.unlink()
@@ -321,12 +322,12 @@ def commands(site: Site) -> Case:
     cluster, password = site.cluster, site.home / "password"
     first, second = site.disk("n1"), site.disk("n2")
     site.cleanup.callback(cluster.close)
-    one, two = Member(cluster, 1), Member(cluster, 2)
+    one, two = FaultyMember(cluster, 1), FaultyMember(cluster, 2)
     one.data, two.data = first.path / "data", second.path / "data"
     operator = ["--operator-dir", first.path / "operator", "--host", "127.0.0.1"]
     password.write_text(PASSWORD, encoding="utf-8")
 
-    def where(member: Member) -> list[object]:
+    def where(member: FaultyMember) -> list[object]:
         return ["--data-dir", member.data, "--peer", member.peer, "--api", member.api, "--node-name", member.name]
 
     init = ["cluster", "init", *where(one), *operator, "--name", "power", "--admin-password-file", password]
@@ -445,7 +446,7 @@ def run_cases(names: Sequence[str], mains: Mains, home: Path, count: int) -> lis
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="scripts/campaign power", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/soak power", description=__doc__)
     parser.add_argument("kind", choices=["power"], help=argparse.SUPPRESS)
     parser.add_argument("--case", action="append", choices=CASES, help="run only this case; may be given several times")
     parser.add_argument("--count", type=int, default=30, help="rounds of `nodes`; `agent` has three quarters (default: 30)")

@@ -1,4 +1,4 @@
-"""scripts/campaign report: the time and the memory of a true-up report on a long journal.
+"""scripts/soak report: the time and the memory of a true-up report on a long journal.
 
 One node gets seat sessions and refused checkouts, and is restarted, so that its peak memory is that of the report.
 """
@@ -73,7 +73,7 @@ def measure(node: Node, home: Path) -> None:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="scripts/campaign report", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/soak report", description=__doc__)
     parser.add_argument("kind", choices=["report"], help=argparse.SUPPRESS)
     parser.add_argument("--refusals", type=int, default=300_000)
     refusals = parser.parse_args().refusals

@@ -21,9 +21,9 @@ from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from nodes import ROOT, ask, basic
+from nodes import ROOT, Problem, ask, basic, say
 from packages.load import expect
-from packages.stack import Problem, run, say, wait_for
+from packages.stack import run, wait_for
 
 SOURCES, HANGING = 1_000, 100
 EXPIRES_MS = int(time.time() + 10 * 86_400) * 1_000
@@ -154,7 +154,7 @@ def campaign(work: Path, binary: Path) -> None:
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(prog="scripts/campaign sources", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/soak sources", description=__doc__)
     parser.add_argument("kind", help=argparse.SUPPRESS)
     parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="quartermaster-sources-") as folder:

@@ -9,10 +9,12 @@ import os
 import ssl
 from pathlib import Path
 
+from nodes import Problem, say
+
 from packages import engine
 from packages.kubernetes import Kubelet, forwarded_port, get, start_control_plane
-from packages.load import CREATE_POOL, Cluster, Load, early_zone, expect
-from packages.stack import ROOT, Problem, run, say, wait_for
+from packages.load import CREATE_POOL, Api, Load, early_zone, expect
+from packages.stack import ROOT, run, wait_for
 
 CHART = ROOT / "packaging/chart"
 UPDATE_SECRET = (
@@ -46,7 +48,7 @@ class Operator:
         expect(not self.kubelet.faults, f"no pod has failed: {self.kubelet.faults[:3]}")
 
 
-def voters(cluster: Cluster, count: int) -> dict[str, int]:
+def voters(cluster: Api, count: int) -> dict[str, int]:
     """Their ids, once there are so many and no other member."""
 
     def missing() -> list[str]:
@@ -57,7 +59,7 @@ def voters(cluster: Cluster, count: int) -> dict[str, int]:
     return {member["name"]: member["id"] for member in cluster.ask("cluster")["members"]}
 
 
-def install(operator: Operator) -> Cluster:
+def install(operator: Operator) -> Api:
     for kind in ("ServiceMonitor", "PrometheusRule"):
         version = {"name": "v1", "served": True, "storage": True}
         version["schema"] = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
@@ -87,10 +89,10 @@ def install(operator: Operator) -> Cluster:
         "quartermaster license add acme.lic",
         f"quartermaster {CREATE_POOL}",
     )
-    return Cluster(urls(3), ca, password)
+    return Api(urls(3), ca, password)
 
 
-def lose_claim(operator: Operator, cluster: Cluster, number: int) -> None:
+def lose_claim(operator: Operator, cluster: Api, number: int) -> None:
     name, before = f"quartermaster-{number}", voters(cluster, 3)
     operator.types(f"kubectl delete pvc/data-{name} pod/{name}")
     wait_for("the refusal", lambda: [] if "--replace" in (log := operator.kubelet.log(name)) else [log[-500:]])
@@ -143,7 +145,7 @@ def campaign(operator: Operator) -> None:
 
 
 def main() -> None:
-    argparse.ArgumentParser(prog="scripts/campaign chart", description=__doc__).parse_args()
+    argparse.ArgumentParser(prog="scripts/soak chart", description=__doc__).parse_args()
     folder = engine.isolate()
     with engine.running(folder):
         run("scripts/stack", "image")

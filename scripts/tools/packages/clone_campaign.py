@@ -9,9 +9,11 @@ import re
 import time
 from pathlib import Path
 
+from nodes import Problem, say
+
 from packages import engine, stack
 from packages.load import expect
-from packages.stack import ROOT, Problem, compose, run, say, wait_for
+from packages.stack import ROOT, compose, run, wait_for
 from packages.stack_campaign import published
 
 
@@ -67,7 +69,7 @@ def campaign(folder: Path) -> None:
 
 
 if __name__ == "__main__":
-    argparse.ArgumentParser(prog="scripts/campaign clone", description=__doc__).parse_args()
+    argparse.ArgumentParser(prog="scripts/soak clone", description=__doc__).parse_args()
     try:
         own_folder = engine.isolate(engine.fetch_toolchain)
         with engine.running(own_folder):

@@ -3,7 +3,9 @@
 import re
 from pathlib import Path
 
-from packages.stack import Problem, run
+from nodes import Problem
+
+from packages.stack import run
 
 
 def bare_debian(folder: Path, *packages: str) -> None:

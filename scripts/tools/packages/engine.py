@@ -9,9 +9,11 @@ import tempfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+from nodes import Problem
+
 from packages import image
 from packages.debian import bare_debian
-from packages.stack import ROOT, Problem, run, wait_for
+from packages.stack import ROOT, run, wait_for
 
 INSIDE = "QM_ENGINE_FOLDER"
 

@@ -14,10 +14,12 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
+from nodes import Problem, say
+
 from packages.debian import bare_debian
 from packages.load import early_zone, expect
 from packages.machine import NAMES, Machine, connect
-from packages.stack import ROOT, Problem, run, say, wait_for
+from packages.stack import ROOT, run, wait_for
 
 RELEASE = "35f2d7e"
 DATA = "/var/lib/quartermaster"
@@ -191,7 +193,7 @@ def campaign(packages: Path | None, old: Path | None) -> int:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="scripts/campaign package", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/soak package", description=__doc__)
     parser.add_argument("--packages", type=Path, metavar="DIR", help="packages that are there already")
     parser.add_argument("--old", type=Path, metavar="BINARY", help=f"a build of {RELEASE}; without it, one is made")
     parser.add_argument("--inside", type=Path, help=argparse.SUPPRESS)

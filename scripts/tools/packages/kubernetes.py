@@ -11,7 +11,9 @@ import time
 from pathlib import Path
 from typing import Any
 
-from packages.stack import Problem, run, wait_for
+from nodes import Problem
+
+from packages.stack import run, wait_for
 
 NETWORK = "pods"
 

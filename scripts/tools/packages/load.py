@@ -10,7 +10,9 @@ import time
 import urllib.request
 from typing import Any
 
-from packages.stack import PATIENCE, Problem, say, wait_for
+from nodes import Problem, say
+
+from packages.stack import PATIENCE, wait_for
 
 SLAVE = "00000000-0000-4000-8000-00000000CAFE"
 CREATE_POOL = f"pool create campaign --quota 1GB --slave {SLAVE}"
@@ -27,8 +29,8 @@ def early_zone() -> str:
     return f"Etc/GMT{(time.gmtime().tm_hour + 8) % 24 - 12:+d}"
 
 
-class Cluster:
-    """The nodes' APIs, by the nodes' names."""
+class Api:
+    """A client for nodes that run in containers, by node name."""
 
     def __init__(self, urls: dict[str, str], ca: str, password: str) -> None:
         self.urls = urls
@@ -61,7 +63,7 @@ class Cluster:
 class Load(threading.Thread):
     """One slave, in the pool of CREATE_POOL, that repeats each report until it is acknowledged."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: Api) -> None:
         super().__init__(daemon=True)
         self.cluster, self.sending, self.ended = cluster, threading.Lock(), threading.Event()
         self.reports = self.bytes = self.repeated = 0

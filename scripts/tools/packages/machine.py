@@ -4,7 +4,9 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from packages.stack import Problem, run, wait_for
+from nodes import Problem
+
+from packages.stack import run, wait_for
 
 NAMES = ("n1", "n2", "n3", "admin")
 

@@ -9,11 +9,12 @@ import os
 import shlex
 import shutil
 import subprocess
-import sys
 import tarfile
 import time
 from collections.abc import Callable
 from typing import Any
+
+from nodes import Problem, say
 
 from packages import boards, image
 
@@ -22,14 +23,6 @@ NODES = ("n1", "n2", "n3")
 CA_FILE = ROOT / "target/stack/ca.pem"
 PATIENCE = 180
 """Seconds that each step of a start may take."""
-
-
-class Problem(Exception):
-    """What went wrong, for the user."""
-
-
-def say(text: str) -> None:
-    print(f"==> {text}", file=sys.stderr, flush=True)
 
 
 def run(*command: object, shown: bool = False) -> bytes:
@@ -120,10 +113,10 @@ def wait_until_serving() -> dict[str, Any]:
     return found
 
 
-def build(release: bool) -> None:
+def build(pgo: bool) -> None:
     say("making the package")
     folder = ROOT / "target/image"
-    image.build(folder, *(["--release"] if release else []))
+    image.build(folder, *(["--pgo"] if pgo else []))
     images = (ROOT / "Dockerfile").read_text(encoding="utf-8").partition("\n# The images.")[2].partition("\n")[2]
     prebuilt = "FROM scratch AS build\nADD node.tar /image/node/\nADD demo.tar /image/demo/\n"
     (folder / "Dockerfile").write_text(prebuilt + images, encoding="utf-8")
@@ -185,7 +178,7 @@ def main() -> None:
     stop = commands.add_parser("down", help="remove the containers, and keep the data")
     stop.add_argument("-v", "--volumes", action="store_true", help="delete the data, too")
     for command in (start, commands.add_parser("image", help="only build the images")):
-        command.add_argument("--release", action="store_true", help="as for scripts/package")
+        command.add_argument("--pgo", "--release", action="store_true", help="as for scripts/package")
     options = parser.parse_args()
     if binary := os.environ.get("QUARTERMASTER_BIN"):
         os.environ["QUARTERMASTER_BIN"] = os.path.abspath(binary)
@@ -199,11 +192,11 @@ def main() -> None:
             f"{problem}\nhint: start the engine, and join the group docker; `sudo docker compose up` works, too"
         ) from None
     if options.command == "image":
-        build(options.release)
+        build(options.pgo)
     elif options.command == "up":
         compose("config", "--quiet")
         if not options.no_build:
-            build(options.release)
+            build(options.pgo)
         up(not options.no_demo)
     elif options.command == "down":
         down(options.volumes)

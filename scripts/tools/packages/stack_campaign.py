@@ -9,17 +9,18 @@ import time
 from collections.abc import Callable
 
 from compat import parse_time
+from nodes import Problem, say
 
 from packages import boards, engine, stack
-from packages.load import CREATE_POOL, Cluster, Load, early_zone, expect
-from packages.stack import NODES, Problem, compose, containers, run, say, wait_for
+from packages.load import CREATE_POOL, Api, Load, early_zone, expect
+from packages.stack import NODES, compose, containers, run, wait_for
 
 
-def published() -> Cluster:
+def published() -> Api:
     """The nodes, through their published ports."""
     found = containers()
     ca, password = (stack.setup_file(found["n1"], name) for name in ("operator/ca.pem", "admin.password"))
-    return Cluster({name: stack.url(found[name]) for name in NODES}, ca, password)
+    return Api({name: stack.url(found[name]) for name in NODES}, ca, password)
 
 
 def prometheus() -> str:
@@ -135,7 +136,7 @@ def campaign() -> None:
 
 
 def main() -> None:
-    argparse.ArgumentParser(prog="scripts/campaign stack", description=__doc__).parse_args()
+    argparse.ArgumentParser(prog="scripts/soak stack", description=__doc__).parse_args()
     with engine.running(engine.isolate()):
         try:
             campaign()

@@ -13,7 +13,7 @@ from compat import UTC, parse_toml
 from nodes import Answer, Daemon, Problem, run
 
 from released import exits, questions, surface, user_files
-from released.compare import Difference, differences, lost_lines
+from released.compare import Difference, differences, lost_lines, without_wording
 from released.corrections import corrected
 from released.opened import Opened, opened, unpack
 from released.record import seen, shown
@@ -91,6 +91,8 @@ def changes(one: questions.Question, answer: Answer) -> Iterator[Difference]:
     yield from differences(one["status"], answer.status, "status")
     yield from differences(one["kind"], answer.kind, "content type")
     old, new = one["answer"], shown(answer)
+    if one["path"].startswith("/api/v1/") and "json" in one["kind"]:
+        old, new = without_wording(old), without_wording(new)
     texts = "json" not in one["kind"] and isinstance(old, list) and isinstance(new, list)
     yield from lost_lines(old, new) if texts else differences(old, new)
 

@@ -1,11 +1,15 @@
 """Compares what was answered with what is answered: more is welcome, less or something else is not."""
 
+import re
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 VARIES = "<varies>"
 """Stands in a recorded answer for what changes from run to run: it must be there, with any value."""
 ABSENT = "<absent>"
+ERROR_TEXTS = (".error.message", ".error.hint", ".refusal.message", ".explanation.rule")
+"""Programs rely on the `code` and `numbers` beside these texts."""
+SENTENCES = (".text", ".explanation.since")
 
 
 class Difference(NamedTuple):
@@ -50,6 +54,19 @@ def differences(old: Any, new: Any, path: str = "") -> Iterator[Difference]:
             yield from differences(*pair, f"{path}[{number}]")
     elif not same(old, new):
         yield Difference(path, old, new)
+
+
+def without_wording(answer: Any, path: str = "") -> Any:
+    """Returns a response of our own API with each sentence reduced to its numbers, because wording may change."""
+    if isinstance(answer, dict):
+        return {key: without_wording(value, f"{path}.{key}") for key, value in answer.items()}
+    if isinstance(answer, list):
+        return [without_wording(value, path) for value in answer]
+    if not isinstance(answer, str) or answer == VARIES:
+        return answer
+    if path.endswith(ERROR_TEXTS):
+        return VARIES
+    return " ".join(sorted(set(re.findall(r"\d+", answer)))) if path.endswith(SENTENCES) else answer
 
 
 def lost_lines(old: list[str], new: list[str]) -> Iterator[Difference]:

@@ -1,4 +1,4 @@
-"""scripts/campaign upgrade: a cluster of a released build becomes one of this build, node by node, under load.
+"""scripts/soak upgrade: a cluster of a released build becomes one of this build, node by node, under load.
 
 Three voters, and clients that report all the time through all of them and try again until each report is counted. After each
 step every node must have counted exactly what was acknowledged, and all must agree on the journal. Nodes go back to the released
@@ -11,7 +11,7 @@ Each release is upgraded directly; since 0.3 also a cluster that has formed from
     git worktree add ../0.2 35f2d7e
     git worktree add ../0.3 7a7d9ae
     for old in ../0.[123]; do (cd $old && scripts/cargo build --release); done
-    scripts/campaign upgrade --old ../0.[123]/target/release/quartermaster
+    scripts/soak upgrade --old ../0.[123]/target/release/quartermaster
 
 This build is QUARTERMASTER_BIN.
 """
@@ -271,7 +271,7 @@ class Upgrade:
 
 def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
-        prog="scripts/campaign upgrade", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+        prog="scripts/soak upgrade", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("upgrade", nargs="?", help=argparse.SUPPRESS)
     parser.add_argument("--old", type=Path, nargs="+", action="extend", required=True, help="the released builds")
