@@ -1,15 +1,18 @@
-//! Errors in our JSON format: `{"error":{"code","message","numbers","hint","done"}}`. There is no `_` arm.
+//! Formats errors for the native API: `{"error":{"code","message","numbers","hint","done"}}`.
+//!
+//! The texts of refusals come from [`refusal_messages`]. All other errors get theirs here.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use hyper::StatusCode;
 use hyper::header::{ALLOW, CONNECTION, HeaderName, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
+use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_replica::Unavailable;
 use serde_json::{Value, json};
 
 use super::schema::{Done, ErrorDetail, ErrorResponse, Timestamp};
 use crate::api::error::{ApiError, BadRequest, complete_reply, token_expired};
-use crate::api::refusal_messages;
+use crate::api::refusal_messages::{self, Description, RefusalMessage};
 use crate::api::request::Head;
 use crate::api::response::Response;
 use crate::api::shown;
@@ -55,7 +58,7 @@ impl ErrorMessage {
     }
 }
 
-/// The reply to an error. A 503 or 504 also has a header that says whether a write certainly did not happen.
+/// Returns the response for an error. A 503 or 504 has a header that says whether a write may have taken effect.
 pub(super) fn response(head: &Head, error: &ApiError) -> Response {
     let ErrorMessage { status, code, message, numbers, hint, done, headers } = error_message(head, error);
     let mut response = Response::json(
@@ -66,7 +69,7 @@ pub(super) fn response(head: &Head, error: &ApiError) -> Response {
     complete_reply(head, error, response)
 }
 
-/// The reply to a read that this node refuses in its present state. No rule decided it, so there is no record.
+/// Returns a 409 for a read that this node cannot serve in its current state. Unlike a refusal, it is not journaled.
 pub(super) fn conflict(code: &'static str, message: String, numbers: Value, hint: &str) -> Response {
     let error = ErrorDetail { code: code.into(), message, numbers, hint: hint.to_owned(), done: Done::No };
     Response::json(StatusCode::CONFLICT, &ErrorResponse { error })
@@ -76,34 +79,33 @@ fn error_message(head: &Head, error: &ApiError) -> ErrorMessage {
     match error {
         ApiError::BadRequest(bad_request) => self::bad_request(head, bad_request),
         ApiError::AuthError(auth_error) => self::auth_error(*auth_error),
-        ApiError::Refused(refusal) => {
-            let refusal_messages::RefusalMessage { status, message, numbers, hint } =
-                refusal_messages::refusal(refusal);
-            let message = describe(status, numbers.code(), message, hint).numbers(numbers.numbers());
-            match status {
-                StatusCode::UNAUTHORIZED => challenge(message),
-                // An administrator may lift the limit at any time.
-                StatusCode::TOO_MANY_REQUESTS => message.with(RETRY_AFTER, "60"),
-                _ => message,
-            }
-        }
+        ApiError::Refused(refusal) => refused(refusal),
         ApiError::Unavailable(unavailable) => self::unavailable(unavailable),
-        ApiError::NotFound { what, name } => describe(
-            StatusCode::NOT_FOUND,
-            "not_found",
-            format!("no such {what}: {}", shown(name)),
-            "see the list of them",
-        )
-        .numbers(json!({"what": what, "name": shown(name)})),
+        ApiError::NotFound { what, name } => {
+            let name = shown(name);
+            let Description { status, message, hint, .. } = refusal_messages::describe_not_found(what, &name);
+            describe(status, "not_found", message, hint).numbers(json!({"what": what, "name": name}))
+        }
         ApiError::License(problem) => {
             describe(StatusCode::BAD_REQUEST, problem.code(), problem.to_string(), problem.hint())
         }
         ApiError::TooLate { write } => {
-            let hint = if *write { "read before you send it again, or use an idempotency key" } else { "try again" };
+            let hint = if *write { "check whether the write took effect before retrying, or use an idempotency key" } else { "try again" };
             let message =
-                describe(StatusCode::GATEWAY_TIMEOUT, "too_late", "there was no response before the deadline", hint);
+                describe(StatusCode::GATEWAY_TIMEOUT, "too_late", "the request timed out", hint);
             ErrorMessage { done: if *write { Done::Unknown } else { Done::No }, ..message }
         }
+    }
+}
+
+fn refused(refusal: &Refusal) -> ErrorMessage {
+    let RefusalMessage { status, message, numbers, hint } = refusal_messages::refusal(refusal);
+    let message = describe(status, numbers.code(), message, hint).numbers(numbers.numbers());
+    match status {
+        StatusCode::UNAUTHORIZED => challenge(message),
+        // An administrator may lift the limit at any time.
+        StatusCode::TOO_MANY_REQUESTS => message.with(RETRY_AFTER, "60"),
+        _ => message,
     }
 }
 
@@ -113,64 +115,64 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorMessage {
         BadRequest::UnknownPath => describe(
             StatusCode::NOT_FOUND,
             "unknown_path",
-            format!("there is nothing at {}", shown(&head.shown_path())),
+            format!("path {} not found", shown(&head.shown_path())),
             "GET /api/v1/openapi.json lists every path",
         ),
         BadRequest::WrongMethod { allow } => describe(
             StatusCode::METHOD_NOT_ALLOWED,
             "wrong_method",
-            format!("this path knows {allow}"),
+            format!("method not allowed; this path supports {allow}"),
             "use one of these methods",
         )
         .with(ALLOW, allow),
-        BadRequest::NotUtf8 => describe(bad, "not_utf8", "path or query are not UTF-8", "percent-encode UTF-8"),
+        BadRequest::NotUtf8 => describe(bad, "not_utf8", "the path or query is not valid UTF-8", "encode it as percent-encoded UTF-8"),
         BadRequest::BadQuery { name, what } => describe(
             bad,
             "bad_query",
-            format!("query parameter {name}: {}", shown(what)),
-            "correct or leave out the parameter",
+            format!("invalid query parameter {name}: {}", shown(what)),
+            "correct or remove the parameter",
         )
         .numbers(json!({"parameter": name})),
         BadRequest::BadHeader { name, what } => {
-            describe(bad, "bad_header", format!("header {name}: {what}"), "correct or leave out the header")
+            describe(bad, "bad_header", format!("invalid header {name}: {what}"), "correct or remove the header")
                 .numbers(json!({"header": name}))
         }
         BadRequest::BadBody { what } => {
             describe(bad, "bad_body", what.clone(), "see the schema in /api/v1/openapi.json")
         }
         BadRequest::TooDeep { limit } => {
-            describe(bad, "too_deep", format!("the body nests deeper than {limit}"), "flatten it")
+            describe(bad, "too_deep", format!("the request body is nested more than {limit} levels deep"), "reduce the nesting")
                 .numbers(json!({"limit": limit}))
         }
         BadRequest::TooLarge { limit_bytes } => describe(
             StatusCode::PAYLOAD_TOO_LARGE,
             "too_large",
-            format!("the body is larger than {limit_bytes} bytes"),
-            "send less at once; usage can be streamed as application/x-ndjson",
+            format!("the request body is larger than {limit_bytes} bytes"),
+            "send less data per request; usage can be streamed as application/x-ndjson",
         )
         .numbers(json!({"limit_bytes": limit_bytes}))
         .with(CONNECTION, "close"),
         BadRequest::TooSlow => describe(
             StatusCode::REQUEST_TIMEOUT,
             "too_slow",
-            "the body did not come in time",
-            "send it faster, or less",
+            "timed out reading the request body",
+            "send a smaller body, or check the connection",
         )
         .with(CONNECTION, "close"),
         BadRequest::CutOff { what } => {
-            describe(bad, "cut_off", format!("the body is not whole: {}", shown(what)), "send it again")
+            describe(bad, "cut_off", format!("the request body is incomplete: {}", shown(what)), "send the request again")
                 .with(CONNECTION, "close")
         }
         BadRequest::Compressed => describe(
             StatusCode::UNSUPPORTED_MEDIA_TYPE,
             "compressed",
-            "compressed bodies are not read",
-            "send the body as it is",
+            "compressed request bodies are not supported",
+            "send the body uncompressed",
         ),
         BadRequest::WrongType { wants } => describe(
             StatusCode::UNSUPPORTED_MEDIA_TYPE,
             "wrong_type",
-            format!("this route reads {wants}"),
+            format!("unsupported content type; expected {wants}"),
             "set Content-Type accordingly",
         ),
     }
@@ -188,22 +190,22 @@ fn auth_error(auth_error: AuthError) -> ErrorMessage {
         AuthError::Anonymous => challenge(describe(
             unauthorized,
             "unauthenticated",
-            "this needs a credential",
-            "send Authorization: Bearer TOKEN (POST /api/v1/login gives one) or Basic",
+            "authentication is required",
+            "use Basic authentication, or send `Authorization: Bearer TOKEN` with a token from POST /api/v1/login",
         )),
         AuthError::Unreadable => challenge(describe(
             unauthorized,
             "unauthenticated",
             "the Authorization header is neither Bearer nor Basic",
-            "send Authorization: Bearer TOKEN or Basic",
+            "send `Authorization: Bearer TOKEN`, or use Basic authentication",
         )),
         AuthError::Wrong => challenge(describe(
             unauthorized,
             "wrong_credentials",
-            "user and password, or the token, are not good",
+            "invalid credentials",
             "log in again",
         )),
-        // It has the code of any invalid token, which is what clients look for before they log in again.
+        // Clients log in again when they see this code, so an expired token shares it with an invalid one.
         AuthError::Expired { at } => challenge(
             describe(unauthorized, "wrong_credentials", token_expired(at), "log in again, or create a new token")
                 .numbers(json!({"expired": Timestamp::from(at)})),
@@ -211,30 +213,24 @@ fn auth_error(auth_error: AuthError) -> ErrorMessage {
         AuthError::LockedOut { retry_after_s } => describe(
             StatusCode::TOO_MANY_REQUESTS,
             "locked_out",
-            "too many failed logins of this user from this address",
-            "wait, use a token, or have an administrator lift it: quartermaster user unlock NAME",
+            "too many failed logins for this user from this address",
+            "wait, use a token, or ask an administrator to run `quartermaster user unlock NAME`",
         )
         .numbers(json!({"retry_after_s": retry_after_s}))
         .with(RETRY_AFTER, &retry_after_s.to_string()),
-        AuthError::Forbidden { needs } => describe(
-            StatusCode::FORBIDDEN,
-            "not_allowed",
-            format!("this needs the right {}", needs.name()),
-            "ask an administrator for a role that has it",
-        )
-        .numbers(json!({"needs": needs.name()})),
+        AuthError::Forbidden { needs } => refused(&Refusal::NotAllowed { needs }),
         AuthError::Busy => describe(
             StatusCode::SERVICE_UNAVAILABLE,
             "busy",
-            "too many passwords wait to be checked",
-            "try again in a moment; a token costs nothing to check",
+            "too many password checks are in progress",
+            "try again in a moment, or use a token, which is faster to verify",
         )
         .with(RETRY_AFTER, "1"),
         AuthError::LicenseEnded => describe(
             StatusCode::FORBIDDEN,
             "license_ended",
-            "the license that this account needs has expired",
-            "ask an administrator to install a license that is valid",
+            "the license for this account has expired",
+            "ask an administrator to install a valid license",
         ),
     }
 }
@@ -244,17 +240,17 @@ fn unavailable(unavailable: &Unavailable) -> ErrorMessage {
     let message = unavailable.to_string();
     let retry = |message: ErrorMessage| message.with(RETRY_AFTER, "1");
     match unavailable {
-        Unavailable::NoLeader => retry(describe(busy, "no_leader", message, "try again, here or at another node")),
+        Unavailable::NoLeader => retry(describe(busy, "no_leader", message, "try again on this node or another one")),
         Unavailable::Unknown => {
-            let hint = "read before you send it again, or send it again with the same idempotency key";
+            let hint = "check whether the write took effect before retrying, or retry with the same idempotency key";
             ErrorMessage { done: Done::Unknown, ..describe(StatusCode::GATEWAY_TIMEOUT, "unknown", message, hint) }
         }
         Unavailable::Busy => retry(describe(busy, "busy", message, "try again in a moment")),
         Unavailable::TooLarge { bytes, most } => {
-            describe(StatusCode::PAYLOAD_TOO_LARGE, "too_large", message, "send less at once")
+            describe(StatusCode::PAYLOAD_TOO_LARGE, "too_large", message, "send less data per request")
                 .numbers(json!({"bytes": bytes, "limit_bytes": most}))
         }
-        Unavailable::NotServing(_) => retry(describe(busy, "not_serving", message, "ask another node")),
+        Unavailable::NotServing(_) => retry(describe(busy, "not_serving", message, "try another node")),
         Unavailable::TimeNotSet => {
             let hint = "check the clocks, then run `quartermaster cluster time --accept`";
             retry(describe(busy, "not_serving", message, hint))
