@@ -11,10 +11,10 @@ use super::request::Head;
 use super::response::Response;
 use super::submit::needs_upgrade;
 
-/// Most tags in `If-Match`.
+/// Maximum number of tags in `If-Match`.
 const TAGS: usize = 16;
 
-/// An object's entity tag, with its quotation marks; `None` before rules 7.
+/// Returns an object's quoted entity tag, or `None` before rules 7.
 pub(super) fn etag(state: &State, object: Object<'_>) -> Option<String> {
     object.version(state).map(quoted)
 }
@@ -24,7 +24,7 @@ pub(super) fn quoted(version: Version) -> String {
 }
 
 impl Response {
-    /// Adds the header `ETag`, if there is a tag.
+    /// Adds an `ETag` header if there is a tag.
     #[must_use]
     pub(super) fn with_etag(self, etag: Option<&String>) -> Response {
         match etag {
@@ -34,7 +34,7 @@ impl Response {
     }
 }
 
-/// The command under the condition that the request's headers set, if they set one.
+/// Wraps a command in the precondition from the request's headers, if there is one.
 pub(super) fn conditional(head: &Head, rules: u32, command: Command) -> Result<Command, ApiError> {
     let Some(condition) = condition(head)? else { return Ok(command) };
     if rules < RULES_7 {
@@ -52,19 +52,19 @@ fn condition(head: &Head) -> Result<Option<Condition>, BadRequest> {
     match (&matching[..], &not_matching[..]) {
         ([], []) => Ok(None),
         ([], ["*"]) => Ok(Some(Condition::Absent)),
-        (_, [_, ..]) => Err(bad("If-None-Match", "only *, and not together with If-Match")),
+        (_, [_, ..]) => Err(bad("If-None-Match", "only * is supported, and not together with If-Match")),
         (["*"], []) => Ok(Some(Condition::Exists)),
         (tags, []) => {
             let texts: Option<Vec<&str>> = tags.iter().map(|tag| opaque(tag)).collect();
             let texts = texts.filter(|texts| texts.len() <= TAGS);
-            let texts = texts.ok_or_else(|| bad("If-Match", "*, or what ETag said, with its quotation marks"))?;
-            // a tag that we never made matches nothing
+            let texts = texts.ok_or_else(|| bad("If-Match", "expected * or an ETag value, including its quotes"))?;
+            // A tag that is not one of ours is valid syntax, but never matches.
             Ok(Some(Condition::OneOf(texts.into_iter().filter_map(from_hex).collect())))
         }
     }
 }
 
-/// What is between a tag's quotation marks. A proxy that compresses a response marks its tag as weak; it is still ours.
+/// Strips the quotes from a tag. Weak tags are accepted, because a proxy that compresses a response weakens its tag.
 fn opaque(tag: &str) -> Option<&str> {
     tag.strip_prefix("W/").unwrap_or(tag).strip_prefix('"')?.strip_suffix('"')
 }

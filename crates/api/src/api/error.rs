@@ -1,4 +1,4 @@
-//! The errors of the API. A dialect sees no other error type, and formats them in its own way.
+//! The error type that all handlers return. Each dialect converts it to a response in its own format.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
@@ -27,28 +27,24 @@ pub enum BadRequest {
     /// A query parameter is invalid.
     BadQuery {
         name: &'static str,
-        /// What is wrong.
         what: String,
     },
     /// A header is invalid.
     BadHeader {
         name: &'static str,
-        /// What is wrong.
         what: String,
     },
     /// The body is invalid.
     BadBody {
-        /// What is wrong, and where.
+        /// The problem and its position in the body.
         what: String,
     },
     /// The body is nested too deeply.
     TooDeep {
-        /// The deepest nesting that is allowed.
         limit: usize,
     },
     /// The body is too large.
     TooLarge {
-        /// The largest size that is allowed.
         limit_bytes: usize,
     },
     /// The body did not arrive in time.
@@ -60,9 +56,9 @@ pub enum BadRequest {
     },
     /// The body is compressed.
     Compressed,
-    /// The content type is one that this route cannot read.
+    /// The route does not accept this content type.
     WrongType {
-        /// The content types that it reads.
+        /// The accepted content types.
         wants: &'static str,
     },
 }
@@ -70,13 +66,13 @@ pub enum BadRequest {
 /// Why a request failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ApiError {
-    /// It cannot be parsed or routed.
+    /// The request cannot be parsed or routed.
     BadRequest(BadRequest),
     /// The caller is not authenticated, or lacks a right.
     AuthError(AuthError),
-    /// A rule refused it.
+    /// The rules refused the command.
     Refused(Refusal),
-    /// This node cannot handle it.
+    /// This node cannot serve the request at the moment.
     Unavailable(Unavailable),
     /// The requested object does not exist.
     NotFound {
@@ -86,7 +82,7 @@ pub enum ApiError {
     },
     /// The license document is not accepted.
     License(LicenseError),
-    /// There was no answer before the deadline. For a write it is unknown whether it happened.
+    /// The deadline passed. A write may or may not have taken effect.
     TooLate {
         /// Whether the request might have changed something.
         write: bool,
@@ -128,7 +124,7 @@ pub(super) fn token_expired(at: Moment) -> String {
     format!("the token expired at {}", rfc3339(at))
 }
 
-/// Whether the request certainly did not change anything.
+/// Returns true if the request is known to have changed nothing.
 fn surely_not_done(error: &ApiError) -> bool {
     match error {
         ApiError::TooLate { write } => !write,
@@ -141,15 +137,16 @@ fn surely_not_done(error: &ApiError) -> bool {
     }
 }
 
-/// Completes the reply to an error, for all dialects: a 5xx is logged, and gets a header that says whether a write
-/// certainly did not happen.
+/// Finishes an error response in any dialect. A 5xx is logged and gets a header that tells the client whether it is
+/// safe to retry a write.
 #[must_use]
 pub fn complete_reply(head: &Head, error: &ApiError, response: Response) -> Response {
     if !response.status.is_server_error() {
         return response;
     }
     let status = response.status.as_u16();
-    let (request, path) = (head.shown_id(), head.shown_path());
-    tracing::error!(request, %path, status, ?error, "a request failed");
+    let request = head.shown_id();
+    let path = head.shown_path();
+    tracing::error!(request, %path, status, ?error, "request failed");
     response.with("quartermaster-write", if surely_not_done(error) { "not-done" } else { "unknown" })
 }

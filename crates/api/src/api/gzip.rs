@@ -1,4 +1,4 @@
-//! Compressed bodies, for APIs whose clients compress what they send.
+//! Reads gzip-compressed request bodies, which some vendors' clients send.
 
 use std::io::Read as _;
 
@@ -10,12 +10,10 @@ use super::error::BadRequest;
 use super::request::{Body, Head, in_utf8};
 
 impl Body {
-    /// Like [`Body::read`], and unpacks a body that is compressed with gzip. It has at most `limit` bytes, both as it is
-    /// sent and unpacked.
+    /// Like [`Body::read`], but also accepts gzip. `limit` applies to both the compressed and the decompressed size.
     ///
     /// # Errors
-    /// When it is longer, does not arrive in time, is cut off, is not what its `Content-Encoding` says, or is compressed
-    /// in another way.
+    /// When the body is too large, too slow, incomplete, not valid gzip, or in an unsupported encoding.
     pub async fn read_unpacked(&mut self, head: &Head, limit: usize) -> Result<Bytes, BadRequest> {
         let encoding = head.header(CONTENT_ENCODING).unwrap_or_default();
         if !["gzip", "x-gzip"].iter().any(|gzip| encoding.eq_ignore_ascii_case(gzip)) {
@@ -26,13 +24,13 @@ impl Body {
     }
 }
 
-/// Unpacks no more than one byte beyond the limit: a small body may stand for gigabytes.
+/// Decompresses at most one byte more than `limit`, because a small body can expand to gigabytes.
 fn unpack(packed: &[u8], limit: usize) -> Result<Vec<u8>, BadRequest> {
     let mut unpacked = Vec::new();
     let mut bounded = MultiGzDecoder::new(packed).take(limit as u64 + 1);
     bounded
         .read_to_end(&mut unpacked)
-        .map_err(|error| BadRequest::BadBody { what: format!("the body is not compressed with gzip: {error}") })?;
+        .map_err(|error| BadRequest::BadBody { what: format!("the request body is not valid gzip: {error}") })?;
     if unpacked.len() > limit { Err(BadRequest::TooLarge { limit_bytes: limit }) } else { Ok(unpacked) }
 }
 
@@ -60,15 +58,15 @@ mod tests {
     }
 
     #[test]
-    fn what_unpacks_to_far_more_is_not_unpacked() {
+    fn decompression_stops_at_the_limit() {
         let bomb = packed((0..16).map(|_| vec![0; 1 << 20]));
-        // whoever unpacked it to the end would find that it is cut off
+        // Decompressing to the end would fail with a different error, because the input is truncated.
         let half = &bomb[..bomb.len() / 2];
         assert_eq!(unpack(half, 1_000), Err(BadRequest::TooLarge { limit_bytes: 1_000 }));
     }
 
     #[test]
-    fn what_is_cut_off_or_no_gzip_is_refused() {
+    fn truncated_or_invalid_gzip_is_rejected() {
         let text = packed([b"{}".to_vec()]);
         for wrong in [&text[..text.len() - 1], b"{}", &[&text[..], b"{}"].concat()[..]] {
             assert!(matches!(unpack(wrong, 100), Err(BadRequest::BadBody { .. })), "{wrong:?}");

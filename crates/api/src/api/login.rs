@@ -1,4 +1,4 @@
-//! Logins for every dialect that has them: checks passwords and creates tokens.
+//! Password checks and token creation, shared by all dialects that have a login.
 
 use quartermaster_core::domain::account::user::{Actor, Token, TokenKind, UserCommand};
 use quartermaster_core::domain::command::Command;
@@ -16,18 +16,18 @@ use crate::auth::{AuthError, Caller, Credentials, token};
 
 /// A request for a token.
 pub struct TokenRequest {
-    /// The user that it is for.
+    /// The token's owner.
     pub user: Name,
-    /// Its kind, such as the token of a login or one that a program keeps.
+    /// Whether this is a login token, an API token or another kind.
     pub kind: TokenKind,
-    /// Its owner's name for it.
+    /// A description chosen by the owner.
     pub label: Name,
-    /// How long it is valid, in milliseconds.
+    /// The token's lifetime in milliseconds.
     pub ttl_ms: u64,
 }
 
-/// Checks a password against this node's state. If it is wrong there, but was changed since, checks it against the
-/// newest state of the cluster. Returns the caller, and how long a login's token is valid, in milliseconds.
+/// Checks a password against this node's state, and again against the latest state if the password has changed since.
+/// Returns the caller and the lifetime of a login token in milliseconds.
 ///
 /// # Errors
 /// When the password is wrong, or this node cannot check it.
@@ -55,11 +55,11 @@ pub async fn check_password(
     Ok((caller, here.state.settings.session_ms))
 }
 
-/// Creates a token. A repeated request cannot get the first token again, because only its hash is stored. Instead,
-/// `decide` rotates the token, so that the new one is valid.
+/// Creates a token. Only its hash is stored, so a retry cannot return the original token. Instead, `decide` rotates the
+/// token and the retry returns the new one.
 ///
 /// # Errors
-/// When a rule refuses it, or this node cannot handle it.
+/// When the command is refused, or this node cannot serve it.
 pub async fn make_token(
     cx: &Context,
     head: &Head,
@@ -75,9 +75,9 @@ pub async fn make_token(
     };
     let answer = submit(cx, head, &actor, key.as_ref(), &command(hash)).await?;
     let made = made_token(&answer).filter(|made| made.hash == hash);
-    // a preview creates no valid token
+    // A dry run stores nothing, so its token would not work.
     let token = if head.dry_run { String::new() } else { token };
-    let made = made.ok_or_else(|| Unavailable::NotServing("the repeated token could not be rotated".to_owned()))?;
+    let made = made.ok_or_else(|| Unavailable::NotServing("cannot rotate the token of the original request".to_owned()))?;
     Ok((token, made))
 }
 

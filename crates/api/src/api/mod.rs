@@ -1,6 +1,8 @@
-//! The HTTP APIs that clients use, called dialects. They share one trait and one request pipeline.
+//! The HTTP APIs, called dialects: the native API and five vendor-compatible ones. All of them implement [`Dialect`]
+//! and share one request pipeline.
 //!
-//! A dialect only translates. It never decides, retries, forwards or reads a clock. Dialects never import each other.
+//! A dialect only translates between HTTP and commands or state. It never makes decisions, retries, forwards requests
+//! or reads a clock, and it never imports another dialect.
 
 pub mod borrow_proof;
 mod condition;
@@ -48,20 +50,20 @@ pub use submit::{MAX_IDEMPOTENCY_KEY_BYTES, Preview, idempotency_key, submit};
 
 use crate::auth::{Access, AuthError, Caller, Credentials};
 
-/// The limits of a request. A node's configuration can change them.
+/// Size and time limits for requests. A node always uses the defaults; they are not configurable.
 #[derive(Debug, Clone)]
 pub struct Limits {
-    /// Largest body.
+    /// Maximum size of a request body.
     pub body_bytes: usize,
-    /// Largest license document.
+    /// Maximum size of a license document.
     pub license_bytes: usize,
-    /// Largest body of a request without a credential.
+    /// Maximum body size of an unauthenticated request.
     pub login_bytes: usize,
-    /// Longest stream of usage reports.
+    /// Maximum total size of a stream of usage reports.
     pub stream_bytes: usize,
-    /// How long one piece of a stream may take.
+    /// Maximum time to wait for the next chunk of a stream.
     pub chunk: Duration,
-    /// How long a stream or a long poll may continue after the request's own deadline.
+    /// Extra time that a stream or a long poll gets beyond the normal request deadline.
     pub stream: Duration,
 }
 
@@ -78,36 +80,34 @@ impl Default for Limits {
     }
 }
 
-/// The context that all dialects share.
+/// State and services shared by all dialects.
 pub struct Context {
     /// The replicated state.
     pub replica: Replica,
     /// Authenticates callers.
     pub access: Access,
-    /// The limits of a request.
     pub limits: Limits,
-    /// Metrics of the handled requests.
     pub request_metrics: RequestMetrics,
     /// The only folder from which licenses can be installed by file name; `None` disables this.
     pub license_folder: Option<PathBuf>,
-    /// Runs requests that may take long; `None`: they run on the thread that received them.
+    /// The runtime for slow requests. If `None`, they run on the thread that received them.
     pub offload: Option<Offload>,
-    /// Signs proofs, reports and backups; `None` when this node has no certificate of a cluster.
+    /// Signs proofs, reports and backups. `None` if this node has no cluster certificate.
     pub signer: Option<CurrentSigner>,
-    /// Held by a request that reads all audit records, so that they take turns.
+    /// Serializes requests that scan all audit records, because each scan is expensive.
     pub audit_turn: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Context {
-    /// A context for a replica.
+    /// Creates a context without a license folder, an offload runtime or a signer.
     #[must_use]
     pub fn new(replica: Replica, limits: Limits) -> Context {
-        let (access, request_metrics) = (Access::new(replica.clone()), RequestMetrics::default());
+        let access = Access::new(replica.clone());
         Context {
             access,
             replica,
             limits,
-            request_metrics,
+            request_metrics: RequestMetrics::default(),
             license_folder: None,
             offload: None,
             signer: None,
@@ -121,14 +121,14 @@ impl Context {
         Context { license_folder, ..self }
     }
 
-    /// The site that vendors bind licenses to; `None` when this node has no certificate of a cluster.
+    /// Returns the site id that vendors bind licenses to, or `None` if this node has no cluster certificate.
     #[must_use]
     pub fn site(&self) -> Option<[u8; 32]> {
         self.signer.as_ref()?.site()
     }
 
-    /// This node's own URL, as its cluster knows it. It is not taken from a request: some clients leave the port out of
-    /// `Host`, and HTTP/2 has no such header.
+    /// Returns this node's URL from the cluster membership. The `Host` header is no substitute: some clients omit the
+    /// port, and HTTP/2 does not send it.
     #[must_use]
     pub fn own_url(&self) -> String {
         let status = self.replica.status();
@@ -137,93 +137,90 @@ impl Context {
     }
 }
 
-/// Who may call an endpoint.
+/// The authorization that an endpoint requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Needs {
-    /// Anybody, without a credential.
+    /// No credentials are required.
     Public,
-    /// Anybody with a valid credential. What they may see or do depends on the user.
+    /// Any valid credentials. The handler decides what the user may see or do.
     Authenticated,
-    /// Anybody with this right.
+    /// Valid credentials with this right.
     Right(Right),
-    /// Anybody with a valid credential, even the token of a session that is closing. Such a token can ask for the
-    /// status of its jobs, and nothing else.
+    /// Any valid credentials, including the token of a closing session, which all other endpoints reject. This lets the
+    /// session poll the status of its jobs.
     Job,
 }
 
-/// A request that a dialect handles.
+/// A routed and authenticated request, as passed to a handler.
 pub struct Call {
-    /// The shared context.
     pub cx: Arc<Context>,
-    /// The request's head.
     pub head: Arc<Head>,
     pub route: &'static Route,
-    /// The values of the variables in the route's path.
+    /// The values of the route's path parameters.
     pub names: Names,
-    /// The body, not read yet.
+    /// The unread request body.
     pub body: Body,
     /// The caller; `None` for public endpoints only.
     pub caller: Option<Caller>,
-    /// The caller's credential.
     pub credentials: Option<Credentials>,
-    /// The state that the caller was authenticated with. A read uses it for its reply; a write releases it.
+    /// The state that the caller was authenticated against. A read responds from it; a write releases it.
     pub view: Option<View>,
 }
 
-/// One API: its routes, and everything else in which it differs from the others.
+/// An HTTP API: its routes, authentication scheme and error format.
 pub trait Dialect: 'static {
-    /// Its name in metrics and logs.
+    /// The dialect's name in metrics and logs.
     const NAME: &'static str;
-    /// The first path segments that belong to it.
+    /// The leading path segments that select this dialect.
     const PREFIXES: &'static [&'static str];
     /// Whether every path with GET also supports HEAD.
     const HEAD_IS_GET: bool = true;
     /// The route that handles OPTIONS on every known path, if the API supports that.
     const OPTIONS: Option<&'static Route> = None;
 
-    /// Its route table.
+    /// Returns the dialect's route table.
     fn router() -> &'static Router;
-    /// The path in the form that the route table uses.
+    /// Returns the request path in the form that the route table uses.
     ///
     /// # Errors
     /// When the path does not belong to this API.
     fn path(head: &Head) -> Result<Cow<'_, [String]>, BadRequest> {
         Ok(Cow::Borrowed(&head.path))
     }
-    /// The methods of a path, as written in the `Allow` header.
+    /// Returns the `Allow` header for a path.
     fn allow(template: &Template) -> String {
         template.methods().collect::<Vec<_>>().join(", ")
     }
-    /// The credential of a request. Most APIs support only Basic and Bearer.
+    /// Extracts the credentials of a request. The default supports Basic and Bearer.
     ///
     /// # Errors
-    /// When there is none, or the API does not support it.
+    /// When the credentials are missing or use an unsupported scheme.
     fn credentials(head: &Head) -> Result<Credentials, AuthError> {
         head.credentials.as_deref().cloned().map_or_else(|| Credentials::from_headers(&head.headers), Ok)
     }
-    /// Reads what applies to every route: how long the client waits, or that it only wants a preview.
+    /// Reads the options that apply to every route, such as the client's timeout or a dry run.
     ///
     /// # Errors
-    /// When that cannot be read.
+    /// When one of them is invalid.
     fn prepare(_cx: &Context, _head: &mut Head) -> Result<(), ApiError> {
         Ok(())
     }
-    /// Whether a request may take long, even if its route is quick.
+    /// Returns true if this request needs the extended deadline even though its route does not.
     fn is_long(_head: &Head) -> bool {
         false
     }
-    /// Handles a request. A dialect can add steps here that all its routes share, before and after the handler.
+    /// Calls the route's handler. A dialect overrides this to add steps that all its routes share.
     fn answer(call: &mut Call) -> impl Future<Output = router::Result> + Send {
         call.handle()
     }
-    /// Formats an error in the way of this API.
+    /// Converts an error to a response in this dialect's format.
     fn error(head: &Head, error: &ApiError) -> Response;
 }
 
-/// All dialects.
+/// Identifies a dialect at run time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DialectId {
-    /// Our own `/api/v1`. It also replies to requests whose path belongs to no dialect.
+    /// The native `/api/v1`. It also handles paths that belong to no other dialect.
     Native,
     /// Immuta's admin API.
     Immuta,
@@ -231,14 +228,14 @@ pub enum DialectId {
     Nuix,
     /// Splunk's licenser API.
     Splunk,
-    /// Elasticsearch's license API. The root and every path that begins with `_` belong to it.
+    /// Elasticsearch's license API, which owns `/` and every path that starts with `/_`.
     Elastic,
     /// Redis Enterprise's license API.
     Redis,
 }
 
 impl DialectId {
-    /// All of them.
+    /// Every dialect.
     pub const ALL: [DialectId; 6] = [
         DialectId::Native,
         DialectId::Immuta,
@@ -248,7 +245,7 @@ impl DialectId {
         DialectId::Redis,
     ];
 
-    /// The dialect of a path, which depends on the first segment.
+    /// Selects the dialect by the first segment of a path.
     #[must_use]
     pub fn of_path(path: &[String]) -> DialectId {
         let Some(first) = path.first().map(String::as_str) else { return DialectId::Elastic };
@@ -267,7 +264,7 @@ impl DialectId {
         if redis::Redis::PREFIXES.contains(&first) { DialectId::Redis } else { DialectId::Native }
     }
 
-    /// Its table of routes.
+    /// Returns the dialect's route table.
     #[must_use]
     pub fn router(self) -> &'static Router {
         match self {
@@ -280,7 +277,7 @@ impl DialectId {
         }
     }
 
-    /// Its name in metrics.
+    /// Returns the dialect's name in metrics.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -306,8 +303,8 @@ impl DialectId {
         }
     }
 
-    /// Handles a request. Nearly all requests are for our own API. The futures of the other dialects are boxed, so that
-    /// they do not make its future larger.
+    /// Handles a request. Nearly all traffic is native, so the futures of the other dialects are boxed to keep this one
+    /// small.
     pub async fn serve(self, cx: Arc<Context>, request: Request) -> Response {
         match self {
             DialectId::Native => serve::<native::Native>(cx, request).await,
@@ -320,7 +317,7 @@ impl DialectId {
     }
 }
 
-/// Writes gauges for the dashboards of other products, under the names that those products use.
+/// Writes vendor-compatible gauges, so that the vendors' existing dashboards work.
 pub fn gauges(text: &mut metrics::Exposition, state: &quartermaster_core::domain::state::State) {
     redis::gauges(text, state);
 }
@@ -337,21 +334,21 @@ impl Call {
         }
     }
 
-    /// The value of the path's nth variable, counted from 0.
+    /// Returns the path parameter at this zero-based position.
     #[must_use]
     pub fn name(&self, nth: usize) -> &str {
         self.names.get(nth).map_or("", String::as_str)
     }
 
-    /// The value of the path's only variable, as a number.
+    /// Parses the first path parameter as a number.
     ///
     /// # Errors
-    /// When it is not a number: then there is no such path.
+    /// When it is not a number, which is reported as an unknown path.
     pub fn number(&self) -> Result<u64, ApiError> {
         self.name(0).parse().map_err(|_no_number| BadRequest::UnknownPath.into())
     }
 
-    /// The state that the caller was authenticated with.
+    /// Returns the state that the caller was authenticated against.
     ///
     /// # Panics
     /// When called for a public endpoint or after a write, which have no view. That is a bug in the handler.
@@ -360,7 +357,7 @@ impl Call {
         self.view.as_ref().expect("a view exists only before a write, and not for public endpoints")
     }
 
-    /// The caller.
+    /// Returns the authenticated caller.
     ///
     /// # Panics
     /// When called for a public endpoint. That is a bug in the handler.
@@ -370,7 +367,7 @@ impl Call {
     }
 }
 
-/// Shortens text from a client for use in a message.
+/// Truncates client input before it is quoted in a message.
 #[must_use]
 pub fn shown(text: &str) -> String {
     if text.chars().count() <= MAX_NAME_CHARS {

@@ -1,5 +1,5 @@
-//! Runs work that may take long on another runtime. A node with few cores serves connections on the replica's own
-//! thread, which must not be blocked by a long list or a certificate.
+//! Runs slow requests on a separate runtime. A node with few cores serves connections on the replica's thread, which
+//! must not be blocked by work such as building a long list or signing a certificate.
 
 use std::sync::Arc;
 
@@ -12,14 +12,13 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::response::{BodyStream, Content, Response};
 
-/// How many pieces of a streamed body are made in advance: one is sent while the next is made.
+/// Number of chunks of a streamed body that are buffered, so that the next one is produced while one is being sent.
 const CHUNKS_AHEAD: usize = 1;
 
-/// Most requests of medium length that run on the replica's thread at a time. If all are ready at once, they take about
-/// 20 ms.
+/// Maximum number of medium-sized requests on the replica's thread. If all are ready at once, they take about 20 ms.
 const MEDIUM_REQUESTS: usize = 64;
 
-/// The runtime for such work.
+/// A handle to the runtime for slow requests.
 #[derive(Debug, Clone)]
 pub struct Offload {
     runtime: Handle,
@@ -27,21 +26,19 @@ pub struct Offload {
 }
 
 impl Offload {
-    /// Uses this runtime.
+    /// Creates a handle that spawns work on `runtime`.
     #[must_use]
     pub fn new(runtime: Handle) -> Offload {
         Offload { runtime, room_here: Arc::new(Semaphore::new(MEDIUM_REQUESTS)) }
     }
 
-    /// A permit for a request of medium length to run on the current thread, until the permit is dropped. `None`: too
-    /// many such requests are running.
+    /// Tries to acquire a permit to run a medium-sized request on the current thread.
     #[must_use]
     pub fn room_here(&self) -> Option<OwnedSemaphorePermit> {
         Arc::clone(&self.room_here).try_acquire_owned().ok()
     }
 
-    /// Starts the work on the runtime at once. The work is cancelled when this future is dropped. A panic in it is
-    /// raised again here.
+    /// Spawns `work` immediately. Dropping the returned future cancels it, and a panic in it is propagated to the caller.
     pub fn run<T: Send + 'static>(
         &self,
         work: impl Future<Output = T> + Send + 'static,
@@ -55,7 +52,7 @@ impl Offload {
         }
     }
 
-    /// Returns the same reply, but with the pieces of its body made on the runtime.
+    /// Moves the production of a streamed body to the offload runtime.
     #[must_use]
     pub fn offload_body(&self, response: Response) -> Response {
         match response.body {
@@ -100,14 +97,14 @@ mod tests {
     }
 
     #[test]
-    fn work_and_pieces_are_made_aside() {
+    fn work_and_chunks_run_on_the_offload_runtime() {
         let runtime = runtime();
         let offload = Offload::new(runtime.handle().clone());
         assert_eq!(alone(offload.run(async { here() })).as_deref(), Some("offload"));
         let named = stream::iter(0..3).map(|at| Ok(Bytes::from(format!("{at} {}", here().unwrap_or_default()))));
         let response = offload.offload_body(Response::stream("text/plain", Box::pin(named)));
         assert_eq!(response.status, StatusCode::OK);
-        let Content::Stream(chunks) = response.body else { panic!("it stays in pieces") };
+        let Content::Stream(chunks) = response.body else { panic!("the body is still a stream") };
         let all: Vec<_> = alone(chunks.map(Result::unwrap).collect());
         assert_eq!(all, ["0 offload", "1 offload", "2 offload"].map(Bytes::from));
     }
@@ -123,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn work_ends_with_whoever_waits_for_it() {
+    fn dropping_the_future_cancels_the_work() {
         let runtime = runtime();
         let offload = Offload::new(runtime.handle().clone());
         let (held, gone) = tokio::sync::oneshot::channel::<()>();
@@ -138,7 +135,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "a rule of thumb")]
-    fn a_panic_comes_back() {
+    fn panics_are_propagated() {
         let runtime = runtime();
         alone(Offload::new(runtime.handle().clone()).run(async { panic!("a rule of thumb") }));
     }

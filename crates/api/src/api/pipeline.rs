@@ -1,4 +1,4 @@
-//! The request pipeline: finds the route, authenticates the caller, calls the handler, formats errors and counts.
+//! The pipeline that every request passes through: routing, authentication, the handler, error formatting and metrics.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,21 +20,21 @@ use super::router::{Names, Route};
 use super::{Call, Context, Dialect, Needs, request_metrics};
 use crate::auth::{AuthError, Caller, Credentials};
 
-/// Longest body of a request that runs on the thread that received it: about twenty reports. A few connections with a
-/// thousand reports each would keep the replica from its peers for longer than they wait for their leader.
+/// Maximum body size (about 20 reports) of a request that always runs on the thread that received it. That thread may
+/// also run the replica, and a few batches of 1,000 reports could delay heartbeats long enough to cause an election.
 const QUICK_BYTES: u64 = 4 << 10;
-/// Longest body of a request of medium length, which runs on that thread only while few others do: about two hundred
-/// reports, which take a third of a millisecond.
+/// Maximum body size of a request that runs on the receiving thread if a permit is available. This is about 200
+/// reports, or 0.3 ms of work.
 const MEDIUM_BYTES: u64 = 32 << 10;
 
-/// The reply header with the request's id.
+/// The response header with the request id.
 pub(super) const REQUEST_ID: HeaderName = HeaderName::from_static("quartermaster-request-id");
-/// The reply header with the position of the record that answers the request, if there is one.
+/// The response header with the sequence number of the request's journal record, if it has one.
 const RECORD: HeaderName = HeaderName::from_static("quartermaster-record");
-/// The reply header that marks a preview, which changes nothing.
+/// The response header that marks a dry run.
 const DRY_RUN: HeaderName = HeaderName::from_static("quartermaster-dry-run");
 
-/// Finds the route of a request, and the values of its path variables.
+/// Returns the route of a request and its path parameters.
 fn find<D: Dialect>(head: &Head) -> Result<(&'static Route, Names), BadRequest> {
     let path = D::path(head)?;
     let (template, names) = D::router().find(&path, head.method.as_str()).ok_or(BadRequest::UnknownPath)?;
@@ -50,7 +50,7 @@ fn find<D: Dialect>(head: &Head) -> Result<(&'static Route, Names), BadRequest> 
     }
 }
 
-/// Handles a request.
+/// Handles a request and records its metrics. Every error becomes a response in the dialect's format.
 pub(super) async fn serve<D: Dialect>(cx: Arc<Context>, request: Request) -> Response {
     let started = Instant::now();
     let Request { mut head, body } = request;
@@ -58,13 +58,16 @@ pub(super) async fn serve<D: Dialect>(cx: Arc<Context>, request: Request) -> Res
     let counters = Arc::clone(&cx);
     let (path, result, mut rest) = match found {
         Ok((route, names)) => {
-            let (is_long, is_quick) = if D::is_long(&head) { (true, false) } else { (route.is_long, route.is_quick) };
+            let is_slow = D::is_long(&head);
+            let is_long = is_slow || route.is_long;
+            let is_quick = !is_slow && route.is_quick;
             let deadline = head.deadline + if is_long { cx.limits.stream } else { Duration::ZERO };
             let write = head.method != Method::GET && head.method != Method::HEAD;
             let (offload, _permit) = choose_runtime(&cx, &head, &body, is_quick);
-            // Boxed, because the surrounding futures would otherwise move all of it several times in each request.
+            // The future is large. Boxing it avoids copying it into each of the enclosing futures.
             let handling = Box::pin(authenticate_and_handle::<D>(cx, Arc::clone(&head), (route, names), body));
             let outcome = match &offload {
+                // Quick handlers enforce the deadline themselves, which saves a timer for each usage report.
                 None if is_quick => Ok(handling.await),
                 None => timeout_at(deadline, handling).await,
                 Some(offload) => timeout_at(deadline, offload.run(handling)).await,
@@ -77,11 +80,13 @@ pub(super) async fn serve<D: Dialect>(cx: Arc<Context>, request: Request) -> Res
                 Err(_elapsed) => (route.path, Err(ApiError::TooLate { write }), Body::empty()),
             }
         }
+        // All unknown paths share one metric label, because clients can send any path.
         Err(error) => ("other", Err(error), body),
     };
     let mut response = match result {
         Ok(response) => response,
         Err(error) => {
+            // Closing a connection with unread data resets it, and the client would never see the error.
             Box::pin(rest.drain()).await;
             count_error(D::NAME, &error);
             D::error(&head, &error)
@@ -104,7 +109,7 @@ pub(super) async fn serve<D: Dialect>(cx: Arc<Context>, request: Request) -> Res
     response
 }
 
-/// Marks the reply to a dry run. 201 and 202 become 200, because nothing was created or queued.
+/// Marks the response to a dry run. 201 and 202 become 200, because nothing was created or queued.
 fn preview(response: &mut Response) {
     if matches!(response.status, StatusCode::CREATED | StatusCode::ACCEPTED) {
         response.status = StatusCode::OK;
@@ -112,8 +117,8 @@ fn preview(response: &mut Response) {
     response.headers.push((DRY_RUN, hyper::header::HeaderValue::from_static("true")));
 }
 
-/// Chooses where a request runs: on this thread if it is quick, otherwise on the offload runtime. A quick request with
-/// a body of medium length runs on this thread while few others do.
+/// Returns the runtime to offload a request to, or `None` to run it on this thread. A quick request with a medium-sized
+/// body stays on this thread only if it gets a permit, which the caller holds until the request ends.
 fn choose_runtime(
     cx: &Context,
     head: &Head,
@@ -128,7 +133,7 @@ fn choose_runtime(
     (permit.is_none().then(|| offload.clone()), permit)
 }
 
-/// The method as a metric label. Unknown methods share one label, because a client can send any text.
+/// Returns the metric label for a method. Unknown methods share one label, because clients can send any text.
 fn method_label(method: &Method) -> &'static str {
     [Method::GET, Method::HEAD, Method::POST, Method::PUT, Method::PATCH, Method::DELETE, Method::OPTIONS]
         .iter()
@@ -137,7 +142,7 @@ fn method_label(method: &Method) -> &'static str {
         .unwrap_or("other")
 }
 
-/// Counts authentication errors and rate limits.
+/// Updates the metrics for authentication failures and rate limiting.
 pub(super) fn count_error(dialect: &'static str, error: &ApiError) {
     if let ApiError::AuthError(auth_error) = error {
         counter!(metrics::AUTH_FAILURES, "dialect" => dialect, "reason" => auth_error.reason()).increment(1);
@@ -147,7 +152,7 @@ pub(super) fn count_error(dialect: &'static str, error: &ApiError) {
     }
 }
 
-/// Authenticates the caller and calls the route's handler.
+/// Authenticates the caller and calls the route's handler. Also returns the unread part of the body.
 async fn authenticate_and_handle<D: Dialect>(
     cx: Arc<Context>,
     head: Arc<Head>,
@@ -165,6 +170,8 @@ async fn authenticate_and_handle<D: Dialect>(
     };
     match known {
         Ok(known) => {
+            // Refusals are journaled too, so an account that is over its journal limit must be stopped before it
+            // proposes anything.
             if let Some(((caller, view), _)) = &known
                 && head.method != Method::GET
                 && head.method != Method::HEAD
@@ -182,9 +189,11 @@ async fn authenticate_and_handle<D: Dialect>(
     }
 }
 
-/// Authenticates the caller and checks its right. A read uses the same view for this and for its reply. A write uses
-/// this node's state and, if that refuses the caller, the newest state of the cluster. `decide` checks the caller again
-/// anyway.
+/// Authenticates the caller and checks the required right.
+///
+/// A read uses one view for both authentication and its response. A write checks this node's possibly stale state,
+/// which avoids a round trip to the leader, and fetches the latest state only if that check fails. This is safe because
+/// `decide` checks the caller again.
 async fn caller(
     cx: &Context,
     head: &Head,
@@ -202,10 +211,12 @@ async fn caller(
         Err(error) if reads => Err(error.into()),
         Err(error) => {
             let fresh = cx.replica.view(Consistency::Linearizable, head.deadline).await?;
-            // A token may have been judged by this node's clock alone; now the others were asked.
+            // Nothing has changed, so a second check would fail too. Tokens are the exception: the first check may have
+            // relied on this node's clock alone, and the linearizable read has since consulted the other nodes.
             if fresh.state.heads.seq == view.state.heads.seq && !matches!(credentials, Credentials::Token(_)) {
                 return Err(error.into());
             }
+            // Do not hash the same wrong password twice, which would also count as two failed logins.
             if let (AuthError::Wrong, Credentials::Password { user, .. }) = (error, credentials) {
                 let version =
                     |view: &View| view.state.accounts.users.get(user.as_str()).map(|user| user.password_version);
@@ -236,7 +247,7 @@ async fn admit(
     Ok(caller)
 }
 
-/// How fresh a read must be. `?consistency=stale` is for clients that prefer an old answer to none.
+/// Returns the requested read consistency. `?consistency=stale` is for clients that prefer old data to an error.
 ///
 /// # Errors
 /// When the parameter is neither `stale` nor `linearizable`.
@@ -245,7 +256,7 @@ pub fn consistency(head: &Head) -> Result<Consistency, BadRequest> {
         None | Some("linearizable" | "") => Ok(Consistency::Linearizable),
         Some("stale") => Ok(Consistency::Stale),
         Some(other) => {
-            let what = format!("{other:?} is neither linearizable nor stale");
+            let what = format!("expected linearizable or stale, not {other:?}");
             Err(BadRequest::BadQuery { name: "consistency", what })
         }
     }

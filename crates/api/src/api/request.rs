@@ -1,4 +1,4 @@
-//! An HTTP request, before a dialect has parsed it.
+//! A dialect-independent HTTP request: the decoded head, and a body that is read within size and time limits.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -20,43 +20,42 @@ use super::response::BodyStream;
 use super::submit::Preview;
 use crate::auth::Credentials;
 
-/// Most bytes of an unwanted body that are read and discarded, so that its sender can read the reply.
+/// Maximum number of bytes that [`Body::drain`] discards.
 const DRAIN_BYTES: usize = 4 << 20;
-/// How long that may take.
+/// Maximum time that [`Body::drain`] takes.
 const DRAIN_TIME: Duration = Duration::from_secs(2);
-/// The header that other software uses for the request's id.
+/// The conventional request id header, as set by proxies.
 const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
-/// Longest request id that is accepted from a client. A longer one is replaced by a generated one.
+/// Maximum length of a client's request id. A longer id is replaced with a generated one.
 const REQUEST_ID_CHARS: usize = 100;
 
 /// A request without its body.
 #[derive(Debug, Clone)]
 pub struct Head {
     pub method: Method,
-    /// The path, split on `/` first and then percent-decoded: a name may hold `%2F`.
+    /// The path segments. They are percent-decoded after splitting, so a name may contain `%2F`.
     pub path: Vec<String>,
     /// The path as received, still percent-encoded.
     pub encoded_path: String,
-    /// The query's pairs, decoded, in order.
+    /// The decoded query parameters, in order.
     pub query: Vec<(String, String)>,
     pub headers: HeaderMap,
-    /// The credential of a request that the console makes inside this node. It counts in place of the headers'.
+    /// Credentials for an in-process request from the console. They take precedence over the headers.
     pub credentials: Option<Box<Credentials>>,
-    /// The client's address: the other end of the connection, or whom a trusted proxy names.
+    /// The client's address: the peer of the connection, or the address forwarded by a trusted proxy.
     pub peer: IpAddr,
-    /// The request's id in logs and replies, in visible ASCII.
+    /// The request id for logs and responses. It contains only visible ASCII.
     pub id: HeaderValue,
-    /// The deadline for the reply.
     pub deadline: Instant,
-    /// The position of the record that answers it, if there is one.
+    /// The sequence number of the request's journal record, once it has one.
     pub record: AnsweredBy,
-    /// Whether only a preview is requested: a write is decided, but changes nothing.
+    /// True if a write should be decided but not applied.
     pub dry_run: bool,
-    /// The states around the command of a dry run, once it is decided.
+    /// The states before and after a dry run, once it has been decided.
     pub preview: OnceLock<Box<Preview>>,
 }
 
-/// The position of the record that answers a request; 0 until there is one.
+/// The sequence number of a request's journal record, or 0 until there is one. It is atomic because the head is shared.
 #[derive(Debug, Default)]
 pub struct AnsweredBy(AtomicU64);
 
@@ -67,24 +66,23 @@ impl Clone for AnsweredBy {
 }
 
 impl AnsweredBy {
-    /// Sets the record.
+    /// Sets the sequence number.
     pub fn set(&self, seq: u64) {
         self.0.store(seq, Ordering::Relaxed);
     }
 
-    /// The record, if there is one.
+    /// Returns the sequence number, if it has been set.
     #[must_use]
     pub fn get(&self) -> Option<u64> {
         Some(self.0.load(Ordering::Relaxed)).filter(|&seq| seq != 0)
     }
 }
 
-/// A request.
+/// An HTTP request whose body has not been read yet.
 #[derive(Debug)]
 pub struct Request {
-    /// Everything but the body. It is shared, because a request is passed on several times.
+    /// Shared between the handler and the pipeline, which still needs it after the handler has finished or timed out.
     pub head: Arc<Head>,
-    /// The body, not read yet.
     pub body: Body,
 }
 
@@ -99,15 +97,15 @@ pub struct Raw {
     pub headers: HeaderMap,
 }
 
-/// A unique request id. Each process counts up from a random number.
+/// Returns a unique request id. Each process counts up from a random number, which is cheaper than a UUID per request.
 fn new_id() -> HeaderValue {
     static NEXT: LazyLock<AtomicU64> = LazyLock::new(|| uuid::Uuid::new_v4().as_u64_pair().0.into());
     NEXT.fetch_add(1, Ordering::Relaxed).into()
 }
 
 impl Head {
-    /// Parses a received head. Also returns an error when the decoded path or query is not UTF-8. Such a path keeps its
-    /// first segment, so that the right dialect can report the error. Such a query is empty.
+    /// Decodes a received head. If the path or query is not valid UTF-8, an error is returned along with the head. An
+    /// invalid path keeps its first segment so that the right dialect reports the error; an invalid query is dropped.
     #[must_use]
     pub fn of(raw: Raw, peer: IpAddr, deadline: Instant) -> (Head, Option<BadRequest>) {
         let Raw { method, path, query, headers } = raw;
@@ -116,7 +114,8 @@ impl Head {
             .or_else(|| headers.get(REQUEST_ID))
             .filter(|id| (1..=REQUEST_ID_CHARS).contains(&id.len()) && id.as_bytes().iter().all(u8::is_ascii_graphic))
             .map_or_else(new_id, HeaderValue::clone);
-        let (segments, pairs) = (split_path(&path, false), split_query(&query));
+        let segments = split_path(&path, false);
+        let pairs = split_query(&query);
         let bad_request = (segments.is_none() || pairs.is_none()).then_some(BadRequest::NotUtf8);
         let first = || path.trim_start_matches('/').split('/').next().unwrap_or_default().to_owned();
         let head = Head {
@@ -136,67 +135,67 @@ impl Head {
         (head, bad_request)
     }
 
-    /// The path's segments with `+` decoded as a space, as some clients write it. They send a plus as `%2B`.
+    /// Returns the path segments with `+` decoded as a space, for clients that form-encode paths.
     #[must_use]
     pub fn path_with_blanks(&self) -> Option<Vec<String>> {
         split_path(&self.encoded_path, true)
     }
 
-    /// Brings the deadline forward to `most` from now. An earlier deadline stays.
+    /// Shortens the deadline to at most this long from now.
     pub fn within(&mut self, most: Duration) {
         self.deadline = self.deadline.min(Instant::now() + most);
     }
 
-    /// The first value of a query parameter.
+    /// Returns the first value of a query parameter.
     #[must_use]
     pub fn param(&self, name: &str) -> Option<&str> {
         self.query.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
-    /// A query parameter as a number.
+    /// Parses a query parameter as a number.
     ///
     /// # Errors
     /// When it is present, but not a number.
     pub fn number(&self, name: &'static str) -> Result<Option<u64>, BadRequest> {
         self.param(name)
             .map(|value| {
-                let wrong = || BadRequest::BadQuery { name, what: format!("a whole number is needed, not {value:?}") };
+                let wrong = || BadRequest::BadQuery { name, what: format!("expected a whole number, not {value:?}") };
                 value.parse().map_err(|_reason| wrong())
             })
             .transpose()
     }
 
-    /// A boolean query parameter. Without a value it means yes.
+    /// Parses a query parameter as a boolean. A parameter without a value is true, and a missing one is false.
     ///
     /// # Errors
-    /// When it is neither.
+    /// When the value is not a boolean.
     pub fn flag(&self, name: &'static str) -> Result<bool, BadRequest> {
         match self.param(name) {
             None | Some("false" | "0" | "no") => Ok(false),
             Some("" | "true" | "1" | "yes") => Ok(true),
-            Some(other) => Err(BadRequest::BadQuery { name, what: format!("neither true nor false: {other:?}") }),
+            Some(other) => Err(BadRequest::BadQuery { name, what: format!("expected true or false, not {other:?}") }),
         }
     }
 
-    /// A header's first value, if it is text.
+    /// Returns the first value of a header, if it is valid text.
     pub fn header(&self, name: impl AsHeaderName) -> Option<&str> {
         self.headers.get(name).and_then(|value| value.to_str().ok())
     }
 
-    /// The request's id, for logs.
+    /// Returns the request id as text.
     #[must_use]
     pub fn shown_id(&self) -> &str {
         self.id.to_str().unwrap_or_default()
     }
 
-    /// The path for people to read. It leaves out the query, which might contain secrets.
+    /// Returns the path for messages and logs. The query is omitted because it may contain secrets.
     #[must_use]
     pub fn shown_path(&self) -> String {
         format!("/{}", self.path.join("/"))
     }
 }
 
-/// Splits on `/`, then decodes each segment. No name is empty, so a `/` at the end or a second one has no meaning.
+/// Splits a path on `/` and decodes each segment. Trailing and repeated slashes are ignored, since no name is empty.
 fn split_path(path: &str, plus_is_blank: bool) -> Option<Vec<String>> {
     path.split('/')
         .filter(|segment| !segment.is_empty())
@@ -204,7 +203,7 @@ fn split_path(path: &str, plus_is_blank: bool) -> Option<Vec<String>> {
         .collect()
 }
 
-/// The pairs of a query or a form body; `None` when they are not UTF-8.
+/// Decodes a query string or form body. Returns `None` if it is not valid UTF-8.
 #[must_use]
 pub fn split_query(query: &str) -> Option<Vec<(String, String)>> {
     query
@@ -217,7 +216,7 @@ pub fn split_query(query: &str) -> Option<Vec<(String, String)>> {
         .collect()
 }
 
-/// Decodes percent-encoding. A `%` without two hex digits after it stands for itself.
+/// Decodes percent-encoding. A `%` that is not followed by two hex digits is kept as is.
 fn percent_decode(text: &str, plus_is_blank: bool) -> Option<String> {
     if memchr2(b'%', b'+', text.as_bytes()).is_none() {
         return Some(text.to_owned());
@@ -226,10 +225,10 @@ fn percent_decode(text: &str, plus_is_blank: bool) -> Option<String> {
     percent_encoding::percent_decode_str(text).decode_utf8().ok().map(Into::into)
 }
 
-/// A request body, which is read from the connection.
+/// A request body that is read from the connection on demand.
 pub struct Body(Option<Unread>);
 
-/// The part of a body that was not read yet.
+/// The unread part of a body.
 struct Unread {
     chunks: BodyStream,
     deadline: Instant,
@@ -249,44 +248,44 @@ impl From<Bytes> for Body {
 }
 
 impl Body {
-    /// A body whose pieces must all arrive by `deadline`.
+    /// Creates a body whose chunks must all arrive by `deadline`.
     pub fn new(chunks: impl Stream<Item = std::io::Result<Bytes>> + Send + Sync + 'static, deadline: Instant) -> Body {
         Body(Some(Unread { chunks: Box::pin(chunks), deadline }))
     }
 
-    /// No body.
+    /// Creates an empty body.
     #[must_use]
     pub const fn empty() -> Body {
         Body(None)
     }
 
-    /// Takes the body, to be read elsewhere, and leaves an empty one.
+    /// Takes the body, leaving an empty one in its place.
     #[must_use]
     pub fn take(&mut self) -> Body {
         Body(self.0.take())
     }
 
-    /// Whether it is empty, or its Content-Length is at most `most`.
+    /// Returns true if the body is empty or its `Content-Length` is within the limit.
     #[must_use]
     pub fn is_short(&self, head: &Head, most: u64) -> bool {
         let content_length = || head.header(CONTENT_LENGTH).and_then(|length| length.parse::<u64>().ok());
         self.0.is_none() || content_length().is_some_and(|length| length <= most)
     }
 
-    /// Changes the deadline. A body that is read piece by piece gets a new one for each piece.
+    /// Sets a new deadline. Streaming handlers call this before each chunk.
     pub fn set_deadline(&mut self, deadline: Instant) {
         if let Some(unread) = &mut self.0 {
             unread.deadline = deadline;
         }
     }
 
-    /// The next piece.
+    /// Returns the next chunk, or `None` at the end of the body.
     ///
     /// # Errors
-    /// When it does not arrive in time, or the connection ends.
+    /// When the chunk does not arrive in time, or the connection is closed.
     pub async fn next(&mut self) -> Result<Option<Bytes>, BadRequest> {
         let Some(unread) = &mut self.0 else { return Ok(None) };
-        // A short body arrives together with its head, and needs no timer.
+        // A short body usually arrives with the head, so try without a timer first.
         let next = match unread.chunks.next().now_or_never() {
             Some(next) => Ok(next),
             None => timeout_at(unread.deadline, unread.chunks.next()).await,
@@ -308,21 +307,22 @@ impl Body {
         }
     }
 
-    /// The whole body, if it has at most `limit` bytes. They are counted while reading, whatever Content-Length says. A
-    /// byte-order mark is skipped, and UTF-16 with a mark becomes UTF-8.
+    /// Reads the whole body, up to `limit` bytes. The limit is enforced while reading, regardless of `Content-Length`.
+    /// A byte-order mark is removed, and UTF-16 with such a mark is converted to UTF-8.
     ///
     /// # Errors
-    /// When it is longer, does not arrive in time, is cut off, or is compressed.
+    /// When the body is too large, too slow, incomplete or compressed.
     pub async fn read(&mut self, head: &Head, limit: usize) -> Result<Bytes, BadRequest> {
         check_encoding(head)?;
         self.read_as_sent(limit).await.map(in_utf8)
     }
 
-    /// The same, whatever its encoding.
+    /// Like [`Body::read`], but returns the raw bytes without checking or converting their encoding.
     pub(super) async fn read_as_sent(&mut self, limit: usize) -> Result<Bytes, BadRequest> {
         let fits = |bytes: usize| if bytes > limit { Err(BadRequest::TooLarge { limit_bytes: limit }) } else { Ok(()) };
         let Some(first) = self.next().await? else { return Ok(Bytes::new()) };
         fits(first.len())?;
+        // Most bodies are a single chunk, which is returned without copying.
         let Some(second) = self.next().await? else { return Ok(first) };
         let mut whole = BytesMut::from(first);
         let mut next = Some(second);
@@ -334,8 +334,8 @@ impl Body {
         Ok(whole.freeze())
     }
 
-    /// Reads and discards the rest, within limits, so that a client that is still sending gets the reply instead of a
-    /// connection reset.
+    /// Discards the rest of the body, within limits, so that a client that is still sending receives the response
+    /// instead of a connection reset.
     pub async fn drain(&mut self) {
         self.set_deadline(Instant::now() + DRAIN_TIME);
         let mut drained = 0;
@@ -348,12 +348,12 @@ impl Body {
     }
 }
 
-/// A body without a byte-order mark.
+/// Removes a byte-order mark, converting UTF-16 to UTF-8.
 pub(super) fn in_utf8(body: Bytes) -> Bytes {
     text::unmarked(&body).map_or(body, Bytes::from)
 }
 
-/// Refuses compressed bodies, so that the bytes that are sent are the bytes that are counted.
+/// Rejects compressed bodies, whose decompressed size the limits would not cover.
 ///
 /// # Errors
 /// When the body is compressed.
@@ -364,15 +364,16 @@ pub fn check_encoding(head: &Head) -> Result<(), BadRequest> {
     }
 }
 
-/// Deepest nesting that is allowed in a body.
+/// Maximum nesting depth of a JSON body.
 pub const MAX_DEPTH: usize = 64;
 
-/// Refuses a body that is nested too deeply, before a recursive parser reads it.
+/// Rejects deeply nested JSON before it can overflow the stack of a recursive parser.
 ///
 /// # Errors
 /// When the nesting is deeper than [`MAX_DEPTH`].
 pub fn check_depth(body: &[u8]) -> Result<(), BadRequest> {
-    let (mut depth, mut at) = (0_usize, 0);
+    let mut depth = 0_usize;
+    let mut at = 0;
     while let Some(byte) = body.get(at) {
         at += 1;
         match byte {
@@ -390,7 +391,8 @@ pub fn check_depth(body: &[u8]) -> Result<(), BadRequest> {
     Ok(())
 }
 
-/// The position after the closing quote of a string whose first byte is at `from`. Most of a body is in strings.
+/// Returns the position after the closing quote of the string that starts at `from`. Strings make up most of a body, so
+/// this uses `memchr`.
 fn end_of_string(body: &[u8], mut from: usize) -> usize {
     while let Some(next) = body.get(from..).and_then(|rest| memchr2(b'"', b'\\', rest)) {
         if body[from + next] == b'"' {
@@ -406,7 +408,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn brackets_in_text_do_not_nest() {
+    fn brackets_in_strings_do_not_count_as_nesting() {
         assert!(check_depth(format!("{{\"a\": \"{}\\\"[\"}}", "[".repeat(100)).as_bytes()).is_ok());
         assert!(check_depth("[".repeat(64).as_bytes()).is_ok());
         let deep = "[".repeat(65);
@@ -419,7 +421,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_body_is_read_however_an_editor_saved_it() {
+    async fn byte_order_marks_and_utf16_are_accepted() {
         let raw = Raw { method: Method::POST, path: "/".into(), query: String::new(), headers: HeaderMap::new() };
         let (head, _) = Head::of(raw, IpAddr::from([127, 0, 0, 1]), Instant::now());
         let utf16: Vec<u8> = "\u{feff}{}".encode_utf16().flat_map(u16::to_le_bytes).collect();

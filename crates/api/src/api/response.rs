@@ -1,4 +1,4 @@
-//! The reply to a client.
+//! A dialect-independent HTTP response.
 
 use std::fmt;
 use std::pin::Pin;
@@ -9,30 +9,28 @@ use hyper::StatusCode;
 use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use serde::Serialize;
 
-/// Initial size of the buffer for JSON. Most replies fit in it; a buffer that grows is copied each time.
+/// Initial capacity of a JSON buffer. Most responses fit, which avoids reallocation.
 const INITIAL_BYTES: usize = 1 << 10;
 
-/// How many headers most replies have: the content type and the request's id.
+/// The number of headers in a typical response: the content type and the request id.
 const USUAL_HEADERS: usize = 2;
 
-/// A reply: status, headers, body.
+/// An HTTP response.
 #[derive(Debug)]
 pub struct Response {
     pub status: StatusCode,
-    /// The headers, in order.
     pub headers: Vec<(HeaderName, HeaderValue)>,
     pub body: Content,
 }
 
-/// A reply's body.
+/// A response body.
 pub enum Content {
-    /// The whole body.
     Whole(Bytes),
-    /// A streamed body. An error ends the connection, so that the client knows that something is missing.
+    /// A streamed body. An error closes the connection, so that the client knows that the body is incomplete.
     Stream(BodyStream),
 }
 
-/// The pieces of a streamed body.
+/// The chunks of a streamed body.
 pub type BodyStream = Pin<Box<dyn Stream<Item = std::io::Result<Bytes>> + Send + Sync>>;
 
 impl fmt::Debug for Content {
@@ -45,13 +43,13 @@ impl fmt::Debug for Content {
 }
 
 impl Response {
-    /// A reply without a body.
+    /// Creates a response without a body.
     #[must_use]
     pub fn empty(status: StatusCode) -> Response {
         Response { status, headers: Vec::new(), body: Content::Whole(Bytes::new()) }
     }
 
-    /// A reply with a body of this content type.
+    /// Creates a response with a body of the given content type.
     #[must_use]
     pub fn of(status: StatusCode, kind: &'static str, body: impl Into<Bytes>) -> Response {
         let mut headers = Vec::with_capacity(USUAL_HEADERS);
@@ -59,10 +57,10 @@ impl Response {
         Response { status, headers, body: Content::Whole(body.into()) }
     }
 
-    /// `value` as JSON.
+    /// Creates a JSON response.
     ///
     /// # Panics
-    /// Never: dialects only pass plain values whose keys are text.
+    /// If `value` cannot be serialized. Dialects only pass plain data with string keys, which always can.
     #[must_use]
     pub fn json(status: StatusCode, value: &impl Serialize) -> Response {
         let mut json = Vec::with_capacity(INITIAL_BYTES);
@@ -71,26 +69,26 @@ impl Response {
         Response::written(status, json)
     }
 
-    /// A reply with JSON that is already serialized.
+    /// Creates a response from JSON that is already serialized.
     #[must_use]
     pub fn written(status: StatusCode, json: impl Into<Bytes>) -> Response {
         Response::of(status, "application/json", json)
     }
 
-    /// `value` as JSON, with status 200.
+    /// Creates a JSON response with status 200.
     #[must_use]
     pub fn ok(value: &impl Serialize) -> Response {
         Response::json(StatusCode::OK, value)
     }
 
-    /// A reply with a streamed body.
+    /// Creates a streamed response with status 200.
     #[must_use]
     pub fn stream(kind: &'static str, chunks: BodyStream) -> Response {
         let headers = vec![(CONTENT_TYPE, HeaderValue::from_static(kind))];
         Response { status: StatusCode::OK, headers, body: Content::Stream(chunks) }
     }
 
-    /// Adds a header. A value that is not allowed in a header is left out.
+    /// Adds a header, unless the value is not a valid header value.
     #[must_use]
     pub fn with(mut self, name: &'static str, value: &str) -> Response {
         if let Ok(value) = HeaderValue::from_str(value) {

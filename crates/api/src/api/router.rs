@@ -1,5 +1,5 @@
-//! The route table of each dialect, which parsing, rights, metrics, OpenAPI and tests use. A new endpoint is one route
-//! and one handler.
+//! Route tables. Each dialect has one, and it drives dispatch, authorization, metrics, the OpenAPI document and tests.
+//! Adding an endpoint takes one route and one handler.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -19,15 +19,15 @@ use super::{Call, Needs};
 pub type Result<T = Response> = std::result::Result<T, ApiError>;
 /// The future of an asynchronous handler.
 pub type Pending<'a> = Pin<Box<dyn Future<Output = Result> + Send + 'a>>;
-/// The values of a path's variables: two at most.
+/// The values of a route's path parameters. No route has more than two, so the list does not allocate.
 pub type Names = SmallVec<[String; 2]>;
 
 /// A function that handles a request.
 #[derive(Clone, Copy)]
 pub enum Handler {
-    /// Synchronous: uses the state that the caller was authenticated with.
+    /// Responds from the state that the caller was authenticated against, without waiting.
     Now(fn(&Call) -> Result),
-    /// Asynchronous: waits for something, such as a body, the log or another node.
+    /// May wait for the request body, the log or another node.
     Later(for<'a> fn(&'a mut Call) -> Pending<'a>),
 }
 
@@ -37,42 +37,37 @@ impl fmt::Debug for Handler {
     }
 }
 
-/// One route.
+/// An endpoint: its method, path, authorization, handler and documentation.
 #[derive(Debug, Clone, Copy)]
 pub struct Route {
-    /// The method.
     pub method: &'static str,
-    /// The path, with variables in braces.
+    /// The path, with parameters in braces.
     pub path: &'static str,
-    /// Who may call it.
     pub needs: Needs,
-    /// Its handler.
     pub handler: Handler,
-    /// Whether it takes no longer than a few usage reports, as long as its body is short. Such a request runs on the
-    /// thread that received it. It has no timeout there, so whatever it waits for must end by itself.
+    /// True if a request with a short body costs no more than a few usage reports. Such a request runs on the thread
+    /// that received it, without a timer, so everything that the handler awaits must have its own deadline.
     pub is_quick: bool,
-    /// Whether it may take longer than other requests: streams and long polls.
+    /// True for streams and long polls, which get an extended deadline.
     pub is_long: bool,
-    /// Whether its object has a version: its response has an `ETag`, and a write takes `If-Match`.
+    /// True if the resource is versioned: responses have an `ETag`, and writes accept `If-Match`.
     pub is_versioned: bool,
-    /// The query parameters that it supports.
+    /// The supported query parameters.
     pub query: &'static [&'static str],
-    /// The product's name for the permission that it needs.
+    /// The vendor's name for the required permission.
     pub permission: &'static str,
-    /// Its description in the OpenAPI document.
     pub docs: Docs,
 }
 
 /// The description of a route in the OpenAPI document.
 #[derive(Debug, Clone, Copy)]
 pub struct Docs {
-    /// The operation's id.
     pub id: &'static str,
-    /// A summary of one line.
+    /// A one-line summary.
     pub summary: &'static str,
     /// The format of the request body.
     pub request: Option<Shape>,
-    /// The format of the response body; `None`: status 204 without a body.
+    /// The format of the response body, or `None` for 204 No Content.
     pub response: Option<Shape>,
     /// The statuses of a successful response with a body.
     pub statuses: &'static [StatusCode],
@@ -89,7 +84,6 @@ pub enum Shape {
     OneOrLines(Schema),
     /// A license document.
     License,
-    /// Text.
     Text,
     /// A tar archive.
     Archive,
@@ -97,12 +91,11 @@ pub enum Shape {
     OpenApi,
 }
 
-/// A schema: its name, and how to collect it together with all schemas that it refers to.
+/// A JSON schema in the OpenAPI document.
 #[derive(Debug, Clone, Copy)]
 pub struct Schema {
-    /// Its name.
     pub name: fn() -> Cow<'static, str>,
-    /// Adds it and the schemas that it refers to.
+    /// Appends this schema and every schema that it refers to.
     pub collect: fn(&mut Vec<(String, utoipa::openapi::RefOr<utoipa::openapi::schema::Schema>)>),
 }
 
@@ -132,7 +125,7 @@ pub(super) const fn page<T: ToSchema>() -> Shape {
 }
 
 impl Route {
-    /// A route without optional parts.
+    /// Creates a route with all options at their defaults.
     pub(super) const fn new(method: &'static str, path: &'static str, needs: Needs, handler: Handler) -> Route {
         let docs = Docs { id: "", summary: "", request: None, response: None, statuses: &[StatusCode::OK] };
         Route {
@@ -185,19 +178,19 @@ impl Route {
         Route { docs: Docs { statuses, ..self.docs }, ..self }
     }
 
-    /// Whether it only reads.
+    /// Returns true if the route's method does not change anything.
     #[must_use]
     pub fn reads(&self) -> bool {
         matches!(self.method, "GET" | "HEAD" | "OPTIONS")
     }
 }
 
-/// A route with a synchronous handler: `now("GET", …, pools::get)`.
+/// Creates a route with a synchronous handler.
 pub(super) const fn now(method: &'static str, path: &'static str, needs: Needs, handler: fn(&Call) -> Result) -> Route {
     Route::new(method, path, needs, Handler::Now(handler))
 }
 
-/// A route with an asynchronous handler: `later("POST", …, |call| Box::pin(pools::create(call)))`.
+/// Creates a route with an asynchronous handler, such as `|call| Box::pin(pool::create(call))`.
 pub(super) const fn later(
     method: &'static str,
     path: &'static str,
@@ -207,25 +200,25 @@ pub(super) const fn later(
     Route::new(method, path, needs, Handler::Later(handler))
 }
 
-/// The route for OPTIONS, in dialects that support it. Its only path variable holds the methods that the path supports.
+/// Creates a dialect's OPTIONS route. The pipeline passes the `Allow` header as its only path parameter.
 pub(super) const fn options(handler: fn(&Call) -> Result) -> Route {
-    now("OPTIONS", "options", Needs::Authenticated, handler).operation("options", "Which methods the path knows")
+    now("OPTIONS", "options", Needs::Authenticated, handler).operation("options", "List the methods that the path supports")
 }
 
-/// A path and its routes.
+/// A path pattern with one route for each method.
 pub struct Template {
     segments: Vec<&'static str>,
     routes: Vec<&'static Route>,
 }
 
 impl Template {
-    /// The route with this method.
+    /// Returns the route for this method.
     #[must_use]
     pub fn route(&self, method: &str) -> Option<&'static Route> {
         self.routes.iter().copied().find(|route| route.method == method)
     }
 
-    /// Its methods, in the order of the route table.
+    /// Returns the supported methods in the order of the route table.
     pub fn methods(&self) -> impl Iterator<Item = &'static str> + '_ {
         self.routes.iter().map(|route| route.method)
     }
@@ -234,7 +227,7 @@ impl Template {
         self.segments.iter().filter(|segment| is_variable(segment)).count()
     }
 
-    /// The values of its variables; `None` when the path does not match.
+    /// Returns the values of the path parameters, or `None` if the path does not match.
     fn names(&self, path: &[String]) -> Option<Names> {
         let fits = self.segments.len() == path.len()
             && self.segments.iter().zip(path).all(|(expected, segment)| is_variable(expected) || expected == segment);
@@ -255,14 +248,13 @@ fn is_variable(segment: &str) -> bool {
 
 /// Finds the route of a request.
 pub struct Router {
-    /// The templates by their first segment after the shared ones, so that a request is compared with a few of them,
-    /// not with all.
+    /// Templates grouped by their first segment after the common prefix, so that a lookup only scans one group.
     templates: BTreeMap<&'static str, Vec<Template>>,
     shared: usize,
 }
 
 impl Router {
-    /// Creates a router. No path may have a variable right after its first `shared` segments.
+    /// Creates a router for paths with a common prefix of `shared` segments. The next segment must not be a parameter.
     pub fn new(routes: impl IntoIterator<Item = &'static Route>, shared: usize) -> Router {
         let mut templates: BTreeMap<&'static str, Vec<Template>> = BTreeMap::new();
         for route in routes {
@@ -278,18 +270,18 @@ impl Router {
                 None => group.push(Template { segments, routes: vec![route] }),
             }
         }
-        // Fixed segments go first: `/journal/digest` is not a record with the name "digest".
+        // Literal segments win over parameters: `/journal/digest` is not a record named "digest".
         templates.values_mut().for_each(|group| group.sort_by_key(Template::variables));
         Router { templates, shared }
     }
 
-    /// All routes.
+    /// Returns all routes.
     pub fn routes(&self) -> impl Iterator<Item = &'static Route> + '_ {
         self.templates.values().flatten().flat_map(|template| template.routes.iter().copied())
     }
 
-    /// The template that matches the path, and the values of its variables. Of several, the first one with this method:
-    /// `login` may be a name where the fixed path only has PUT.
+    /// Returns the template that matches a path, with its path parameters. If several match, the first one that supports
+    /// the method wins, so a user can be named `login` although a literal `login` path exists for PUT.
     #[must_use]
     pub fn find(&self, path: &[String], method: &str) -> Option<(&Template, Names)> {
         let group = self.templates.get(path.get(self.shared).map_or("", String::as_str))?;
@@ -305,7 +297,7 @@ impl Router {
     }
 }
 
-/// The methods of a path as written in the `Allow` header, for dialects that also support HEAD and OPTIONS.
+/// Returns the `Allow` header for dialects that add HEAD and OPTIONS to every path.
 pub(super) fn allow_with_head_and_options(template: &Template) -> String {
     let mut methods: Vec<&str> = template.methods().chain(["OPTIONS"]).collect();
     if methods.contains(&"GET") {

@@ -1,4 +1,4 @@
-//! Submits writes: the caller's idempotency key, and the command that is decided once.
+//! Submits commands to the replicated log, together with the idempotency key and origin from the request's headers.
 
 use hyper::header::USER_AGENT;
 use quartermaster_core::domain::account::user::Actor;
@@ -17,21 +17,21 @@ use super::request::Head;
 use super::{Call, Context, condition};
 use crate::auth::Credentials;
 
-/// Longest `Idempotency-Key`.
+/// Maximum length of an `Idempotency-Key`.
 pub const MAX_IDEMPOTENCY_KEY_BYTES: usize = 255;
 
-/// The header with a person's reason for the request, for the audit trail.
+/// The header in which a user gives a reason for the audit trail.
 const REASON: &str = "quartermaster-reason";
 
-/// Where a request comes from, and why, for the audit trail.
+/// Returns the request's id, address, client and reason for the audit trail.
 ///
 /// # Errors
-/// When the reason is too long or not text.
+/// When the reason is too long or is not printable UTF-8.
 fn origin(head: &Head) -> Result<Origin, BadRequest> {
     let reason = head.headers.get(REASON).map(|value| std::str::from_utf8(value.as_bytes()).unwrap_or("\0"));
     let reason = reason.unwrap_or_default().trim();
     if reason.chars().count() > MAX_REASON_CHARS || reason.chars().any(char::is_control) {
-        let what = format!("at most {MAX_REASON_CHARS} characters of text in UTF-8");
+        let what = format!("expected at most {MAX_REASON_CHARS} printable UTF-8 characters");
         return Err(BadRequest::BadHeader { name: "Quartermaster-Reason", what });
     }
     let client = head.header(USER_AGENT).unwrap_or_default();
@@ -43,13 +43,13 @@ fn origin(head: &Head) -> Result<Origin, BadRequest> {
     })
 }
 
-/// The error for a feature that needs newer rules than those in force.
+/// Returns the error for a feature that requires a newer rules version than the cluster runs.
 #[must_use]
 pub(super) fn needs_upgrade(what: &str) -> Unavailable {
-    Unavailable::Membership(format!("{what} needs every node upgraded: `quartermaster cluster upgrade`"))
+    Unavailable::Membership(format!("{what} requires an upgrade of every node, then `quartermaster cluster upgrade`"))
 }
 
-/// The caller's idempotency key for a write. `body` must not contain secrets, because its hash is written to the log.
+/// Returns the request's idempotency key. `body` must not contain secrets, because its hash is written to the log.
 ///
 /// # Errors
 /// When the header is empty or too long.
@@ -58,20 +58,23 @@ pub fn idempotency_key(head: &Head, body: &[u8]) -> Result<Option<IdempotencyKey
     let key = value.to_str().ok().filter(|key| (1..=MAX_IDEMPOTENCY_KEY_BYTES).contains(&key.len()));
     let key = key.ok_or_else(|| BadRequest::BadHeader {
         name: "Idempotency-Key",
-        what: format!("1 to {MAX_IDEMPOTENCY_KEY_BYTES} visible ASCII characters"),
+        what: format!("expected 1 to {MAX_IDEMPOTENCY_KEY_BYTES} visible ASCII characters"),
     })?;
+    // The hash lets `decide` tell a retry from a different request that reuses the key.
     let path = head.path.join("/");
     let hash = sha256(&[head.method.as_str().as_bytes(), b"\n", path.as_bytes(), b"\n", body]);
     Ok(Some(IdempotencyKey { key: key.into(), body: hash }))
 }
 
 impl Call {
-    /// Submits a command as this caller. The caller's idempotency key is bound to `body`. A refusal becomes an
-    /// [`ApiError`] here, in one place. The call's view is released: while a view is held, state that changes must be
-    /// copied, and from here on the answer's view is the valid one.
+    /// Submits a command on behalf of the caller, binding the idempotency key to `body`. A refusal is returned as an
+    /// [`ApiError`].
+    ///
+    /// This releases the call's view, because holding it would force the state machine to copy whatever it modifies. Use
+    /// the view in the reply afterwards.
     ///
     /// # Errors
-    /// When a rule refuses it, or this node cannot handle it.
+    /// When the command is refused, or this node cannot serve it.
     pub async fn submit(&mut self, mut command: Command, body: &[u8]) -> Result<Reply, ApiError> {
         if self.route.is_versioned {
             command = condition::conditional(&self.head, self.view().state.rules, command)?;
@@ -81,19 +84,19 @@ impl Call {
         }
         let rules = self.view.take().map_or(RULES_6, |view| view.state.rules);
         let key = idempotency_key(&self.head, body)?;
-        // Usage reports have no origin in the audit trail, and nothing may be allocated for it on this path.
+        // Usage reports have no origin in the audit trail, so the hot path does not allocate one.
         let reports = matches!(command, Command::ReportUsage { .. });
         let origin = if reports { None } else { Some(origin(&self.head)?) };
         if rules < RULES_6 && origin.as_ref().is_some_and(|origin| !origin.reason.is_empty()) {
-            return Err(needs_upgrade("a reason").into());
+            return Err(needs_upgrade("giving a reason").into());
         }
         let answer = self.propose(origin.as_ref(), &command, key.as_ref());
         drop(command);
         self.check_answer(answer.await?, key.as_ref()).await
     }
 
-    /// Submits the command at once. The command can then be dropped while the answer is pending, when it is still in
-    /// the CPU caches.
+    /// Proposes the command before the returned future is polled. The caller can then drop the command while it is
+    /// still in the CPU cache, instead of after the reply arrives.
     fn propose<'a>(
         &'a self,
         origin: Option<&Origin>,
@@ -106,7 +109,7 @@ impl Call {
     async fn check_answer(&self, answer: Reply, key: Option<&IdempotencyKey>) -> Result<Reply, ApiError> {
         self.head.record.set(answer.seq);
         match (&answer.outcome, &self.credentials) {
-            // Boxed, because this is rare, and would make the future of every write larger.
+            // This case is rare, and without the box it would enlarge the future of every write.
             (Outcome::Refused(Refusal::CredentialStale), Some(credentials)) => {
                 Box::pin(self.submit_again(credentials, key, answer)).await
             }
@@ -114,8 +117,8 @@ impl Call {
         }
     }
 
-    /// Submits the command again with the newest state: this node's state was old, and a newer version of the
-    /// credential may be valid.
+    /// Authenticates against the latest state and resubmits the command. The first attempt may have used a stale
+    /// version of a credential that is still valid.
     async fn submit_again(
         &self,
         credentials: &Credentials,
@@ -132,10 +135,10 @@ impl Call {
     }
 }
 
-/// Submits a command. A refusal becomes an [`ApiError`].
+/// Submits a command on behalf of an explicit actor, such as a user who is logging in.
 ///
 /// # Errors
-/// When a rule refuses it, or this node cannot handle it.
+/// When the command is refused, or this node cannot serve it.
 pub async fn submit(
     cx: &Context,
     head: &Head,
@@ -152,18 +155,16 @@ pub async fn submit(
     check_outcome(answer)
 }
 
-/// The states around the command of a dry run.
+/// The states before and after the command of a dry run.
 #[derive(Debug, Clone)]
 pub struct Preview {
-    /// The state as it is.
     pub before: View,
-    /// The state as it would be.
     pub after: View,
-    /// The start of the license that the command is about, if that is still to come.
+    /// The start time of the affected license, if it is in the future.
     pub starts: Option<Moment>,
 }
 
-/// The outcome that a command would have now, and the state after it. Nothing is proposed.
+/// Decides a command against the latest state without proposing it.
 async fn preview(cx: &Context, head: &Head, actor: &Actor, command: Command) -> Result<Reply, ApiError> {
     let before = cx.replica.view(Consistency::Linearizable, head.deadline).await?;
     let answer = check_outcome(before.preview(actor, command))?;
@@ -177,7 +178,7 @@ fn check_outcome(answer: Reply) -> Result<Reply, ApiError> {
         Outcome::Done(_) | Outcome::Counted(_) => Ok(answer),
         Outcome::Refused(refusal) => Err(ApiError::Refused(refusal.clone())),
         Outcome::Repeated { seq } => {
-            Err(Unavailable::NotServing(format!("record {seq}, which answers this, cannot be read")).into())
+            Err(Unavailable::NotServing(format!("cannot read record {seq}, which has the result of this request")).into())
         }
     }
 }

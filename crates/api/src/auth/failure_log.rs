@@ -1,4 +1,4 @@
-//! Log lines for failed logins, at a bounded rate: whoever guesses passwords must not fill the disk.
+//! Rate-limited logging of failed logins, so that password guessing cannot fill the disk.
 
 use std::net::IpAddr;
 use std::sync::{Mutex, PoisonError};
@@ -6,11 +6,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// How many lines are written in one [`WINDOW`]: more than people mistype, and at most 60 MB a day.
+/// Maximum number of lines per [`WINDOW`]. This is far above normal typos, and limits the log to 60 MB a day.
 const LINES: u32 = 100;
-/// The window that they are counted in.
 const WINDOW: Duration = Duration::from_secs(60);
-/// How much of a user's name is logged, in characters: as much as a name may have.
+/// Maximum length of a logged user name.
 const USER_CHARS: usize = quartermaster_core::domain::name::MAX_NAME_CHARS;
 
 /// Logs failed logins.
@@ -25,22 +24,22 @@ struct Window {
 /// What to log for one failure.
 #[derive(Debug, PartialEq, Eq)]
 struct Lines {
-    /// Whether it gets a line of its own.
+    /// True if this failure gets its own line.
     own: bool,
-    /// How many failures of the last window got none.
+    /// The number of failures that were suppressed in the previous window.
     left_out: u32,
 }
 
 impl FailureLog {
-    /// Logs a failed login, unless there were too many within the last minute. Their number is logged later.
+    /// Logs a failed login unless the limit has been reached. The number of suppressed lines is logged later.
     pub(super) fn record(&self, user: &str, address: IpAddr) {
         let Lines { own, left_out } = self.count(Instant::now());
         if left_out > 0 {
-            tracing::warn!(left_out, "more failed logins than are logged");
+            tracing::warn!(left_out, "suppressed log lines for failed logins");
         }
         if own {
             let user: String = user.chars().take(USER_CHARS).collect();
-            tracing::warn!(user, %address, "a login failed: no such user, a wrong password, or a disabled account");
+            tracing::warn!(user, %address, "login failed: unknown user, wrong password or disabled account");
         }
     }
 

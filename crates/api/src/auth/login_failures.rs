@@ -1,4 +1,4 @@
-//! Failed logins, counted on this node by user and address; bounded, forgotten after the lock-out time.
+//! Counts this node's failed logins by user and address. The table is bounded, and entries expire after the lockout time.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// How many pairs are kept; the oldest are dropped first.
+/// Maximum number of (user, address) pairs. The oldest are evicted first.
 const PAIRS: usize = 10_000;
 
 /// Recent failed logins.
@@ -18,13 +18,13 @@ pub struct Failures {
 struct Failed {
     times: u32,
     until: Instant,
-    /// The number of the user's last unlock, as this node knew it. Failures before a later one do not count.
+    /// The user's unlock counter when the failures were counted. A later unlock invalidates them.
     unlocked: Option<u64>,
 }
 
 impl Failures {
-    /// Counts a failed login, and returns how many there are within `window`. `unlocked` grows whenever the user is
-    /// unlocked, and the count begins again.
+    /// Records a failed login and returns the number of failures within `window`. `unlocked` increases each time the
+    /// user is unlocked, which resets the count.
     pub fn count(&self, user: &str, address: &str, window: Duration, unlocked: Option<u64>) -> u32 {
         let now = Instant::now();
         let mut pairs = self.pairs.lock().unwrap_or_else(PoisonError::into_inner);
@@ -42,8 +42,8 @@ impl Failures {
         failed.times
     }
 
-    /// For how many more seconds a pair is locked out, if it has failed at least `most` times since the user was
-    /// last unlocked.
+    /// Returns the remaining lockout time in seconds if the pair has reached the given number of failures since the
+    /// user was last unlocked.
     #[must_use]
     pub fn locked(&self, user: &str, address: &str, most: u32, unlocked: Option<u64>) -> Option<u64> {
         let now = Instant::now();

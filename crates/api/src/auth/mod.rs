@@ -1,6 +1,6 @@
-//! Authentication: turns passwords and tokens into actors with rights, and locks out after failed logins.
+//! Authentication: resolves passwords and tokens to callers with rights, and locks users out after failed logins.
 //!
-//! Nothing about licenses is decided here. `decide` checks every credential again when the command is applied.
+//! These checks are not final. `decide` checks the credential again when a command is applied.
 
 mod failure_log;
 pub mod login_failures;
@@ -30,41 +30,38 @@ use quartermaster_core::domain::time::Moment;
 use quartermaster_replica::{Replica, Unavailable};
 use tokio::time::Instant;
 
-/// How long the replication of a lock-out may take. Until then this node enforces it alone.
+/// Timeout for replicating a lockout. Until it is replicated, only this node enforces it.
 const LOCK_OUT_DEADLINE: Duration = Duration::from_secs(2);
 
-/// Why a credential was rejected, or does not suffice.
+/// Why authentication or authorization failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AuthError {
     /// The request has no credential.
     Anonymous,
-    /// The header has an unknown or invalid form.
+    /// The `Authorization` header is malformed or uses an unknown scheme.
     Unreadable,
     /// Wrong user, password or token. The response does not say which.
     Wrong,
-    /// The token has expired. Only somebody who has the token learns this.
+    /// The token has expired. Only the holder of the token can learn this.
     Expired {
-        /// When it expired.
         at: Moment,
     },
-    /// Too many failures of this user from this address.
+    /// This user has had too many failed logins from this address.
     LockedOut {
-        /// After how many seconds to try again.
         retry_after_s: u64,
     },
-    /// The roles do not allow it.
+    /// None of the user's roles has the required right.
     Forbidden {
-        /// The missing right.
         needs: Right,
     },
-    /// Too many passwords wait to be checked.
+    /// The queue of password checks is full.
     Busy,
-    /// The license that this account needs has ended, and its accounts are shut out.
+    /// The license for this account has expired and does not allow further logins.
     LicenseEnded,
 }
 
 impl AuthError {
-    /// The reason as metrics name it.
+    /// Returns the `reason` label for metrics.
     #[must_use]
     pub const fn reason(self) -> &'static str {
         match self {
@@ -79,21 +76,21 @@ impl AuthError {
     }
 }
 
-/// The authenticated caller, according to one frozen state.
+/// An authenticated caller, as of one state snapshot.
 #[derive(Debug, Clone)]
 pub struct Caller {
-    /// The actor of its commands.
+    /// The identity under which the caller's commands are recorded.
     pub actor: Actor,
-    /// What its roles allow.
+    /// The combined rights of the caller's roles.
     pub rights: Set<Right>,
-    /// The one slave that it may report for.
+    /// If set, the only slave that the caller may report for.
     pub slave: Option<SlaveId>,
-    /// Whether it uses the token of a session that is closing. Such a caller may only query the state of its jobs.
+    /// True if the token belongs to a closing session. Such a caller may only query the status of its jobs.
     pub closing: bool,
 }
 
 impl Caller {
-    /// Checks one right.
+    /// Requires a right.
     ///
     /// # Errors
     /// When the caller does not have it.
@@ -101,7 +98,7 @@ impl Caller {
         if self.rights.contains(&needs) { Ok(()) } else { Err(AuthError::Forbidden { needs }) }
     }
 
-    /// Whether the caller has this right.
+    /// Returns true if the caller has this right.
     #[must_use]
     pub fn may(&self, right: Right) -> bool {
         self.rights.contains(&right)
@@ -111,15 +108,15 @@ impl Caller {
 /// The credentials in a request's `Authorization` header.
 #[derive(Clone)]
 pub enum Credentials {
-    /// A name and a password.
+    /// A user name and password.
     Password {
         user: String,
         /// The password, in plain text.
         password: String,
     },
-    /// A token.
+    /// A bearer token.
     Token(String),
-    /// A password that this node has checked before; good until it is changed. No header can hold this.
+    /// A password that this node has already verified, valid until the password changes. It never comes from a header.
     Verified(Actor),
 }
 
@@ -130,10 +127,10 @@ impl fmt::Debug for Credentials {
 }
 
 impl Credentials {
-    /// Reads the header.
+    /// Parses the `Authorization` header.
     ///
     /// # Errors
-    /// When there is none, or it is neither Basic nor Bearer.
+    /// When the header is missing, repeated, or neither Basic nor Bearer.
     pub fn from_headers(headers: &HeaderMap) -> Result<Credentials, AuthError> {
         let mut values = headers.get_all(AUTHORIZATION).iter();
         let value = values.next().ok_or(AuthError::Anonymous)?;
@@ -168,7 +165,7 @@ pub struct Access {
 }
 
 impl Access {
-    /// Starts without cached passwords and without failed logins.
+    /// Creates an authenticator with an empty password cache.
     #[must_use]
     pub fn new(replica: Replica) -> Access {
         Access {
@@ -181,10 +178,10 @@ impl Access {
         }
     }
 
-    /// Records the uses of tokens that this node has seen since the last call.
+    /// Writes to the log which tokens this node has seen since the last call.
     ///
     /// # Errors
-    /// When the cluster takes no writes. The next call tries again.
+    /// When the cluster does not accept writes. The next call tries again.
     pub async fn record_token_use(&self, deadline: Instant) -> Result<(), Unavailable> {
         self.uses.record(&self.replica, deadline).await
     }
@@ -192,13 +189,12 @@ impl Access {
     /// Hashes a new password, in the same queue as all password checks.
     ///
     /// # Errors
-    /// When too many wait.
+    /// When the queue is full.
     pub async fn hash(&self, password: String) -> Result<Name, AuthError> {
         self.hasher.hash(password).await
     }
 
-    /// Authenticates credentials against a state. If the response must be linearizable, read the state after the
-    /// barrier.
+    /// Authenticates credentials against `state`. For a linearizable result, pass the state of a linearizable read.
     ///
     /// # Errors
     /// When the credential is not valid.
@@ -213,7 +209,7 @@ impl Access {
             Credentials::Verified(actor) => {
                 Some(with_password(state, &actor.user)?).filter(|caller| caller.actor == *actor).ok_or(AuthError::Wrong)
             }
-            // Boxed: this future has about 1500 bytes. Otherwise every request would contain them, and move them along.
+            // This future is about 1,500 bytes. Boxing it keeps it out of requests that use a token.
             Credentials::Password { user, password } => {
                 let address = client_address(state.rules, peer);
                 let known = Box::pin(self.by_password(user, password, state, &address)).await;
@@ -238,8 +234,8 @@ impl Access {
         Ok(caller)
     }
 
-    /// Whether this is the account's password. If it was verified recently, the check costs microseconds. An account
-    /// that does not exist costs as much as one that does.
+    /// Returns true if the password is correct. A recently verified password takes microseconds. An unknown user takes
+    /// as long as a wrong password, so timing does not reveal which accounts exist.
     async fn is_right(
         &self,
         user: &str,
@@ -264,8 +260,8 @@ impl Access {
         Ok(right)
     }
 
-    /// Checks a password in the queue. Failures are counted on this node, and only the lock-out is replicated:
-    /// otherwise anybody could write to the log.
+    /// Verifies a password on the hashing threads. Failures are counted locally and only the lockout is replicated,
+    /// because unauthenticated clients could otherwise write to the log at will.
     async fn check(
         &self,
         user: &str,
@@ -274,11 +270,13 @@ impl Access {
         origin: &Origin<'_>,
     ) -> Result<bool, AuthError> {
         let settings = &origin.state.settings;
-        let (most, lockout_ms) = (settings.lockout_failures, settings.lockout_ms);
+        let max_failures = settings.lockout_failures;
+        let lockout_ms = settings.lockout_ms;
         let unlocked = unlocked(origin.state, user);
         let pair = (user.to_owned(), origin.address.to_owned());
-        let (failures, tried) = (self.failures.clone(), pair.clone());
-        let before = move || match failures.locked(&tried.0, &tried.1, most, unlocked) {
+        let failures = self.failures.clone();
+        let tried = pair.clone();
+        let before = move || match failures.locked(&tried.0, &tried.1, max_failures, unlocked) {
             Some(retry_after_s) => Err(AuthError::LockedOut { retry_after_s }),
             None => Ok(()),
         };
@@ -287,7 +285,7 @@ impl Access {
         match self.hasher.verify(password, hash, before, wrong).await? {
             None => Ok(true),
             Some(failures) => {
-                if failures == most && is_name(user) {
+                if failures == max_failures && is_name(user) {
                     self.lock_out(user, origin.address, lockout_ms).await;
                 }
                 Ok(false)
@@ -295,8 +293,7 @@ impl Access {
         }
     }
 
-    /// For how many more seconds this user is locked out from this address: by the cluster or, until the lock-out is
-    /// replicated, by this node.
+    /// Returns the remaining lockout time in seconds for this user and address, whether replicated or still local.
     fn locked(&self, user: &str, address: &str, state: &State) -> Option<u64> {
         let replicated = account::locked_until(state, &user.into(), &address.into());
         match replicated {
@@ -305,14 +302,14 @@ impl Access {
         }
     }
 
-    /// Replicates a lock-out. Until then this node enforces it alone.
+    /// Replicates a lockout, so that the other nodes enforce it too.
     async fn lock_out(&self, user: &str, address: &str, for_ms: u64) {
-        tracing::warn!(user, address, for_ms, "too many failed logins: this user is locked out from this address");
+        tracing::warn!(user, address, for_ms, "too many failed logins; locking the user out from this address");
         let command = UserCommand::LockOut { user: user.into(), address: address.into(), for_ms };
         let actor = Actor { user: "system".into(), credential: Credential::System };
         let deadline = Instant::now() + LOCK_OUT_DEADLINE;
         if let Err(error) = self.replica.submit(&actor, None, &Command::User(command), deadline).await {
-            tracing::warn!(%error, "a lock-out could not be replicated: only this node enforces it");
+            tracing::warn!(%error, "cannot replicate a lockout; only this node enforces it");
         }
     }
 }
@@ -323,12 +320,12 @@ struct Origin<'a> {
     state: &'a State,
 }
 
-/// A number that grows whenever the user is unlocked. Each node sees it, and forgets what it has counted before.
+/// Returns a counter that increases each time the user is unlocked. It tells every node to reset its local failures.
 fn unlocked(state: &State, user: &str) -> Option<u64> {
     state.accounts.locks.unlocked().get(user).copied()
 }
 
-/// A user who has given the right password.
+/// Returns the caller for a user whose password has been verified.
 fn with_password(state: &State, user: &str) -> Result<Caller, AuthError> {
     let account = live_user(state, user)?;
     let actor = Actor { user: user.into(), credential: Credential::Password { version: account.password_version } };
@@ -342,7 +339,7 @@ fn by_token(text: &str, state: &State, replica: &Replica, uses: &token_use::Pend
     };
     let credential = Credential::Token { id: token.id, version: token.version };
     let seat = seat_token::seat_of(state, credential);
-    // Only the log ends a lease, because an outage extends it.
+    // The local clock must not expire a leased seat's token: an outage extends the lease, so only the log can end it.
     let has_lease = seat.is_some_and(|seat| !seat.borrowed);
     if !token.is_alive(state) || (!has_lease && replica.has_passed(token.expires.plus_ms(token::step_ms(text)))) {
         return Err(if token.kind == TokenKind::Seat {
@@ -362,7 +359,7 @@ fn by_token(text: &str, state: &State, replica: &Replica, uses: &token_use::Pend
     Ok(Caller { actor, rights, slave: account.slave.clone(), closing })
 }
 
-/// The account, if it may log in. A disabled account is treated like a missing one.
+/// Returns the account if it may log in. A disabled account is treated like a missing one.
 fn live_user<'a>(state: &'a State, name: &str) -> Result<&'a User, AuthError> {
     right::live_user(state, name).ok_or_else(|| match state.accounts.users.get(name) {
         Some(account) if !account.disabled => AuthError::LicenseEnded,
@@ -370,7 +367,7 @@ fn live_user<'a>(state: &'a State, name: &str) -> Result<&'a User, AuthError> {
     })
 }
 
-/// The rights of all roles of a user.
+/// Returns the combined rights of a user's roles.
 #[must_use]
 pub fn rights_of(state: &State, user: &str) -> Set<Right> {
     state.accounts.users.get(user).map(|account| right::rights_of(state, user, account)).unwrap_or_default()

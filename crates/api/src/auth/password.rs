@@ -1,4 +1,4 @@
-//! Password hashing with argon2id: a limited number at a time, with the same cost whether or not the user exists.
+//! Password hashing with argon2id, on a bounded pool of threads. A check costs the same whether or not the user exists.
 
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -12,19 +12,18 @@ use tokio::time::timeout;
 
 use super::AuthError;
 
-/// How a password begins that the console made up. The console takes it only together with a new one.
+/// The prefix of passwords that the console generates. The console requires such a password to be changed at login.
 pub const ONE_TIME: &str = "one-time-";
-/// Shortest password, in bytes.
+/// Minimum password length in bytes.
 pub const MIN_PASSWORD_BYTES: usize = 8;
-/// Longest password, in bytes: a longer one would only cost time.
+/// Maximum password length in bytes, which bounds the cost of hashing.
 pub const MAX_PASSWORD_BYTES: usize = 1024;
-/// How many hashes run at once: each takes a core and 19 MiB.
+/// Number of hashing threads. Each hash uses one core and 19 MiB.
 const RUNNING: usize = 2;
-/// How many requests may wait for a hash; further ones are refused because the node is busy. This is a quarter of the
-/// connections that one address may have. At 25 ms each on two threads the last one waits for 3 s, well within a
-/// request's deadline.
+/// Maximum number of queued hashes; further requests fail as busy. This is a quarter of the connection limit per
+/// address. At 25 ms per hash on two threads, the last one waits 3 s, well within the request deadline.
 const WAITING: usize = 256;
-/// Longest wait for a hash on an overloaded machine: as long as a request may take.
+/// Maximum wait for a hash on an overloaded machine. It equals the request timeout.
 const MOST_WAIT: Duration = Duration::from_secs(30);
 /// The nice value of the hashing threads. First logins must not slow down requests with a token or a recently verified
 /// password.
@@ -39,15 +38,15 @@ fn argon2() -> Argon2<'static> {
 /// Why a password cannot be set.
 #[derive(Debug, thiserror::Error)]
 pub enum PasswordError {
-    /// It has so many bytes, which are too few or too many.
-    #[error("a password has {MIN_PASSWORD_BYTES} to {MAX_PASSWORD_BYTES} bytes, this one has {0}")]
+    /// The password is too short or too long. Contains its length in bytes.
+    #[error("a password must be {MIN_PASSWORD_BYTES} to {MAX_PASSWORD_BYTES} bytes long, not {0}")]
     Length(usize),
-    /// The machine has no randomness or memory for its hash.
-    #[error("the password could not be hashed: {0}")]
+    /// The system could not provide random bytes or memory.
+    #[error("cannot hash the password: {0}")]
     Hash(argon2::password_hash::Error),
 }
 
-/// Checks that a password may be set.
+/// Validates a new password.
 ///
 /// # Errors
 /// When it is too short or too long.
@@ -58,15 +57,15 @@ pub const fn check(password: &str) -> Result<(), PasswordError> {
     }
 }
 
-/// The PHC string of a password. Takes tens of milliseconds of a core.
+/// Hashes a password to a PHC string. This takes tens of milliseconds of CPU time.
 ///
 /// # Errors
-/// When the machine has no randomness or memory for it.
+/// When the system cannot provide random bytes or memory.
 pub fn hash(password: &str) -> Result<String, PasswordError> {
     argon2().hash_password(password.as_bytes()).map(|hash| hash.to_string()).map_err(PasswordError::Hash)
 }
 
-/// Whether a password belongs to a PHC string.
+/// Returns true if the password matches a PHC string.
 #[must_use]
 pub fn verify(password: &str, hash: &str) -> bool {
     PasswordHash::new(hash).is_ok_and(|hash| argon2().verify_password(password.as_bytes(), &hash).is_ok())
@@ -74,7 +73,7 @@ pub fn verify(password: &str, hash: &str) -> bool {
 
 type Job = Box<dyn FnOnce() + Send>;
 
-/// Runs argon2 on its own threads, in the order of the requests.
+/// Runs argon2 on dedicated threads, in FIFO order.
 pub(super) struct Hasher {
     queue: SyncSender<Job>,
     dummy_hash: Arc<OnceLock<Name>>,
@@ -95,9 +94,9 @@ impl Default for Hasher {
     }
 }
 
-/// Runs one job after the other until no sender is left.
+/// Runs jobs until the queue is closed.
 fn run_jobs(jobs: &Mutex<Receiver<Job>>) {
-    // elsewhere it would hold for all threads
+    // Only Linux sets the priority per thread. Elsewhere this would slow down the whole process.
     if cfg!(target_os = "linux")
         && let Err(error) = rustix::process::setpriority_process(None, NICE)
     {
@@ -116,9 +115,9 @@ impl Hasher {
     async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, AuthError> {
         let (done, result) = oneshot::channel();
         let job = Box::new(move || {
-            // The request may have ended while the job waited: then the job is skipped.
+            // Skip the job if its request was cancelled while it was queued.
             if !done.is_closed() && done.send(work()).is_err() {
-                tracing::debug!("a password was hashed or checked, but its request had ended");
+                tracing::debug!("request was cancelled while its password was being hashed");
             }
         });
         self.queue.try_send(job).map_err(|_full| AuthError::Busy)?;
@@ -129,14 +128,15 @@ impl Hasher {
     /// Hashes a new password.
     pub(super) async fn hash(&self, password: String) -> Result<Name, AuthError> {
         self.run(move || hash(&password)).await?.map(Name::from).map_err(|error| {
-            tracing::error!(%error, "a password could not be hashed");
+            tracing::error!(%error, "cannot hash a password");
             AuthError::Busy
         })
     }
 
-    /// Checks a password against a hash. An unknown user has none: a dummy hash is checked, which takes the same time.
-    /// `before` runs when the job's turn has come, and may refuse it. `wrong` runs after a wrong password, before the
-    /// next job. So thousands of guesses that arrive at once are not all checked.
+    /// Verifies a password. For an unknown user `hash` is `None`, and a dummy hash is checked so that the time is the same.
+    ///
+    /// `before` runs when the job leaves the queue and may reject it. `wrong` runs after a mismatch, before the next job
+    /// starts. Together they let a lockout stop a burst of guesses that is already queued.
     pub(super) async fn verify<T: Send + 'static>(
         &self,
         password: &str,
@@ -144,7 +144,8 @@ impl Hasher {
         before: impl FnOnce() -> Result<(), AuthError> + Send + 'static,
         wrong: impl FnOnce() -> T + Send + 'static,
     ) -> Result<Option<T>, AuthError> {
-        let (password, dummy_hash) = (password.to_owned(), self.dummy_hash.clone());
+        let password = password.to_owned();
+        let dummy_hash = self.dummy_hash.clone();
         self.run(move || {
             before()?;
             let known = hash.is_some();
@@ -162,7 +163,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn so_many_wait_and_no_more() {
+    async fn a_full_queue_rejects_further_jobs() {
         let hasher = Hasher::default();
         let (go, gate) = sync_channel::<()>(0);
         let gate = Arc::new(Mutex::new(gate));
@@ -190,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_password_belongs_to_its_own_hash_only() {
+    fn only_the_right_password_matches_a_hash() {
         let phc = hash("correct horse").expect("hashes");
         assert!(phc.starts_with("$argon2id$v=19$m=19456,t=2,p=1$"), "{phc}");
         assert!(verify("correct horse", &phc));

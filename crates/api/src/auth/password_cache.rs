@@ -1,9 +1,8 @@
 //! Cache of recently verified passwords, so that Basic authentication on every request costs microseconds.
 //!
-//! The cache holds a keyed hash over user, stored password hash and password. Without this process' random key the hash
-//! reveals nothing. A changed password has another stored hash, so the cache needs no invalidation. The hash does not
-//! use the password's version: a user that is deleted and created again begins at the same version with another
-//! password.
+//! Each entry is an HMAC of the user name, the stored password hash and the password, under a random key that never
+//! leaves this process. Changing a password changes the stored hash, so the cache needs no invalidation. The password's
+//! version would not be enough: a user that is deleted and recreated starts at the same version again.
 
 use std::collections::{HashMap, HashSet};
 use std::future::Future;
@@ -15,16 +14,16 @@ use tokio::sync::OnceCell;
 
 use super::AuthError;
 
-/// Entries of one generation; two generations are kept.
+/// Maximum number of entries in each of the two generations.
 const GENERATION: usize = 8_192;
 
-/// A keyed hash over a user, the stored hash of its password, and a given password.
+/// An HMAC of the user name, the stored password hash and the submitted password.
 pub(super) type CacheKey = [u8; 32];
 /// Running checks by their cache key.
 type Running = Mutex<HashMap<CacheKey, Arc<OnceCell<bool>>>>;
 
 pub(super) struct PasswordCache {
-    /// `None` when the machine had no randomness: then nothing is cached.
+    /// `None` if no random key could be generated, which disables the cache.
     key: Option<hmac::Key>,
     seen: Mutex<Generations>,
     running: Running,
@@ -44,10 +43,10 @@ impl Default for PasswordCache {
 }
 
 impl PasswordCache {
-    /// The cache key of this user, stored hash and password; `None` without randomness.
+    /// Returns the cache key, or `None` if the cache is disabled.
     pub(super) fn cache_key(&self, user: &str, stored: &str, password: &str) -> Option<CacheKey> {
         let mut context = hmac::Context::with_key(self.key.as_ref()?);
-        // Lengths go first, so that no two triples give the same bytes.
+        // Length prefixes keep different inputs from producing the same bytes.
         for part in [user, stored] {
             context.update(&(part.len() as u64).to_be_bytes());
             context.update(part.as_bytes());
@@ -72,7 +71,7 @@ impl PasswordCache {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner).insert(key);
     }
 
-    /// Checks a password only once for all concurrent requests that send it: they all wait for the same result.
+    /// Runs `check` once for all concurrent requests with the same key, and gives each of them the result.
     pub(super) async fn check_once<F>(&self, key: CacheKey, check: impl FnOnce() -> F) -> Result<bool, AuthError>
     where
         F: Future<Output = Result<bool, AuthError>>,
@@ -100,7 +99,7 @@ impl Drop for SharedCheck<'_> {
     /// The last request removes the check, whether or not there is a result.
     fn drop(&mut self) {
         let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
-        // Released under the lock: two requests that end at once would otherwise each leave the removal to the other.
+        // Drop the reference under the lock. Otherwise two requests that end together could each see the other's.
         let is_last = Arc::strong_count(&std::mem::take(&mut self.result)) == 2;
         if is_last {
             running.remove(&self.key);
@@ -146,7 +145,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn ten_thousand_who_bring_the_same_password_have_it_checked_once() {
+    async fn concurrent_checks_of_one_password_are_coalesced() {
         let cache = PasswordCache::default();
         let key = key_of(&cache, "ann", "$1", "correct horse");
         let (open, gate) = tokio::sync::watch::channel(false);

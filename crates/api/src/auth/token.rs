@@ -6,37 +6,38 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use quartermaster_core::domain::name::{Hash, sha256};
 use quartermaster_replica::Unavailable;
 
-/// What every token begins with, so that secret scanners recognize a leaked one.
+/// The prefix of every token, which lets secret scanners recognize a leaked one.
 pub const PREFIX: &str = "qm_";
 /// The length of the random bits in base64.
 const RANDOM_CHARS: usize = 43;
 
-/// A fresh token and its hash.
+/// Generates a token and returns it with its hash.
 ///
 /// # Errors
-/// When the machine has no randomness.
+/// When the system cannot provide random bytes.
 pub fn fresh() -> Result<(String, Hash), Unavailable> {
     fresh_before_step(0)
 }
 
-/// The same while cluster time has yet to step forward by `step_ms`. The token's expiry is in cluster time, so by the
-/// clocks it would have expired already. It therefore ends with the step, where every node can read it; the hash covers
-/// that, too.
+/// Like [`fresh`], for when cluster time lags the clocks by a pending step of `step_ms`.
+///
+/// Expiry is in cluster time, so a node that checks its own clock would see the token as already expired. The step is
+/// therefore appended to the token, where every node can read it and the hash protects it.
 ///
 /// # Errors
-/// When the machine has no randomness.
+/// When the system cannot provide random bytes.
 pub fn fresh_before_step(step_ms: u64) -> Result<(String, Hash), Unavailable> {
     let mut bits = [0_u8; 32];
     SystemRandom::new()
         .fill(&mut bits)
-        .map_err(|_unspecified| Unavailable::NotServing("the machine gave no randomness".to_owned()))?;
+        .map_err(|_unspecified| Unavailable::NotServing("cannot generate random bytes".to_owned()))?;
     let step = if step_ms == 0 { String::new() } else { step_ms.to_string() };
     let token = format!("{PREFIX}{}{step}", URL_SAFE_NO_PAD.encode(bits));
     let hash = sha256(&[token.as_bytes()]);
     Ok((token, hash))
 }
 
-/// The step that cluster time had yet to make when this token was created.
+/// Returns the time step that was pending when this token was created.
 pub(super) fn step_ms(token: &str) -> u64 {
     token.get(PREFIX.len() + RANDOM_CHARS..).and_then(|step| step.parse().ok()).unwrap_or(0)
 }

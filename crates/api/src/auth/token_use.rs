@@ -1,4 +1,4 @@
-//! Collects the uses of tokens that this node sees, and records them in batches, so that a request writes nothing.
+//! Tracks when tokens were last used. Uses are written to the log in batches, so that no request has to write.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -10,7 +10,7 @@ use quartermaster_core::domain::state::State;
 use quartermaster_replica::{Consistency, Replica, Unavailable};
 use tokio::time::Instant;
 
-/// The ids of the tokens whose use is not recorded yet. There are at most as many as there are tokens.
+/// The ids of tokens whose use has not been recorded yet. The set is bounded by the number of tokens.
 #[derive(Debug, Default)]
 pub(super) struct PendingUses(Mutex<BTreeSet<u64>>);
 
@@ -25,7 +25,7 @@ impl PendingUses {
         }
     }
 
-    /// Records what was noted. Whatever cannot be recorded stays for the next call.
+    /// Writes the pending uses to the log. On failure, the remaining ones are kept for the next call.
     pub(super) async fn record(&self, replica: &Replica, deadline: Instant) -> Result<(), Unavailable> {
         let noted: Vec<u64> = self.lock().iter().copied().collect();
         let actor = Actor { user: "system".into(), credential: Credential::System };
@@ -44,7 +44,7 @@ impl PendingUses {
     }
 }
 
-/// Leaves out the tokens that have ended, and those that another node has recorded meanwhile.
+/// Filters out tokens that no longer exist or that another node has recorded in the meantime.
 fn still_due(state: &State, ids: &[u64]) -> Vec<u64> {
     let tokens = ids.iter().filter_map(|id| state.accounts.tokens.get(*id));
     tokens.filter(|token| is_due(state, token)).map(|token| token.id).collect()

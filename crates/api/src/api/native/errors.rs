@@ -75,6 +75,11 @@ pub(super) fn conflict(code: &'static str, message: String, numbers: Value, hint
     Response::json(StatusCode::CONFLICT, &ErrorResponse { error })
 }
 
+/// Returns only the message of an error.
+pub(super) fn message(head: &Head, error: &ApiError) -> String {
+    error_message(head, error).message
+}
+
 fn error_message(head: &Head, error: &ApiError) -> ErrorMessage {
     match error {
         ApiError::BadRequest(bad_request) => self::bad_request(head, bad_request),
