@@ -1,4 +1,4 @@
-//! What this binary was built from. `build.rs` provides the values.
+//! Build metadata, provided by `build.rs`.
 
 /// The Git revision, or `unknown`.
 pub const REVISION: &str = env!("QUARTERMASTER_REVISION");

@@ -1,13 +1,13 @@
-//! Comma-separated values that a spreadsheet neither runs nor changes.
+//! Writes CSV that a spreadsheet neither evaluates as formulas nor reformats.
 
 /// The byte-order mark. At the start of a file it tells spreadsheets that the file is UTF-8.
 pub const BOM: &str = "\u{feff}";
-/// Most digits that a spreadsheet keeps of a number.
+/// Maximum number of digits that a spreadsheet preserves in a number.
 const DIGITS: usize = 15;
-/// Characters at the start of a cell that make a spreadsheet run it as a formula, some of them in full width.
+/// Leading characters that make a spreadsheet evaluate a cell as a formula, including their full-width forms.
 const FORMULA: [char; 11] = ['=', '+', '-', '@', '\t', '\r', '\n', '\u{ff1d}', '\u{ff0b}', '\u{ff0d}', '\u{ff20}'];
 
-/// One line, with its end. Whole numbers that a spreadsheet keeps as they are stay numbers; all else is [`quoted`].
+/// Formats one terminated line. Integers that a spreadsheet preserves are written bare; everything else is [`quoted`].
 #[must_use]
 pub fn line(cells: impl IntoIterator<Item = impl AsRef<str>>) -> String {
     let cell = |text: &str| {
@@ -17,7 +17,7 @@ pub fn line(cells: impl IntoIterator<Item = impl AsRef<str>>) -> String {
     cells.into_iter().map(|text| cell(text.as_ref())).collect::<Vec<_>>().join(",") + "\n"
 }
 
-/// A text as a cell that no spreadsheet runs, or takes for a number or a date. Our own dates are dates.
+/// Quotes text so that a spreadsheet does not treat it as a formula, number or date. Our own dates remain dates.
 #[must_use]
 pub fn quoted(text: &str) -> String {
     let bare = text.trim_start_matches(' ');
@@ -25,7 +25,7 @@ pub fn quoted(text: &str) -> String {
     format!("\"{guard}{}\"", text.replace(char::is_control, "\u{fffd}").replace('"', "\"\""))
 }
 
-/// Whether a spreadsheet would change a text, such as `0012`, `1e5` or `1-2`.
+/// Returns true if a spreadsheet would reformat the text, such as `0012`, `1e5` or `1-2`.
 fn is_like_a_number(text: &str) -> bool {
     let parts: Vec<&str> = text.split(['-', '/', '.', ':', ',']).collect();
     let digits = |part: &&str| !part.is_empty() && part.len() <= 4 && part.bytes().all(|byte| byte.is_ascii_digit());

@@ -1,4 +1,4 @@
-//! The names of responses' fields, for tables and forms that show JSON as it came. The compiler checks each name.
+//! Compiler-checked names of response fields, for tables and forms that work on untyped JSON.
 
 /// A field's name in JSON: `name!(Pool.used_bytes)` is `"used_bytes"`.
 #[macro_export]
@@ -27,7 +27,7 @@ macro_rules! pointer {
     }};
 }
 
-/// One field has a keyword as its name.
+/// Maps a Rust field name to its JSON name, which differs only for a keyword.
 #[macro_export]
 macro_rules! in_json {
     (product) => {

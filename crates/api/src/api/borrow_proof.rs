@@ -23,15 +23,15 @@ pub struct Borrowed {
     /// The seat's type.
     #[serde(rename = "type")]
     pub seat_type: String,
-    /// Who borrowed it.
+    /// The borrower.
     pub user: String,
     /// The client's name for itself.
     pub client: String,
-    /// How many workers the session has.
+    /// The session's number of workers.
     pub workers: u64,
-    /// When the proof was made: milliseconds of cluster time since 1970.
+    /// The time of issue, in Unix milliseconds of cluster time.
     pub issued_ms: u64,
-    /// When it ends: milliseconds of cluster time since 1970. Never later than the end of the type's licenses.
+    /// The expiry, in Unix milliseconds of cluster time. It is never later than that of the seat type's licenses.
     pub until_ms: u64,
 }
 

@@ -25,28 +25,18 @@ pub enum BadRequest {
     /// The path or the query is not UTF-8.
     NotUtf8,
     /// A query parameter is invalid.
-    BadQuery {
-        name: &'static str,
-        what: String,
-    },
+    BadQuery { name: &'static str, what: String },
     /// A header is invalid.
-    BadHeader {
-        name: &'static str,
-        what: String,
-    },
+    BadHeader { name: &'static str, what: String },
     /// The body is invalid.
     BadBody {
         /// The problem and its position in the body.
         what: String,
     },
     /// The body is nested too deeply.
-    TooDeep {
-        limit: usize,
-    },
+    TooDeep { limit: usize },
     /// The body is too large.
-    TooLarge {
-        limit_bytes: usize,
-    },
+    TooLarge { limit_bytes: usize },
     /// The body did not arrive in time.
     TooSlow,
     /// The connection ended in the middle of the body.

@@ -1,4 +1,4 @@
-//! Installs license documents for every dialect that accepts them: reads, verifies, submits and counts them.
+//! License installation, shared by all dialects: parses and verifies a document, submits it and updates the metrics.
 
 use ::metrics::counter;
 use quartermaster_core::domain::command::Command;
@@ -45,7 +45,7 @@ impl Call {
     /// Installs a document. The caller's idempotency key is bound to `body`; `dialect` is the label in metrics.
     ///
     /// # Errors
-    /// When it is not a valid license, a rule refuses it, or this node cannot handle it.
+    /// When the license is invalid, the command is refused, or this node cannot serve it.
     pub async fn install_license(
         &mut self,
         dialect: &'static str,

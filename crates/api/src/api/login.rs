@@ -77,7 +77,8 @@ pub async fn make_token(
     let made = made_token(&answer).filter(|made| made.hash == hash);
     // A dry run stores nothing, so its token would not work.
     let token = if head.dry_run { String::new() } else { token };
-    let made = made.ok_or_else(|| Unavailable::NotServing("cannot rotate the token of the original request".to_owned()))?;
+    let made =
+        made.ok_or_else(|| Unavailable::NotServing("cannot rotate the token of the original request".to_owned()))?;
     Ok((token, made))
 }
 

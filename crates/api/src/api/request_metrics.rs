@@ -1,5 +1,4 @@
-//! Metrics of handled requests. Looking up a series by its labels costs more than counting, so each series is looked up
-//! once and cached.
+//! Request metrics. Looking up a series by its labels costs more than updating it, so each series is cached.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;
@@ -11,7 +10,7 @@ use ::metrics::{Counter, Histogram, counter, histogram};
 use quartermaster_core::domain::pool::{PoolUid, Pools};
 use quartermaster_replica::metrics;
 
-/// The labels of a handled request. There are as many kinds as routes, methods and status codes.
+/// The labels of a request. Their combinations are bounded by the routes, methods and status codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Kind {
     pub dialect: &'static str,
@@ -23,12 +22,12 @@ pub struct Kind {
     pub code: u16,
 }
 
-/// The series that were used before.
+/// A cache of the series that have been used.
 #[derive(Default)]
 pub struct RequestMetrics {
     requests: SeriesCache<Kind, (Counter, Histogram)>,
     reports: SeriesCache<&'static str, Counter>,
-    /// With the names of stack and pool. Not in the registry, which would keep the series of deleted pools.
+    /// Bytes per pool, with the names of stack and pool. The registry is not used, since it cannot drop deleted pools.
     bytes: SeriesCache<Option<PoolUid>, ((String, String), AtomicU64)>,
 }
 
@@ -41,7 +40,7 @@ impl<K, V> Default for SeriesCache<K, V> {
 }
 
 impl<K: Hash + Eq, V> SeriesCache<K, V> {
-    /// Counts with the series for `key`, which is created at its first use.
+    /// Updates the series for `key`, creating it on first use.
     fn with(&self, key: K, make: impl FnOnce() -> V, count: impl FnOnce(&V)) {
         if let Some(series) = self.0.read().unwrap_or_else(PoisonError::into_inner).get(&key) {
             return count(series);
@@ -87,7 +86,7 @@ impl RequestMetrics {
         );
     }
 
-    /// The counted bytes by stack and pool. Forgets the pools that were deleted.
+    /// Returns the counted bytes by stack and pool, and drops the series of deleted pools.
     pub fn bytes_by_pool(&self, pools: &Pools) -> BTreeMap<Vec<String>, f64> {
         let exists = |uid| uid >= pools.next || pools.names.contains_key(&uid);
         self.bytes.0.write().unwrap_or_else(PoisonError::into_inner).retain(|pool, _| pool.is_none_or(exists));
@@ -104,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_series_of_a_pool_ends_with_it() {
+    fn deleting_a_pool_drops_its_series() {
         let metrics = RequestMetrics::default();
         for (uid, name) in [(None, ""), (Some(1), "deleted"), (Some(2), "kept"), (Some(2), "kept"), (Some(3), "new")] {
             metrics.record_bytes(uid, 5, || (String::new(), name.to_owned()));

@@ -202,7 +202,8 @@ pub(super) const fn later(
 
 /// Creates a dialect's OPTIONS route. The pipeline passes the `Allow` header as its only path parameter.
 pub(super) const fn options(handler: fn(&Call) -> Result) -> Route {
-    now("OPTIONS", "options", Needs::Authenticated, handler).operation("options", "List the methods that the path supports")
+    now("OPTIONS", "options", Needs::Authenticated, handler)
+        .operation("options", "List the methods that the path supports")
 }
 
 /// A path pattern with one route for each method.

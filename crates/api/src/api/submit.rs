@@ -178,7 +178,8 @@ fn check_outcome(answer: Reply) -> Result<Reply, ApiError> {
         Outcome::Done(_) | Outcome::Counted(_) => Ok(answer),
         Outcome::Refused(refusal) => Err(ApiError::Refused(refusal.clone())),
         Outcome::Repeated { seq } => {
-            Err(Unavailable::NotServing(format!("cannot read record {seq}, which has the result of this request")).into())
+            Err(Unavailable::NotServing(format!("cannot read record {seq}, which has the result of this request"))
+                .into())
         }
     }
 }

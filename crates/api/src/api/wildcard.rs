@@ -1,6 +1,6 @@
-//! Patterns in which `*` stands for any text, as Splunk and Elasticsearch take them.
+//! Matches patterns in which `*` stands for any text, as used by Splunk and Elasticsearch.
 
-/// Whether a text matches a pattern. The time is at most proportional to the product of both lengths.
+/// Returns true if the text matches the pattern. The worst case is proportional to the product of their lengths.
 pub(super) fn matches(pattern: &str, text: &str) -> bool {
     let (pattern, name) = (pattern.as_bytes(), text.as_bytes());
     let (mut at, mut seen, mut back) = (0, 0, None);

@@ -1,4 +1,4 @@
-//! Computes the audit chain again from the bytes of its records.
+//! Recomputes the audit chain from the bytes of its records.
 
 use quartermaster_core::domain::command::Class;
 use quartermaster_core::domain::event::Event;
@@ -8,14 +8,14 @@ use quartermaster_core::domain::state::Heads;
 
 use super::{VerifyError, invalid};
 
-/// The audit chain up to some record.
+/// The audit chain up to a given record.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Chain {
-    /// The position of that record.
+    /// The sequence number of that record.
     pub seq: u64,
-    /// The chain's head after it.
+    /// The chain's head after that record.
     pub head: Hash,
-    /// The rules after it.
+    /// The rules version after that record.
     pub rules: u32,
 }
 
@@ -23,7 +23,7 @@ impl Chain {
     /// Adds the next audit record, and returns it decoded.
     ///
     /// # Errors
-    /// When its bytes are not the record of that position.
+    /// When the bytes do not decode to an audit record with the expected sequence number.
     pub fn add(&mut self, stored: &Stored) -> Result<Record, VerifyError> {
         let record = decode(stored.seq, &stored.bytes)?;
         for event in record.outcome.events().iter() {
@@ -37,11 +37,11 @@ impl Chain {
     }
 }
 
-/// Decodes the audit record of a position.
+/// Decodes an audit record and checks its sequence number.
 pub(super) fn decode(seq: u64, bytes: &[u8]) -> Result<Record, VerifyError> {
-    let record = Record::decode(bytes).map_err(|error| invalid(format!("record {seq} cannot be read: {error}")))?;
+    let record = Record::decode(bytes).map_err(|error| invalid(format!("cannot decode record {seq}: {error}")))?;
     if record.seq != seq || record.class() != Class::Audit {
-        return Err(invalid(format!("record {seq} is out of place")));
+        return Err(invalid(format!("record {seq} is out of sequence")));
     }
     Ok(record)
 }

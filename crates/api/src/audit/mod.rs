@@ -1,5 +1,5 @@
-//! Evidence for people outside of the cluster: signed positions of the journal, and true-up reports. A node signs them,
-//! and the certificate of the cluster's CA is all that it takes to verify them.
+//! Evidence for auditors: signed journal positions and true-up reports. A node signs them, and anyone with the cluster's
+//! CA certificate can verify them.
 
 mod chain;
 mod note;
@@ -9,7 +9,7 @@ pub mod report;
 pub use chain::Chain;
 pub use position::{Found, Position};
 
-/// Why something is no evidence, or none can be made.
+/// An error in creating or verifying a signed position or a report.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct VerifyError(String);

@@ -1,6 +1,6 @@
-//! Signed notes: a title, lines of a name and a value, an empty line, and a node's signature and certificate.
+//! Signed notes. A note has a title, `name value` lines, an empty line, and a node's signature and certificate.
 //!
-//! The signature covers all before the empty line. The title keeps one kind of note from passing for another.
+//! The signature covers everything before the empty line. The title prevents one kind of note from passing as another.
 
 use std::str::FromStr;
 
@@ -34,27 +34,27 @@ impl Note {
         Ok(Note { body, signature, certificate })
     }
 
-    /// Reads exactly what [`Note::text`] writes. The signature is not checked yet.
+    /// Parses exactly the format that [`Note::text`] writes. This does not verify the signature.
     pub(super) fn parse(title: &str, text: &str) -> Result<Note, VerifyError> {
         if text.lines().next() != Some(title) {
-            return Err(invalid(format!("it does not begin with `{title}`")));
+            return Err(invalid(format!("the text does not start with `{title}`")));
         }
         let note = text.split_once("\n\n").and_then(|(body, rest)| {
             let (signature, certificate) = (unarmored(SIGNATURE, rest)?, unarmored(CERTIFICATE, rest)?);
             Some(Note { body: format!("{body}\n"), signature, certificate })
         });
-        note.filter(|note| note.text() == text).ok_or_else(|| invalid("its signature is damaged or cut off"))
+        note.filter(|note| note.text() == text).ok_or_else(|| invalid("the signature is damaged or truncated"))
     }
 
     pub(super) fn text(&self) -> String {
         format!("{}\n{}{}", self.body, armored(SIGNATURE, &self.signature), armored(CERTIFICATE, &self.certificate))
     }
 
-    /// The node that signed it, with a certificate that was valid at `at`, in seconds since 1970.
+    /// Verifies the signature and returns the signing node. Its certificate must have been valid at `at` (Unix seconds).
     pub(super) fn signer(&self, authority: &str, at: u64) -> Result<PeerName, VerifyError> {
         let certificate = armored(CERTIFICATE, &self.certificate);
         verify_statement(authority, &certificate, self.body.as_bytes(), &self.signature, at)
-            .map_err(|error| invalid(format!("it was changed, or no node of this CA signed it ({error})")))
+            .map_err(|error| invalid(format!("invalid signature: the file was modified, or was not signed by a node of this CA ({error})")))
     }
 
     /// The values of all fields with this name.
@@ -72,7 +72,7 @@ impl Note {
 }
 
 fn unreadable(name: &str) -> VerifyError {
-    invalid(format!("its line `{name}` is missing or damaged"))
+    invalid(format!("the `{name}` line is missing or damaged"))
 }
 
 fn armored(label: &str, bytes: &[u8]) -> String {

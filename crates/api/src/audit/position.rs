@@ -1,5 +1,5 @@
-//! Signed positions: a node says where the journal stands. Whoever keeps one can tell later whether the records up to
-//! there were rewritten.
+//! Signed positions. A node signs the current head of the journal, and anyone who keeps the signature can later detect
+//! whether the records up to that point were rewritten.
 
 use chrono::{DateTime, Utc};
 use quartermaster_core::domain::name::{Hash, Name, hex};
@@ -12,12 +12,12 @@ use super::{VerifyError, invalid};
 
 const TITLE: &str = "quartermaster signed position 1";
 
-/// Where a journal stood.
+/// The head of a journal at one point in time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Position {
     /// The cluster's id.
     pub cluster: Name,
-    /// The id in its certificates. A restore changes the other one.
+    /// The cluster id in the certificates. Unlike `cluster`, it does not change in a restore.
     pub authority: Name,
     /// The last record.
     pub seq: u64,
@@ -29,17 +29,17 @@ pub struct Position {
     pub audit: Hash,
 }
 
-/// What a journal has at the record of a position.
+/// A journal's hashes at the record of a position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Found {
-    /// The head of its audit chain.
+    /// The head of the audit chain.
     pub audit: Hash,
-    /// Its digest; `None` without the usage records of that day.
+    /// The digest, or `None` if that day's usage records are no longer available.
     pub digest: Option<Hash>,
 }
 
 impl Position {
-    /// The position of a state.
+    /// Returns the position of a state.
     #[must_use]
     pub fn of(state: &State) -> Position {
         Position {
@@ -52,7 +52,7 @@ impl Position {
         }
     }
 
-    /// The text of the signed position.
+    /// Signs the position and returns it as text.
     ///
     /// # Errors
     /// When the node cannot sign.
@@ -60,16 +60,16 @@ impl Position {
         Ok(Note::sign(TITLE, &self.fields(), signer)?.text())
     }
 
-    /// Reads a signed position. Mail and editors may have changed its line ends, and the blanks around its lines.
+    /// Parses and verifies a signed position. Changed line endings and whitespace around lines are tolerated.
     ///
     /// # Errors
-    /// Unless a node of the CA `authority` (PEM) signed it as it is.
+    /// When the text was modified, or was not signed by a node of the CA `authority` (PEM).
     pub fn verify(text: &str, authority: &str) -> Result<Position, VerifyError> {
         let text: String = text.trim_ascii().lines().flat_map(|line| [line.trim_ascii(), "\n"]).collect();
         Ok(Position::signed_in(&Note::parse(TITLE, &text)?, authority)?.0)
     }
 
-    /// Compares it with what a journal has at its record; `None` if the journal ends before.
+    /// Compares the position with a journal's hashes at the same record. `found` is `None` if the journal is shorter.
     ///
     /// # Errors
     /// When that journal does not continue the one that was signed.
@@ -80,7 +80,7 @@ impl Position {
             Some(found) if found.audit == self.audit && found.digest.is_none_or(|digest| digest == self.digest) => {
                 Ok(())
             }
-            Some(_) => Err(invalid(format!("the records up to {seq} are not those that were signed at {time}"))),
+            Some(_) => Err(invalid(format!("the records up to {seq} differ from those that were signed at {time}"))),
         }
     }
 
@@ -108,7 +108,7 @@ impl Position {
         };
         let signer = note.signer(authority, position.time.seconds())?;
         if *signer.cluster != *position.authority {
-            return Err(invalid("it names another cluster than its certificate"));
+            return Err(invalid("the cluster id does not match the signing certificate"));
         }
         Ok((position, signer.node))
     }

@@ -43,17 +43,11 @@ pub enum AuthError {
     /// Wrong user, password or token. The response does not say which.
     Wrong,
     /// The token has expired. Only the holder of the token can learn this.
-    Expired {
-        at: Moment,
-    },
+    Expired { at: Moment },
     /// This user has had too many failed logins from this address.
-    LockedOut {
-        retry_after_s: u64,
-    },
+    LockedOut { retry_after_s: u64 },
     /// None of the user's roles has the required right.
-    Forbidden {
-        needs: Right,
-    },
+    Forbidden { needs: Right },
     /// The queue of password checks is full.
     Busy,
     /// The license for this account has expired and does not allow further logins.

@@ -2,12 +2,12 @@
 //!
 //! | entry | content |
 //! |---|---|
-//! | `backup.json` | of which cluster and record it is |
+//! | `backup.json` | metadata, such as the cluster and the last record |
 //! | `state/…` | the database |
 //! | `files.json` | size and SHA-256 of each entry before it |
 //! | `signature.json` | the node's signature of `files.json`, and its certificate |
 //!
-//! The commands that restore and rescue a cluster find here what they do with a node's files.
+//! This module also has the file operations that the restore and rescue commands use.
 
 mod read;
 mod write;
@@ -29,39 +29,39 @@ const HEAD: &str = "backup.json";
 const STATE: &str = "state/";
 const FILES: &str = "files.json";
 const SIGNATURE: &str = "signature.json";
-/// Begins the signed bytes, so that nothing else that a node signs can be taken for a backup.
+/// Prefix of the signed bytes, so that no other signature of a node can pass as that of a backup.
 const PURPOSE: &[u8] = b"quartermaster: a backup\n";
 
-/// What a backup is of.
+/// The metadata of a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
     /// The format of the file.
     pub format: u32,
     /// The cluster's id.
     pub cluster_id: String,
-    /// What people call the cluster.
+    /// The cluster's name.
     pub cluster: String,
-    /// The node that made it.
+    /// The node that created the backup.
     pub node: u64,
     /// The version that the node ran.
     pub version: String,
-    /// The cluster's rules.
+    /// The cluster's rules version.
     pub rules: u32,
-    /// Its last record.
+    /// The sequence number of the last record.
     pub seq: u64,
     /// The journal's digest at that record.
     pub digest: String,
-    /// Cluster time when it was begun.
+    /// Cluster time when the backup started.
     pub time: String,
-    /// The same in seconds since 1970, by the node's clock.
+    /// The node's clock when the backup started, in Unix seconds.
     pub made: u64,
     /// The size of the database in bytes.
     pub bytes: u64,
-    /// How much there was of what when it was begun.
+    /// Object counts when the backup started.
     pub counts: Counts,
 }
 
-/// How much a cluster has of what.
+/// The number of objects of each kind in a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counts {
     /// Installed licenses.
@@ -96,7 +96,7 @@ impl Head {
         }
     }
 
-    /// With the last record of the files, and the journal's digest there.
+    /// Sets the last record in the files and the journal's digest at that record.
     #[must_use]
     pub fn at(self, seq: u64, digest: &Hash) -> Head {
         Head { seq, digest: hex(digest), ..self }
@@ -117,8 +117,8 @@ impl Counts {
     }
 }
 
-/// The bytes that are signed: [`PURPOSE`] and `files.json`. A reader makes them again from the entries that it finds, so the
-/// list needs no limit, and its layout must stay as it is.
+/// The signed bytes: [`PURPOSE`] followed by `files.json`. A reader rebuilds them from the entries that it finds, so the
+/// list needs no size limit, but its layout must never change.
 struct Listing(Vec<u8>);
 
 impl Listing {
@@ -156,7 +156,7 @@ fn pretty(value: &impl Serialize) -> io::Result<Vec<u8>> {
 fn header(name: &str, bytes: u64, made: u64) -> io::Result<Header> {
     let mut header = Header::new_gnu();
     header.set_entry_type(EntryType::Regular);
-    // only the owner may read what is unpacked from it
+    // Extracted files are readable by their owner only.
     header.set_mode(0o600);
     header.set_mtime(made);
     header.set_size(bytes);

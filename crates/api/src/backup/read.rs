@@ -1,4 +1,4 @@
-//! Reads a backup: checks each file and the signature, and loads the state on trial.
+//! Reads a backup: verifies every file and the signature, and test-loads the state.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, ErrorKind, Read, Write as _};
@@ -17,24 +17,24 @@ use serde::de::DeserializeOwned;
 
 use super::{FILES, FORMAT, HEAD, Head, Listing, PURPOSE, SIGNATURE, STATE, Signature, header, pretty};
 
-/// How many bytes are read at a time.
+/// Size of the read buffer.
 const CHUNK_BYTES: usize = 256 << 10;
-/// The largest head, and the largest signature with its certificate. Each has about a kilobyte.
+/// Maximum size of `backup.json` and of `signature.json`. Each is normally about a kilobyte.
 const TEXT_BYTES: u64 = 1 << 20;
 
-/// Why a file was not found to be a good backup.
+/// Why a backup could not be verified.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// It cannot be read.
+    /// The file cannot be read.
     #[error("{0}")]
     Read(io::Error),
-    /// What is in it cannot be written. That says nothing about the backup.
+    /// The contents cannot be written to disk. The backup itself may be fine.
     #[error("{0}")]
     Write(io::Error),
-    /// It is none, or it was changed.
+    /// The file is not a backup, or it was modified.
     #[error("{0}")]
     Changed(String),
-    /// It is whole, but of another CA.
+    /// The backup is intact, but was signed under a different CA.
     #[error("no node of this CA signed it: {0}")]
     OtherAuthority(String),
 }
@@ -42,8 +42,8 @@ pub enum BackupError {
 impl From<io::Error> for BackupError {
     fn from(error: io::Error) -> BackupError {
         match error.kind() {
-            ErrorKind::UnexpectedEof => changed("it is cut off"),
-            ErrorKind::InvalidData => changed("it is damaged"),
+            ErrorKind::UnexpectedEof => changed("the backup is truncated"),
+            ErrorKind::InvalidData => changed("the backup is damaged"),
             _other => BackupError::Read(error),
         }
     }
@@ -56,28 +56,28 @@ fn changed(why: impl std::fmt::Display) -> BackupError {
 /// A backup that was unpacked.
 #[derive(Debug)]
 pub struct Contents {
-    /// What it is of.
+    /// The backup's metadata.
     pub head: Head,
-    /// The node that signed it; `None` if there was no CA to check that with.
+    /// The signing node, or `None` if no CA was given to verify it with.
     pub signer: Option<PeerName>,
-    /// Whether the bytes around its files are unchanged, too. If not, it can still be restored.
+    /// True if the tar headers and padding are also unchanged. The backup can be restored either way.
     pub is_exact: bool,
 }
 
-/// What a backup is of, by its beginning alone.
+/// Reads only the metadata at the start of a backup.
 ///
 /// # Errors
-/// When it is no backup.
+/// When the file is not a backup.
 pub fn head(file: impl Read) -> Result<Head, BackupError> {
     read_head(&mut Reader::new(file)).map(|(head, _)| head)
 }
 
-/// Reads the first entry, and begins the list of files with it.
+/// Reads the first entry and starts the file list with it.
 fn read_head(archive: &mut Reader<impl Read>) -> Result<(Head, Listing), BackupError> {
     let entry = match archive.entry().map_err(BackupError::from) {
         Ok(entry) if entry.name == HEAD => entry,
         Err(error @ BackupError::Read(_)) => return Err(error),
-        Ok(_) | Err(_) => return Err(changed("this is no backup; if it is compressed, decompress it first")),
+        Ok(_) | Err(_) => return Err(changed("the file is not a backup; if it is compressed, decompress it first")),
     };
     let (text, mut listing) = (archive.whole(TEXT_BYTES)?, Listing::new());
     let head = parse_head(&text)?;
@@ -86,12 +86,11 @@ fn read_head(archive: &mut Reader<impl Read>) -> Result<(Head, Listing), BackupE
     Ok((head, listing))
 }
 
-/// Unpacks the database into the new directory `to`, and checks every byte. With `authority`, the certificates of the
-/// cluster's CA as PEM, it checks who signed it, too. `seen` is called with the bytes of the database that were read, and
-/// with all.
+/// Unpacks the database into the new directory `to`, verifying every byte. If `authority` (the cluster's CA certificates
+/// as PEM) is given, the signer is verified too. `seen` is called with the number of bytes read and the total.
 ///
 /// # Errors
-/// When the file is cut off or was changed, or another authority's node signed it.
+/// When the file is truncated or modified, or was signed under a different CA.
 pub fn unpack(
     file: impl Read,
     to: &Path,
@@ -104,13 +103,13 @@ pub fn unpack(
     let next = |archive: &mut Reader<_>| {
         archive.entry().inspect(|entry| archive.compare(entry, header(&entry.name, entry.bytes, head.made)))
     };
-    let foreign = |name: &str| changed(format!("it has something that does not belong there: {name:?}"));
+    let foreign = |name: &str| changed(format!("the backup contains an unexpected entry: {name:?}"));
     let (mut chunk, mut done) = (vec![0; CHUNK_BYTES], 0);
     let mut entry = next(&mut archive)?;
     while entry.name != FILES {
         let path = to.join(database_file(&entry.name).ok_or_else(|| foreign(&entry.name))?);
         if entry.bytes > head.bytes - done {
-            return Err(changed("its files are larger than it says"));
+            return Err(changed("the backup is larger than its header declares"));
         }
         let hash = copy(&mut archive, &path, &mut chunk, |bytes| {
             done += bytes;
@@ -122,7 +121,7 @@ pub fn unpack(
     let signed = listing.finish();
     let files = &signed[PURPOSE.len()..];
     if entry.bytes != files.len() as u64 || Hashing::new(&mut archive).finish()? != sha256(&[files]) {
-        return Err(changed("a file in it was changed"));
+        return Err(changed("a file in the backup was modified"));
     }
     let entry = next(&mut archive)?;
     if entry.name != SIGNATURE {
@@ -134,17 +133,17 @@ pub fn unpack(
     Ok(Contents { head, signer, is_exact: archive.finish()? && text == pretty(&signature)? })
 }
 
-/// Loads the unpacked database on trial, as a node does, and recomputes the journal's chains. `seen` is called with the
-/// number of records that were read, and of all.
+/// Loads the unpacked database as a node would, and recomputes the journal's hash chains. `seen` is called with the number
+/// of records read and the total.
 ///
 /// # Errors
-/// When a node could not go on from it, or it is not what the head says.
+/// When a node could not start from the database, or it does not match `head`.
 pub fn check(dir: &Path, head: &Head, seen: impl FnMut(u64, u64)) -> Result<State, BackupError> {
     let (state, verified) = offline::check(dir, seen).map_err(changed)?;
     if (verified.seq, hex(&verified.digest).as_str()) != (head.seq, head.digest.as_str())
         || state.cluster_id != head.cluster_id
     {
-        return Err(changed("its content is not what it says"));
+        return Err(changed("the backup's contents do not match its header"));
     }
     Ok(state)
 }
@@ -156,22 +155,22 @@ fn parse_head(bytes: &[u8]) -> Result<Head, BackupError> {
     }
     match json::<Format>(bytes)?.format {
         FORMAT => json(bytes),
-        newer => Err(changed(format!("its format {newer} is newer than this version of quartermaster"))),
+        newer => Err(changed(format!("backup format {newer} requires a newer version of quartermaster"))),
     }
 }
 
 fn json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, BackupError> {
-    serde_json::from_slice(bytes).map_err(|error| changed(format!("this is no backup, or it is damaged: {error}")))
+    serde_json::from_slice(bytes).map_err(|error| changed(format!("the file is not a backup, or it is damaged: {error}")))
 }
 
-/// The file of the database that an entry is, if its name leads nowhere else.
+/// Returns the database file name of an entry, or `None` if the name could escape the directory.
 fn database_file(name: &str) -> Option<&str> {
     name.strip_prefix(STATE).filter(|file| !matches!(*file, "" | "." | "..") && !file.contains('/'))
 }
 
 fn copy(from: impl Read, to: &Path, chunk: &mut [u8], mut seen: impl FnMut(u64)) -> Result<Hash, BackupError> {
     let mut to = match OpenOptions::new().write(true).create_new(true).mode(0o600).open(to) {
-        Err(error) if error.kind() == ErrorKind::AlreadyExists => return Err(changed("it has a file twice")),
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => return Err(changed("the backup contains a duplicate file")),
         file => file.map_err(BackupError::Write)?,
     };
     let mut from = Hashing::new(from);
@@ -183,9 +182,9 @@ fn copy(from: impl Read, to: &Path, chunk: &mut [u8], mut seen: impl FnMut(u64))
 }
 
 fn verify(authority: Option<&str>, by: &Signature, signed: &[u8], made: u64) -> Result<Option<PeerName>, BackupError> {
-    let bytes = STANDARD.decode(&by.signature).map_err(|error| changed(format!("its signature: {error}")))?;
-    verify_signature(&by.certificate, signed, &bytes).map_err(|error| changed(format!("it was changed: {error}")))?;
-    check_dates(&by.certificate, made).map_err(|why| changed(format!("its signature is not valid: {why}")))?;
+    let bytes = STANDARD.decode(&by.signature).map_err(|error| changed(format!("malformed signature: {error}")))?;
+    verify_signature(&by.certificate, signed, &bytes).map_err(|error| changed(format!("the backup was modified: {error}")))?;
+    check_dates(&by.certificate, made).map_err(|why| changed(format!("invalid signature: {why}")))?;
     let signer = authority.map(|authority| verify_statement(authority, &by.certificate, signed, &bytes, made));
     signer.transpose().map_err(|error| BackupError::OtherAuthority(error.to_string()))
 }

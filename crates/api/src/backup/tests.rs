@@ -1,4 +1,4 @@
-//! Backups that are whole, changed, cut off, or none at all.
+//! Tests for intact, modified, truncated and invalid backups.
 
 use std::fs;
 use std::io::Read as _;
@@ -49,12 +49,12 @@ fn a_backup_is_read_back_byte_for_byte_and_names_its_signer() {
 
     let other = ClusterCa::create(CLUSTER).expect("another CA of the same name");
     let error = unpack(&*file, &dir.path().join("other"), Some(other.certificate()), |_, _| {});
-    assert!(error.expect_err("not its CA").to_string().contains("no node of this CA"));
+    assert!(error.expect_err("not its CA").to_string().contains("node of this CA"));
     assert!(unpack(&*file, &dir.path().join("none"), None, |_, _| {}).expect("good").signer.is_none());
 }
 
 #[test]
-fn a_changed_byte_or_a_missing_end_is_found_wherever_it_is() {
+fn any_modified_byte_or_truncation_is_detected() {
     let (dir, ca) = (tempfile::tempdir().expect("a directory"), ClusterCa::create(CLUSTER).expect("a CA"));
     let file = backup(dir.path(), &ca);
     let is_exact = |bytes: &[u8]| {
@@ -82,11 +82,11 @@ fn an_oversized_entry_is_refused_before_it_is_read() {
     let (dir, ca) = (tempfile::tempdir().expect("a directory"), ClusterCa::create(CLUSTER).expect("a CA"));
     let file = backup(dir.path(), &ca);
     for (nth, (before, name, kind, why)) in [
-        (0, "././@LongLink", EntryType::GNULongName, "no backup"),
+        (0, "././@LongLink", EntryType::GNULongName, "not a backup"),
         (0, HEAD, EntryType::Regular, "damaged"),
         (1_024, "pax", EntryType::XHeader, "damaged"),
-        (1_024, "state/1.sst", EntryType::Regular, "larger than it says"),
-        (1_024, FILES, EntryType::Regular, "was changed"),
+        (1_024, "state/1.sst", EntryType::Regular, "larger than its header declares"),
+        (1_024, FILES, EntryType::Regular, "was modified"),
         (1_024, "\x1b[2J", EntryType::Regular, "\\u{1b}[2J"),
     ]
     .into_iter()
@@ -119,7 +119,7 @@ fn the_list_of_files_may_have_any_length() {
 }
 
 #[test]
-fn a_backup_that_an_expired_certificate_signed_is_not_called_good() {
+fn a_backup_signed_with_an_expired_certificate_is_rejected() {
     let (dir, ca) = (tempfile::tempdir().expect("a directory"), ClusterCa::create(CLUSTER).expect("a CA"));
     let (late, mut file) = (Head { made: head().made + 900 * 86_400, ..head() }, Vec::new());
     write(&late, dir.path(), &signer(&ca), &mut file).expect("written");
@@ -147,7 +147,7 @@ fn other_files_are_refused_and_nothing_is_written_elsewhere() {
         }
         let file = archive.into_inner().expect("written");
         let refused = unpack(&*file, &dir.path().join("to"), None, |_, _| {}).expect_err("refused").to_string();
-        assert!(refused.contains("does not belong there"), "{name}: {refused}");
+        assert!(refused.contains("unexpected entry"), "{name}: {refused}");
         fs::remove_dir_all(dir.path().join("to")).expect("removed");
         assert!(!dir.path().join("evil").exists());
     }

@@ -20,7 +20,7 @@ pub fn write(head: &Head, dir: &Path, signer: &Signer, mut to: impl Write) -> io
     let mut files = Vec::new();
     for file in fs::read_dir(dir)? {
         let file = file?;
-        let name = file.file_name().into_string().map_err(|_name| io::Error::other("a file has a strange name"))?;
+        let name = file.file_name().into_string().map_err(|_name| io::Error::other("a file name is not valid UTF-8"))?;
         files.push((name, file.metadata()?.len()));
     }
     files.sort();
@@ -29,7 +29,7 @@ pub fn write(head: &Head, dir: &Path, signer: &Signer, mut to: impl Write) -> io
         to.write_all(header(name, bytes, head.made)?.as_bytes())?;
         let mut content = Hashing::new(content.take(bytes));
         if io::copy(&mut content, &mut to)? < bytes {
-            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, format!("{name} became shorter")));
+            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, format!("{name} shrank while it was being read")));
         }
         to.write_all(padding(bytes))?;
         content.finish()

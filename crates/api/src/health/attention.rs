@@ -1,4 +1,4 @@
-//! What needs attention in a cluster's nodes and backups, each with its next step.
+//! Attention items about a cluster's nodes and backups, each with a next step.
 
 use quartermaster_types::api::{AttentionItem, Cluster, Member, Severity, Timestamp, Topic};
 use quartermaster_types::duration;
@@ -10,23 +10,23 @@ use super::{backup_error, disk, furthest, next_upgrade_step, time_problem, why_n
 const MAX_LAG: u64 = 10_000;
 
 const DAY_MS: u64 = 86_400_000;
-/// From how many days before their end certificates are listed.
+/// Certificates are listed this many days before they expire.
 const CERTIFICATE_DAYS: u64 = 30;
-/// After how many days the last verified backup is too old.
+/// The last verified backup is too old after this many days.
 const BACKUP_DAYS: u64 = 7;
 
-/// An item without its next step.
+/// Creates an item without a next step.
 pub fn item(severity: Severity, topic: Topic, kind: &str, text: impl Into<String>) -> AttentionItem {
     let (kind, text) = (kind.to_owned(), text.into());
     AttentionItem { severity, kind, text, next_step: String::new(), command: None, topic, name: None }
 }
 
-/// Completes an item.
+/// Builder methods for an [`AttentionItem`].
 pub trait Advice {
-    /// Sets its next step, and the arguments of the command for it, if there are any.
+    /// Sets the next step and, unless `arguments` is empty, the suggested command.
     fn next(self, step: &str, arguments: &str) -> Self;
 
-    /// Sets the name of what it is about, unless that is empty.
+    /// Sets the name of the affected object, unless it is empty.
     fn about(self, name: &str) -> Self;
 }
 
@@ -41,13 +41,13 @@ impl Advice for AttentionItem {
     }
 }
 
-/// A name as one word of a shell's command.
+/// Quotes a name as a single shell word.
 pub fn quoted(name: &str) -> String {
     let is_plain = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "_-.:@/".contains(c));
     if is_plain { name.to_owned() } else { format!("'{}'", name.replace('\'', r"'\''")) }
 }
 
-/// Puts the worst first. Of errors, the cluster's own come first; of warnings, those that count at midnight.
+/// Sorts by urgency: cluster errors, other errors, quotas that will cause a warning at midnight, and then the rest.
 pub fn sort(items: &mut [AttentionItem]) {
     let is_for_today = |item: &AttentionItem| item.kind.ends_with("_over_quota") || item.kind.ends_with("_runs_out");
     items.sort_by_key(|item| match (item.severity == Severity::Error, item.topic == Topic::Cluster) {
@@ -57,12 +57,12 @@ pub fn sort(items: &mut [AttentionItem]) {
     });
 }
 
-/// What makes a cluster unhealthy, worst first. `time` writes the times in it.
+/// Returns the problems that make a cluster unhealthy, worst first. `time` formats timestamps.
 pub fn problems(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<String> {
     errors(cluster, time).into_iter().map(|item| item.text).collect()
 }
 
-/// The same with next steps, and with what is not urgent yet.
+/// Like [`problems`], but returns full items and includes those that are not urgent yet.
 pub fn attention(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<AttentionItem> {
     let mut items = errors(cluster, time);
     for member in &cluster.members {
@@ -72,7 +72,7 @@ pub fn attention(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<A
     items.extend(backup(cluster));
     items.extend(
         next_upgrade_step(cluster)
-            .map(|step| item(Severity::Info, Topic::Cluster, "upgrade", "an upgrade is under way").next(&step, "")),
+            .map(|step| item(Severity::Info, Topic::Cluster, "upgrade", "an upgrade is in progress").next(&step, "")),
     );
     items
 }
@@ -82,21 +82,21 @@ pub(super) fn warning(kind: &str, text: impl Into<String>) -> AttentionItem {
 }
 
 fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<AttentionItem> {
-    const START: &str = "start it, or repair its network; replace it only if its disk is lost";
-    const BUSY: &str = "check its disk and the leader's; if it lasts, let another node lead with cluster transfer";
+    const START: &str = "start the node or repair its network; replace it only if its disk is lost";
+    const BUSY: &str = "check its disk and the leader's; if this persists, move leadership with `cluster transfer`";
     const MAJORITY: &str = "start the nodes that are down, or repair the network between them";
     let mut items = Vec::new();
     let mut add = |kind, text: String, step| {
         items.push(item(Severity::Error, Topic::Cluster, kind, text).next(step, "cluster status"));
     };
     if cluster.removed {
-        let text = format!("node {} was removed from the cluster: stop it, and ask another node", cluster.node);
-        add("node_removed", text, "take it out of the clients' addresses");
+        let text = format!("node {} was removed from the cluster: stop it and use another node", cluster.node);
+        add("node_removed", text, "remove it from the clients' address lists");
     } else if let Some(ms) = cluster.quorum_lost_ms {
-        let text = format!("no majority has confirmed a leader for {} s: the cluster takes no writes", ms / 1_000);
+        let text = format!("no majority has confirmed a leader for {} s: the cluster does not accept writes", ms / 1_000);
         add("no_majority", text, MAJORITY);
     } else if cluster.leader.is_none() {
-        let text = "no leader is known: the cluster has no quorum, or an election is under way".to_owned();
+        let text = "no leader is known: the cluster has no quorum, or an election is in progress".to_owned();
         add("no_majority", text, MAJORITY);
     }
     if let Some(text) = time_problem(cluster) {
@@ -113,14 +113,14 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
     for member in cluster.members.iter().filter(|member| !is_rejected(member)) {
         let name = &member.name;
         if let Some(since) = member.down_since {
-            add("node_down", format!("node {name} is down since {}", time(since)), START);
+            add("node_down", format!("node {name} has been down since {}", time(since)), START);
             continue;
         }
         if !member.damaged_files.is_empty() {
             let text = format!("node {name} has damaged files ({}): replace it", member.damaged_files.join(", "));
-            add("node_damaged", text, "remove it, and join it again with an empty disk");
+            add("node_damaged", text, "replace it with an empty disk, using `cluster prepare --replace`");
         }
-        // Without a quorum no node takes writes, which the first problem says.
+        // Without a quorum no node accepts writes, and the first item already says so.
         let is_said =
             member.takes_writes == Some(false) && cluster.quorum_lost_ms.is_some() && member.disk_hangs_ms.is_none();
         if let Some(text) = why_not_working(member).filter(|_| !is_said) {
@@ -130,7 +130,7 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
         match member.applied_seq.map(|seq| applied - seq) {
             None => add("node_down", format!("node {name} does not respond"), START),
             Some(lag) if lag > MAX_LAG => {
-                let step = "wait while it catches up; if it does not, check its disk and its network";
+                let step = "wait for it to catch up; if it does not, check its disk and its network";
                 add("node_behind", format!("node {name} is behind by {lag} records"), step);
             }
             Some(_) => {}
@@ -160,7 +160,7 @@ fn certificates(member: &Member, now: Timestamp) -> Option<AttentionItem> {
     let folder = super::option("--out-dir", &format!("{name}.certs"));
     (days < Some(CERTIFICATE_DAYS)).then(|| {
         warning("certificates_ending", format!("the certificates of {name} {when}")).next(
-            "renew them, with --host for each name that its clients use",
+            "renew them, passing --host for each name that clients use",
             &format!("cluster cert --operator-dir operator --node {node} {folder} --host {}", quoted(&host)),
         )
     })
@@ -171,13 +171,13 @@ fn backup(cluster: &Cluster) -> Option<AttentionItem> {
     let age = good.map(|good| cluster.time.millis().saturating_sub(good.ended.millis()));
     let item = match (backup_error(cluster), age) {
         (Some(error), _) => warning("backup_failed", format!("the last backup failed: {error}")),
-        (None, None) => warning("no_backup", "no backup was ever created"),
+        (None, None) => warning("no_backup", "no backup has been created yet"),
         (None, Some(ms)) if ms > BACKUP_DAYS * DAY_MS => {
             warning("backup_old", format!("the last verified backup is {} old", duration::rough(ms / 1_000)))
         }
         (None, Some(_)) => return None,
     };
-    Some(item.next("create one, and schedule them in the settings", "backup save FILE"))
+    Some(item.next("create a backup, and schedule regular backups in the settings", "backup save FILE"))
 }
 
 #[cfg(test)]
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_is_missed_if_there_is_none_or_it_failed_or_is_a_week_old() {
+    fn missing_failed_and_old_backups_are_listed() {
         let kind = |last, last_good| {
             let backups = Some(Backups { last, last_good, ..Backups::default() });
             backup(&Cluster { backups, time: day(10), ..Cluster::default() }).map(|item| item.kind)

@@ -1,4 +1,4 @@
-//! Names in the commands that hints suggest. A name that begins with a dash must not be taken for an option.
+//! Quotes names for suggested commands, so that a name that starts with a dash is not parsed as an option.
 
 use super::quoted;
 

@@ -1,4 +1,4 @@
-//! What needs attention on a node's disk.
+//! Attention items about a node's disk.
 
 use quartermaster_types::api::{AttentionItem, Member, Severity, Topic};
 use quartermaster_types::quantity::human;
@@ -6,7 +6,7 @@ use quartermaster_types::quantity::human;
 use super::attention::warning;
 use super::{Advice as _, item};
 
-/// A disk is nearly full with less than this free, or less than a tenth.
+/// A disk is nearly full if it has less than this much free space, or less than 10%.
 const FREE_BYTES: u64 = 1 << 30;
 const MAKE_ROOM: &str = "enlarge its disk, or keep fewer usage records";
 const SET_LIMIT: &str = "settings set --retention-bytes SIZE";
@@ -22,43 +22,43 @@ fn fills_up(member: &Member) -> Option<AttentionItem> {
         1 => "in about a day".to_owned(),
         days => format!("in about {days} days"),
     };
-    let then = if forecast.drops_records { "the oldest usage records are dropped early" } else { "the node stops" };
+    let then = if forecast.drops_records { "the oldest usage records will be dropped early" } else { "the node will stop" };
     let (name, rate) = (&member.name, human(forecast.bytes_per_day));
-    let text = format!("the disk of {name} cannot hold the retention: at {rate} a day it is full {when}, and {then}");
+    let text = format!("the disk of {name} is too small for the retention period: at {rate} a day it will be full {when}, and {then}");
     Some(warning("disk_fills_up", text).next(MAKE_ROOM, SET_LIMIT))
 }
 
 fn nearly_full(member: &Member) -> Option<AttentionItem> {
     let (free, total) = member.disk_free_bytes.zip(member.disk_total_bytes)?;
     (free < FREE_BYTES.max(total / 10)).then(|| {
-        warning("disk_nearly_full", format!("node {} has {} of {} free", member.name, human(free), human(total)))
+        warning("disk_nearly_full", format!("node {} has only {} of {} free disk space", member.name, human(free), human(total)))
             .next(MAKE_ROOM, SET_LIMIT)
     })
 }
 
 fn skipped_merges(member: &Member) -> Option<AttentionItem> {
     member.skips_merges.then(|| {
-        warning("merges_skipped", format!("node {} has no room to merge the files of its journal", member.name))
+        warning("merges_skipped", format!("node {} does not have enough disk space to compact its journal", member.name))
             .next(MAKE_ROOM, SET_LIMIT)
     })
 }
 
-/// That a member keeps fewer days than is set, and why.
+/// Returns an item if a member keeps fewer days of history than configured.
 fn short_past(member: &Member) -> Option<AttentionItem> {
     let past = member.short_past.as_ref()?;
-    let keeps = format!("{} keeps only {} of {} days", member.name, past.days, past.retention_days);
+    let keeps = format!("{} keeps only {} of {} days of history", member.name, past.days, past.retention_days);
     if past.dropped_for_room {
         let text = format!("{keeps}: older usage records were dropped because a disk was nearly full");
-        // On a disk that was enlarged, the past grows back by itself.
+        // Once the disk has been enlarged, the history grows back without further action.
         return Some(if member.disk_forecast.is_some() {
             warning("dropped_for_room", text).next(MAKE_ROOM, SET_LIMIT)
         } else {
-            item(Severity::Info, Topic::Cluster, "dropped_for_room", text).next("ask another node about those days", "")
+            item(Severity::Info, Topic::Cluster, "dropped_for_room", text).next("query another node for those days", "")
         });
     }
     let [audit, limit] = [past.audit_bytes, past.retention_bytes].map(human);
-    let text = format!("{keeps}; audit records take {audit} of the {limit} for records");
-    Some(item(Severity::Info, Topic::Cluster, "short_past", text).next("give records more room", SET_LIMIT))
+    let text = format!("{keeps}; audit records use {audit} of the {limit} retention limit");
+    Some(item(Severity::Info, Topic::Cluster, "short_past", text).next("raise the retention limit", SET_LIMIT))
 }
 
 #[cfg(test)]
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn a_past_that_is_shorter_than_set_is_listed_with_its_reason() {
+    fn shortened_history_is_listed_with_its_reason() {
         let text = |dropped_for_room| {
             let (audit_bytes, retention_bytes) = (89 << 20, 64 << 20);
             let past = ShortPast { days: 4, retention_days: 35, audit_bytes, retention_bytes, dropped_for_room };

@@ -1,4 +1,4 @@
-//! What the API's answer about a cluster says of its health, for the API, `status` and the console alike.
+//! Derives a cluster's health from its status response. The API, the `status` command and the console share this code.
 
 mod attention;
 mod command;
@@ -9,11 +9,11 @@ pub use command::{option, with_name};
 use quartermaster_types::api::{Cluster, Member, MemberRole};
 use quartermaster_types::duration;
 
-/// How many members vote, and how many of them are up.
+/// The number of voters, and how many of them are up.
 pub struct Voters {
     pub all: usize,
     pub up: usize,
-    /// Those that are up and acknowledge writes.
+    /// Voters that are up and acknowledge writes.
     working: usize,
 }
 
@@ -25,13 +25,13 @@ impl Voters {
         Voters { all: voters().count(), up: up().count(), working }
     }
 
-    /// How many more may fail while a majority stays.
+    /// Returns how many more voters can fail without losing the majority.
     pub const fn can_lose(&self) -> usize {
         self.working.saturating_sub(self.all / 2 + 1)
     }
 }
 
-/// Whether the node that answered knows a leader that has a majority.
+/// Returns true if the responding node knows of a leader that has a majority.
 pub const fn has_leader(cluster: &Cluster) -> bool {
     cluster.leader.is_some() && cluster.quorum_lost_ms.is_none() && !cluster.removed
 }
@@ -40,46 +40,46 @@ pub const fn is_up(member: &Member) -> bool {
     member.applied_seq.is_some() && member.down_since.is_none()
 }
 
-/// Why a member that responds does not acknowledge writes. What it does not tell does not count against it.
+/// Returns why a responding member does not acknowledge writes. Missing information is not treated as a problem.
 fn why_not_working(member: &Member) -> Option<String> {
     let name = &member.name;
     if let Some(ms) = member.disk_hangs_ms {
-        return Some(format!("the disk of node {name} has been hanging for {}", duration::rough(ms / 1_000)));
+        return Some(format!("the disk of node {name} has been unresponsive for {}", duration::rough(ms / 1_000)));
     }
     if let Some(error) = &member.snapshot_error {
-        return Some(format!("node {name} needs a snapshot and does not get it: {error}"));
+        return Some(format!("node {name} needs a snapshot but cannot receive it: {error}"));
     }
     if member.busy {
-        return Some(format!("node {name} is busy: the leader or its own disk has no room for its writes"));
+        return Some(format!("node {name} is busy: the leader or its own disk cannot keep up with its writes"));
     }
     (member.takes_writes == Some(false))
-        .then(|| format!("node {name} takes no writes: it is cut off from the leader, or behind"))
+        .then(|| format!("node {name} does not accept writes: it cannot reach the leader, or is lagging"))
 }
 
-/// Why the last backup failed, if it did.
+/// Returns the error of the last backup, if it failed.
 pub fn backup_error(cluster: &Cluster) -> Option<&str> {
     let backups = cluster.backups.as_ref()?;
     backups.last_scheduled.iter().chain(&backups.last).find_map(|backup| backup.error.as_deref())
 }
 
-/// The last record that any member has applied.
+/// Returns the highest sequence number that any member has applied.
 pub fn furthest(cluster: &Cluster) -> u64 {
     cluster.members.iter().filter_map(|member| member.applied_seq).max().unwrap_or_default()
 }
 
-/// What is wrong with cluster time if an administrator has to set it.
+/// Describes the problem if an administrator has to set cluster time.
 pub fn time_problem(cluster: &Cluster) -> Option<String> {
     let far = from_clocks(cluster.clocks_ahead_ms.filter(|_| cluster.must_set_time)?)?;
-    Some(format!("cluster time is {far}: if these are right, run quartermaster cluster time --accept"))
+    Some(format!("cluster time is {far}: if the clocks are correct, run quartermaster cluster time --accept"))
 }
 
-/// How far cluster time is from clocks that are so far ahead of it; `None` within a second.
+/// Describes the offset of cluster time from the nodes' clocks, or returns `None` if it is below one second.
 pub fn from_clocks(ahead_ms: i64) -> Option<String> {
     let (seconds, side) = (ahead_ms.unsigned_abs() / 1_000, if ahead_ms > 0 { "behind" } else { "ahead of" });
     (seconds > 0).then(|| format!("{} {side} the nodes' clocks", duration::rough(seconds)))
 }
 
-/// How far a node's clock is from cluster time.
+/// Describes the offset of a node's clock from cluster time.
 pub fn to_cluster_time(ahead_ms: i64) -> String {
     let far = duration::rough(ahead_ms.unsigned_abs() / 1_000);
     match ahead_ms {
@@ -89,16 +89,16 @@ pub fn to_cluster_time(ahead_ms: i64) -> String {
     }
 }
 
-/// The next step of an upgrade; `None` when there is none.
+/// Returns the next step of an upgrade in progress.
 pub fn next_upgrade_step(cluster: &Cluster) -> Option<String> {
     let (upgraded, outdated): (Vec<_>, Vec<_>) =
         cluster.members.iter().partition(|member| member.newest_rules > Some(cluster.rules));
     let outdated: Vec<&str> = outdated.iter().map(|member| member.name.as_str()).collect();
     (!upgraded.is_empty()).then(|| {
         if outdated.is_empty() {
-            "every node is upgraded: quartermaster cluster upgrade --finalize".to_owned()
+            "all nodes are upgraded; run quartermaster cluster upgrade --finalize".to_owned()
         } else {
-            format!("still to upgrade: {}", outdated.join(", "))
+            format!("upgrade the remaining nodes: {}", outdated.join(", "))
         }
     })
 }

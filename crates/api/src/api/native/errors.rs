@@ -95,9 +95,12 @@ fn error_message(head: &Head, error: &ApiError) -> ErrorMessage {
             describe(StatusCode::BAD_REQUEST, problem.code(), problem.to_string(), problem.hint())
         }
         ApiError::TooLate { write } => {
-            let hint = if *write { "check whether the write took effect before retrying, or use an idempotency key" } else { "try again" };
-            let message =
-                describe(StatusCode::GATEWAY_TIMEOUT, "too_late", "the request timed out", hint);
+            let hint = if *write {
+                "check whether the write took effect before retrying, or use an idempotency key"
+            } else {
+                "try again"
+            };
+            let message = describe(StatusCode::GATEWAY_TIMEOUT, "too_late", "the request timed out", hint);
             ErrorMessage { done: if *write { Done::Unknown } else { Done::No }, ..message }
         }
     }
@@ -130,7 +133,9 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorMessage {
             "use one of these methods",
         )
         .with(ALLOW, allow),
-        BadRequest::NotUtf8 => describe(bad, "not_utf8", "the path or query is not valid UTF-8", "encode it as percent-encoded UTF-8"),
+        BadRequest::NotUtf8 => {
+            describe(bad, "not_utf8", "the path or query is not valid UTF-8", "encode it as percent-encoded UTF-8")
+        }
         BadRequest::BadQuery { name, what } => describe(
             bad,
             "bad_query",
@@ -145,10 +150,13 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorMessage {
         BadRequest::BadBody { what } => {
             describe(bad, "bad_body", what.clone(), "see the schema in /api/v1/openapi.json")
         }
-        BadRequest::TooDeep { limit } => {
-            describe(bad, "too_deep", format!("the request body is nested more than {limit} levels deep"), "reduce the nesting")
-                .numbers(json!({"limit": limit}))
-        }
+        BadRequest::TooDeep { limit } => describe(
+            bad,
+            "too_deep",
+            format!("the request body is nested more than {limit} levels deep"),
+            "reduce the nesting",
+        )
+        .numbers(json!({"limit": limit})),
         BadRequest::TooLarge { limit_bytes } => describe(
             StatusCode::PAYLOAD_TOO_LARGE,
             "too_large",
@@ -164,10 +172,13 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorMessage {
             "send a smaller body, or check the connection",
         )
         .with(CONNECTION, "close"),
-        BadRequest::CutOff { what } => {
-            describe(bad, "cut_off", format!("the request body is incomplete: {}", shown(what)), "send the request again")
-                .with(CONNECTION, "close")
-        }
+        BadRequest::CutOff { what } => describe(
+            bad,
+            "cut_off",
+            format!("the request body is incomplete: {}", shown(what)),
+            "send the request again",
+        )
+        .with(CONNECTION, "close"),
         BadRequest::Compressed => describe(
             StatusCode::UNSUPPORTED_MEDIA_TYPE,
             "compressed",
@@ -204,12 +215,9 @@ fn auth_error(auth_error: AuthError) -> ErrorMessage {
             "the Authorization header is neither Bearer nor Basic",
             "send `Authorization: Bearer TOKEN`, or use Basic authentication",
         )),
-        AuthError::Wrong => challenge(describe(
-            unauthorized,
-            "wrong_credentials",
-            "invalid credentials",
-            "log in again",
-        )),
+        AuthError::Wrong => {
+            challenge(describe(unauthorized, "wrong_credentials", "invalid credentials", "log in again"))
+        }
         // Clients log in again when they see this code, so an expired token shares it with an invalid one.
         AuthError::Expired { at } => challenge(
             describe(unauthorized, "wrong_credentials", token_expired(at), "log in again, or create a new token")

@@ -1,5 +1,5 @@
-//! Our own API, `/api/v1`: JSON over HTTP. It is a dialect, so that it has the same trait, errors, metrics and tests as
-//! the APIs of the products.
+//! The native JSON API, `/api/v1`. It is implemented as a dialect, so that it shares the pipeline, metrics and tests with
+//! the vendor-compatible APIs.
 
 mod as_of;
 mod errors;
@@ -23,8 +23,8 @@ use super::response::Response;
 use super::router::{self, Result, Route, Router, Template};
 use super::{Call, Context, Dialect};
 
-/// The path segment after `/api/v1` that requests a preview. The first release replies to such a path with 404, so a
-/// client that uses it never changes anything there. `dry_run=true` would.
+/// The path segment after `/api/v1` that requests a dry run. A 0.1 node responds to it with 404, whereas it would ignore
+/// `dry_run=true` and apply the change.
 const DRY_RUN: &str = "dry-run";
 
 /// The dialect of `/api/v1`.
@@ -60,7 +60,7 @@ impl Dialect for Native {
     }
 
     async fn answer(call: &mut Call) -> Result {
-        // The rare ways are boxed, so that they do not enlarge the future of every request.
+        // The rare branches are boxed, so that they do not enlarge the future of every request.
         let response = if as_of::is_asked(&call.head) {
             Box::pin(as_of::answer(call)).await?
         } else if call.head.dry_run || handlers::replay::is_asked(&call.head) {

@@ -1,4 +1,4 @@
-//! Dates and times in queries, in the forms of ISO 8601 that people write.
+//! Parses dates and times in queries, accepting the common forms of ISO 8601.
 
 use chrono::{DateTime, NaiveDate, NaiveDateTime};
 use quartermaster_core::domain::time::Moment;
@@ -7,7 +7,7 @@ use quartermaster_replica::Zone;
 /// The length of `2026-11-30`.
 const DATE_CHARS: usize = 10;
 
-/// The first and the last moment of a date; of a time, that moment twice.
+/// Returns the first and last moment of a date. For a time, both are that moment.
 pub(super) fn span(text: &str, zone: &Zone) -> Option<(Moment, Moment)> {
     let local = |time: NaiveDateTime| zone.moment(time).map(|at| Moment(at.millis()));
     let (date, time) = text.split_at_checked(DATE_CHARS)?;
@@ -15,14 +15,14 @@ pub(super) fn span(text: &str, zone: &Zone) -> Option<(Moment, Moment)> {
     if time.is_empty() {
         return Some((local(day.into())?, local(day.succ_opt()?.into())?.minus_ms(1)));
     }
-    // A plus that nobody encoded arrives as a blank.
+    // An unencoded `+` arrives as a space.
     let time = time.strip_prefix(['T', 't', ' '])?.replace(' ', "+").replace(',', ".");
     let (clock, offset) = time.split_at(time.find(['Z', 'z', '+', '-']).unwrap_or(time.len()));
     let digits = Some(clock.replace(':', "")).filter(|digits| matches!(digits.len(), 2 | 4 | 6..))?;
     let at = if offset.is_empty() {
         local(NaiveDateTime::parse_from_str(&format!("{day} {digits:0<6}"), "%F %H%M%S%.f").ok()?)?
     } else {
-        // A zone's name in brackets adds nothing to an offset.
+        // A zone name in brackets is redundant after an offset.
         let text = format!("{day} {digits:0<6}{}", offset.split('[').next()?);
         let time = DateTime::parse_from_str(&text, "%F %H%M%S%.f%#z").ok()?;
         Moment(u64::try_from(time.timestamp_millis()).unwrap_or(0))

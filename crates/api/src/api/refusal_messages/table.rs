@@ -426,7 +426,9 @@ pub fn describe(refusal: &Refusal) -> Description {
         ),
         Refusal::AuditThreshold { r#type, read, asked, threshold } => {
             let message = |[read, asked, threshold]: [String; 3]| {
-                format!("audited jobs of {type} have read {read} today; another {asked} would exceed the threshold of {threshold}")
+                format!(
+                    "audited jobs of {type} have read {read} today; another {asked} would exceed the threshold of {threshold}"
+                )
             };
             let amounts = [*read, *asked, *threshold];
             conflict(

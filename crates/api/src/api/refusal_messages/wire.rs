@@ -16,10 +16,16 @@ pub(super) fn to_wire(refusal: &Refusal) -> Wire {
         Refusal::NotAllowed { needs } => Wire::NotAllowed { needs: needs.name().into() },
         Refusal::IdempotencyMismatch { key } => Wire::IdempotencyMismatch { key: shown(key) },
         Refusal::BadName { what, name } => Wire::BadName { what: what.to_string(), name: shown(name) },
-        Refusal::OutOfRange { what, asked, least, most } => Wire::OutOfRange { what: what.to_string(), asked: *asked, least: *least, most: *most },
-        Refusal::RulesUnknown { asked, current, newest } => Wire::RulesUnknown { asked: *asked, current: *current, newest: *newest },
+        Refusal::OutOfRange { what, asked, least, most } => {
+            Wire::OutOfRange { what: what.to_string(), asked: *asked, least: *least, most: *most }
+        }
+        Refusal::RulesUnknown { asked, current, newest } => {
+            Wire::RulesUnknown { asked: *asked, current: *current, newest: *newest }
+        }
         Refusal::TooMany { what, limit } => Wire::TooMany { what: what.to_string(), limit: *limit },
-        Refusal::AccountLimit { limit, most } => Wire::AccountLimit { what: limit.what().to_owned(), limit_bytes: *most },
+        Refusal::AccountLimit { limit, most } => {
+            Wire::AccountLimit { what: limit.what().to_owned(), limit_bytes: *most }
+        }
         Refusal::NoSuchKey { key } => Wire::NoSuchKey { name: shown(key) },
         Refusal::KeyExists { key } => Wire::KeyExists { key: shown(key) },
         Refusal::KeyDistrusted { key, since } => Wire::KeyDistrusted { key: shown(key), since: (*since).into() },
@@ -37,7 +43,9 @@ pub(super) fn to_wire(refusal: &Refusal) -> Wire {
         Refusal::PoolIsFixed { pool, stack } => Wire::PoolIsFixed { pool: shown(pool), stack: shown(stack) },
         Refusal::StackNotPoolable { stack } => Wire::StackNotPoolable { stack: shown(stack) },
         Refusal::MaxPoolExists { pool } => Wire::MaxPoolExists { pool: shown(pool) },
-        Refusal::QuotaBeyondStack { asked_bytes, free_bytes } => Wire::QuotaBeyondStack { asked_bytes: *asked_bytes, free_bytes: *free_bytes },
+        Refusal::QuotaBeyondStack { asked_bytes, free_bytes } => {
+            Wire::QuotaBeyondStack { asked_bytes: *asked_bytes, free_bytes: *free_bytes }
+        }
         Refusal::CatchAllExists { pool } => Wire::CatchAllExists { pool: shown(pool) },
         Refusal::SlaveInOtherPool { slave, pool } => Wire::SlaveInOtherPool { slave: shown(slave), pool: shown(pool) },
         Refusal::NoSuchSlave { slave } => Wire::NoSuchSlave { name: shown(slave) },
@@ -56,42 +64,79 @@ pub(super) fn to_wire(refusal: &Refusal) -> Wire {
         Refusal::NoSuchNode { node } => Wire::NoSuchNode { name: node.to_string() },
         Refusal::NodeWasRemoved { node } => Wire::NodeWasRemoved { node: *node },
         Refusal::NoSuchSeatType { seat_type } => Wire::NoSuchSeatType { name: shown(seat_type) },
-        Refusal::SeatTypeExpired { seat_type, expired } => Wire::SeatTypeExpired { r#type: shown(seat_type), last_expires: expired.unless_never() },
-        Refusal::NoSeatLeft { seat_type, count, held, kept, waiting } => Wire::NoSeatLeft { r#type: shown(seat_type), count: *count, held: *held, kept: *kept, waiting: *waiting, },
-        Refusal::NoWorkersLeft { seat_type, asked, free, workers } => Wire::NoWorkersLeft { r#type: shown(seat_type), asked: *asked, free: *free, workers: *workers },
-        Refusal::SeatNotAllowed { seat_type, user } => Wire::SeatNotAllowed { r#type: shown(seat_type), user: shown(user) },
-        Refusal::SeatsPerUser { seat_type, user, limit } => Wire::SeatsPerUser { r#type: shown(seat_type), user: shown(user), limit: *limit },
-        Refusal::SeatsPerAddress { seat_type, address, limit } => Wire::SeatsPerAddress { r#type: shown(seat_type), address: shown(address), limit: *limit },
+        Refusal::SeatTypeExpired { seat_type, expired } => {
+            Wire::SeatTypeExpired { r#type: shown(seat_type), last_expires: expired.unless_never() }
+        }
+        Refusal::NoSeatLeft { seat_type, count, held, kept, waiting } => {
+            Wire::NoSeatLeft { r#type: shown(seat_type), count: *count, held: *held, kept: *kept, waiting: *waiting }
+        }
+        Refusal::NoWorkersLeft { seat_type, asked, free, workers } => {
+            Wire::NoWorkersLeft { r#type: shown(seat_type), asked: *asked, free: *free, workers: *workers }
+        }
+        Refusal::SeatNotAllowed { seat_type, user } => {
+            Wire::SeatNotAllowed { r#type: shown(seat_type), user: shown(user) }
+        }
+        Refusal::SeatsPerUser { seat_type, user, limit } => {
+            Wire::SeatsPerUser { r#type: shown(seat_type), user: shown(user), limit: *limit }
+        }
+        Refusal::SeatsPerAddress { seat_type, address, limit } => {
+            Wire::SeatsPerAddress { r#type: shown(seat_type), address: shown(address), limit: *limit }
+        }
         Refusal::NoSuchSeat { id } => Wire::NoSuchSeat { name: id.to_string() },
         Refusal::SeatEnded { id } => Wire::SeatEnded { seat: *id },
         Refusal::NotYourSeat { id } => Wire::NotYourSeat { seat: *id },
         Refusal::SeatTokenOnly { id } => Wire::SeatTokenOnly { seat: *id },
         Refusal::RestrictedToken => Wire::RestrictedToken {},
         Refusal::SeatNotGranted { id } => Wire::SeatNotGranted { seat: *id },
-        Refusal::SeatIsBorrowed { id, user, until } => Wire::SeatIsBorrowed { seat: *id, user: shown(user), until: (*until).into() },
-        Refusal::BorrowBeyondLimit { seat_type, borrowed, limit } => Wire::BorrowBeyondLimit { r#type: shown(seat_type), borrowed: *borrowed, limit: *limit },
-        Refusal::BorrowBeyondLicense { seat_type, longest_ms } => Wire::BorrowBeyondLicense { r#type: shown(seat_type), longest_ms: *longest_ms },
-        Refusal::ReservedBeyondCount { seat_type, asked, free, count } => Wire::ReservedBeyondCount { r#type: shown(seat_type), asked: *asked, free: *free, count: *count },
+        Refusal::SeatIsBorrowed { id, user, until } => {
+            Wire::SeatIsBorrowed { seat: *id, user: shown(user), until: (*until).into() }
+        }
+        Refusal::BorrowBeyondLimit { seat_type, borrowed, limit } => {
+            Wire::BorrowBeyondLimit { r#type: shown(seat_type), borrowed: *borrowed, limit: *limit }
+        }
+        Refusal::BorrowBeyondLicense { seat_type, longest_ms } => {
+            Wire::BorrowBeyondLicense { r#type: shown(seat_type), longest_ms: *longest_ms }
+        }
+        Refusal::ReservedBeyondCount { seat_type, asked, free, count } => {
+            Wire::ReservedBeyondCount { r#type: shown(seat_type), asked: *asked, free: *free, count: *count }
+        }
         Refusal::NoSuchUserGroup { group } => Wire::NoSuchUserGroup { name: shown(group) },
         Refusal::RoleInGroup { role, group } => Wire::RoleInGroup { role: shown(role), group: shown(group) },
         Refusal::NoAccountSeat { taken, seats } => Wire::NoAccountSeat { taken: *taken, seats: *seats },
         Refusal::SessionClosing { session } => Wire::SessionClosing { seat: *session },
         Refusal::NoSuchJob { key } => Wire::NoSuchWork { name: shown(key) },
-        Refusal::ConcurrentUsers { seat_type, users, limit } => Wire::ConcurrentUsers { r#type: shown(seat_type), users: *users, limit: *limit },
-        Refusal::LegalHolds { seat_type, holds, limit } => Wire::LegalHolds { r#type: shown(seat_type), holds: *holds, limit: *limit },
-        Refusal::AuditThreshold { seat_type, read, asked, threshold } => Wire::AuditThreshold { r#type: shown(seat_type), read: *read, asked: *asked, threshold: *threshold },
+        Refusal::ConcurrentUsers { seat_type, users, limit } => {
+            Wire::ConcurrentUsers { r#type: shown(seat_type), users: *users, limit: *limit }
+        }
+        Refusal::LegalHolds { seat_type, holds, limit } => {
+            Wire::LegalHolds { r#type: shown(seat_type), holds: *holds, limit: *limit }
+        }
+        Refusal::AuditThreshold { seat_type, read, asked, threshold } => {
+            Wire::AuditThreshold { r#type: shown(seat_type), read: *read, asked: *asked, threshold: *threshold }
+        }
         Refusal::LicenseRemovedForGood { license } => Wire::LicenseRemovedForGood { license: hex(license) },
         Refusal::LicenseRevoked { license } => Wire::LicenseRevoked { license: hex(license) },
         Refusal::LicenseSuperseded { number, newest } => Wire::LicenseSuperseded { number: *number, newest: *newest },
         Refusal::NotYetValid { starts } => Wire::LicenseNotYetValid { starts: (*starts).into() },
-        Refusal::OtherCluster { license, cluster } => Wire::OtherCluster { license: shown(license), cluster: shown(cluster) },
-        Refusal::LimitBelowUse { level, used, limit } => Wire::LimitBelowUse { level: shown(level), used: *used, limit: *limit },
+        Refusal::OtherCluster { license, cluster } => {
+            Wire::OtherCluster { license: shown(license), cluster: shown(cluster) }
+        }
+        Refusal::LimitBelowUse { level, used, limit } => {
+            Wire::LimitBelowUse { level: shown(level), used: *used, limit: *limit }
+        }
         Refusal::FeatureInUse { feature } => Wire::FeatureInUse { feature: shown(feature) },
-        Refusal::NeedsAcknowledgement { from, to, older } => Wire::NeedsAcknowledgement { from: shown(from), to: shown(to), older: *older },
+        Refusal::NeedsAcknowledgement { from, to, older } => {
+            Wire::NeedsAcknowledgement { from: shown(from), to: shown(to), older: *older }
+        }
         Refusal::SignedBasicRefused => Wire::SignedBasicRefused {},
         Refusal::AdminResetUsed => Wire::AdminResetUsed {},
-        Refusal::ChangedMeanwhile { what, name } => Wire::ChangedMeanwhile { what: what.to_string(), name: shown(name) },
+        Refusal::ChangedMeanwhile { what, name } => {
+            Wire::ChangedMeanwhile { what: what.to_string(), name: shown(name) }
+        }
         Refusal::NameTaken { what, name } => Wire::NameTaken { what: what.to_string(), name: shown(name) },
-        Refusal::NoSuchChoice { policy, .. } => Wire::NoSuchChoice { policy: policy.name().into(), choices: policy.choices().iter().map(|choice| choice.name().to_owned()).collect() },
+        Refusal::NoSuchChoice { policy, .. } => Wire::NoSuchChoice {
+            policy: policy.name().into(),
+            choices: policy.choices().iter().map(|choice| choice.name().to_owned()).collect(),
+        },
     }
 }

@@ -1,5 +1,5 @@
-//! Our rights, and each product's names for them. A dialect checks a [`Right`], never a permission name of its own, so
-//! that a user has the same rights in every dialect.
+//! Maps rights to each vendor's permission and role names. A dialect always checks a [`Right`], never a vendor's
+//! permission, so a user has the same access in every dialect.
 
 mod elastic;
 mod immuta;
@@ -13,9 +13,9 @@ use quartermaster_core::domain::name::Set;
 /// A product's name for a permission or a role.
 #[derive(Debug, Clone, Copy)]
 pub struct ProductName {
-    /// As the product writes it.
+    /// The vendor's spelling.
     pub name: &'static str,
-    /// The rights that it stands for. A user with all of them has it.
+    /// The corresponding rights. A user needs all of them to have this permission or role.
     pub needs: &'static [Right],
 }
 
@@ -39,7 +39,7 @@ const fn name(name: &'static str, needs: &'static [Right]) -> ProductName {
 }
 
 impl ProductName {
-    /// Whether these rights include all that it stands for.
+    /// Returns true if `rights` includes every right that this name stands for.
     #[must_use]
     pub fn is_held(&self, rights: &Set<Right>) -> bool {
         self.needs.iter().all(|right| rights.contains(right))
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_word_needs_something_and_stands_once() {
+    fn every_name_is_unique_and_needs_a_right() {
         for vocabulary in VOCABULARIES {
             for words in [vocabulary.privileges, vocabulary.roles] {
                 for (at, word) in words.iter().enumerate() {
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn a_product_s_role_has_the_privileges_that_the_product_gives_it() {
+    fn vendor_roles_have_their_documented_privileges() {
         let vocabulary =
             |dialect: &str| VOCABULARIES.into_iter().find(|found| found.dialect == dialect).expect("is there");
         let redis = vocabulary("redis");

@@ -1,6 +1,6 @@
-//! A report as a file: a tar archive whose first entry is a signed note with the hashes of the others.
+//! The file format of a report: a tar archive whose first entry is a signed note with the hashes of all other entries.
 //!
-//! There is only one way to write the same entries, so a change is also found in a header or in the padding.
+//! The encoding is canonical, so verification also detects changes to a header or to the padding.
 
 use std::cell::RefCell;
 use std::io::{self, BufRead as _, BufReader, ErrorKind, Read, Seek, SeekFrom};
@@ -19,28 +19,28 @@ use crate::audit::{Position, VerifyError, invalid};
 const TITLE: &str = "quartermaster true-up report 1";
 /// The name of the first entry, and so the first bytes of every report.
 pub const SIGNED: &str = "signature.txt";
-/// The field of the note with a file's hash and name, as `sha256sum` writes them.
+/// The note's field for a file's hash and name, in the format of `sha256sum`.
 const FILE: &str = "sha256";
-/// Most files that are read: far more than a report has.
+/// Maximum number of files in an archive. A real report has far fewer.
 const FILES: usize = 100;
-/// The longest note, and the longest line: the end of a day with 10,000 pools has about a megabyte.
+/// Maximum size of the note and of one line. A record that closes a day with 10,000 pools is about a megabyte.
 const TEXT_BYTES: u64 = 32 << 20;
-/// How many bytes are read at a time.
+/// Size of the read buffer.
 const CHUNK_BYTES: usize = 64 << 10;
 
 /// A report that is ready to be sent.
 pub struct Signed {
-    /// Its size.
+    /// The total size in bytes.
     pub bytes: u64,
-    /// What it consists of, in order.
+    /// The archive's contents, in order.
     pub parts: Vec<Part>,
 }
 
 /// A part of a report.
 pub enum Part {
-    /// One that is at hand.
+    /// Bytes that are already in memory.
     Bytes(Vec<u8>),
-    /// One that is made while it is sent.
+    /// Lines that are generated while the report is sent.
     Lines(Lines),
 }
 
@@ -95,7 +95,7 @@ fn header(name: &str, bytes: u64, made: Moment) -> io::Result<Header> {
     Ok(header)
 }
 
-/// An archive that is as it was signed.
+/// An archive whose signature has been verified.
 pub(super) struct Opened<R> {
     pub(super) note: Note,
     pub(super) position: Position,
@@ -120,16 +120,16 @@ pub(super) fn open<R: Read + Seek>(mut source: R, authority: &str) -> Result<Ope
     for signed in note.all(FILE).take(FILES) {
         let entry = archive.entry().map_err(unreadable)?;
         let name = &entry.name;
-        // Of two files with one name, the first would be verified and the second unpacked.
+        // If two files had the same name, the first would be verified but the second extracted.
         let is_plain = !name.contains(['/', '\\']) && !files.iter().any(|other| other.name.eq_ignore_ascii_case(name));
         if !is_plain || signed != listed(name, &Hashing::new(&mut archive).finish().map_err(unreadable)?) {
-            return Err(invalid(format!("{} was changed", name.escape_debug())));
+            return Err(invalid(format!("{} was modified", name.escape_debug())));
         }
         files.push(entry);
     }
     files.iter().for_each(|file| archive.compare(file, header(&file.name, file.bytes, position.time)));
     if !archive.finish().map_err(unreadable)? {
-        return Err(invalid("the archive around its files was changed"));
+        return Err(invalid("the archive's headers or padding were modified"));
     }
     let sha256 = whole.finish().map_err(unreadable)?;
     Ok(Opened { note, position, node, sha256, source: RefCell::new(source), files })
@@ -137,16 +137,16 @@ pub(super) fn open<R: Read + Seek>(mut source: R, authority: &str) -> Result<Ope
 
 fn unreadable(error: io::Error) -> VerifyError {
     match error.kind() {
-        ErrorKind::InvalidData | ErrorKind::UnexpectedEof => invalid("it is no true-up report, or it is damaged"),
-        _other => invalid(format!("it cannot be read: {error}")),
+        ErrorKind::InvalidData | ErrorKind::UnexpectedEof => invalid("the file is not a true-up report, or it is damaged"),
+        _other => invalid(format!("cannot read the report: {error}")),
     }
 }
 
 impl<R: Read + Seek> Opened<R> {
-    /// The lines of a file, without their ends. Several files can be read side by side.
+    /// Returns the lines of a file without their terminators. Several files can be read at the same time.
     pub(super) fn lines(&self, name: &str) -> Result<impl Iterator<Item = Result<String, VerifyError>>, VerifyError> {
         let file = self.files.iter().find(|file| file.name == name);
-        let file = file.ok_or_else(|| invalid(format!("it has no {name}")))?;
+        let file = file.ok_or_else(|| invalid(format!("{name} is missing from the report")))?;
         let mut text =
             BufReader::with_capacity(CHUNK_BYTES, At { source: &self.source, at: file.start }.take(file.bytes));
         Ok(std::iter::from_fn(move || {
@@ -154,14 +154,14 @@ impl<R: Read + Seek> Opened<R> {
             match (&mut text).take(TEXT_BYTES).read_line(&mut line).map(|_| line.pop()) {
                 Ok(None) => None,
                 Ok(Some('\n')) => Some(Ok(line)),
-                Ok(Some(_)) => Some(Err(invalid(format!("a line of {name} has no end")))),
+                Ok(Some(_)) => Some(Err(invalid(format!("{name} has an unterminated line")))),
                 Err(error) => Some(Err(unreadable(error))),
             }
         }))
     }
 }
 
-/// Reads a shared source from a position of its own.
+/// Reads from a shared source with an independent offset.
 struct At<'a, R> {
     source: &'a RefCell<R>,
     at: u64,

@@ -4,38 +4,38 @@
 
 use super::table::{Column, Layout};
 
-/// Most rows of a table on the page: a stack's days in the longest report.
+/// Maximum number of printed rows per table, enough for one stack in the longest report.
 const PRINTED: usize = super::MAX_REPORT_DAYS as usize;
 
-const RECORD: Column = ("record", "The journal record that has these numbers. Empty if none has, as for the open day.");
+const RECORD: Column = ("record", "The journal record with these numbers. Empty if there is none, as for the open day.");
 const DAY: Column = ("day", "The license day, from midnight to midnight in the cluster's time zone.");
-const STACK: Column = ("stack", "The stack: all volume licenses of one kind together.");
+const STACK: Column = ("stack", "The stack, which combines all volume licenses of one type.");
 const USED: Column = (
     "used_bytes",
-    "Bytes that slaves reported for the day. Each report counts once, a late one on the day that it is about.",
+    "Bytes that slaves reported for the day. Each report is counted once; a late report counts for its original day.",
 );
-const OVER: Column = ("over_bytes", "Bytes used beyond the quota. Using exactly the quota is not over.");
+const OVER: Column = ("over_bytes", "Bytes used in excess of the quota. Using exactly the quota is not an overage.");
 const STATUS: Column = (
     "status",
-    "open: the day has not ended. provisional: it takes late reports for three more days after its end. final: it takes \
-     no more. as_closed: as of its end; late reports, if there were any, are no longer known.",
+    "open: the day has not ended. provisional: late reports are accepted for three days after it ends. final: no more \
+         reports are accepted. as_closed: the total at the end of the day; any late reports are no longer known.",
 );
 const TYPE: Column = ("type", "The type of floating seat.");
 const PEAK_HELD: Column =
-    ("peak_held", "Most seats held at one moment, also borrowed ones and those taken on an earlier day.");
-const PEAK_WORKERS: Column = ("peak_workers", "Most workers held at one moment.");
-const GRANTED: Column = ("granted", "Requests that got a seat at once.");
-const SERVED: Column = ("served", "Requests that waited in the queue and then got a seat. They are no denials.");
+    ("peak_held", "Peak number of seats held, including borrowed seats and seats taken on an earlier day.");
+const PEAK_WORKERS: Column = ("peak_workers", "Peak number of workers held.");
+const GRANTED: Column = ("granted", "Requests that were granted a seat immediately.");
+const SERVED: Column = ("served", "Requests that waited in the queue and then got a seat. These do not count as denials.");
 const TRUE_DENIALS: Column = (
     "true_denials",
-    "Requests that were refused because no seat or too few workers were free, the licenses had ended or allowed no \
-     more users at once, and those that left the queue without a seat. Each new attempt counts.",
+    "Requests that left the queue without a seat, or were refused because no seat or too few workers were free, the \
+         licenses had expired, or the limit of concurrent users was reached. Every attempt counts.",
 );
 const BY_RULE: Column = (
     "refused_by_rule",
-    "Requests that the operator's own lists, or limits for a user or an address, refused. They are no true denials.",
+    "Requests refused by the operator's own lists or per-user and per-address limits. These are not true denials.",
 );
-const CODE: Column = ("code", "The rule that refused.");
+const CODE: Column = ("code", "The error code of the refusal.");
 
 pub(super) static STACKS: Layout = Layout {
     file: "stacks.csv",
@@ -44,11 +44,11 @@ pub(super) static STACKS: Layout = Layout {
     columns: &[
         STACK,
         ("total_bytes", "The sum of the bytes used on all days."),
-        ("peak_day", "The first day with the highest use."),
+        ("peak_day", "The first day with the highest usage."),
         ("peak_bytes", "Bytes used on that day."),
-        ("quota_bytes", "The quota of that day."),
-        ("days_over", "Days on which more was used than their quota, also if the warning was reset later."),
-        ("over_bytes", "The sum of what these days used beyond their quota. Other days do not make up for it."),
+        ("quota_bytes", "The quota on that day."),
+        ("days_over", "Days on which usage exceeded the quota, even if the warning was reset later."),
+        ("over_bytes", "The total overage on those days. Unused quota on other days does not offset it."),
     ],
 };
 
@@ -58,7 +58,7 @@ pub(super) static SEATS: Layout = Layout {
     printed: PRINTED,
     columns: &[
         TYPE,
-        ("peak_day", "The first day on which most seats were held."),
+        ("peak_day", "The first day with the highest number of seats held."),
         ("seats", "Seats that licenses granted for that day."),
         PEAK_HELD,
         PEAK_WORKERS,
@@ -71,19 +71,19 @@ pub(super) static SEATS: Layout = Layout {
 
 pub(super) static LICENSES: Layout = Layout {
     file: "licenses.csv",
-    title: "What was owned when",
+    title: "Licenses over time",
     printed: PRINTED,
     columns: &[
-        ("license", "The license's id: SHA-256 of what its issuer signed. A row for each thing that it grants."),
-        ("label", "What its issuer calls it."),
-        ("owner", "Whom it was issued to."),
-        ("of", "The stack, seat type or gauge that it adds to. Only stacks of the active group are used."),
-        ("amount", "How much it grants."),
-        ("unit", "What the amount counts."),
-        ("from", "Since when it counted: installed, begun, and signed by a trusted key. In UTC."),
-        ("until", "When it ceased to count, or else when it will expire. Empty: never."),
-        ("ended", "Why it ceased to count. Empty if it still counted when the report was made."),
-        ("key", "The id of the issuer key that signed it. Empty for a built-in license."),
+        ("license", "The license id: the SHA-256 of the signed content. A license has one row for each entitlement."),
+        ("label", "The issuer's name for the license."),
+        ("owner", "The licensee."),
+        ("of", "The stack, seat type or gauge that the license adds to. Only stacks of the active group are used."),
+        ("amount", "The amount that the license grants."),
+        ("unit", "The unit of the amount."),
+        ("from", "The time (UTC) from which the license was valid: installed, started, and signed by a trusted key."),
+        ("until", "When the license stopped being valid, or when it will expire. Empty if it never expires."),
+        ("ended", "Why the license stopped being valid. Empty if it was still valid when the report was created."),
+        ("key", "The id of the issuer key that signed the license. Empty for a built-in license."),
     ],
 };
 
@@ -93,16 +93,16 @@ pub(super) static CORRECTIONS: Layout = Layout {
     printed: PRINTED,
     columns: &[
         DAY,
-        ("of", "The stack or seat type, or accounts. The pools of such a stack had their share of the wrong quota."),
-        ("unit", "What the numbers count."),
-        ("used", "Bytes used on the day, or most seats taken at one moment."),
+        ("of", "The stack, the seat type, or accounts. A wrong stack quota also affected that stack's pools."),
+        ("unit", "The unit of the numbers."),
+        ("used", "Bytes used on the day, or the peak number of seats taken."),
         (
             "recorded",
-            "What the other tables show as allowed. Before rules 7, a license did not count for the day of its expiry, \
-             and a day that was closed or reported late got the quota of that later time.",
+            "The quota that the other tables show. Before rules 7, a license did not count on the day it expired, and a \
+                 day that was closed or reported late got the quota of that later time.",
         ),
-        ("licensed", "What the licenses allowed for the day."),
-        ("over", "What was used beyond that."),
+        ("licensed", "The amount that the licenses allowed for the day."),
+        ("over", "Usage in excess of that amount."),
     ],
 };
 
@@ -114,8 +114,8 @@ pub(super) static REFUSED: Layout = Layout {
         CODE,
         (
             "refusals",
-            "Refused requests for a seat, to borrow one or to run a job, and accounts refused for want of a seat. Wrong \
-             passwords, and requests that reached no working cluster, are not recorded.",
+            "Refused requests to take or borrow a seat or to run a job, and accounts refused for lack of a seat. Wrong \
+                 passwords and requests that never reached a working cluster are not recorded.",
         ),
     ],
 };
@@ -127,12 +127,12 @@ pub(super) static REFUSALS: Layout = Layout {
     columns: &[
         ("record", "The journal record of the refusal."),
         ("time", "Cluster time, in UTC."),
-        ("user", "Who asked."),
-        ("address", "From where. Empty in records from before rules 6."),
-        ("command", "What was asked."),
+        ("user", "The user who made the request."),
+        ("address", "The client's address. Empty in records from before rules 6."),
+        ("command", "The requested command."),
         ("object", "The seat type, job or account that the request named. Empty in records from before rules 6."),
         CODE,
-        ("message", "The refusal in words, with its numbers."),
+        ("message", "The error message."),
     ],
 };
 
@@ -162,11 +162,11 @@ pub(super) static POOL_DAYS: Layout = Layout {
     columns: &[
         RECORD,
         DAY,
-        ("pool_number", "The pool's number, which no other pool ever gets. A pool that used nothing has no row."),
+        ("pool_number", "The pool's number, which is never reused. A pool without usage has no row."),
         USED,
         ("quota_bytes", "The pool's share of its stack's quota, as of the end of the day or when it was deleted."),
         OVER,
-        ("pool", "The pool's name. The operator makes pools: one can be over while its stack is not."),
+        ("pool", "The pool's name. Pools are defined by the operator, and a pool can exceed its quota while its stack does not."),
         STACK,
     ],
 };
@@ -195,26 +195,26 @@ pub(super) static ACCOUNT_DAYS: Layout = Layout {
     columns: &[
         DAY,
         ("seats", "Accounts that licenses granted for the day. A day without such a license has no row."),
-        ("soft_seats", "Accounts that they tolerated beyond these."),
+        ("soft_seats", "Additional accounts that the licenses tolerated."),
         (
             "peak_accounts",
-            "Most enabled accounts at one moment, whether or not they logged in. Those of slaves, and those that may \
-             manage users or install licenses, do not count.",
+            "Peak number of enabled accounts, whether or not they logged in. Slave accounts and accounts that can manage \
+                 users or install licenses are not counted.",
         ),
     ],
 };
 
 pub(super) static DAYS: Layout = Layout {
     file: "days.csv",
-    title: "All volume by day",
+    title: "Total volume by day",
     printed: 0,
     columns: &[
         RECORD,
         DAY,
         ("reports", "Usage reports that were counted."),
         USED,
-        ("unpooled_bytes", "Of the bytes used, those of slaves in no pool. They count against no stack."),
-        ("late_bytes", "Of the bytes used, those that were reported after the day's end."),
+        ("unpooled_bytes", "The part of the usage that came from slaves without a pool. It does not count against any stack."),
+        ("late_bytes", "The part of the usage that was reported after the day ended."),
         STATUS,
     ],
 };

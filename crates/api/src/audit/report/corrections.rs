@@ -1,5 +1,5 @@
-//! Days that were recorded with another quota than their licenses gave, under the rules before 7. They stay as
-//! recorded, and the report lists them.
+//! Finds days for which rules before version 7 recorded a different quota than the licenses granted. The recorded values
+//! are left unchanged, and the report lists the differences.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,14 +15,14 @@ use super::days::Period;
 use super::table::Table;
 use super::{Scope, columns};
 
-/// What licenses gave on a day.
+/// The amounts that licenses granted on one day.
 struct Licensed {
     quotas: BTreeMap<Name, u64>,
     seats: BTreeMap<Name, u64>,
     accounts: u64,
 }
 
-/// Collects what licenses gave on each closed day, whatever rules were in force.
+/// Collects what licenses granted on each closed day, regardless of the rules version.
 #[derive(Default)]
 pub(super) struct Corrections {
     removed_today: Vec<Arc<License>>,
@@ -30,7 +30,7 @@ pub(super) struct Corrections {
 }
 
 impl Corrections {
-    /// Takes an event, with the state before it.
+    /// Processes an event, given the state before it.
     pub(super) fn before(&mut self, scope: &Scope, state: &State, event: &Event) {
         match event {
             Event::LicenseRemoved { license } => {
@@ -48,7 +48,7 @@ impl Corrections {
                 }
                 self.removed_today.clear();
             }
-            // The report has a note of its own on days with a wrong time.
+            // Days with a wrong time get a separate note.
             Event::TimeSet { wrong: Some(wrong), .. } => self.days.retain(|day, _| *day < wrong.right_date(wrong.from)),
             _other => {}
         }
@@ -60,7 +60,7 @@ impl Corrections {
         self.days.insert(day, Licensed { quotas: licenses.quotas(), seats: licenses.seats(), accounts });
     }
 
-    /// A row for each amount of the period that differs from what licenses gave, and a note if there is any.
+    /// Returns a row for each recorded amount that differs from what licenses granted, and a note if there are any.
     pub(super) fn table(&self, period: &Period) -> (Table, Option<String>) {
         let (mut table, mut days) = (Table::new(&columns::CORRECTIONS), BTreeSet::new());
         for (day, facts) in &period.days {
@@ -85,8 +85,8 @@ impl Corrections {
         }
         let note = days.first().map(|first| {
             format!(
-                "Earlier rules recorded a wrong quota or number of seats for {} of these days, first for {first}. The \
-                 other tables show them as recorded: corrections.csv has the right figures.",
+                "Earlier versions recorded a wrong quota or seat count for {} of these days, starting on {first}. The \
+                     other tables show the recorded values; corrections.csv has the correct ones.",
                 days.len()
             )
         });

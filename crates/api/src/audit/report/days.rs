@@ -1,4 +1,4 @@
-//! The days of a report: volume, seats and accounts, collected from audit records.
+//! Collects a report's daily volume, seats and accounts from audit records.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -22,11 +22,11 @@ use super::{Scope, columns};
 pub(super) enum Status {
     /// The day has not ended.
     Open,
-    /// It still takes late reports.
+    /// The day still accepts late reports.
     Provisional,
-    /// It has all of them.
+    /// The day accepts no more reports.
     Final,
-    /// Its late reports, if there were any, were dropped before it was settled.
+    /// The day's late reports, if any, were dropped before it became final.
     #[default]
     AsClosed,
 }
@@ -42,7 +42,7 @@ impl Status {
     }
 }
 
-/// The use of a seat type on a day, or on several.
+/// The usage of a seat type on one or more days.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct SeatUse {
     pub(super) seats: u64,
@@ -55,7 +55,7 @@ pub(super) struct SeatUse {
 }
 
 impl SeatUse {
-    /// Adds a later day. The seats are those of the day with the peak.
+    /// Adds a later day, keeping the seat count of the day with the peak.
     pub(super) fn add(&mut self, later: &SeatUse) {
         if later.peak_held > self.peak_held {
             self.seats = later.seats;
@@ -78,11 +78,11 @@ impl SeatUse {
 #[derive(Debug, Default)]
 pub(super) struct DayFacts {
     pub(super) totals: DayTotals,
-    /// The record that has these very totals.
+    /// The record that contains exactly these totals.
     record: Option<u64>,
     pub(super) status: Status,
     bytes_when_closed: u64,
-    /// The quotas of the active group's stacks, also of those that used nothing.
+    /// The quotas of the active group's stacks, including unused ones.
     quotas: BTreeMap<Name, u64>,
     pub(super) seats: BTreeMap<Name, SeatUse>,
     pub(super) account_seats: Option<license::Seats>,
@@ -108,7 +108,7 @@ impl DayFacts {
     }
 }
 
-/// Collects the days from the first of a report on. Those after its last one may turn out to have a wrong date.
+/// Collects all days from the start of a report. Days after its end are kept too, because their date may be corrected.
 pub(super) struct Days {
     from: Day,
     /// The days that the state has at the report's position, with all late reports so far.
@@ -129,7 +129,7 @@ pub(super) struct Period {
     pub(super) days: BTreeMap<Day, DayFacts>,
     /// The days between a backup and its restore.
     pub(super) lost: Vec<Range<Day>>,
-    /// Name and stack of every pool that there ever was.
+    /// The name and stack of every pool that has ever existed.
     pools: BTreeMap<PoolUid, [String; 2]>,
 }
 
@@ -156,7 +156,7 @@ impl Days {
         }
     }
 
-    /// Takes an event, with the state before it.
+    /// Processes an event, given the state before it.
     pub(super) fn before(&mut self, state: &State, seq: u64, event: &Event) {
         let mut status = Status::Final;
         match event {
@@ -189,7 +189,7 @@ impl Days {
         }
     }
 
-    /// Counts clients whose place in the queue ended before the open day on the day that they waited, as the state does.
+    /// Counts clients who left the queue before the open day against the day on which they waited, as the state does.
     fn count_unserved(&mut self, state: &State, ids: &[u64]) {
         let Some(facts) = self.period.days.values_mut().next_back() else { return };
         for entry in ids.iter().filter_map(|id| state.seats.queue_entries.get(id)) {
@@ -203,7 +203,7 @@ impl Days {
         self.period.days.extend(newest);
     }
 
-    /// Takes the state after a record.
+    /// Processes the state after a record.
     pub(super) fn after(&mut self, state: &State) {
         self.peak_accounts = self.peak_accounts.max(state.accounts.seats_taken);
     }
@@ -281,14 +281,14 @@ impl Days {
     }
 }
 
-/// The first cells of the row of a stack or a pool: those that a record proves.
+/// Returns the leading cells of a stack's or pool's row, which a record proves.
 pub(super) fn use_cells(record: Option<u64>, day: Day, name: impl ToString, used: DayUse) -> Vec<String> {
     let DayUse { used_bytes, quota_bytes } = used;
     let numbers = [used_bytes, quota_bytes, used_bytes.saturating_sub(quota_bytes)].map(|bytes| bytes.to_string());
     [cited(record), day.to_string(), name.to_string()].into_iter().chain(numbers).collect()
 }
 
-/// The first cells of the row of a day: those that a record proves.
+/// Returns the leading cells of a day's row, which a record proves.
 pub(super) fn total_cells(record: Option<u64>, day: Day, totals: &DayTotals) -> Vec<String> {
     let numbers = [totals.reports, totals.bytes, totals.unpooled_bytes].map(|number| number.to_string());
     [cited(record), day.to_string()].into_iter().chain(numbers).collect()

@@ -1,9 +1,9 @@
-//! The excerpt of the audit chain in a report. Each line has a word, a position and a value:
+//! The excerpt of the audit chain in a report. Each line has a keyword, a sequence number and a value:
 //!
 //! - `start`: the chain's head before the first record;
 //! - `record`: a record's bytes in base64;
-//! - `hash`: only the hash of a record that is left out;
-//! - `end`: the head that they lead to.
+//! - `hash`: the hash of a record that is omitted;
+//! - `end`: the resulting head of the chain.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -28,7 +28,7 @@ pub(super) struct Excerpt {
 }
 
 impl Excerpt {
-    /// Takes a record, with the chain before and after it. The excerpt begins with the report's period.
+    /// Adds a record, given the chain before and after it. The excerpt starts with the report's period.
     pub(super) fn add(&mut self, (before, after): (&Chain, &Chain), stored: &Stored, has_begun: bool, is_shown: bool) {
         if self.end.is_some() || (self.draft.is_none() && !has_begun) {
             return;
@@ -42,14 +42,14 @@ impl Excerpt {
         draft.add(stored.seq, is_shown, &line_of(stored, is_shown));
     }
 
-    /// Ends it with this record, unless it has ended before.
+    /// Ends the excerpt at this record, unless it has already ended.
     pub(super) fn end_at(&mut self, chain: Chain) {
         self.end.get_or_insert(chain);
     }
 
     pub(super) fn notes(&self) -> impl Iterator<Item = String> {
-        let old = |seq| format!("Records up to {seq} are from before rules 6: their rows rest on the signature alone.");
-        let short = |end: Chain| format!("{FILE} is short: it cannot be checked against positions after {}.", end.seq);
+        let old = |seq| format!("Records up to {seq} are from before rules 6: only the signature vouches for their rows.");
+        let short = |end: Chain| format!("{FILE} is shortened, so it cannot be checked against positions after {}.", end.seq);
         self.too_old.map(old).into_iter().chain(self.end.map(short))
     }
 
@@ -75,15 +75,15 @@ fn line(word: &str, seq: u64, hash: &Hash) -> String {
     format!("{word} {seq} {}\n", hex(hash))
 }
 
-/// Computes the chain of an excerpt. `each` gets the position of every line, the chain's head there, and the record if it
-/// is shown. Returns the last position and head.
+/// Recomputes the chain of an excerpt and returns its last sequence number and head. `each` is called for every line with
+/// its sequence number, the chain's head, and the record if it is included in full.
 pub(super) fn read(
     lines: impl Iterator<Item = Result<String, VerifyError>>,
     mut each: impl FnMut(u64, &Hash, Option<Record>) -> Result<(), VerifyError>,
 ) -> Result<(u64, Hash), VerifyError> {
     let (mut lines, mut before) = (lines.zip(1_u64..).peekable(), None::<(u64, Hash)>);
     while let Some((line, number)) = lines.next() {
-        let (line, broken) = (line?, || invalid(format!("the chain in {FILE} breaks at line {number}")));
+        let (line, broken) = (line?, || invalid(format!("the chain in {FILE} is broken at line {number}")));
         let (word, rest) = line.split_once(' ').ok_or_else(broken)?;
         let (seq, value) = rest.split_once(' ').ok_or_else(broken)?;
         let seq: u64 = seq.parse().map_err(|_no_number| broken())?;

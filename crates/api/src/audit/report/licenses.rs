@@ -1,4 +1,4 @@
-//! What was owned when: the times in which each license counted.
+//! The license table of a report: the periods during which each license was valid.
 
 use std::collections::BTreeMap;
 
@@ -12,16 +12,16 @@ use quartermaster_core::domain::time::{Calendar, Day, MAX_LATE_DAYS, Moment};
 use super::table::Table;
 use super::{Scope, columns};
 
-/// A time in which a license counted.
+/// A period during which a license was valid.
 struct Span {
-    /// Without its text.
+    /// The license, without its document text.
     license: License,
     from: (Day, Moment),
     /// When it ended, and why.
     until: Option<(Day, Moment, &'static str)>,
 }
 
-/// Collects these times.
+/// Collects the validity periods of all licenses.
 #[derive(Default)]
 pub(super) struct Licenses {
     counting: BTreeMap<LicenseId, Span>,
@@ -29,7 +29,7 @@ pub(super) struct Licenses {
 }
 
 impl Licenses {
-    /// Takes a record, with the state after it.
+    /// Processes a record, given the state after it.
     pub(super) fn after(&mut self, state: &State, record: &Record) {
         for event in record.outcome.events().iter() {
             match event {
@@ -53,7 +53,7 @@ impl Licenses {
         }
     }
 
-    /// Undoes what lies in the future after time was set back, so that no license is owned twice.
+    /// Discards future periods after cluster time was set back, so that no license is counted twice.
     fn time_back(&mut self, state: &State) {
         self.counting.retain(|_, span| span.from.1 <= state.now);
         self.ended.retain(|span| span.from.1 <= state.now);
@@ -63,7 +63,7 @@ impl Licenses {
         self.counting.keys().copied().collect::<Vec<_>>().into_iter().for_each(|id| self.update(state, id, state.now));
     }
 
-    /// Begins or ends the time of a license, by its standing at a moment.
+    /// Opens or closes a license's period, according to its status at `now`.
     fn update(&mut self, state: &State, id: LicenseId, now: Moment) {
         let mut day = day_of(&state.calendar, now);
         let installed = state.licensing.licenses.get(&id);
@@ -85,7 +85,7 @@ impl Licenses {
         self.ended.extend(self.counting.remove(&id).map(|span| Span { until: Some((day, at, why)), ..span }));
     }
 
-    /// A row for each thing that a license granted at some time of the period.
+    /// Returns one row for each entitlement that was valid during the report's period.
     pub(super) fn table(&self, scope: &Scope) -> Table {
         let overlaps = |span: &&Span| span.from.0 <= scope.to && span.until.is_none_or(|(day, ..)| day >= scope.from);
         let mut spans: Vec<&Span> = self.ended.iter().chain(self.counting.values()).filter(overlaps).collect();
@@ -113,7 +113,7 @@ impl Licenses {
     }
 }
 
-/// The day of a moment. Within a long outage, days are taken to have 24 hours.
+/// Returns the license day of a moment. During a long outage, days are assumed to have 24 hours.
 fn day_of(calendar: &Calendar, at: Moment) -> Day {
     calendar.day_of(at).unwrap_or_else(|| {
         let days = (calendar.starts[MAX_LATE_DAYS].0 - at.0).div_ceil(86_400_000);
@@ -121,7 +121,7 @@ fn day_of(calendar: &Calendar, at: Moment) -> Day {
     })
 }
 
-/// What a term grants: of what, how much, in which unit.
+/// Returns the subject, amount and unit of each entitlement in a term.
 fn grants(term: &Term) -> Vec<[String; 3]> {
     let amounts: Vec<(&str, Option<u64>, &str)> = match term {
         Term::Meter(meter) => vec![(&meter.stack, Some(meter.quota_bytes), "bytes a day")],

@@ -1,5 +1,5 @@
-//! Files of a report that have a line for each record, and so can have any size. The signature comes first in the archive and
-//! needs their hashes. So they are made twice: to be hashed, and to be sent. In between, a record takes one bit.
+//! Report files with one line per record, which can be of any size. The signature comes first in the archive and needs
+//! their hashes, so they are generated twice: once to hash them and once to send them. Only one bit per record is kept.
 
 use quartermaster_core::codec::sha256::Hasher;
 use quartermaster_core::domain::record::Stored;
@@ -9,35 +9,35 @@ use super::{Describe, excerpt, refusal_row};
 use crate::audit::{VerifyError, chain, invalid};
 use crate::csv;
 
-/// What the lines of a file are.
+/// The kind of lines in a file.
 #[derive(Clone, Copy)]
 pub(super) enum Kind {
-    /// Each record, shown or as its hash.
+    /// Every record, either in full or as a hash.
     Excerpt,
-    /// A row for each record that is shown.
+    /// A row for each listed refusal.
     Refusals(Describe),
 }
 
-/// Lines that are still to be made from audit records.
+/// Lines that have yet to be generated from audit records.
 pub struct Lines {
     kind: Kind,
-    /// The positions before the next record, and of the last one.
+    /// The sequence number after which the next record comes.
     after: u64,
     last: u64,
-    /// A bit for each record: whether it is shown.
+    /// One bit per record, set if the record is included in full.
     shown: Vec<u8>,
     /// The index of the next record's bit.
     next: usize,
 }
 
 impl Lines {
-    /// The position after which it needs records; `None` when all lines are made.
+    /// Returns the sequence number after which more records are needed, or `None` when all lines have been generated.
     #[must_use]
     pub fn after(&self) -> Option<u64> {
         (self.after < self.last).then_some(self.after)
     }
 
-    /// The lines of the next audit records. Records beyond its last one are ignored.
+    /// Generates the lines for the next audit records. Records after the last one are ignored.
     ///
     /// # Errors
     /// When a record is missing or cannot be read.
@@ -60,7 +60,7 @@ impl Lines {
     }
 }
 
-/// Such a file while it is hashed.
+/// A file during the first pass, in which it is only hashed.
 pub(super) struct Draft {
     head: String,
     lines: Lines,
@@ -76,11 +76,11 @@ impl Draft {
         Draft { bytes: head.len() as u64, head, lines, hasher }
     }
 
-    /// Takes the next audit record with its line, which may be empty.
+    /// Adds the next audit record and its line, which may be empty.
     pub(super) fn add(&mut self, seq: u64, is_shown: bool, line: &str) {
         let lines = &mut self.lines;
         if lines.last == 0 {
-            // nothing before the first line has to be read again
+            // The second pass can skip everything before the first line.
             (lines.after, lines.next) = (seq - 1, 0);
         }
         if is_shown {

@@ -1,5 +1,5 @@
-//! True-up reports: what was owned and what was used in a period, as tables, a printable page and an excerpt of the
-//! journal, under one signature. They are made from audit records, which are kept for ever.
+//! True-up reports, which compare entitlements with usage over a period. A report consists of CSV tables, a printable
+//! page and a journal excerpt under one signature. It is built from audit records, which are never deleted.
 
 mod archive;
 mod columns;
@@ -40,17 +40,17 @@ pub use verify::{Verified, verify, verify_stream};
 use super::{Chain, Position, VerifyError, invalid};
 use crate::csv;
 
-/// Most days in a report: three years, a usual term of a contract.
+/// Maximum number of days in a report: three years, a common contract term.
 pub const MAX_REPORT_DAYS: u32 = 1_100;
 
-/// What a report is about.
+/// The period and the users that a report covers.
 #[derive(Debug, Clone)]
 pub struct Scope {
-    /// Its first license day.
+    /// The first license day.
     pub from: Day,
-    /// Its last one.
+    /// The last license day.
     pub to: Day,
-    /// Whose refusals are listed; `None`: everybody's. Those of others are only counted.
+    /// The users whose refusals are listed, or `None` for all users. Other refusals are only counted.
     pub people: Option<BTreeSet<Name>>,
 }
 
@@ -60,14 +60,14 @@ impl Scope {
     }
 }
 
-/// The code and the message of a refusal, as its client got them.
+/// Returns the error code and message of a refusal.
 pub type Describe = fn(&Refusal) -> (&'static str, String);
 
-/// A report in the making. It takes every audit record up to its position, in order.
+/// A report under construction. It must be fed every audit record up to its position, in order.
 pub struct Report {
     scope: Scope,
     position: Position,
-    /// How often cluster time was set up to there.
+    /// The number of times that cluster time had been set at the report's position.
     times_set: u32,
     describe: Describe,
     chain: Chain,
@@ -83,15 +83,15 @@ pub struct Report {
     refused_by_code: BTreeMap<&'static str, u64>,
     /// The open day's refusals that no audit record has counted yet.
     uncounted: Vec<RefusalCount>,
-    /// How many of the counted refusals have no audit record.
+    /// The number of counted refusals that have no audit record.
     repeated: u64,
     notes: Vec<String>,
-    /// Up to when the notes name the time zone.
+    /// The time up to which the notes already mention the time zone.
     zone_noted: Moment,
 }
 
 impl Report {
-    /// Begins a report as of a state.
+    /// Starts a report as of `state`.
     #[must_use]
     pub fn new(scope: Scope, state: &State, describe: Describe) -> Report {
         Report {
@@ -116,16 +116,16 @@ impl Report {
         }
     }
 
-    /// Whether the excerpt ends when the last day is final, instead of at the report's position.
+    /// If true, the excerpt ends once the last day is final instead of at the report's position.
     #[must_use]
     pub fn with_short_excerpt(self, has_short_excerpt: bool) -> Report {
         Report { has_short_excerpt, ..self }
     }
 
-    /// Takes the next audit record.
+    /// Processes the next audit record.
     ///
     /// # Errors
-    /// When it cannot be read.
+    /// When the record cannot be decoded.
     pub fn add(&mut self, stored: &Stored) -> Result<(), VerifyError> {
         let before = self.chain;
         if self.has_short_excerpt && self.trail.state.calendar.oldest() > self.scope.to {
@@ -160,7 +160,7 @@ impl Report {
         Ok(())
     }
 
-    /// Counts refusals of the open day that have no audit records, if they refuse something licensed.
+    /// Counts the open day's license-related refusals that have no audit record.
     fn count_repeated(&mut self, RefusalCount { kind, refusal, count, .. }: &RefusalCount) {
         if self.scope.has(self.trail.state.calendar.today) && is_licensed(*kind, refusal) {
             *self.refused_by_code.entry((self.describe)(refusal).0).or_default() += count;
@@ -168,7 +168,7 @@ impl Report {
         }
     }
 
-    /// Counts a record that refuses something licensed. Returns its row if it is listed, too.
+    /// Counts a license-related refusal, and returns its row if it should be listed.
     fn list_refusal(&mut self, record: &Record) -> Option<String> {
         let Outcome::Refused(refusal) = &record.outcome else { return None };
         if !is_licensed(record.kind, refusal) {
@@ -176,7 +176,7 @@ impl Report {
         }
         let (code, _) = (self.describe)(refusal);
         *self.refused_by_code.entry(code).or_default() += 1;
-        // A refused account is about somebody else than who asked.
+        // The account that was refused a seat is not the user who made the request.
         let is_listed = self
             .scope
             .people
@@ -188,10 +188,10 @@ impl Report {
         Some(row)
     }
 
-    /// The signed file.
+    /// Finishes and signs the report.
     ///
     /// # Errors
-    /// When the records do not lead to the report's position, or the node cannot sign.
+    /// When the records do not match the report's position, or signing fails.
     pub fn finish(mut self, signer: &Signer) -> Result<Signed, VerifyError> {
         for counted in std::mem::take(&mut self.uncounted) {
             history::count_refusals(&mut self.trail.state, counted.kind, &counted.refusal, counted.count);
@@ -199,14 +199,14 @@ impl Report {
         }
         if self.repeated > 0 {
             let note =
-                "refusals came after many others of their account on that day. They are counted, but not listed.";
+                "refusals exceeded their account's daily limit for audit records. They are counted but not listed.";
             self.notes.push(format!("{} {note}", self.repeated));
         }
         let Report {
             scope, position, chain, trail, days, licenses, excerpt, refusals, refused_by_code, mut notes, ..
         } = self;
         if chain.head != position.audit {
-            return Err(invalid("its journal was changed: the audit records do not lead to the chain's head"));
+            return Err(invalid("the journal was modified: its audit records do not match the head of the audit chain"));
         }
         let period = days.finish(&trail.state, &scope);
         let mut refused = Table::new(&columns::REFUSED);
@@ -244,7 +244,7 @@ const fn wants_seat(kind: CommandKind) -> bool {
     matches!(kind, CommandKind::TakeSeat | CommandKind::BorrowSeat | CommandKind::SubmitJob)
 }
 
-/// Whether something that licenses grant was refused.
+/// Returns true if the refusal is about something that licenses grant.
 const fn is_licensed(kind: CommandKind, refusal: &Refusal) -> bool {
     wants_seat(kind) || matches!(refusal, Refusal::NoAccountSeat { .. })
 }
@@ -258,7 +258,7 @@ fn refusal_row(record: &Record, describe: Describe) -> Vec<String> {
     cells
 }
 
-/// The first cells of a refusal's row: those that its record proves.
+/// Returns the leading cells of a refusal's row, which its record proves.
 fn refusal_cells(record: &Record) -> Vec<String> {
     let details = record.details.as_deref().cloned().unwrap_or_default();
     vec![
@@ -271,7 +271,7 @@ fn refusal_cells(record: &Record) -> Vec<String> {
     ]
 }
 
-/// What the reader must know about an event that may have changed the period's numbers.
+/// Returns a note about an event that may have affected the period's numbers.
 fn remark(scope: &Scope, state: &State, seq: u64, event: &Event, zone_noted: &mut Moment) -> Option<String> {
     let (now, calendar) = (state.now, state.calendar);
     let matters = calendar.oldest() <= scope.to;
@@ -281,18 +281,18 @@ fn remark(scope: &Scope, state: &State, seq: u64, event: &Event, zone_noted: &mu
             if matters && restored.now.seconds() / 86_400 + 1 >= u64::from(scope.from.0) =>
         {
             Some(format!(
-                "Record {seq}: the cluster was restored at {} to its state of {now}. What happened in between is \
-                 missing, except usage that was sent again.",
+                "Record {seq}: at {}, the cluster was restored to its state as of {now}. Everything in between is \
+                     missing, except usage that was sent again.",
                 restored.now
             ))
         }
         Event::TimeSet { to, wrong: Some(_), .. } if matters && calendar.today >= scope.from => Some(format!(
-            "Record {seq}: cluster time was set back from {now} to {to}. Use under wrong dates was moved to the right \
-             days; quotas, licenses and refusals are as the wrong time had them."
+            "Record {seq}: cluster time was set back from {now} to {to}. Usage with wrong dates was moved to the \
+                 correct days; quotas, licenses and refusals still reflect the wrong time."
         )),
         Event::SettingsChanged { settings } if settings.zone != state.settings.zone && calendar.today >= scope.from => {
             let until = if state.rules >= RULES_7 { calendar.ends } else { now };
-            // A zone that is replaced before it applies has ended no day.
+            // A zone that is replaced before it takes effect never ended a day.
             (std::mem::replace(zone_noted, until) != until)
                 .then(|| format!("Record {seq}: until {until}, days ended at midnight in {}.", state.settings.zone))
         }

@@ -1,4 +1,4 @@
-//! The printable page of a report. It needs no other file, no script and no network.
+//! Renders a report as a printable, self-contained HTML page.
 
 use askama::Template;
 use quartermaster_core::domain::event::DayUse;
@@ -12,11 +12,11 @@ use super::table::Table;
 use super::{Scope, summary};
 use crate::audit::Position;
 
-/// Most stacks that get a chart.
+/// Maximum number of stacks that get a chart.
 const CHARTS: usize = 8;
-/// The height of a chart in its own units. A day is one unit wide.
+/// The height of a chart in SVG units. A day is one unit wide.
 const HEIGHT: u128 = 1_000;
-/// How many digits of a license's id are printed.
+/// Number of digits of a license id that are printed.
 const ID_DIGITS: usize = 12;
 
 #[derive(Template)]
@@ -44,7 +44,7 @@ struct Cell {
     class: &'static str,
 }
 
-/// A stack's days, as paths of SVG.
+/// A stack's daily usage as SVG paths.
 #[derive(Default)]
 struct Chart<'a> {
     stack: &'a str,

@@ -1,4 +1,4 @@
-//! What a report says about its period as a whole.
+//! The totals and notes for the whole period of a report.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use super::days::{Period, SeatUse, Status};
 use super::table::Table;
 use super::{Scope, columns};
 
-/// The days of each stack.
+/// Groups the daily usage by stack.
 pub(super) fn by_stack(period: &Period) -> BTreeMap<&Name, Vec<(Day, DayUse)>> {
     let mut stacks: BTreeMap<&Name, Vec<(Day, DayUse)>> = BTreeMap::new();
     for (day, facts) in &period.days {
@@ -61,31 +61,31 @@ pub(super) fn seats(period: &Period) -> Table {
     table
 }
 
-/// What the tables lack, and what can still change.
+/// Returns notes on data that is missing or may still change.
 pub(super) fn notes(period: &Period, scope: &Scope) -> Vec<String> {
     let mut notes = Vec::new();
     let with = |status| period.days.iter().filter(move |(_, facts)| facts.status == status).map(|(day, _)| day);
     if let Some(day) = with(Status::Provisional).chain(with(Status::Open)).next() {
-        notes.push(format!("Volume from {day} on is not final: these days still take reports."));
+        notes.push(format!("Usage from {day} on is not final, because late reports are still accepted for those days."));
     }
     if let Some(day) = with(Status::AsClosed).next_back() {
-        notes.push(format!("Days marked as_closed, the last on {day}, lack any reports that came after their end."));
+        notes.push(format!("Days marked as_closed (the latest is {day}) do not include reports that arrived after they closed."));
     }
     let missing = (scope.from.0..=scope.to.0).map(Day).filter(|day| !period.days.contains_key(day));
     let (lost, down): (Vec<Day>, Vec<Day>) = missing.partition(|day| period.lost.iter().any(|days| days.contains(day)));
     if !lost.is_empty() {
-        notes.push(format!("A restore lost whatever was used on {} of these days. They have no rows.", lost.len()));
+        notes.push(format!("Usage for {} of these days was lost in a restore. Those days have no rows.", lost.len()));
     }
     if !down.is_empty() {
-        notes.push(format!("The cluster did not run on {} of these days. They have no rows.", down.len()));
+        notes.push(format!("The cluster was not running on {} of these days. Those days have no rows.", down.len()));
     }
     let unpooled: u128 = period.days.values().map(|facts| u128::from(facts.totals.unpooled_bytes)).sum();
     if unpooled > 0 {
-        notes.push(format!("{unpooled} bytes came from slaves in no pool, and count against no stack: see days.csv."));
+        notes.push(format!("{unpooled} bytes came from slaves without a pool and do not count against any stack. See days.csv."));
     }
     match &scope.people {
-        Some(people) if people.is_empty() => notes.push("Refusals are counted, but none is listed.".to_owned()),
-        Some(_) => notes.push("All refusals are counted, but only those of chosen people are listed.".to_owned()),
+        Some(people) if people.is_empty() => notes.push("Refusals are counted but not listed.".to_owned()),
+        Some(_) => notes.push("All refusals are counted, but only those of the selected users are listed.".to_owned()),
         None => {}
     }
     notes

@@ -1,26 +1,26 @@
-//! The tables of a report: whole as CSV, and their first rows for the page.
+//! The tables of a report. Each is written in full as CSV, and its first rows are kept for the printable page.
 
 use crate::csv::{BOM, line};
 
-/// Most rows of a table: about as many as a spreadsheet opens.
+/// Maximum number of rows in a table, about as many as a spreadsheet can open.
 pub(super) const MAX_ROWS: usize = 1_000_000;
-/// Most bytes of a table. Only those of pools and seats can get near it.
+/// Maximum size of a table. Only the pool and seat tables can come close.
 pub(super) const MAX_TABLE_BYTES: usize = 96 << 20;
 
 /// The name of a column, and its definition.
 pub(super) type Column = (&'static str, &'static str);
 
-/// What a table holds.
+/// The file name, title and columns of a table.
 pub(super) struct Layout {
     pub(super) file: &'static str,
     pub(super) title: &'static str,
-    /// Most rows on the page.
+    /// Maximum number of rows on the printable page.
     pub(super) printed: usize,
     pub(super) columns: &'static [Column],
 }
 
 impl Layout {
-    /// The first line of its file.
+    /// Returns the CSV header line.
     pub(super) fn head(&self) -> String {
         format!("{BOM}{}\n", self.columns.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(","))
     }
@@ -50,7 +50,7 @@ impl Table {
         self.print(cells);
     }
 
-    /// Adds a row to the page alone.
+    /// Adds a row to the printable page only.
     pub(super) fn print(&mut self, cells: Vec<String>) {
         self.rows += 1;
         if self.printed.len() < self.layout.printed {
@@ -64,10 +64,10 @@ impl Table {
         }
     }
 
-    /// Says so if rows are missing.
+    /// Returns a note if rows were omitted.
     pub(super) fn note(&self) -> Option<String> {
         let (file, left_out) = (self.layout.file, self.left_out);
-        (left_out > 0).then(|| format!("{file} is full and lacks its last {left_out} rows: report on shorter periods."))
+        (left_out > 0).then(|| format!("{file} is full, so its last {left_out} rows were omitted. Use a shorter period."))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Verifies a report without its cluster: the signature, the chain of its excerpt, and the rows that cite a record.
+//! Verifies a report offline: its signature, the hash chain of its excerpt, and every row that cites a record.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Cursor, Read, Seek};
@@ -14,51 +14,51 @@ use super::{archive, excerpt, refusal_cells};
 use crate::audit::{Found, Position, VerifyError, invalid};
 use crate::csv;
 
-/// A report that is as a node signed it.
+/// A report that has passed verification.
 #[derive(Debug)]
 pub struct Verified {
-    /// Where the journal stood when it was made.
+    /// The journal position at which the report was created.
     pub position: Position,
-    /// The node that signed it.
+    /// The node that signed the report.
     pub node: u64,
-    /// Its first day.
+    /// The first day of the period.
     pub from: String,
-    /// Its last day.
+    /// The last day of the period.
     pub to: String,
-    /// What its reader must know.
+    /// Caveats for the reader.
     pub notes: Vec<String>,
-    /// Records that it shows.
+    /// Number of records that are included in full.
     pub records_shown: usize,
-    /// Records of which it has the hash only.
+    /// Number of records that are included only as a hash.
     pub records_left_out: usize,
-    /// Rows of volume and refusals that agree with a record that it shows.
+    /// Number of usage and refusal rows that match an included record.
     pub rows_proved: usize,
-    /// Such rows that rest on the signature alone.
+    /// Number of usage and refusal rows that only the signature vouches for.
     pub rows_signed: usize,
     /// The hash of the whole file.
     pub sha256: Hash,
-    /// The first and the last position of its excerpt.
+    /// The first and last sequence numbers of the excerpt.
     covers: (u64, u64),
-    /// The audit chain's head at the positions that were asked for.
+    /// The audit chain's head at each requested position.
     heads: BTreeMap<u64, Hash>,
 }
 
 impl Verified {
-    /// Checks that the report's records are of the same journal as a signed position that [`verify_stream`] was given.
+    /// Checks that the report comes from the same journal as a signed position that was passed to [`verify_stream`].
     ///
     /// # Errors
-    /// When they are not, or the position is outside of the report's excerpt.
+    /// When the journals differ, or the position is outside the report's excerpt.
     pub fn compare(&self, position: &Position) -> Result<(), VerifyError> {
         let (start, end) = self.covers;
         let seq = position.seq;
         if !(start..=end).contains(&seq) {
-            return Err(invalid(format!("it is of record {seq}, and the report covers only records {start} to {end}")));
+            return Err(invalid(format!("the position is at record {seq}, but the report covers only records {start} to {end}")));
         }
         position.compare(self.heads.get(&seq).map(|audit| Found { audit: *audit, digest: None }))
     }
 }
 
-/// Verifies a report that is in memory, against no position.
+/// Verifies a report in memory, without comparing it to any position.
 ///
 /// # Errors
 /// As [`verify_stream`].
@@ -66,11 +66,11 @@ pub fn verify(bytes: &[u8], authority: &str) -> Result<Verified, VerifyError> {
     verify_stream(Cursor::new(bytes), authority, &[])
 }
 
-/// Verifies a report with the certificate of its cluster's CA, as PEM. It can then be compared with `positions`. The memory
-/// that this takes does not depend on the number of records.
+/// Verifies a report against its cluster's CA certificate (PEM). The result can be compared with `positions`. Memory use
+/// does not depend on the number of records.
 ///
 /// # Errors
-/// When it is no report, was changed, or contradicts its own records.
+/// When the file is not a report, was modified, or contradicts its own records.
 pub fn verify_stream(
     source: impl Read + Seek,
     authority: &str,
@@ -93,7 +93,7 @@ pub fn verify_stream(
     })?;
     let (position, start) = (report.position.clone(), start.unwrap_or(end));
     if end >= position.seq && (end, head) != (position.seq, position.audit) {
-        return Err(invalid("its records do not lead to its position"));
+        return Err(invalid("the report's records do not match its signed position"));
     }
     tables.values_mut().try_for_each(|rows| rows.finish(start, end))?;
     Ok(Verified {
@@ -112,7 +112,7 @@ pub fn verify_stream(
     })
 }
 
-/// A row, after the record that it cites; 0 if it cites none.
+/// A row with the sequence number of the record that it cites, or 0 if it cites none.
 type Row = Result<(u64, String), VerifyError>;
 
 /// The rows of a table in the order of their records, so that they can be read along with the excerpt.
@@ -130,11 +130,11 @@ impl<'a> Rows<'a> {
     ) -> Result<Self, VerifyError> {
         let file = layout.file;
         if lines.next().transpose()?.unwrap_or_default() + "\n" != layout.head() {
-            return Err(invalid(format!("{file} has other columns")));
+            return Err(invalid(format!("{file} has unexpected columns")));
         }
         let cited = |row: &str| row.split(',').next().and_then(|cell| cell.parse().ok()).unwrap_or(0);
         let mut rest: Box<dyn Iterator<Item = Row>> = Box::new(lines.map(move |row| row.map(|row| (cited(&row), row))));
-        // Refusals are in that order already, and the only table without a limit.
+        // Refusals are already in that order, and their table is the only unbounded one.
         if file != REFUSALS.file {
             let (mut rows, mut bytes) = (Vec::new(), 0);
             for row in rest {
@@ -149,7 +149,7 @@ impl<'a> Rows<'a> {
         Ok(Rows { file, rest: rest.peekable(), proved: 0, signed: 0 })
     }
 
-    /// Checks the rows up to those of record `seq`, which proves the rows that begin with the cells in `proved`.
+    /// Checks the rows up to record `seq`. That record proves the rows that start with the cells in `proved`.
     fn check(&mut self, start: u64, seq: u64, proved: &[(&str, Vec<String>)]) -> Result<(), VerifyError> {
         let own = proved.iter().filter(|(file, _)| *file == self.file);
         let mut beginnings: BTreeSet<String> = own.map(|(_, cells)| csv::line(cells).replace('\n', ",")).collect();
@@ -161,7 +161,7 @@ impl<'a> Rows<'a> {
             }
             let nearest = beginnings.range::<String, _>(..=&row).next_back();
             let beginning = nearest.filter(|beginning| row.starts_with(*beginning)).cloned();
-            // Each proves one row only.
+            // Each entry proves only one row.
             beginnings.remove(&beginning.ok_or_else(|| self.disagrees(cited))?);
             self.proved += 1;
         }
@@ -180,11 +180,11 @@ impl<'a> Rows<'a> {
     }
 
     fn disagrees(&self, seq: u64) -> VerifyError {
-        invalid(format!("a row of {} does not agree with record {seq}", self.file))
+        invalid(format!("a row of {} does not match record {seq}", self.file))
     }
 }
 
-/// The rows that a record proves: their file, and their first cells.
+/// Returns the file name and leading cells of each row that a record proves.
 fn rows_of(record: &Record) -> Vec<(&'static str, Vec<String>)> {
     if matches!(record.outcome, Outcome::Refused(_)) {
         return vec![(REFUSALS.file, refusal_cells(record))];

@@ -1,4 +1,6 @@
-//! For each refusal: its rule, what would have satisfied that rule, and what it is about. There is no `_` arm.
+//! The explanation of each refusal: its rule, the conditions under which the request would have passed, and its subjects.
+//!
+//! Each condition completes the phrase "It would have passed if". Messages and hints are in `refusal_messages`.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
@@ -30,13 +32,13 @@ fn because(rule: &'static str, would_pass_if: impl Into<Vec<String>>, subjects: 
 
 fn missing(what: &str, name: &dyn Display, subjects: impl Into<Vec<Subject>>) -> Reason {
     because(
-        "What a request names must exist.",
-        [format!("There had been a {what} {}.", shown(&name.to_string()))],
+        "A request can only refer to objects that exist.",
+        [format!("The {what} {} had existed.", shown(&name.to_string()))],
         subjects,
     )
 }
 
-/// The unit that the names of a refusal's numbers lack.
+/// Returns the unit suffix that the names of a refusal's numbers lack.
 pub(super) const fn unit(refusal: &Refusal) -> &'static str {
     if matches!(refusal, Refusal::AuditThreshold { .. }) { "_bytes" } else { "" }
 }
@@ -46,13 +48,13 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
     let actor = &record.actor.user;
     match refusal {
         Refusal::RuleBroken { .. } => because(
-            "A request on which a rule fails changes nothing.",
-            ["The rule had had no bug: report it with the node's log.".to_owned()],
+            "A request that causes an internal error changes nothing.",
+            ["The bug had not occurred. Please report it and include the node's log.".to_owned()],
             [],
         ),
         Refusal::ClusterState { .. } => because(
             "A cluster is initialized once, before all other commands.",
-            ["The commands had come in that order.".to_owned()],
+            ["The commands had arrived in that order.".to_owned()],
             [Nodes],
         ),
         Refusal::CredentialStale => because(
@@ -61,35 +63,35 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [User(actor.clone())],
         ),
         Refusal::NotAllowed { needs: right } => because(
-            "A command needs its right.",
-            [format!("{actor} had had a role with the right {}.", right.name())],
+            "Each command requires a specific right.",
+            [format!("{actor} had been given a role with the `{}` right.", right.name())],
             [User(actor.clone()), Right(*right)],
         ),
         Refusal::RightBeyondOwn { right } => because(
-            "Nobody can give a right that they do not have.",
-            [format!("{actor} had had a role with the right {}.", right.name())],
+            "Users cannot grant a right that they do not have.",
+            [format!("{actor} had been given a role with the `{}` right.", right.name())],
             [User(actor.clone()), Right(*right)],
         ),
         Refusal::IdempotencyMismatch { .. } => because(
-            "An idempotency key belongs to one request for a day.",
-            ["The request had had a new key.".to_owned()],
+            "An idempotency key is bound to one request for a day.",
+            ["The request had used a new key.".to_owned()],
             [],
         ),
         Refusal::BadName { what, .. } => because(
-            "Names and texts are limited in length and characters.",
-            [format!("The {what} had been well-formed.")],
+            "Names and descriptions are limited in length and in the characters that they can contain.",
+            [format!("The {what} had been valid.")],
             [],
         ),
         Refusal::OutOfRange { what, least, most, .. } => {
-            because("Each number has its range.", [format!("The value of {what} had been {least} to {most}.")], [])
+            because("Each number must be within its range.", [format!("The value of {what} had been between {least} and {most}.")], [])
         }
         Refusal::RulesUnknown { current, newest, .. } => because(
-            "Rules only get newer, and all nodes must know them.",
-            [format!("Rules {current} to {newest} had been asked for.")],
+            "The rules version can only increase, and every node must support it.",
+            [format!("A version between {current} and {newest} had been requested.")],
             [Nodes],
         ),
         Refusal::TooMany { what, limit } => because(
-            "All that a cluster keeps has a limit.",
+            "The number of objects of each kind is limited.",
             [format!("The number of {what} had stayed within {limit}.")],
             [],
         ),
@@ -97,25 +99,25 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             because("Only trusted keys are accepted.", [format!("Key {key} had been trusted.")], [Keys])
         }
         Refusal::KeyExists { key } => {
-            because("A key is trusted once.", [format!("Key {key} had not been trusted yet.")], [Keys])
+            because("A key can be added only once.", [format!("Key {key} had not already been trusted.")], [Keys])
         }
         Refusal::NoSuchLicense { license } => missing("license", license, [Licenses]),
         Refusal::LicenseExists { .. } => {
-            because("A license is installed only once.", ["It had not been installed yet.".to_owned()], [Licenses])
+            because("A license can be installed only once.", ["The license had not already been installed.".to_owned()], [Licenses])
         }
         Refusal::LicenseExpired { expired } => because(
             "An expired license cannot be installed.",
-            [format!("It had come before {}.", time(*expired))],
+            [format!("The request had arrived before {}.", time(*expired))],
             [Licenses],
         ),
         Refusal::NotYetValid { starts } => because(
-            "A license that would be in force at once must have started.",
-            [format!("It had come at {} or later.", time(*starts))],
+            "A license that takes effect immediately must have started.",
+            [format!("The request had arrived at {} or later.", time(*starts))],
             [Licenses],
         ),
         Refusal::LastLicenseOfActiveGroup { group } => because(
-            "The active group keeps at least one license.",
-            [format!("Group {group} had had another license."), format!("Another group than {group} had been active.")],
+            "The active group must keep at least one license.",
+            [format!("Group {group} had contained another license."), format!("A group other than {group} had been active.")],
             [Licenses, Stacks],
         ),
         Refusal::BadStack { stack, .. } => because(
@@ -124,79 +126,79 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [Stacks],
         ),
         Refusal::TrialUsed => because(
-            "A trial is granted once in a cluster's life.",
-            ["It had been the first trial.".to_owned()],
+            "A cluster can start only one trial.",
+            ["This had been the first trial.".to_owned()],
             [Licenses],
         ),
         Refusal::LicenseRemovedForGood { .. } => {
-            because("A license can forbid being added again.", ["It had never been removed.".to_owned()], [Licenses])
+            because("A license's terms can forbid reinstalling it.", ["The license had never been removed.".to_owned()], [Licenses])
         }
         Refusal::LicenseRevoked { .. } => {
-            because("A revoked license is never valid again.", ["It had not been revoked.".to_owned()], [Licenses])
+            because("A revoked license is never valid again.", ["The license had not been revoked.".to_owned()], [Licenses])
         }
         Refusal::LicenseSuperseded { newest, .. } => because(
-            "An older issue of a license cannot follow a newer one.",
-            [format!("It had been issue {newest} or later.")],
+            "An older issue of a license cannot replace a newer one.",
+            [format!("The license had been issue {newest} or later.")],
             [Licenses],
         ),
         Refusal::OtherCluster { cluster, .. } => because(
-            "What names a cluster is valid for that cluster only.",
-            [format!("It had been created for {cluster}.")],
+            "A license that names a cluster is valid only for that cluster.",
+            [format!("The license had been issued for {cluster}.")],
             [],
         ),
         Refusal::LimitBelowUse { level, used, limit } => because(
-            "A new license must cover what is in use.",
-            [format!("It had allowed {used} {level}."), format!("At most {limit} {level} had been in use.")],
+            "A new license must cover current usage.",
+            [format!("The license had allowed {used} {level}."), format!("At most {limit} {level} had been in use.")],
             [Gauge(level.clone()), Licenses],
         ),
         Refusal::FeatureInUse { feature } => because(
-            "A new license must cover what is in use.",
-            [format!("It had had the feature {feature}."), format!("Nobody had used {feature}.")],
+            "A new license must cover current usage.",
+            [format!("The license had included the feature {feature}."), format!("Nobody had used {feature}.")],
             [Gauge(feature.clone()), Licenses],
         ),
         Refusal::NeedsAcknowledgement { .. } => because(
-            "A change of license that ends something must be acknowledged.",
+            "A license change that removes features or shortens the term must be acknowledged.",
             [format!("{actor} had acknowledged it.")],
             [Licenses],
         ),
         Refusal::SignedBasicRefused => because(
-            "A policy decides on signed licenses of type basic.",
-            ["The policy elastic_signed_basic had been accept.".to_owned()],
+            "A policy decides whether signed licenses of type basic are accepted.",
+            ["The policy elastic_signed_basic had been set to accept.".to_owned()],
             [Licenses],
         ),
         Refusal::NoSuchChoice { choice, .. } => missing("choice", &choice.name(), []),
         Refusal::NoSuchGroup { group } => missing("license group", group, [Stacks]),
         Refusal::GroupUnavailable { group } => because(
-            "Only a group with a license can be activated, and never a trial that was left.",
-            [format!("Group {group} had had a license that can be used.")],
+            "Only a group with a license can be activated, and a trial cannot be reactivated.",
+            [format!("Group {group} had contained a usable license.")],
             [Licenses, Stacks],
         ),
         Refusal::NoSuchStack { stack } => missing("stack", stack, [Stacks]),
         Refusal::NoSuchPool { pool } => missing("pool", pool, [Pool(pool.clone())]),
         Refusal::PoolExists { pool } => because(
-            "Each pool has its own name.",
+            "Pool names must be unique.",
             [format!("The new pool had not been called {pool}.")],
             [Pool(pool.clone())],
         ),
         Refusal::PoolIsFixed { stack, .. } | Refusal::StackNotPoolable { stack } => because(
-            "Only stacks of group Enterprise can be divided into pools.",
+            "Only stacks of the Enterprise group can be divided into pools.",
             [format!("The pool had been in such a stack, not in {stack}.")],
             [Stack(stack.clone())],
         ),
         Refusal::MaxPoolExists { pool } => because(
-            "One pool of a stack can have the quota MAX.",
-            [format!("This pool or pool {pool} had had a quota in bytes.")],
+            "Only one pool in a stack can have the quota MAX.",
+            [format!("This pool or pool {pool} had been given a quota in bytes.")],
             [Pool(pool.clone())],
         ),
         Refusal::QuotaBeyondStack { asked_bytes, free_bytes } => beyond_stack(*asked_bytes, *free_bytes, record),
         Refusal::CatchAllExists { pool } => because(
-            "One pool of a stack can take all slaves.",
-            [format!("This pool or pool {pool} had named its slaves.")],
+            "Only one pool in a stack can accept all slaves.",
+            [format!("This pool or pool {pool} had listed its slaves by name.")],
             [Pool(pool.clone())],
         ),
         Refusal::SlaveInOtherPool { slave, pool } => because(
-            "One pool of a stack can name a slave.",
-            [format!("Slave {slave} had been taken out of pool {pool} first.")],
+            "A slave can belong to only one pool in a stack.",
+            [format!("Slave {slave} had been removed from pool {pool} first.")],
             [Pool(pool.clone()), Slave(slave.clone())],
         ),
         Refusal::NoSuchSlave { slave } => because(
@@ -205,45 +207,45 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [],
         ),
         Refusal::SlaveReportedToday { slave } => because(
-            "A slave that has used something on the open day cannot be forgotten.",
-            [format!("The day had been closed, and {slave} had used nothing since.")],
+            "A slave that has reported usage on the current day cannot be forgotten.",
+            [format!("The day had been closed, and {slave} had reported no usage since.")],
             [Slave(slave.clone())],
         ),
         Refusal::NoSuchUser { user } => missing("user", user, [User(user.clone())]),
         Refusal::UserExists { user } => because(
-            "Each user has a name of their own.",
+            "User names must be unique.",
             [format!("The new user had not been called {user}.")],
             [User(user.clone())],
         ),
         Refusal::LastAdministrator { user } => because(
-            "Somebody must always be able to manage users.",
-            ["Another enabled user had had the right manage_users.".to_owned()],
+            "At least one user must be able to manage users.",
+            ["Another enabled user had held the `manage_users` right.".to_owned()],
             [User(user.clone()), Right(ManageUsers)],
         ),
         Refusal::NoSuchRole { role } => missing("role", role, [Roles]),
         Refusal::RoleIsBuiltin { role } => because(
             "Built-in roles cannot be changed.",
-            [format!("It had been a role of your own, not {role}.")],
+            [format!("The request had named a custom role instead of {role}.")],
             [Roles],
         ),
         Refusal::RoleInUse { role, .. } | Refusal::RoleInGroup { role, .. } => because(
             "A role that is in use cannot be deleted.",
-            [format!("No user or group had had role {role}.")],
+            [format!("Role {role} had not been assigned to any user or group.")],
             [Role(role.clone())],
         ),
         Refusal::NoSuchUserGroup { group } => missing("user group", group, [UserGroups]),
         Refusal::NoSuchToken { id } => missing("token", id, []),
         Refusal::NoAccountSeat { seats, .. } => because(
-            "No more accounts take a seat than licenses allow.",
+            "The number of accounts cannot exceed the licensed seats.",
             [
-                "Licenses had had a seat for each account.".to_owned(),
+                "The licenses had provided a seat for each account.".to_owned(),
                 format!("Enough accounts had been disabled to stay within {seats}."),
             ],
             [Accounts],
         ),
         Refusal::AdminResetUsed => because(
-            "A request to reset an administrator can be used once.",
-            ["It had been a new request.".to_owned()],
+            "An administrator reset request can be used only once.",
+            ["A new request had been used.".to_owned()],
             [],
         ),
         Refusal::NoSuchTicket { node } => missing("matching ticket for node", node, [Nodes]),
@@ -264,49 +266,49 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [SeatTypes],
         ),
         Refusal::SeatTypeExpired { seat_type, .. } => because(
-            "Only licenses that are valid and trusted give seats.",
-            [format!("A license for {seat_type} had counted.")],
+            "Only valid licenses with a trusted key provide seats.",
+            [format!("A license for {seat_type} had been valid.")],
             [Seats(seat_type.clone(), Whose::All)],
         ),
         Refusal::NoSeatLeft { seat_type, count, held, kept, waiting } => {
             no_seat(seat_type, actor, [*count, *held, *kept, *waiting])
         }
         Refusal::NoWorkersLeft { seat_type, asked, free, .. } => because(
-            "No more workers are in use than licenses give.",
-            [format!("{} more of the workers of {seat_type} had been free.", asked.saturating_sub(*free))],
+            "The number of workers in use cannot exceed the licensed number.",
+            [format!("{} more workers of {seat_type} had been free.", asked.saturating_sub(*free))],
             [Seats(seat_type.clone(), Whose::All)],
         ),
         Refusal::SeatNotAllowed { seat_type, user } => because(
-            "A seat type's allow and deny lists say who may have it; deny wins.",
+            "A seat type's allow and deny lists decide who can take a seat; deny takes precedence.",
             [format!("The lists of {seat_type} had admitted {user}, by name or by group.")],
             [Seats(seat_type.clone(), Whose::User(user.clone())), User(user.clone())],
         ),
         Refusal::SeatsPerUser { seat_type, user, limit } => because(
-            "A seat type can limit the seats and queue places of one user.",
+            "A seat type can limit the held and queued seats per user.",
             [
-                format!("{user} had had fewer than {limit}."),
-                format!("The limit per_user of {seat_type} had been higher."),
+                format!("{user} had held or queued for fewer than {limit}."),
+                format!("The per_user limit of {seat_type} had been higher."),
             ],
             [Seats(seat_type.clone(), Whose::User(user.clone()))],
         ),
         Refusal::SeatsPerAddress { seat_type, address, limit } => because(
-            "A seat type can limit the seats and queue places of one address.",
+            "A seat type can limit the held and queued seats per address.",
             [
-                format!("{address} had had fewer than {limit}."),
-                format!("The limit per_address of {seat_type} had been higher."),
+                format!("{address} had held or queued for fewer than {limit}."),
+                format!("The per_address limit of {seat_type} had been higher."),
             ],
             [Seats(seat_type.clone(), Whose::Address(address.clone()))],
         ),
         Refusal::ConcurrentUsers { seat_type, users, limit } => because(
-            "Licenses can limit how many users have seats of a type at once.",
+            "Licenses can limit the number of concurrent users of a seat type.",
             [
-                format!("Fewer than {limit} had held or waited for one."),
-                format!("Licenses had allowed {} users.", users + 1),
+                format!("Fewer than {limit} users had held or waited for a seat."),
+                format!("The licenses had allowed {} users.", users + 1),
             ],
             [Seats(seat_type.clone(), Whose::All)],
         ),
         Refusal::AccountLimit { limit, .. } => because(
-            "Each account has daily limits, so that it cannot fill what all accounts share.",
+            "Each account has daily limits, so that it cannot exhaust shared resources.",
             [format!("{actor} had written fewer {} on that day.", limit.what())],
             [],
         ),
@@ -321,15 +323,15 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             because("Only its holder may use a seat.", [format!("{actor} had held seat {id}.")], [Seat(*id)])
         }
         Refusal::ChangedMeanwhile { .. } => because(
-            "An edit that names a version is made only to that version.",
-            [format!("Nobody had changed it since {actor} read it.")],
+            "A conditional edit applies only to the version that it names.",
+            [format!("Nobody had changed the object since {actor} read it.")],
             [],
         ),
         Refusal::NameTaken { what, name } => {
-            because("What is new needs a name of its own.", [format!("There had been no {what} {}.", shown(name))], [])
+            because("A new object needs a unique name.", [format!("There had been no {what} {}.", shown(name))], [])
         }
         Refusal::SeatTokenOnly { id } => because(
-            "A seat's token creates no credential and touches no other seat.",
+            "A seat's token cannot create credentials or access other seats.",
             [format!("{actor} had used a password, a login or an API token.")],
             [Seat(*id)],
         ),
@@ -339,75 +341,75 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [],
         ),
         Refusal::SeatNotGranted { id } => {
-            because("A place in the queue is no seat yet.", [format!("Place {id} had come up.")], [Seat(*id)])
+            because("A queued request does not hold a seat yet.", [format!("Request {id} had been granted a seat.")], [Seat(*id)])
         }
         Refusal::SeatIsBorrowed { id, user, until } => because(
             "A borrowed seat stays with its holder, unless it is released with even_borrowed.",
-            [format!("{user} had not borrowed it until {}.", time(*until))],
+            [format!("{user} had not borrowed the seat until {}.", time(*until))],
             [Seat(*id)],
         ),
         Refusal::BorrowBeyondLicense { seat_type, .. } => because(
-            "A seat is borrowed for no longer than its licenses allow.",
-            [format!("Each license of {} had allowed a borrow of this length.", shown(seat_type))],
+            "A seat cannot be borrowed for longer than its licenses allow.",
+            [format!("Each license of {} had allowed borrowing for that long.", shown(seat_type))],
             [],
         ),
         Refusal::BorrowBeyondLimit { seat_type, borrowed, .. } => because(
-            "A seat type limits how many seats are borrowed at once.",
-            [format!("The limit borrow_seats of {seat_type} had been {} or more.", borrowed + 1)],
+            "A seat type limits how many seats can be borrowed at the same time.",
+            [format!("The borrow_seats limit of {seat_type} had been {} or more.", borrowed + 1)],
             [Seats(seat_type.clone(), Whose::Borrowers)],
         ),
         Refusal::ReservedBeyondCount { seat_type, free, .. } => because(
-            "No more seats are reserved than licenses give.",
-            [format!("At most {free} had been asked for.")],
+            "Reservations cannot exceed the licensed number of seats.",
+            [format!("At most {free} seats had been requested.")],
             [Seats(seat_type.clone(), Whose::All)],
         ),
         Refusal::SessionClosing { session } => because(
-            "A session that is closing takes no more jobs.",
-            [format!("The job had come before session {session} was closed.")],
+            "A closing session does not accept new jobs.",
+            [format!("The job had arrived before session {session} was closed.")],
             [Seat(*session)],
         ),
         Refusal::NoSuchJob { key } => missing("job", key, []),
         Refusal::LegalHolds { seat_type, holds, .. } => because(
-            "Licenses can limit how many legal holds are open at once.",
-            [format!("Licenses had allowed {}.", holds + 1)],
+            "Licenses can limit how many legal holds are open at the same time.",
+            [format!("The licenses had allowed {} legal holds.", holds + 1)],
             [Jobs(seat_type.clone())],
         ),
         Refusal::AuditThreshold { seat_type, read, asked, .. } => because(
-            "Audited jobs read no more on a license day than the threshold allows.",
+            "Audited jobs cannot read more than the threshold in one license day.",
             [format!("The threshold had been {} or more.", volume(read.saturating_add(*asked)))],
             [Jobs(seat_type.clone())],
         ),
     }
 }
 
-/// The record names no stack, and under the first rules not even the pool: then all pools are shown.
+/// The record does not name the stack. Under the first rules version it does not name the pool either, so all are shown.
 fn beyond_stack(asked: u64, free: u64, record: &Record) -> Reason {
     let request = record.details.as_ref().and_then(|details| details.refused_request.as_ref());
     let pool = request.map(|request| request.object.clone()).unwrap_or_default();
     let mut conditions =
-        Vec::from_iter((free > 0).then(|| format!("The pool had asked for at most {}.", volume(free))));
+        Vec::from_iter((free > 0).then(|| format!("The pool had requested at most {}.", volume(free))));
     let lacking = volume(asked.saturating_sub(free));
-    conditions.push(format!("{lacking} more of the stack had been free, by another license or smaller pools."));
-    because("A pool may have what the other pools leave of its stack's quota.", conditions, [Pool(pool)])
+    conditions.push(format!("{lacking} more of the stack had been free, through another license or smaller pools."));
+    because("The quotas of a stack's pools cannot exceed the stack's quota.", conditions, [Pool(pool)])
 }
 
 fn no_seat(seat_type: &Name, actor: &Name, [count, held, kept, waiting]: [u64; 4]) -> Reason {
     let needed = held + kept + waiting + 1;
     let mut conditions = Vec::new();
     if needed > count {
-        conditions.push(format!("Licenses had given {needed} seats of {seat_type}, not {count}."));
-        // A reserved seat that comes back is kept for its owner again.
+        conditions.push(format!("The licenses had provided {needed} seats of {seat_type} instead of {count}."));
+        // A reserved seat that is returned stays reserved for its owner.
         if needed - count <= held {
-            conditions.push(format!("{} of the held seats had come back, reserved ones aside.", needed - count));
+            conditions.push(format!("{} of the held seats had been returned, not counting reserved ones.", needed - count));
         }
     }
     if held < count && kept > 0 {
         conditions.push(format!("A free seat had been reserved for {actor}."));
     }
     if held + kept < count {
-        conditions.push(format!("{actor} had had a higher priority than those who waited."));
+        conditions.push(format!("{actor} had been given a higher priority than the waiting clients."));
     }
     conditions.push(format!("{actor} had asked to wait in the queue."));
-    let rule = "No more seats are held than licenses give; reservations and the queue come first.";
+    let rule = "Held seats cannot exceed the licensed number. Reservations and the queue come first.";
     because(rule, conditions, [Seats(seat_type.clone(), Whose::All)])
 }

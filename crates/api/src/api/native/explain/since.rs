@@ -1,4 +1,4 @@
-//! What happened to a record's subjects afterwards, from the audit records that follow it.
+//! Searches the audit records after a record for later changes to its subjects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,20 +19,20 @@ use super::tables::About;
 use super::{Subject, successes, volume};
 use crate::api::router::Result;
 
-/// The search ends after so many findings.
+/// Maximum number of findings.
 const FINDINGS: usize = 10;
-/// Most audit records that are searched.
+/// Maximum number of audit records to search.
 const SEARCHED: usize = 50_000;
-/// How many are read at a time.
+/// Number of records that are read at a time.
 const CHUNK: usize = 1_000;
 
-/// What later records are searched for.
+/// The state of a search through later records.
 pub(super) struct Watch<'a> {
     record: &'a Record,
     subjects: Vec<Subject>,
     /// Whether the record is a refusal, and its actor has not succeeded since.
     is_open: bool,
-    /// The seats that stood in the way, until the first of them comes back; or the record's own.
+    /// The seats that caused the refusal, until the first of them is returned, or else the record's own seat.
     holders: BTreeMap<u64, Arc<Session>>,
     /// The labels of the licenses behind the subjects.
     licenses: BTreeMap<LicenseId, Name>,
@@ -56,7 +56,7 @@ impl Watch<'_> {
         Watch { record, subjects, is_open, holders, licenses, pools }
     }
 
-    /// A sentence for each finding up to the record `last`. If the search ends earlier, the last sentence says so.
+    /// Returns a sentence for each finding up to record `last`. If the search stops early, a final sentence says so.
     pub(super) async fn search(mut self, replica: &Replica, last: u64, time: &TimeFormat<'_>) -> Result<Vec<String>> {
         let (mut sentences, mut after, mut searched) = (Vec::new(), self.record.seq, 0);
         while self.is_open || !self.subjects.is_empty() {
@@ -86,14 +86,14 @@ impl Watch<'_> {
         let found = events.iter().filter_map(|event| self.seat(event).or_else(|| self.change(event, actor)));
         let mut findings: Vec<String> = found.take(FINDINGS).collect();
         let is_again = later.kind == self.record.kind && *actor == self.record.actor.user;
-        // A checkout that is done may only have been queued.
+        // A successful checkout may only have been queued.
         if is_again && later.kind != CommandKind::TakeSeat && std::mem::take(&mut self.is_open) && findings.is_empty() {
-            findings.push(format!("another {} of {actor} was done", later.kind.name()));
+            findings.push(format!("a later {} by {actor} succeeded", later.kind.name()));
         }
         findings
     }
 
-    /// That the first of the watched seats came back, or that who was refused or waited got one.
+    /// Reports that the first watched seat was freed, or that the refused or queued user got a seat.
     fn seat(&mut self, event: &Event) -> Option<String> {
         let about = About(&self.subjects);
         let (session, cause) = match event {
@@ -120,10 +120,10 @@ impl Watch<'_> {
         let first = if self.holders.len() > 1 { " first" } else { "" };
         let (id, user, cause) = (session.id, session.user.clone(), cause.name().replace('_', " "));
         self.holders.clear();
-        Some(format!("seat {id} of {user} came back{first} ({cause})"))
+        Some(format!("seat {id} of {user} was freed{first} ({cause})"))
     }
 
-    /// A change of a subject.
+    /// Reports a change to one of the subjects.
     fn change(&mut self, event: &Event, actor: &Name) -> Option<String> {
         let about = About(&self.subjects);
         let is_subject = || successes::of_event(event).iter().any(|subject| about.has(subject));
@@ -134,7 +134,7 @@ impl Watch<'_> {
                 format!("{actor} installed license \"{}\"", license.label)
             }
             Event::LicenseRemoved { license } => format!("{actor} removed license \"{}\"", self.licenses.get(license)?),
-            Event::LicenseStarted { license } => format!("license \"{}\" began", self.licenses.get(license)?),
+            Event::LicenseStarted { license } => format!("license \"{}\" became valid", self.licenses.get(license)?),
             Event::LicenseExpired { license } => format!("license \"{}\" expired", self.licenses.get(license)?),
             Event::KeyTrusted { key } if is_subject() => format!("{actor} trusted key {}", key.id),
             Event::KeyDistrusted { key } if is_subject() => format!("{actor} distrusted key {key}"),
@@ -150,19 +150,19 @@ impl Watch<'_> {
             Event::PoolDeleted { name } if self.pools.contains(name) || is_subject() => {
                 format!("{actor} deleted pool {name}")
             }
-            Event::SlaveForgotten { slave } if is_subject() => format!("{actor} had slave {slave} forgotten"),
+            Event::SlaveForgotten { slave } if is_subject() => format!("{actor} removed slave {slave}"),
             Event::UserPut { name, .. } if is_subject() => format!("{actor} saved user {name}"),
             Event::UserDeleted { name } if is_subject() => format!("{actor} deleted user {name}"),
             Event::UserUnlocked { name } if is_subject() => format!("{actor} unlocked user {name}"),
             Event::RolePut { name, .. } if is_subject() => format!("{actor} saved role {name}"),
             Event::RoleDeleted { name } if is_subject() => format!("{actor} deleted role {name}"),
-            Event::NodeJoined { node, .. } if is_subject() => format!("node {node} joined, or got new addresses"),
+            Event::NodeJoined { node, .. } if is_subject() => format!("node {node} joined or changed its addresses"),
             Event::NodeRemoved { node } if is_subject() => format!("node {node} was removed"),
             Event::Seat(SeatEvent::RulesSet { seat_type, .. }) if about.seat_type(seat_type) => {
                 format!("{actor} changed the rules of {seat_type}")
             }
             Event::Seat(SeatEvent::Reserved { seat_type, principal, seats }) if about.seat_type(seat_type) => {
-                format!("{actor} reserved {seats} of {seat_type} for {principal}")
+                format!("{actor} reserved {seats} seats of {seat_type} for {principal}")
             }
             _other => return None,
         })

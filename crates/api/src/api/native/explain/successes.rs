@@ -1,4 +1,4 @@
-//! Records that were carried out: what they are about, which numbers they changed, and the warnings of a closed day.
+//! Explains successful records: their subjects, the numbers that they changed, and the warnings of a closed day.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -19,7 +19,7 @@ use super::Fill as _;
 use super::{Explanation, ROWS, Subject, Whose, rules, tables, volume};
 use crate::api::native::journal_view::{members, pool_name, report_status};
 
-/// What the record's events are about. Adds the numbers that they hold.
+/// Returns the subjects of the record's events, and adds the numbers in those events to the explanation.
 pub(super) fn subjects(explanation: &mut Explanation, record: &Record) -> Vec<Subject> {
     let mut subjects = Vec::new();
     for event in record.outcome.events().iter() {
@@ -35,7 +35,7 @@ pub(super) fn subjects(explanation: &mut Explanation, record: &Record) -> Vec<Su
     subjects
 }
 
-/// What an event is about.
+/// Returns the subjects of an event.
 pub(super) fn of_event(event: &Event) -> Vec<Subject> {
     let seats = |seat_type: &Name| Subject::Seats(seat_type.clone(), Whose::All);
     match event {
@@ -153,7 +153,7 @@ pub(super) fn day_of(record: &Record) -> Option<&DayClosed> {
     events.iter().find_map(|event| if let Event::DayClosed(closed) = event { Some(&**closed) } else { None })
 }
 
-/// If the record closes a day: its totals, and what would have avoided each warning. `names` only names the pools.
+/// If the record closes a day, adds its totals and what would have avoided each warning. `names` only supplies pool names.
 pub(super) fn warnings(explanation: &mut Explanation, record: &Record, names: &State) {
     let Some(DayClosed { totals, .. }) = day_of(record) else { return };
     explanation.number("used_bytes", totals.bytes);
@@ -165,7 +165,7 @@ pub(super) fn warnings(explanation: &mut Explanation, record: &Record, names: &S
     let pools = totals.pools.iter().map(|(uid, used)| (format!("Pool {}", name_of(names, *uid)), used));
     for (what, used) in stacks.chain(pools).filter(|(_, used)| used.is_over()).take(ROWS) {
         let (over, all) = (volume(over_bytes(used)), volume(used.used_bytes));
-        explanation.would_pass_if.push(format!("{what} had used {over} less, or had had a quota of {all}."));
+        explanation.would_pass_if.push(format!("{what} had used {over} less, or its quota had been {all}."));
     }
 }
 

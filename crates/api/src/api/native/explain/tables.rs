@@ -1,4 +1,4 @@
-//! Who held what: the rows of a state that a record's subjects concern.
+//! Builds the tables of an explanation: the rows of a historical state that concern a record's subjects.
 
 use std::sync::Arc;
 
@@ -16,10 +16,10 @@ use super::{Explanation, Subject, Whose};
 use crate::api::native::handlers::license::standing;
 use crate::api::native::journal_view::pool_name;
 
-/// Most names in one cell.
+/// Maximum number of names in one cell.
 const NAMES: usize = 20;
 
-/// Adds the type of each seat, and the stack of each pool. The record may have ended them.
+/// Adds the type of each seat and the stack of each pool. Both states are searched, since the record may have ended them.
 pub(super) fn resolve(mut subjects: Vec<Subject>, before: &State, after: &State) -> Vec<Subject> {
     let wider = |subject: &Subject, state: &State| match subject {
         Subject::Seat(id) => {
@@ -58,7 +58,7 @@ pub(super) fn add(explanation: &mut Explanation, subjects: &[Subject], state: &S
     );
 }
 
-/// Says what belongs to the subjects.
+/// Tests whether an object concerns one of the subjects.
 #[derive(Clone, Copy)]
 pub(super) struct About<'a>(pub &'a [Subject]);
 
@@ -85,7 +85,7 @@ impl About<'_> {
             || (license.account_grant().is_some() && self.has(&Subject::Accounts))
     }
 
-    /// Whether a seat or place of this type, user and address matters, borrowed or not.
+    /// Returns a predicate on the type, user, address and borrowed flag of a seat or queue entry.
     fn seat_filter(self) -> impl Fn(&Name, &Name, &Name, bool) -> bool {
         let types: Vec<_> = self
             .0
@@ -102,7 +102,7 @@ impl About<'_> {
         }
     }
 
-    /// The sessions that matter, the oldest first.
+    /// Returns the relevant sessions, oldest first.
     pub(super) fn holders(self, state: &State) -> impl Iterator<Item = &Arc<Session>> {
         let fits = self.seat_filter();
         state.seats.sessions.values().filter(move |one| fits(&one.seat_type, &one.user, &one.address, one.borrowed))
@@ -119,7 +119,7 @@ pub(super) fn holder(session: &Arc<Session>) -> Value {
 
 pub(super) fn license(license: &License, state: &State) -> Value {
     let volumes =
-        license.meters().map(|meter| format!("{} a day of {}", super::volume(meter.quota_bytes), meter.stack));
+        license.meters().map(|meter| format!("{} a day for {}", super::volume(meter.quota_bytes), meter.stack));
     let seats = license.seat_grants().map(|grant| format!("{} of {}", grant.count, grant.seat_type));
     let accounts = license.account_grant().map(|grant| format!("{} accounts", grant.seats + grant.soft_seats));
     let levels = license.levels().filter_map(|level| Some(format!("{} {}", level.limit?, level.level)));
@@ -139,7 +139,7 @@ fn seats(explanation: &mut Explanation, about: About<'_>, state: &State) {
             "allow": rules.allow.as_ref().map_or_else(|| "everybody".to_owned(), list),
         })
     });
-    // The record's own seat comes first, so that a long table has it.
+    // The record's own seat comes first, so that truncation cannot drop it.
     let own = if let Some(Subject::Seat(id)) = about.0.first() { seats.sessions.get(id) } else { None };
     let others = about.holders(state).filter(|other| own.is_none_or(|own| own.id != other.id));
     explanation.table("holders", own.into_iter().chain(others), holder);
@@ -229,7 +229,7 @@ fn accounts(explanation: &mut Explanation, about: About<'_>, state: &State) {
     );
 }
 
-/// Names in one cell.
+/// Joins names for one cell.
 fn list<T: ToString>(names: impl IntoIterator<Item = T>) -> String {
     let mut names = names.into_iter();
     let first = names.by_ref().take(NAMES).map(|name| name.to_string()).collect::<Vec<_>>().join(", ");

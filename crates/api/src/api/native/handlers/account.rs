@@ -1,4 +1,4 @@
-//! Logins, users, roles, tokens.
+//! Handlers for logins, users, roles and tokens.
 
 use hyper::StatusCode;
 use quartermaster_core::domain::account::user::{Credential, Right, Role, Token, TokenKind, User, UserCommand};
@@ -21,10 +21,10 @@ use crate::api::response::Response;
 use crate::api::submit::needs_upgrade;
 use crate::auth::password;
 
-/// How long an API token is valid by default: a year.
+/// The default lifetime of an API token: one year.
 const TOKEN_TTL_MS: u64 = 365 * 24 * 3_600_000;
 
-/// Most lock-outs that are shown of one user: there is one for each address that somebody guesses from.
+/// Maximum number of lockouts shown for one user. An attacker can cause one for each address.
 const LOCK_OUTS: usize = 100;
 
 pub(in crate::api::native) fn list_users(call: &Call) -> Result {
@@ -101,7 +101,7 @@ pub(in crate::api::native) async fn login(call: &mut Call) -> Result {
     Ok(Response::ok(&answer).with("cache-control", "no-store"))
 }
 
-/// The notices of licenses for users who log in.
+/// Returns the license notices to show at login.
 fn login_notices(state: &State) -> Vec<String> {
     license::notices(state).iter().map(ToString::to_string).collect()
 }
@@ -109,7 +109,7 @@ fn login_notices(state: &State) -> Vec<String> {
 pub(in crate::api::native) async fn logout(call: &mut Call) -> Result {
     call.no_body().await?;
     let Credential::Token { id, .. } = call.caller().actor.credential else {
-        return Err(bad_body("only a token can be logged out; this request came with a password"));
+        return Err(bad_body("only a token can be logged out, but this request used a password"));
     };
     call.submit(Command::User(UserCommand::RevokeToken { id }), b"").await.map(|_| done())
 }
@@ -147,7 +147,7 @@ pub(in crate::api::native) fn user(state: &State, name: &str, user: &User) -> sc
     }
 }
 
-/// From where a user is locked out.
+/// Returns the addresses from which a user is locked out.
 fn lock_outs(state: &State, name: &str) -> Vec<schema::LockOut> {
     let name = name.into();
     let locks = state.accounts.locks.of_user(&name, state.now).take(LOCK_OUTS);
@@ -178,7 +178,7 @@ fn check_password(password: &str) -> Result<()> {
     password::check(password).map_err(|error| bad_body(error.to_string()))
 }
 
-/// The requested change of a user's source. Under older rules nobody is bound to one, so there is nothing to lift.
+/// Returns the requested change to a user's source binding. Older rules have no bindings, so removing one is a no-op.
 fn source_binding(call: &Call, source: Option<Option<String>>) -> Result<Option<Option<Name>>> {
     match source {
         _ if call.view().state.rules >= RULES_8 => Ok(source.map(|source| source.map(Name::from))),
@@ -231,7 +231,7 @@ pub(in crate::api::native) async fn unlock_user(call: &mut Call) -> Result {
     let name = call.name(0).to_owned();
     call.no_body().await?;
     if call.view().state.rules < RULES_6 {
-        return Err(needs_upgrade("ending a lock-out").into());
+        return Err(needs_upgrade("lifting a lockout").into());
     }
     let command = UserCommand::UnlockUser { name: name.as_str().into() };
     let answer = call.submit(Command::User(command), b"").await?;
@@ -258,7 +258,7 @@ pub(in crate::api::native) async fn put_role(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::RoleRights>().await?;
     let rights = request.rights.iter().map(|name| {
         let right = Right::ALL.into_iter().find(|right| right.name() == name);
-        right.ok_or_else(|| bad_body(format!("no such right: {}", crate::api::shown(name))))
+        right.ok_or_else(|| bad_body(format!("unknown right: {}", crate::api::shown(name))))
     });
     let command = UserCommand::PutRole { name: name.as_str().into(), rights: rights.collect::<Result<_>>()? };
     let answer = call.submit(Command::User(command), &body).await?;

@@ -1,4 +1,4 @@
-//! What needs attention: the cluster's health, messages and the forecast in one list, each with its next step.
+//! `GET /attention`: combines cluster health, messages and the forecast into one list of items, each with a next step.
 
 use quartermaster_core::domain::account::license::notices;
 use quartermaster_core::domain::fair_use;
@@ -17,15 +17,15 @@ use crate::api::native::schema::{Attention, AttentionItem, Severity, Topic};
 use crate::api::response::Response;
 use crate::health::{self, Advice as _, item, option, with_name};
 
-/// Most items of one kind. One more stands for the rest.
+/// Maximum number of items of each kind. One extra item summarizes the rest.
 const PER_KIND: usize = 3;
-/// How long a slave that fell silent is listed. After that it was probably retired.
+/// How long a silent slave stays listed. After that it has probably been retired.
 const SILENT_MS: u64 = 3 * 86_400_000;
 
 pub(in crate::api::native) fn get(call: &Call) -> Result {
     let (state, usage) = (&call.view().state, &call.view().usage);
     let (mut items, mut has_leader) = (Vec::new(), true);
-    // the journal does not say how the nodes were
+    // The journal does not record the health of nodes, so as-of queries omit it.
     if !as_of::is_asked(&call.head) {
         let (cluster, zone) = (cluster::cluster(call, state), Zone::named(&state.settings.zone));
         has_leader = health::has_leader(&cluster);
@@ -33,13 +33,13 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
     }
     items.extend(no_license(state));
     items.extend(limited_accounts(state));
-    // a closed day's warning is among its pool's warnings
+    // A closed day's warning is already covered by its pool's warning count.
     let categories: Vec<_> = Category::ALL.into_iter().filter(|one| *one != Category::LicenseWindow).collect();
     for (first, total) in messages::by_category(state, &categories, PER_KIND) {
         items.extend(first.iter().map(of_message));
         items.extend(first.first().filter(|_| total > PER_KIND).map(|one| more_messages(one, total - PER_KIND)));
     }
-    // without a leader no report arrives, which says nothing of the pace or of the slaves
+    // Without a leader no reports arrive, so forecasts and silent slaves would be misleading.
     if has_leader {
         add_forecast(&mut items, forecast(state, usage), state);
         items.extend(silent_slaves(state));
@@ -47,33 +47,33 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
     items.extend(source_attention::items(state, has_leader, PER_KIND));
     items.extend(token_attention::items(state, call.caller(), PER_KIND));
     items.extend(notices(state).iter().take(PER_KIND).map(|notice| {
-        item(Severity::Info, Topic::License, "license_notice", notice.as_str()).next("ask the license's issuer", "")
+        item(Severity::Info, Topic::License, "license_notice", notice.as_str()).next("contact the license's issuer", "")
     }));
     health::sort(&mut items);
     Ok(Response::ok(&Attention { items }))
 }
 
-/// That no license counts but those with which every cluster begins.
+/// Returns a warning if the only valid licenses are the built-in ones that every cluster starts with.
 fn no_license(state: &State) -> Option<AttentionItem> {
     let mut valid =
         state.licensing.licenses.values().filter(|one| one.standing(state, state.now) == LicenseStatus::Valid);
     let is_chosen = |group: &str| group == &*state.licensing.active_group && !group.is_empty();
     let has_license =
         valid.any(|one| one.format != Format::Builtin || one.meters().any(|meter| is_chosen(&meter.group)));
-    // whoever only watches other servers needs none
+    // A cluster that only monitors other license servers needs no license.
     (!has_license && state.sources.is_empty()).then(|| {
-        item(Severity::Warn, Topic::License, "no_license", "no valid license is installed")
-            .next("trust the issuer's key, and install a license", "license add FILE")
+        item(Severity::Warn, Topic::License, "no_license", "no valid license is installed, apart from the built-in one")
+            .next("trust the issuer's key, then install a license", "license add FILE")
     })
 }
 
-/// The accounts that one of their limits has refused today.
+/// Returns warnings for accounts that have reached a daily limit today.
 fn limited_accounts(state: &State) -> Vec<AttentionItem> {
     let warning = |text: String| item(Severity::Warn, Topic::Cluster, "account_limited", text);
     let (mut limited, mut items) = (fair_use::limited(state), Vec::new());
     for (user, limit) in limited.by_ref().take(PER_KIND) {
-        let step = "see what it sends: disable it if its password was stolen, or fix the client and unlock it";
-        let found = warning(format!("user {user} was refused today for too many {}", limit.what()));
+        let step = "check its requests; disable the user if its password was stolen, or fix the client and unlock the user";
+        let found = warning(format!("user {user} has reached its daily limit for {}", limit.what()));
         items.push(found.next(step, &format!("journal tail {}", option("--actor", user))));
     }
     if let rest @ 1.. = limited.count() {
@@ -90,24 +90,24 @@ fn of_message(message: &MessageView) -> AttentionItem {
             (Severity::Error, Topic::License, "install a renewal, or remove the license", "license add FILE".to_owned())
         }
         Category::PoolViolatedSlaveCount => {
-            (Severity::Error, Topic::Pool, "keep the pool within its quota until warnings leave the window", who)
+            (Severity::Error, Topic::Pool, "keep the pool within its quota until enough warnings have expired", who)
         }
         Category::StackOverQuota => {
-            let step = "see which pool used most; a license that is added before midnight avoids the warning";
+            let step = "see which pool used the most; adding a license before midnight avoids the warning";
             (Severity::Warn, Topic::Stack, step, "usage history --top".to_owned())
         }
         Category::PoolOverQuota => {
-            (Severity::Warn, Topic::Pool, "see who used it; a larger quota before midnight avoids the warning", who)
+            (Severity::Warn, Topic::Pool, "check the top users; raising the quota before midnight avoids the warning", who)
         }
         Category::LimitExceeded => {
-            (Severity::Warn, Topic::License, "use less, or install a larger license", "license list".to_owned())
+            (Severity::Warn, Topic::License, "reduce usage, or install a larger license", "license list".to_owned())
         }
         Category::LicenseExpiring => {
             (Severity::Warn, Topic::License, "install a renewal", "license add FILE --dry-run".to_owned())
         }
         Category::PoolWarningCount | Category::LicenseWindow => {
             let command = with_name("pool edit", &message.pool, "--quota SIZE --replay 30d");
-            (Severity::Warn, Topic::Pool, "see who used it on those days, or try a larger quota", command)
+            (Severity::Warn, Topic::Pool, "check the top users on those days, or simulate a larger quota", command)
         }
         Category::OrphanSlave => {
             (Severity::Warn, Topic::Slave, "move it into a pool", with_name("slave move", &message.slave, "--to POOL"))
@@ -129,38 +129,38 @@ fn more_messages(one: &MessageView, rest: usize) -> AttentionItem {
         Category::PoolViolatedSlaveCount => "pools with slaves in violation",
         Category::StackOverQuota => "stacks over their quota",
         Category::PoolOverQuota => "pools over their quota",
-        Category::LimitExceeded => "limits that are exceeded",
+        Category::LimitExceeded => "exceeded limits",
         Category::LicenseExpiring => "licenses that expire soon",
         Category::PoolWarningCount | Category::LicenseWindow => "pools with warnings",
-        Category::OrphanSlave => "slaves in no pool",
+        Category::OrphanSlave => "slaves without a pool",
     };
     item(severity, topic, &kind, format!("more {what}: {rest}"))
         .next("see all messages", &format!("message list --category {kind}"))
 }
 
-/// Adds what runs out. Licenses have their messages.
+/// Adds items for quotas and seats that are forecast to run out. Expiring licenses already have messages.
 fn add_forecast(items: &mut Vec<AttentionItem>, forecast: Vec<Item<'_>>, state: &State) {
     for found in forecast {
         let (pool, seat_type) = (option("--pool", found.name), option("--type", found.name));
         let (who, queue) = (format!("usage history --top {pool}"), format!("seat sessions {seat_type}"));
         let (severity, topic, kind, step, command) = match found.basis {
             Basis::Stack(_) => {
-                (Severity::Warn, Topic::Stack, "stack_runs_out", "see which pool uses most", "usage history --top")
+                (Severity::Warn, Topic::Stack, "stack_runs_out", "see which pool uses the most", "usage history --top")
             }
             Basis::Pool(_) => {
-                (Severity::Warn, Topic::Pool, "pool_runs_out", "see who uses it, or raise its quota", &*who)
+                (Severity::Warn, Topic::Pool, "pool_runs_out", "check the top users, or raise the quota", &*who)
             }
             Basis::Warnings { .. } => {
-                // it says all that the pool's message says
+                // This item supersedes the pool's warning-count message.
                 let is_message = |item: &AttentionItem| item.kind == Category::PoolWarningCount.name();
                 items.retain(|item| !is_message(item) || item.name.as_deref() != Some(found.name));
-                (Severity::Warn, Topic::Pool, "violation_ahead", "see who uses it, or raise its quota", &*who)
+                (Severity::Warn, Topic::Pool, "violation_ahead", "check the top users, or raise the quota", &*who)
             }
             Basis::NoSeats { waiting, .. } => {
                 let severity = if waiting > 0 { Severity::Warn } else { Severity::Info };
-                (severity, Topic::Seats, "no_seat_free", "release a seat that is not needed, or license more", &*queue)
+                (severity, Topic::Seats, "no_seat_free", "release an unused seat, or license more seats", &*queue)
             }
-            Basis::Seats { .. } => (Severity::Info, Topic::Seats, "seats_run_out", "license more in time", &*queue),
+            Basis::Seats { .. } => (Severity::Info, Topic::Seats, "seats_run_out", "license more seats soon", &*queue),
             Basis::License(_) => continue,
         };
         let found = forecast::item(found, state.now);
@@ -171,7 +171,7 @@ fn add_forecast(items: &mut Vec<AttentionItem>, forecast: Vec<Item<'_>>, state: 
             }
             PER_KIND => {
                 items.push(
-                    item(severity, topic, kind, "more of these follow").next("see the forecast", "status -o json"),
+                    item(severity, topic, kind, "the forecast has more items like this").next("see the forecast", "status -o json"),
                 );
             }
             _ => {}
@@ -187,6 +187,6 @@ fn silent_slaves(state: &State) -> Option<AttentionItem> {
         0 => (format!("slave {} has stopped reporting", first.label), &*first.id),
         _ => (format!("{} have stopped reporting", counted(others + 1, "slave")), ""),
     };
-    let step = "check the agents: what they do not report is not counted";
+    let step = "check the agents; unreported usage is not counted";
     Some(item(Severity::Info, Topic::Slave, "slave_silent", text).next(step, "slave list --state silent").about(name))
 }

@@ -1,4 +1,4 @@
-//! Evidence for others: signed positions of the journal, and true-up reports.
+//! Handlers for signed journal positions and true-up reports.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,9 +18,9 @@ use crate::api::{Context, refusal_messages};
 use crate::audit::report::{MAX_REPORT_DAYS, Part, Report, Scope};
 use crate::audit::{Chain, Position};
 
-/// How many days before its last one a report begins by default.
+/// The default number of days between the first and the last day of a report.
 const YEAR: u32 = 364;
-/// How many records go into one piece of a report.
+/// Number of records per chunk of a report.
 const CHUNK_RECORDS: usize = 1_000;
 
 pub(in crate::api::native) fn checkpoint(call: &Call) -> Result {
@@ -38,7 +38,7 @@ pub(in crate::api::native) fn checkpoint(call: &Call) -> Result {
 pub(in crate::api::native) async fn chain(call: &mut Call) -> Result {
     let Position { cluster, seq: last, .. } = Position::of(&call.view().state);
     let seq = call.head.number("seq")?.unwrap_or(last).min(last);
-    // While a view is held, state that changes must be copied.
+    // Holding the view would force the state machine to copy whatever it modifies.
     call.view = None;
     let _turn = call.cx.audit_turn.lock().await;
     let chain = call.cx.replica.fold_audit(seq, Chain::default(), |chain, stored| chain.add(stored).map(drop)).await?;
@@ -60,13 +60,13 @@ pub(in crate::api::native) async fn true_up(call: &mut Call) -> Result {
     call.view = None;
     let turn = call.cx.audit_turn.clone().lock_owned().await;
     let report = call.cx.replica.fold_audit(last, Box::new(report), |report, stored| report.add(stored)).await?;
-    // The turn goes with the work, which continues if the request is cancelled.
+    // The lock moves into the task, which keeps running if the request is cancelled.
     let (signed, _turn) = tokio::task::spawn_blocking(move || (report.finish(&sign), turn)).await.map_err(failed)?;
     let signed = signed.map_err(failed)?;
     let ((sender, mut chunks), replica) = (mpsc::channel(1), call.cx.replica.clone());
     tokio::spawn(async move {
         if let Err(error) = send(&replica, signed.parts, &sender).await {
-            tracing::warn!(%error, "a report was not sent completely");
+            tracing::warn!(%error, "cannot send the whole true-up report");
             drop(sender.send(Err(std::io::Error::other(error))).await);
         }
     });
@@ -74,7 +74,7 @@ pub(in crate::api::native) async fn true_up(call: &mut Call) -> Result {
     Ok(response.with("content-length", &signed.bytes.to_string()).with("content-disposition", &file))
 }
 
-/// Sends a report as fast as its client reads, or until that is gone.
+/// Streams a report at the client's pace, until it is complete or the client disconnects.
 async fn send(
     replica: &Replica,
     parts: Vec<Part>,
@@ -106,18 +106,18 @@ fn scope(call: &Call) -> Result<Scope> {
         return Err(bad("from", format!("{from} is after the report's last day, {to}")));
     }
     if to.0 - from.0 >= MAX_REPORT_DAYS {
-        return Err(bad("from", format!("a report has at most {MAX_REPORT_DAYS} days")));
+        return Err(bad("from", format!("a report can cover at most {MAX_REPORT_DAYS} days")));
     }
     let named = call.head.query.iter().filter(|(name, _)| name == "person");
     let people: BTreeSet<Name> = named.map(|(_, person)| person.into()).collect();
     let is_anonymous = call.head.flag("anonymous")?;
     if is_anonymous && !people.is_empty() {
-        return Err(bad("person", "an anonymous report names nobody".to_owned()));
+        return Err(bad("person", "cannot be combined with anonymous".to_owned()));
     }
     Ok(Scope { from, to, people: (is_anonymous || !people.is_empty()).then_some(people) })
 }
 
-/// The node's key, for a statement of this time in seconds since 1970.
+/// Returns the node's signer for a statement dated `at` (Unix seconds).
 pub(super) fn signer(context: &Context, at: u64) -> Result<Arc<Signer>> {
     let keyless = || Unavailable::Membership("this node has no certificate to sign with".to_owned());
     context.signer.as_ref().ok_or_else(keyless)?.at(at).map_err(failed)

@@ -1,4 +1,4 @@
-//! Backups: streamed to whoever may see everything that is in them.
+//! Handlers that stream a backup and record that it was saved.
 
 use std::io::{self, Write};
 
@@ -20,16 +20,16 @@ use crate::api::response::Response;
 use crate::api::submit::needs_upgrade;
 use crate::backup::{Head, write};
 
-/// How many bytes are sent at a time.
+/// Size of a chunk of the response.
 const CHUNK_BYTES: usize = 256 << 10;
-/// How many pieces wait for a slow client.
+/// Maximum number of chunks that are buffered for a slow client.
 const CHUNKS_WAITING: usize = 4;
-/// The rights that a backup needs besides that of its route: it has password hashes and license texts.
+/// The rights required in addition to the route's, because a backup contains password hashes and license texts.
 const RIGHTS: [Right; 2] = [Right::ManageUsers, Right::ReadLicenseText];
-/// The approximate size of the backup in bytes, for the client's progress.
+/// The header with the approximate size of the backup, for the client's progress bar.
 const BYTES: &str = "quartermaster-backup-bytes";
 
-/// Sends what is written to it as the pieces of a reply.
+/// A writer that sends its data as the chunks of a response.
 struct Sender {
     chunks: mpsc::Sender<std::io::Result<Bytes>>,
     next: BytesMut,
@@ -38,7 +38,7 @@ struct Sender {
 impl Sender {
     fn send(&mut self) -> io::Result<()> {
         let chunk = self.next.split().freeze();
-        let gone = |_gone| io::Error::new(io::ErrorKind::BrokenPipe, "the client is gone");
+        let gone = |_gone| io::Error::new(io::ErrorKind::BrokenPipe, "the client disconnected");
         if chunk.is_empty() { Ok(()) } else { self.chunks.blocking_send(Ok(chunk)).map_err(gone) }
     }
 }
@@ -66,7 +66,7 @@ pub(in crate::api::native) async fn get(call: &mut Call) -> Result {
     }
     let head = Head::new(state, call.cx.replica.status().node);
     let sign = signer(&call.cx, head.made)?;
-    // not held while the files are copied: state that changes would have to be copied, too
+    // Holding the view during the copy would force the state machine to copy whatever it modifies.
     call.view = None;
     let files = call.cx.replica.backup().await?;
     let head = head.at(files.seq, &files.digest);
@@ -76,8 +76,8 @@ pub(in crate::api::native) async fn get(call: &mut Call) -> Result {
     tokio::task::spawn_blocking(move || {
         let sender = Sender { chunks: chunks.clone(), next: BytesMut::with_capacity(2 * CHUNK_BYTES) };
         if let Err(error) = write(&head, files.dir(), &sign, sender) {
-            tracing::warn!(%error, "a backup was not sent completely");
-            // ends the connection, so that the client knows
+            tracing::warn!(%error, "cannot send the whole backup");
+            // The error closes the connection, so that the client knows that the backup is incomplete.
             drop(chunks.blocking_send(Err(error)));
         }
     });
@@ -90,11 +90,11 @@ fn size_of(dir: &std::path::Path) -> io::Result<u64> {
     std::fs::read_dir(dir)?.map(|file| Ok(file?.metadata()?.len())).sum()
 }
 
-/// Notes a backup that its client has saved and read back.
+/// Records a backup that the client has saved and verified.
 pub(in crate::api::native) async fn saved(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::SavedBackup>().await?;
     if call.view().state.rules < RULES_6 {
-        return Err(needs_upgrade("noting a backup").into());
+        return Err(needs_upgrade("recording a backup").into());
     }
     let schema::SavedBackup { node, began, seq, bytes } = request;
     let began = moment(&began).map_err(|error| super::bad_body(error.to_string()))?;

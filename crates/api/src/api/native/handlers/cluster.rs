@@ -1,4 +1,4 @@
-//! The cluster and its members.
+//! Handlers for the cluster's status, membership, rules version and time.
 
 use std::time::Duration;
 
@@ -22,9 +22,9 @@ use crate::api::native::{as_of, schema};
 use crate::api::response::Response;
 use crate::api::submit::needs_upgrade;
 
-/// How long a ticket is valid by default.
+/// The default lifetime of a ticket.
 const TICKET_TTL_MS: u64 = 3_600_000;
-/// A smaller difference between cluster time and the nodes' clocks disappears by itself.
+/// A smaller offset between cluster time and the nodes' clocks corrects itself.
 const SLIGHT_MS: u64 = 1_000;
 
 pub(in crate::api::native) fn get(call: &Call) -> Result {
@@ -43,7 +43,7 @@ pub(in crate::api::native) async fn promote(call: &mut Call) -> Result {
     let node = call.number()?;
     call.no_body().await?;
     if call.head.dry_run {
-        check_member(call, node, |_role| true, "no learner; let it join first")?;
+        check_member(call, node, |_role| true, "not a learner; it must join first")?;
         check_syncs(call, node)?;
     } else {
         call.cx.replica.promote(node, call.head.deadline).await?;
@@ -55,7 +55,7 @@ pub(in crate::api::native) async fn remove_member(call: &mut Call) -> Result {
     let node = call.number()?;
     call.no_body().await?;
     if call.head.dry_run {
-        check_member(call, node, |_role| true, "no member")?;
+        check_member(call, node, |_role| true, "not a member")?;
         check_rest(&call.cx.replica.status().members, node)?;
     } else {
         call.cx.replica.remove(node, call.head.deadline).await?;
@@ -74,16 +74,16 @@ pub(in crate::api::native) async fn update_member(call: &mut Call) -> Result {
         url.is_some_and(|url| matches!(url.scheme_str(), Some("https" | "http")))
     };
     if !peer.as_ref().is_none_or(is_address) {
-        return Err(bad_body("peer is HOST:PORT"));
+        return Err(bad_body("peer must be HOST:PORT"));
     }
     if !api.as_ref().is_none_or(is_url) {
-        return Err(bad_body("api is a URL, such as https://n1.example:8089"));
+        return Err(bad_body("api must be a URL, such as https://n1.example:8089"));
     }
     if [&peer, &api].into_iter().flatten().any(|text| check_text("address", text, 2 * MAX_NAME_CHARS).is_err()) {
-        return Err(bad_body(format!("an address has at most {} characters", 2 * MAX_NAME_CHARS)));
+        return Err(bad_body(format!("an address can have at most {} characters", 2 * MAX_NAME_CHARS)));
     }
     if call.head.dry_run {
-        check_member(call, node, |_role| true, "no member")?;
+        check_member(call, node, |_role| true, "not a member")?;
     } else {
         call.cx.replica.update(node, peer, api, call.head.deadline).await?;
     }
@@ -93,7 +93,7 @@ pub(in crate::api::native) async fn update_member(call: &mut Call) -> Result {
 pub(in crate::api::native) async fn transfer_leader(call: &mut Call) -> Result {
     let (request, _) = call.json::<schema::NewLeader>().await?;
     if call.head.dry_run {
-        check_member(call, request.node, |role| role != MemberRole::Learner, "no voter")?;
+        check_member(call, request.node, |role| role != MemberRole::Learner, "not a voter")?;
         check_syncs(call, request.node)?;
     } else {
         call.cx.replica.transfer(request.node, call.head.deadline).await?;
@@ -101,22 +101,22 @@ pub(in crate::api::native) async fn transfer_leader(call: &mut Call) -> Result {
     after_change(call).await
 }
 
-/// Checks a membership change for a preview: whether the node is a member with a suitable role.
+/// Checks, for a dry run, that the node is a member with a suitable role.
 fn check_member(call: &Call, node: u64, fits: fn(MemberRole) -> bool, otherwise: &str) -> Result<()> {
     let status = call.cx.replica.status();
     let found = status.members.iter().any(|member| member.id == node && fits(member.role));
     if found { Ok(()) } else { Err(Unavailable::Membership(format!("node {node} is {otherwise}")).into()) }
 }
 
-/// Checks for a preview that a member is up, and that its disk does not hang.
+/// Checks, for a dry run, that a member is up and its disk responds.
 fn check_syncs(call: &Call, node: u64) -> Result<()> {
     if call.cx.replica.status().members.iter().any(|member| member.id == node && member.can_sync()) {
         return Ok(());
     }
-    Err(Unavailable::Membership(format!("node {node} is down, or its disk hangs")).into())
+    Err(Unavailable::Membership(format!("node {node} is down, or its disk is unresponsive")).into())
 }
 
-/// Checks, like the leader does before it removes a voter, that a majority of the others is up.
+/// Checks that a majority of the other voters is up, as the leader does before it removes a voter.
 fn check_rest(members: &[MemberStatus], node: u64) -> Result<()> {
     let (removed, rest): (Vec<_>, Vec<_>) =
         members.iter().filter(|member| member.role != MemberRole::Learner).partition(|member| member.id == node);
@@ -124,12 +124,12 @@ fn check_rest(members: &[MemberStatus], node: u64) -> Result<()> {
     if removed.is_empty() || up * 2 > rest.len() {
         return Ok(());
     }
-    let why = format!("without node {node} only {up} of {} voters would be up, which is no quorum", rest.len());
+    let why = format!("without node {node} only {up} of {} voters would be up, which is not a quorum", rest.len());
     Err(Unavailable::Membership(why).into())
 }
 
-/// Makes the cluster adopt the newest rules that all members know. A member without recent contact may come back with
-/// an older build, which could not take part any more. It has to be brought back or removed first.
+/// Adopts the newest rules version that all members support. An unreachable member might return with an older build
+/// and be unable to participate, so it must be brought back or removed first.
 pub(in crate::api::native) async fn upgrade_rules(call: &mut Call) -> Result {
     call.no_body().await?;
     let current = call.view().state.rules;
@@ -138,7 +138,7 @@ pub(in crate::api::native) async fn upgrade_rules(call: &mut Call) -> Result {
     Ok(Response::ok(&cluster(call, &answer.view.state)))
 }
 
-/// Sets cluster time by the clocks of a majority of nodes. Where it agrees with them, nothing changes.
+/// Sets cluster time from the clocks of a majority of nodes. Does nothing if it already agrees with them.
 pub(in crate::api::native) async fn set_time(call: &mut Call) -> Result {
     call.no_body().await?;
     let right = call.cx.replica.status().clocks_ahead_ms.is_some_and(|ahead| ahead.unsigned_abs() <= SLIGHT_MS);
@@ -160,8 +160,8 @@ async fn after_change(call: &Call) -> Result {
     Ok(Response::ok(&cluster(call, &view.state)))
 }
 
-/// The cluster as the API shows it. Everything comes from the same state, including position and digest, except the
-/// status of the members, which is what this node knows.
+/// Builds the cluster response. Everything comes from one state, including the position and digest, except the status of
+/// the members, which is this node's current knowledge.
 pub(super) fn cluster(call: &Call, state: &State) -> schema::Cluster {
     let status = call.cx.replica.status();
     let ancestor = |old: &Ancestor| schema::Ancestor { cluster_id: old.cluster_id.to_string(), seq: old.seq };
@@ -262,12 +262,12 @@ fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Memb
 
 pub(in crate::api::native) async fn create_ticket(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::NewTicket>().await?;
-    let hash = from_hex(&request.secret_hash).ok_or_else(|| bad_body("secret_hash is 64 hex digits: a SHA-256"))?;
+    let hash = from_hex(&request.secret_hash).ok_or_else(|| bad_body("secret_hash must be a SHA-256 hash of 64 hex digits"))?;
     let ttl_ms = request.ttl_ms.unwrap_or(TICKET_TTL_MS);
     let command = Command::Ticket(TicketCommand::Create(CreateTicket { hash, ttl_ms }));
     let answer = call.submit(command, &body).await?;
     let Outcome::Done(events) = &answer.outcome else {
-        return Err(Unavailable::NotServing("a ticket was refused and done".to_owned()).into());
+        return Err(Unavailable::NotServing("unexpected outcome of creating a ticket".to_owned()).into());
     };
     let made = events.iter().find_map(|event| match event {
         Event::TicketCreated { ticket } => Some(ticket),
@@ -290,7 +290,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_voter_can_go_only_if_the_others_have_a_majority() {
+    fn removing_a_voter_requires_a_majority_of_the_others() {
         let member = |id, role, is_up: bool| {
             let down_since = (!is_up).then_some(Moment(1));
             MemberStatus { id, role, down_since, ..MemberStatus::default() }

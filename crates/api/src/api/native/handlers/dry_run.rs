@@ -1,4 +1,4 @@
-//! What a dry run adds to the answer of its handler. This is the one place that has the states before and after it.
+//! Adds the list of changes and the replay to the response of a dry run, by comparing the states before and after it.
 
 use std::sync::Arc;
 
@@ -17,12 +17,12 @@ use crate::api::native::schema;
 use crate::api::response::{Content, Response};
 use crate::api::submit::Preview;
 
-/// Most changes in one answer.
+/// Maximum number of changes in a response.
 const CHANGES: usize = 200;
 
 /// Handles a dry run.
 pub(in crate::api::native) async fn answer(call: &mut Call) -> Result {
-    // a slave or a seat's holder may write, and must not learn of others' quotas by it
+    // Slaves and seat holders can write, but a dry run must not reveal other quotas to them.
     let may_view = call.caller.as_ref().is_some_and(|caller| caller.may(Right::View));
     let wants_changes = call.head.flag("changes")? && may_view;
     let days = replay::days(call)?;
@@ -35,7 +35,7 @@ pub(in crate::api::native) async fn answer(call: &mut Call) -> Result {
     }
     let head = Arc::clone(&call.head);
     let compare = async move { json!(differences(head.preview.get().map(AsRef::as_ref))) };
-    // a quick route runs on the replica's thread, and this visits all pools
+    // The comparison visits all pools, which is too slow for the replica's thread, where quick routes run.
     let added = match &call.cx.offload {
         Some(offload) => offload.run(compare).await,
         None => compare.await,
@@ -43,7 +43,7 @@ pub(in crate::api::native) async fn answer(call: &mut Call) -> Result {
     Ok(with_fields(response, added))
 }
 
-/// Adds the fields of an object to an answer that is a JSON object or empty. A stream stays as it is.
+/// Merges fields into a response that is empty or a JSON object. A stream is returned unchanged.
 fn with_fields(response: Response, added: Value) -> Response {
     let (Content::Whole(body), Value::Object(added)) = (&response.body, added) else { return response };
     if response.status == StatusCode::NO_CONTENT {
@@ -54,7 +54,7 @@ fn with_fields(response: Response, added: Value) -> Response {
     Response { body: Response::ok(&fields).body, ..response }
 }
 
-/// What a write would change. One that submits no command, such as a new leader, changes none of these things.
+/// Returns what a write would change. A request that submits no command, such as a leader transfer, changes nothing.
 fn differences(preview: Option<&Preview>) -> schema::DryRunChanges {
     let Some(Preview { before, after, starts }) = preview else {
         return schema::DryRunChanges { changes: Vec::new(), more_changes: 0 };

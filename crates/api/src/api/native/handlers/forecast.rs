@@ -1,4 +1,4 @@
-//! The forecast, in sentences.
+//! `GET /forecast`: describes in sentences when quotas, seats and licenses will run out.
 
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::time::Moment;
@@ -19,7 +19,7 @@ pub(super) fn item(Item { at, name, basis }: Item<'_>, now: Moment) -> schema::F
     let left = span(at.0.saturating_sub(now.0));
     let used_up = |what: &str, quota: Quota| {
         let [used, quota, pace] = [quota.used_bytes, quota.quota_bytes, quota.bytes_per_hour].map(human);
-        format!("{what} {name} has used {used} of {quota} today, and at {pace} an hour the rest lasts {left}.")
+        format!("{what} {name} has used {used} of {quota} today, and at {pace} an hour the rest will last {left}.")
     };
     let (kind, text) = match basis {
         Basis::Stack(quota) => (ForecastKind::Stack, used_up("Stack", quota)),
@@ -27,8 +27,8 @@ pub(super) fn item(Item { at, name, basis }: Item<'_>, now: Moment) -> schema::F
         Basis::Warnings { count, limit, days_over } => (
             ForecastKind::Warnings,
             format!(
-                "Pool {name} has {count} of {limit} warnings, and will be in violation in {left} if it keeps going \
-                 over its quota on {days_over} of 7 days."
+                "Pool {name} has {count} of {limit} warnings, and will be in violation in {left} if it keeps exceeding \
+                     its quota on {days_over} of every 7 days."
             ),
         ),
         Basis::NoSeats { count, waiting } => {
@@ -37,17 +37,17 @@ pub(super) fn item(Item { at, name, basis }: Item<'_>, now: Moment) -> schema::F
         Basis::Seats { count, peak, peak_before } => (
             ForecastKind::Seats,
             format!(
-                "The weekly peak of {name} rose from {peak_before} to {peak} of {count} seats, and at that rate they \
-                 last {left}."
+                "The weekly peak of {name} rose from {peak_before} to {peak} of {count} seats. At that rate they will \
+                     run out in {left}."
             ),
         ),
-        Basis::License(id) => (ForecastKind::License, format!("License {name} ({}) ends in {left}.", hex(&id[..4]))),
+        Basis::License(id) => (ForecastKind::License, format!("License {name} ({}) expires in {left}.", hex(&id[..4]))),
     };
     let license = if let Basis::License(id) = basis { Some(hex(id)) } else { None };
     schema::ForecastItem { kind, name: name.to_owned(), license, runs_out_at: at.into(), text }
 }
 
-/// A time span in the largest unit of which it has at least two.
+/// Formats a duration in the largest unit that it has at least two of.
 fn span(ms: u64) -> String {
     let mut units = [(86_400_000, "days"), (3_600_000, "hours"), (60_000, "minutes")].into_iter();
     let unit = units.find(|(unit, _)| ms / unit >= 2);

@@ -1,4 +1,4 @@
-//! Usage history: by hour, and by license day and pool, stack, slave, sourcetype, host, source or index.
+//! Handlers for usage history: by hour, or by license day and pool, stack, slave, sourcetype, host, source or index.
 
 use std::cmp::Reverse;
 
@@ -19,13 +19,13 @@ use crate::api::native::schema;
 use crate::api::response::Response;
 use crate::api::submit::needs_upgrade;
 
-/// Most days in one reply.
+/// Maximum number of days in a response.
 const DAYS: u32 = 400;
-/// How many days the history has by default, and how far back a day is compared.
+/// The default length of the history, and the distance to the day that a day is compared with.
 const WEEK: u32 = 7;
-/// Most names for each day.
+/// Maximum number of names per day.
 const NAMES: u64 = 10_000;
-/// How many changes, or largest users, are listed by default.
+/// The default number of listed changes or top users.
 const CHANGES: u64 = 10;
 
 /// Usage by day.
@@ -36,7 +36,7 @@ pub(in crate::api::native) fn days(call: &Call) -> Result {
     let pools = pools(call)?;
     let breakdown = breakdown(call, pools.as_deref())?;
     if from > to || to.0 - from.0 >= DAYS {
-        return Err(bad("from", "the first day is not after the last, and at most 400 days before it"));
+        return Err(bad("from", "must be between 0 and 400 days before the last day"));
     }
     let limit = limit(call, NAMES)?;
     let name: Option<Name> = call.head.param("name").map(|name| match breakdown.by {
@@ -100,14 +100,14 @@ pub(in crate::api::native) fn top(call: &Call) -> Result {
     Ok(Response::ok(&schema::UsageTop { day: day.into(), by, bytes, kept_from, rows: rows.collect() }))
 }
 
-/// The parameter `day`; by default so many days before today.
+/// Parses the `day` parameter, which defaults to `ago` days before today.
 fn day(call: &Call, ago: u32) -> Result<Day> {
     let today = call.view().state.calendar.today;
     let day = Some(date(call, "day")?.unwrap_or(today.back(ago))).filter(|day| *day <= today);
-    day.ok_or_else(|| bad("day", &format!("today is {today}, and no later day has usage")))
+    day.ok_or_else(|| bad("day", &format!("must not be later than today, {today}")))
 }
 
-/// The numbers of all pools that have or had the name in the parameter `pool`.
+/// Returns the ids of all current and former pools with the name in the `pool` parameter.
 fn pools(call: &Call) -> Result<Option<Vec<PoolUid>>> {
     let Some(name) = call.head.param("pool").filter(|name| !name.is_empty()) else { return Ok(None) };
     let state = &call.view().state;
@@ -125,9 +125,9 @@ fn label(breakdown: Breakdown<'_>, name: &str) -> Option<String> {
 
 fn breakdown<'a>(call: &'a Call, pools: Option<&'a [PoolUid]>) -> Result<Breakdown<'a>> {
     let by = By::parse(call.head.param("by").unwrap_or(if pools.is_some() { "slave" } else { "pool" }))
-        .ok_or_else(|| bad("by", "pool, stack, slave, sourcetype, host, source or index"))?;
+        .ok_or_else(|| bad("by", "expected pool, stack, slave, sourcetype, host, source or index"))?;
     if pools.is_some() && !by.is_in_pools() {
-        return Err(bad("by", "within a pool, usage is kept by slave and by sourcetype"));
+        return Err(bad("by", "within a pool, usage is available only by slave or by sourcetype"));
     }
     Ok(Breakdown { state: &call.view().state, usage: &call.view().usage, by, pools })
 }

@@ -1,4 +1,4 @@
-//! The journal: pages, filters, long polls, digests.
+//! Handlers for the journal: paging, filters, long polling and digests.
 
 use std::time::Duration;
 
@@ -21,22 +21,22 @@ use crate::api::{consistency, shown};
 
 /// Default number of records on a page.
 const PAGE: u64 = 100;
-/// Most records on one page.
+/// Maximum number of records on a page.
 const MOST: u64 = 10_000;
-/// Most records that one request reads when a filter excludes most of them. `next` continues from there.
+/// Maximum number of records that one request scans when few match its filter. `next` continues from there.
 const SCANNED: usize = 50_000;
-/// A page ends with the record that brings its JSON to this size. [`MOST`] records of the usual size fit.
+/// A page ends once its JSON reaches this size. [`MOST`] records of typical size fit.
 const MAX_PAGE_BYTES: usize = 8 << 20;
 /// Like [`SCANNED`], in stored bytes.
 const MAX_SCANNED_BYTES: usize = 256 << 20;
-/// How many are read from the journal at once.
+/// Number of records that are read from the journal at a time.
 const CHUNK: usize = 1_000;
-/// The events of a larger record are decoded only if they are needed: the end of a day may name 10,000 pools.
+/// The events of a larger record are decoded only on demand, because closing a day can name 10,000 pools.
 const LARGE_BYTES: usize = 1_024;
-/// Longest wait for the next record.
+/// Maximum wait for the next record.
 const WAIT_MS: u64 = 30_000;
 
-/// A [`schema::JournalPage`] that is being filled. Its records are JSON already, so that its size is known.
+/// A [`schema::JournalPage`] under construction. Its records are already serialized, so that its size is known.
 #[derive(Default, Serialize)]
 struct Draft {
     cluster_id: String,
@@ -55,7 +55,7 @@ struct Draft {
 }
 
 impl Draft {
-    /// Adds a record if it fits the filter.
+    /// Adds a record if it matches the filter.
     fn offer(&mut self, stored: &Stored, filter: &Filter, state: &State) -> Result<()> {
         self.scanned += 1;
         self.scanned_bytes += stored.bytes.len();
@@ -71,7 +71,7 @@ impl Draft {
         self.records.len() >= self.limit || self.bytes >= MAX_PAGE_BYTES
     }
 
-    /// Whether it is full, or the request has read as much as it may.
+    /// Returns true if the page is full or the scan limit has been reached.
     fn is_done(&self) -> bool {
         self.is_full() || self.scanned >= SCANNED || self.scanned_bytes >= MAX_SCANNED_BYTES
     }
@@ -87,7 +87,7 @@ pub(in crate::api::native) async fn list(call: &mut Call) -> Result {
     };
     let wait_ms = call.head.number("wait_ms")?.unwrap_or(0);
     if wait_ms > WAIT_MS {
-        return Err(BadRequest::BadQuery { name: "wait_ms", what: format!("at most {WAIT_MS}") }.into());
+        return Err(BadRequest::BadQuery { name: "wait_ms", what: format!("must be at most {WAIT_MS}") }.into());
     }
     if let Some(refusal) = refuse_position(call, after)? {
         return Ok(refusal);
@@ -110,14 +110,14 @@ pub(in crate::api::native) async fn list(call: &mut Call) -> Result {
             return Ok(Response::ok(&page));
         }
         if read == 0 {
-            // The journal's own wait may end early; this keeps an early end from becoming a busy loop.
+            // The journal's wait can end early. The sleep keeps that from becoming a busy loop.
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
 }
 
-/// The reply to a caller that names the cluster of its position, if the position means nothing here. A journal that was
-/// restored ends earlier, and goes on with other records.
+/// Returns an error response if the caller's position does not belong to this journal. A restored journal ends earlier
+/// and continues with different records.
 fn refuse_position(call: &Call, after: u64) -> Result<Option<Response>> {
     let Some(asked) = call.head.param("cluster") else { return Ok(None) };
     let state = &call.view().state;
@@ -125,24 +125,24 @@ fn refuse_position(call: &Call, after: u64) -> Result<Option<Response>> {
     if asked != id {
         return Ok(Some(errors::conflict(
             "another_cluster",
-            format!("the position is from the journal of cluster {}, and this is cluster {id}", shown(asked)),
+            format!("the position is from the journal of cluster {}, but this is cluster {id}", shown(asked)),
             json!({"asked": shown(asked), "cluster": id}),
-            "the cluster was restored, or the address leads to another one: find the position in this journal",
+            "the cluster was restored, or the address points to another cluster; look up the position in this journal",
         )));
     }
-    // a state that may be old does not show where the journal ends
+    // A stale state cannot tell where the journal ends.
     if after > last && consistency(&call.head)? == Consistency::Linearizable {
         return Ok(Some(errors::conflict(
             "beyond_the_end",
             format!("the journal ends at record {last}, before position {after}"),
             json!({"after": after, "last": last}),
-            "give a position up to the last record",
+            "use a position no later than the last record",
         )));
     }
     Ok(None)
 }
 
-/// The newest records up to `page.next`, in order. Reads at most about [`SCANNED`] records: `previous` continues there.
+/// Returns the newest records up to `page.next`, in order. After about [`SCANNED`] records, `previous` continues the scan.
 async fn newest(call: &Call, filter: &Filter, mut page: Draft) -> Result {
     let first = filter.positions.start;
     let mut previous = filter.positions.end.min(page.next + 1);
@@ -166,9 +166,9 @@ async fn newest(call: &Call, filter: &Filter, mut page: Draft) -> Result {
     Ok(Response::ok(&page))
 }
 
-/// Reads the next piece after `page.next`. Returns how many records it read.
+/// Reads the next chunk after `page.next`, and returns the number of records read.
 async fn fill(call: &mut Call, filter: &Filter, page: &mut Draft, wait: Duration) -> Result<usize> {
-    // Release the view before waiting: while it is held, state that changes must be copied.
+    // Release the view before waiting, or the state machine would have to copy whatever it modifies.
     call.view = None;
     let (chunk, last) = (Page { after: page.next, limit: CHUNK }, filter.positions.end - 1);
     let (stored, searched_to) = if page.next >= last {
@@ -201,7 +201,7 @@ async fn fill(call: &mut Call, filter: &Filter, page: &mut Draft, wait: Duration
     Ok(read)
 }
 
-/// The record as the API shows it, if it fits.
+/// Returns the API form of a record if it matches the filter.
 fn fitting(stored: &Stored, filter: &Filter, state: &State) -> Result<Option<schema::JournalRecord>> {
     let show = |record: &Record| journal_view::record(stored, record, filter.then.as_deref().unwrap_or(state));
     let brief = if stored.bytes.len() > LARGE_BYTES { Record::decode_without_events(&stored.bytes) } else { None };
@@ -224,8 +224,8 @@ fn fitting(stored: &Stored, filter: &Filter, state: &State) -> Result<Option<sch
 
 pub(super) fn decode(stored: &Stored) -> Result<Record> {
     Record::decode(&stored.bytes).map_err(|error| {
-        tracing::error!(seq = stored.seq, %error, "a journal record cannot be read");
-        Unavailable::NotServing(format!("journal record {} cannot be read", stored.seq)).into()
+        tracing::error!(seq = stored.seq, %error, "cannot decode a journal record");
+        Unavailable::NotServing(format!("cannot decode journal record {}", stored.seq)).into()
     })
 }
 
@@ -240,7 +240,7 @@ pub(in crate::api::native) async fn digest(call: &Call) -> Result {
 }
 
 pub(in crate::api::native) async fn checksums(call: &mut Call) -> Result {
-    // While the state is held, whatever changes in it must be copied.
+    // Holding the view would force the state machine to copy whatever it modifies.
     call.view = None;
     let from = call.head.number("after")?.map_or(0, |after| after.saturating_add(1));
     let (scrubbed, damaged_files) = call.cx.replica.scrub(from).await?;

@@ -1,4 +1,4 @@
-//! Which records of the journal a client asks for, and between which positions they can be.
+//! Parses the filters of a journal query, and narrows the range of positions that can match.
 
 use std::cell::LazyCell;
 use std::ops::{Range, RangeInclusive};
@@ -23,36 +23,36 @@ use crate::api::error::BadRequest;
 use crate::api::native::{as_of, journal_view, times};
 use crate::api::refusal_messages;
 
-/// Most words of a search that count.
+/// Maximum number of search words. Further ones are ignored.
 const WORDS: usize = 10;
 
-/// Which records a client requests.
+/// The filter of a journal query.
 pub(super) struct Filter {
     kind: Option<String>,
     actor: Option<String>,
     outcome: Option<String>,
     object: Option<Subject>,
-    /// Words that all occur in a record's actor, its command or what it is about.
+    /// Words that must all occur in a record's actor, command or subject.
     words: Vec<Search>,
     times: RangeInclusive<Moment>,
-    /// Whether only audit records can fit.
+    /// True if only audit records can match.
     pub(super) is_audit_only: bool,
-    /// Whether large records may come without their events.
+    /// True if large records may be returned without their events.
     pub(super) is_brief: bool,
-    /// No record outside of these positions fits.
+    /// The range of positions that can match.
     pub(super) positions: Range<u64>,
-    /// With `at`: the state of then. The journal ends there, and pools have their names from it.
+    /// The historical state of an as-of query. It determines the end of the journal and the names of pools.
     pub(super) then: Option<Arc<State>>,
 }
 
 impl Filter {
-    /// Reads the query, and finds the positions of its times. Releases the call's view, because that waits.
+    /// Parses the query and resolves its times to positions. This waits for the journal, so it releases the call's view.
     pub(super) async fn of(call: &mut Call) -> Result<Filter> {
         let param = |name| call.head.param(name).map(str::to_owned);
         let (kind, actor, outcome) = (param("kind"), param("actor"), param("outcome"));
         let is_audit_kind =
             kind.as_deref().is_some_and(|kind| CommandKind::BULK.iter().all(|bulk| bulk.name() != kind));
-        // Demoted records have such kinds, too, but are only searched on request: that means reading all usage records.
+        // Demoted records have these kinds too, but searching them means reading all usage records, so it is opt-in.
         let is_audit_only = if call.head.param("audit").is_some() { call.head.flag("audit")? } else { is_audit_kind };
         let is_brief = call.head.flag("brief")?;
         let state = &call.view().state;
@@ -60,7 +60,7 @@ impl Filter {
         let (from, to) = (span(call, "from")?.map(|(first, _)| first), span(call, "to")?.map(|(_, last)| last));
         let times = from.unwrap_or_default()..=to.unwrap_or(NEVER);
         if times.is_empty() {
-            return Err(BadRequest::BadQuery { name: "from", what: "it is later than `to`".to_owned() }.into());
+            return Err(BadRequest::BadQuery { name: "from", what: "must not be later than `to`".to_owned() }.into());
         }
         let (end, times_set) = (state.heads.seq + 1, state.times_set);
         let then = as_of::is_asked(&call.head).then(|| Arc::clone(state));
@@ -91,7 +91,7 @@ impl Filter {
             && self.object.as_ref().is_none_or(|object| object.is_in(record) || is_in_refusal(object, record))
     }
 
-    /// What can be told without the record's events.
+    /// Checks the parts of the filter that do not need the record's events.
     pub(super) fn matches_but_for_object(&self, record: &Record) -> bool {
         let is = |expected: &Option<String>, found: &str| expected.as_deref().is_none_or(|expected| expected == found);
         is(&self.kind, record.kind.name())
@@ -101,21 +101,21 @@ impl Filter {
     }
 }
 
-/// Whether the reason for a refusal names the object, such as the type of a checkout that asked for any.
+/// Returns true if a refusal names the object, such as the seat type of a checkout that accepted any type.
 fn is_in_refusal(object: &Subject, record: &Record) -> bool {
     let Outcome::Refused(refusal) = &record.outcome else { return false };
     let Value::Object(numbers) = refusal_messages::refusal(refusal).numbers.numbers() else { return false };
     numbers.values().filter_map(Value::as_str).any(|text| object.is(text))
 }
 
-/// The first and the last moment of a parameter with a date or a time.
+/// Parses a parameter with a date or a time into its first and last moment.
 fn span(call: &Call, name: &'static str) -> Result<Option<(Moment, Moment)>> {
     let Some(text) = call.head.param(name).map(str::trim).filter(|text| !text.is_empty()) else { return Ok(None) };
-    let bad = || BadRequest::BadQuery { name, what: "write a time such as 2026-11-30T23:59, or a date".to_owned() };
+    let bad = || BadRequest::BadQuery { name, what: "expected a time such as 2026-11-30T23:59, or a date".to_owned() };
     Ok(Some(times::span(text, &Zone::named(&call.view().state.settings.zone)).ok_or_else(bad)?))
 }
 
-/// The positions between which all records of these times are. If time was set back, others may be among them.
+/// Returns a range of positions that contains all records of a period. If time was set back, it may contain others too.
 async fn positions_of(
     replica: &Replica,
     times: &RangeInclusive<Moment>,
@@ -126,7 +126,7 @@ async fn positions_of(
     for run in replica.runs(end - 1, times_set).await? {
         let first = first_from(replica, *times.start(), run.clone()).await?;
         let beyond = first_from(replica, times.end().plus_ms(1), first..run.end).await?;
-        // at the journal's end, more may come
+        // More records may still be appended.
         let beyond = if beyond == end { u64::MAX } else { beyond };
         if first < beyond {
             positions = positions.start.min(first)..beyond;
@@ -135,11 +135,11 @@ async fn positions_of(
     Ok(positions)
 }
 
-/// The position from which on no record is earlier than `time`, by bisection. Time must not go back within the range.
+/// Bisects for the first position whose record is not earlier than `time`. Time must be monotonic within the range.
 async fn first_from(replica: &Replica, time: Moment, Range { mut start, mut end }: Range<u64>) -> Result<u64> {
     while start < end {
         let middle = start.midpoint(end);
-        // where bulk records were dropped, this is a later one
+        // If bulk records were dropped here, this returns a later record.
         let next = replica.journal(Page { after: middle - 1, limit: 1 }, Duration::ZERO).await?;
         match next.first().filter(|stored| stored.seq < end) {
             Some(stored) if decode(stored)?.at < time => start = stored.seq + 1,

@@ -1,4 +1,4 @@
-//! Issuer keys, licenses, groups, stacks.
+//! Handlers for issuer keys, licenses, groups and stacks.
 
 use hyper::StatusCode;
 use quartermaster_core::domain::command::Command;
@@ -101,7 +101,7 @@ fn one_key(state: &State, id: &str, status: StatusCode) -> Result {
 
 pub(in crate::api::native) async fn trust_key(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::NewKey>().await?;
-    let public = PublicKey::parse(&request.public_key).map_err(|error| bad_body(format!("the public key: {error}")))?;
+    let public = PublicKey::parse(&request.public_key).map_err(|error| bad_body(format!("invalid public key: {error}")))?;
     let id = public.id();
     let answer = call.submit(Command::TrustKey(public.trusted(request.label.into())), &body).await?;
     one_key(&answer.view.state, &id, StatusCode::CREATED)
@@ -143,7 +143,7 @@ fn license(license: &License, state: &State, installed: bool) -> schema::License
     }
 }
 
-/// A term as responses have it.
+/// Converts a license term to its API form.
 pub fn term(term: &Term) -> schema::Term {
     match term {
         Term::Meter(meter) => schema::Term::Volume {
@@ -213,7 +213,7 @@ pub(in crate::api::native) fn list_licenses(call: &Call) -> Result {
 /// Installs a license. A preview also succeeds for a license that is already installed.
 pub(in crate::api::native) async fn install(call: &mut Call) -> Result {
     let body = call.body.read(&call.head, call.cx.limits.license_bytes).await?;
-    let text = &text::decode(&body).map_err(|error| bad_body(format!("a license is text, and this is {error}")))?;
+    let text = &text::decode(&body).map_err(|error| bad_body(format!("a license must be text, but the body is {error}")))?;
     if call.head.dry_run {
         let found = call.read_license(text).await?;
         return match call.submit(Command::InstallLicense(Box::new(found.clone())), b"").await {
@@ -238,7 +238,7 @@ fn installed_license(answer: &Reply, id: &LicenseId) -> Result {
     Ok(Response::json(StatusCode::CREATED, &license(found, state, true)))
 }
 
-/// Revokes a license, installed or not; with `?series=true` every issue of an installed one.
+/// Revokes a license, whether or not it is installed. With `?series=true`, revokes every issue of an installed license.
 pub(in crate::api::native) async fn revoke(call: &mut Call) -> Result {
     let series = call.head.flag("series")?;
     call.no_body().await?;
@@ -250,7 +250,7 @@ pub(in crate::api::native) async fn grant(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::GrantRequest>().await?;
     let known = BuiltinGrant::ALL.into_iter().find(|grant| grant.name() == request.grant);
     let names = || BuiltinGrant::ALL.map(BuiltinGrant::name).join(", ");
-    let grant = known.ok_or_else(|| bad_body(format!("grant is one of {}", names())))?;
+    let grant = known.ok_or_else(|| bad_body(format!("grant must be one of {}", names())))?;
     let answer = call.submit(Command::GrantBuiltin { grant }, &body).await?;
     installed_license(&answer, &grant.id())
 }

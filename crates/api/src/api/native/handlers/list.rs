@@ -1,4 +1,4 @@
-//! Lists with filters, returned in pages or as a whole. A whole list is streamed from one unchanging state.
+//! Pagination and streaming for lists. A complete list is streamed from a single state snapshot.
 
 use bytes::Bytes;
 use futures_util::stream;
@@ -15,9 +15,9 @@ use crate::api::response::Response;
 
 /// Default number of items on a page.
 const PAGE: usize = 100;
-/// Most items on one page.
+/// Maximum number of items on a page.
 const MOST: usize = 10_000;
-/// How many items are in one piece of a streamed list.
+/// Number of items per chunk of a streamed list.
 const CHUNK: usize = 1_000;
 
 /// Some rows of a list, and the cursor for the next ones.
@@ -59,7 +59,7 @@ fn list_query(head: &Head) -> Result<ListQuery> {
             Some(limit) => Some(limit),
             None => {
                 return Err(
-                    BadRequest::BadQuery { name: "limit", what: format!("at most {MOST}, or 0 for all") }.into()
+                    BadRequest::BadQuery { name: "limit", what: format!("must be at most {MOST}, or 0 for all") }.into()
                 );
             }
         },
@@ -69,45 +69,44 @@ fn list_query(head: &Head) -> Result<ListQuery> {
     Ok(ListQuery { limit, after: head.param("after").filter(|after| !after.is_empty()).map(position) })
 }
 
-/// The part of a name that a list is searched for.
+/// Returns the `search` parameter.
 pub(super) fn search(call: &Call) -> Search {
     Search::new(call.head.param("search").unwrap_or_default())
 }
 
-/// How many rows are wanted, if the list is asked for in the one other order that it has. Such a list has no next page.
+/// Returns the row limit if the client requested the list's alternative order. A sorted list has only one page.
 pub(super) fn sorted(call: &Call, order: &str) -> Result<Option<usize>> {
     let Some(asked) = call.head.param("sort").filter(|asked| !asked.is_empty()) else { return Ok(None) };
     let query = list_query(&call.head)?;
     if asked != order {
-        return Err(BadRequest::BadQuery { name: "sort", what: format!("the only order is {order}") }.into());
+        return Err(BadRequest::BadQuery { name: "sort", what: format!("the only supported order is {order}") }.into());
     }
     if query.after.is_some() {
-        return Err(BadRequest::BadQuery { name: "after", what: "a sorted list has one page".to_owned() }.into());
+        return Err(BadRequest::BadQuery { name: "after", what: "a sorted list has only one page".to_owned() }.into());
     }
     Ok(Some(query.limit.unwrap_or(MOST)))
 }
 
-/// The reply with the first rows of a sorted list.
+/// Responds with the first rows of a sorted list.
 pub(super) fn top<T: Serialize>(items: impl Iterator<Item = T>, total: usize) -> Response {
     Response::ok(&Page { items: items.collect(), next: None, total: Some(total) })
 }
 
-/// The reply with a list that is always short. Its items have their fields in alphabetical order.
+/// Responds with a list that is always short. The fields of its items are in alphabetical order.
 pub(super) fn whole<T: Serialize>(items: Vec<T>) -> Response {
     Response::ok(&serde_json::json!(Page { total: Some(items.len()), items, next: None }))
 }
 
-/// How a cursor begins that holds the hex digits of a name.
+/// The prefix of a cursor that is a hex-encoded name.
 const HEX: &str = "0x";
 
-/// The cursor after the row with this key. It has letters and digits only, so that a client that does not encode it
-/// still sends it unchanged.
+/// Returns the cursor after the row with this key. It is alphanumeric, so it survives clients that do not URL-encode it.
 pub(super) fn cursor(key: &str) -> String {
     let plain = key.bytes().all(|byte| byte.is_ascii_alphanumeric()) && !key.starts_with(HEX);
     if plain { key.to_owned() } else { format!("{HEX}{}", hex(key.as_bytes())) }
 }
 
-/// The key in a cursor. Any other text is a key itself.
+/// Decodes a cursor. Text that is not a cursor is used as the key itself.
 pub(super) fn position(cursor: &str) -> String {
     let digits = cursor
         .strip_prefix(HEX)
@@ -121,7 +120,7 @@ pub(super) fn position(cursor: &str) -> String {
     bytes.and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_else(|| cursor.to_owned())
 }
 
-/// The reply with a list. `rows` returns the rows after a cursor; `total` is `None` where a filter makes it unknown.
+/// Responds with a page or a stream. `rows` returns the rows after a cursor; `total` is `None` if a filter hides it.
 pub(super) fn response<T: Serialize + 'static>(
     call: &Call,
     total: Option<usize>,
@@ -183,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cursor_survives_a_url_that_nobody_encoded() {
+    fn cursors_need_no_url_encoding() {
         for key in ["ann", "ann+1@corp", "4F2C-1", "a b&c=%41", "S\u{f6}hne", "0x61", "x"] {
             let cursor = cursor(key);
             assert!(cursor.bytes().all(|byte| byte.is_ascii_alphanumeric()), "{cursor}");

@@ -1,4 +1,4 @@
-//! The handlers of `/api/v1`. They translate requests into commands or queries, and the results into replies.
+//! The handlers of `/api/v1`. They translate requests into commands or queries, and the results into responses.
 
 pub(super) mod account;
 pub(super) mod attention;
@@ -38,7 +38,7 @@ use crate::api::response::Response;
 use crate::api::router::Result;
 use crate::api::{Call, consistency, shown};
 
-/// The query parameter that asks for texts that are meant for people alone.
+/// The query parameter that requests texts formatted for people.
 pub(super) const PLAIN: &str = "plain";
 
 /// The OpenAPI document of this API.
@@ -46,7 +46,7 @@ pub(super) fn openapi(_call: &Call) -> Result {
     Ok(Response::ok(&super::openapi::document()))
 }
 
-/// Adds the age of the state to a stale reply.
+/// Adds the age of the state to the response of a stale read.
 pub(super) fn with_age(call: &Call, response: Response) -> Result {
     match &call.view {
         Some(view) if consistency(&call.head)? == Consistency::Stale => {
@@ -57,20 +57,19 @@ pub(super) fn with_age(call: &Call, response: Response) -> Result {
 }
 
 impl Call {
-    /// The body as JSON, and the bytes that the idempotency key is bound to.
+    /// Reads the body as JSON. Also returns the raw bytes, which the idempotency key is bound to.
     async fn json<T: DeserializeOwned>(&mut self) -> Result<(T, bytes::Bytes)> {
         let body = self.body.read(&self.head, self.cx.limits.body_bytes).await?;
         Ok((schema::read(&body)?, body))
     }
 
-    /// The body as JSON, if there is one.
+    /// Like [`Call::json`], but allows an empty body.
     async fn json_or_none<T: DeserializeOwned>(&mut self) -> Result<(Option<T>, bytes::Bytes)> {
         let body = self.body.read(&self.head, self.cx.limits.body_bytes).await?;
         if body.is_empty() { Ok((None, body)) } else { Ok((Some(schema::read(&body)?), body)) }
     }
 
-    /// Reads and ignores the body of a request that needs none, such as `{}`. Refuses one that is compressed or too
-    /// large.
+    /// Discards the body of a request that needs none, such as `{}`. A compressed or oversized body is still rejected.
     async fn no_body(&mut self) -> Result<()> {
         check_encoding(&self.head)?;
         self.body.read(&self.head, self.cx.limits.login_bytes).await?;
@@ -78,7 +77,7 @@ impl Call {
     }
 }
 
-/// The reply to a successful request that has no result.
+/// Returns 204 No Content.
 fn done() -> Response {
     Response::empty(StatusCode::NO_CONTENT)
 }
@@ -91,10 +90,10 @@ fn bad_body(what: impl Into<String>) -> ApiError {
     BadRequest::BadBody { what: what.into() }.into()
 }
 
-/// A query parameter with a date, as a day.
+/// Parses a query parameter as a date.
 fn date(call: &Call, name: &'static str) -> Result<Option<Day>> {
     let Some(text) = call.head.param(name) else { return Ok(None) };
-    let bad = || BadRequest::BadQuery { name, what: format!("{:?} is no date such as 2026-11-22", shown(text)) };
+    let bad = || BadRequest::BadQuery { name, what: format!("expected a date such as 2026-11-22, not {:?}", shown(text)) };
     let date = text.parse::<chrono::NaiveDate>().map_err(|_no_date| bad())?;
     let days = date.signed_duration_since(chrono::NaiveDate::default()).num_days();
     Ok(Some(Day(u32::try_from(days).map_err(|_before_1970| bad())?)))

@@ -1,4 +1,4 @@
-//! Pools.
+//! Handlers for pools.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ use crate::api::native::schema::{self, QuotaWord};
 use crate::api::response::Response;
 use crate::api::submit::needs_upgrade;
 
-/// Most slaves in the `slaves_used_bytes` of one reply.
+/// Maximum number of slaves in the `slaves_used_bytes` of one response.
 const SLAVES: usize = 10_000;
 
 pub(in crate::api::native) fn list(call: &Call) -> Result {
@@ -56,13 +56,13 @@ fn quota(value: &QuotaWord) -> Result<Quota> {
         QuotaWord::Bytes(bytes) => Ok(Quota::Bytes(*bytes)),
         QuotaWord::Text(text) if text.trim().eq_ignore_ascii_case("max") => Ok(Quota::Max),
         QuotaWord::Text(text) => {
-            let wanted = || format!("quota is a number of bytes, \"50MB\" or \"MAX\", not {text:?}");
+            let wanted = || format!("quota must be a number of bytes, a size such as \"50MB\", or \"MAX\", not {text:?}");
             quantity::bytes(text).map(Quota::Bytes).map_err(|_reason| bad_body(wanted()))
         }
     }
 }
 
-/// The members of a pool: `*` means all slaves. GUIDs are kept as they are written.
+/// Parses the members of a pool, where `*` means all slaves. GUIDs keep their case.
 fn slaves(names: &[String]) -> Members {
     let named = names.iter().filter(|name| *name != "*").map(|name| SlaveId::from(name.trim()));
     Members { all: names.iter().any(|name| name == "*"), named: named.collect() }

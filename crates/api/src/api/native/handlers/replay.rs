@@ -1,4 +1,4 @@
-//! `replay=30d` in a dry run: what the change would have meant in the last days.
+//! Replays recent usage under a previewed change (`replay=30d` in a dry run), to show what effect it would have had.
 
 use std::sync::Arc;
 
@@ -24,33 +24,33 @@ use crate::api::request::Head;
 use crate::api::submit::Preview;
 
 const REPLAY: &str = "replay";
-/// The license that a new one would take the place of.
+/// The query parameter that names the license that a new one would replace.
 const INSTEAD_OF: &str = "instead_of";
-/// Most pools and stacks that are listed, the stacks first.
+/// Maximum number of listed stacks and pools. Stacks come first.
 const METERS: usize = 100;
 
-/// Whether a request asks for a replay.
+/// Returns true if the request asks for a replay.
 pub(in crate::api::native) fn is_asked(head: &Head) -> bool {
     head.param(REPLAY).is_some() || head.param(INSTEAD_OF).is_some()
 }
 
-/// How many days before today a request wants replayed.
+/// Returns the number of days to replay.
 pub(super) fn days(call: &Call) -> Result<Option<u32>> {
     if !is_asked(&call.head) {
         return Ok(None);
     }
     let bad = |what: String| ApiError::from(BadRequest::BadQuery { name: REPLAY, what });
-    // No replay implies a dry run: version 0.1 would ignore it, and make the change.
+    // `replay` does not imply a dry run, because a 0.1 node would ignore it and apply the change.
     if !call.head.dry_run || !call.route.query.contains(&REPLAY) {
-        return Err(bad("only for a change of a pool or a license, under /api/v1/dry-run/".to_owned()));
+        return Err(bad("only supported for pool and license changes under /api/v1/dry-run/".to_owned()));
     }
     call.caller().must(Right::View)?;
     let days = call.head.param(REPLAY).and_then(|text| text.strip_suffix('d')?.parse().ok());
     let days = days.filter(|days| (1..=MAX_RETENTION_DAYS).contains(days));
-    days.map(Some).ok_or_else(|| bad(format!("a number of days from 1d to {MAX_RETENTION_DAYS}d")))
+    days.map(Some).ok_or_else(|| bad(format!("expected a number of days from 1d to {MAX_RETENTION_DAYS}d")))
 }
 
-/// Replays so many days under the change that the request's handler has previewed.
+/// Replays the last `days` days under the change that the handler has previewed.
 pub(super) async fn answer(call: &Call, days: u32) -> Result<Replay> {
     let unchanged = || Preview { before: call.view().clone(), after: call.view().clone(), starts: None };
     let Preview { before, after: View { state: mut after, .. }, starts } =
@@ -65,7 +65,7 @@ pub(super) async fn answer(call: &Call, days: u32) -> Result<Replay> {
     let (from, last) = (before.state.calendar.today.back(days), before.state.heads.seq);
     // A license that is replaced must not count for the rest of its last day either.
     let as_of = starts.or(call.head.param(INSTEAD_OF).map(|_| after.now));
-    // The turn goes with the work, which continues if the request is cancelled.
+    // The lock moves into the task, which keeps running if the request is cancelled.
     let turn = call.cx.audit_turn.clone().lock_owned().await;
     let work = tokio::task::spawn_blocking(move || {
         if let Some(at) = as_of {
@@ -86,7 +86,7 @@ pub(super) async fn answer(call: &Call, days: u32) -> Result<Replay> {
     if replay.notes.is_empty() {
         replay
             .notes
-            .push("The change makes no difference to today's quotas and seats, or to where bytes count.".to_owned());
+            .push("The change makes no difference to today's quotas and seats, or to the pools that usage counts against.".to_owned());
     }
     if let Some(starts) = starts {
         replay.notes.insert(0, format!("Replayed with the licenses that would be valid from {starts}."));
@@ -106,7 +106,7 @@ fn of_volume(before: &View, after: &State, from: Day) -> Replay {
         let would = over.iter().filter(|day| day.used.is_over()).count();
         let was = over.iter().filter(|day| day.was_over).count();
         let before = if would == was { "as before".to_owned() } else { format!("instead of {was}") };
-        notes.push(format!("The {kind} {name} would have been over on {}, {before}.", in_words(would)));
+        notes.push(format!("The {kind} {name} would have been over its quota on {}, {before}.", in_words(would)));
         notes.extend(
             violation.map(|day| format!("The pool {name} would have been in violation from the end of {day}.")),
         );
@@ -118,19 +118,19 @@ fn of_volume(before: &View, after: &State, from: Day) -> Replay {
     }
     days.sort_by_key(|one| one.day);
     if replayed.meters.len() > METERS {
-        notes.push(format!("The change touches {} pools and stacks; {METERS} are listed.", replayed.meters.len()));
+        notes.push(format!("The change affects {} pools and stacks; {METERS} are listed.", replayed.meters.len()));
     }
     if replayed.unpooled_bytes > 0 {
-        notes.push(format!("{} more would have come from slaves in no pool.", human(replayed.unpooled_bytes)));
+        notes.push(format!("{} more would have come from slaves without a pool.", human(replayed.unpooled_bytes)));
     }
     let (old, new) = (&before.state.pools, &after.pools);
     if replayed.days_without_slaves > 0 && (old.by_slave != new.by_slave || old.catch_all != new.catch_all) {
         let days = in_words(replayed.days_without_slaves as usize);
-        notes.push(format!("On {days}, bytes are not known by slave, and do not move with a slave to another pool."));
+        notes.push(format!("On {days}, usage is not known per slave, so it does not move to another pool with a slave."));
     }
     let known = before.state.usage.days.get_min().map_or(today, |(day, _)| *day);
     if known > from && !notes.is_empty() {
-        notes.push(format!("Volume is known only from {known} on."));
+        notes.push(format!("Usage is known only since {known}."));
     }
     Replay { from: from.into(), to: today.into(), days, seats: Vec::new(), notes }
 }
@@ -138,13 +138,13 @@ fn of_volume(before: &View, after: &State, from: Day) -> Replay {
 fn add_seats(replay: &mut Replay, replayed: &SeatReplay, may_see_who: bool) {
     for (seat_type, Shrunk { seats, granted, refused, .. }) in &replayed.types {
         replay.notes.push(format!(
-            "With the seats of {seat_type} at {seats}, {refused} of the {granted} that were granted would have been \
-             refused or had to wait."
+            "If the seat count of {seat_type} had been {seats}, {refused} of the {granted} granted requests would have \
+                 been refused or queued."
         ));
     }
     let refused: u64 = replayed.types.values().map(|shrunk| shrunk.refused).sum();
     if refused > 0 && !may_see_who {
-        replay.notes.push("To see whose they were you need the right read_journal.".to_owned());
+        replay.notes.push("Listing these requests requires the `read_journal` right.".to_owned());
         return;
     }
     if refused > MAX_LISTED_REFUSALS as u64 {
@@ -160,12 +160,12 @@ fn add_seats(replay: &mut Replay, replayed: &SeatReplay, may_see_who: bool) {
     }));
 }
 
-/// What else the change does.
+/// Returns notes on effects of the change that a replay cannot simulate.
 fn not_replayed(before: &State, after: &State) -> Vec<String> {
     let mut notes = Vec::new();
     for new in after.seats.types.values() {
         if before.seats.types.get(&new.name).is_none_or(|old| old.count < new.count || old.workers < new.workers) {
-            notes.push(format!("The seat type {} grows. Requests that were refused are not replayed.", new.name));
+            notes.push(format!("The seat type {} gains seats. Requests that were refused are not replayed.", new.name));
         }
     }
     if license::seats(before) != license::seats(after) {

@@ -1,4 +1,4 @@
-//! Seat types: their licenses, rules, reservations, queues and history.
+//! Handlers for seat types: their licenses, rules, reservations, queues and history.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +23,7 @@ use crate::api::response::Response;
 use crate::api::shown;
 use crate::auth::AuthError;
 
-/// How many days of history are returned by default: a month.
+/// The default number of days of history: one month.
 const DAYS: u32 = 31;
 
 pub(in crate::api::native) fn list_types(call: &Call) -> Result {
@@ -41,7 +41,7 @@ pub(in crate::api::native) fn get_type(call: &Call) -> Result {
     one(&call.view().state, call.name(0))
 }
 
-/// Refuses callers that may neither view the cluster nor take seats. All others may see the seat types.
+/// Checks that the caller may view the cluster or take seats, either of which allows seeing the seat types.
 pub(super) fn may_see(call: &Call) -> Result<()> {
     let caller = call.caller();
     if caller.may(Right::View) || caller.may(Right::TakeSeats) {
@@ -95,7 +95,7 @@ fn one(state: &State, name: &str) -> Result {
 }
 
 fn principal(text: &str) -> Result<Principal> {
-    Principal::parse(text).ok_or_else(|| bad_body(format!("{:?} is neither user:NAME nor group:NAME", shown(text))))
+    Principal::parse(text).ok_or_else(|| bad_body(format!("expected user:NAME or group:NAME, not {:?}", shown(text))))
 }
 
 fn principals(texts: &[String]) -> Result<Set<Principal>> {

@@ -1,4 +1,4 @@
-//! The proof that a seat is held under a vendor's licenses.
+//! Issues signed proofs that a seat is held under a vendor's licenses.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -17,18 +17,18 @@ use crate::api::native::schema::{SEAT_PROOF_TITLE, SeatProof, SeatStatement, Sig
 use crate::api::pipeline::consistency;
 use crate::api::response::Response;
 
-/// Longest nonce, in hex digits.
+/// Maximum length of a nonce in hex digits.
 const NONCE_DIGITS: usize = 128;
 
 pub(in crate::api::native) fn get(call: &Call) -> Result {
     let id = call.number()?;
     let bad = |name, what: String| Err(BadRequest::BadQuery { name, what }.into());
     if consistency(&call.head)? == Consistency::Stale {
-        return bad("consistency", "a proof is always of the present".to_owned());
+        return bad("consistency", "a proof requires a linearizable read".to_owned());
     }
     let nonce = call.head.param("nonce").unwrap_or_default();
     if nonce.len() > NONCE_DIGITS || !nonce.bytes().all(|digit| digit.is_ascii_hexdigit()) {
-        return bad("nonce", format!("at most {NONCE_DIGITS} hex digits"));
+        return bad("nonce", format!("expected at most {NONCE_DIGITS} hex digits"));
     }
     let state = &call.view().state;
     let session = seat::own_session(state, &call.caller().actor, id).map_err(ApiError::Refused)?;
@@ -40,7 +40,7 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
         signature: STANDARD.encode(signer.sign(statement.as_bytes()).map_err(failed)?),
         statement,
         certificate: signer.certificate().to_owned(),
-        authority: signer.authority().ok_or_else(|| failed("ca.pem lacks the issuer of node.pem"))?.to_owned(),
+        authority: signer.authority().ok_or_else(|| failed("ca.pem does not contain the issuer of node.pem"))?.to_owned(),
         licenses: basis.licenses.into_iter().chain(basis.renewals).filter_map(signed_claims).collect(),
     };
     Ok(Response::ok(&proof).with("cache-control", "no-store"))
@@ -65,7 +65,8 @@ fn statement(state: &State, session: &Session, nonce: &str, basis: &Basis<'_>) -
     }
 }
 
-/// Only of a license that is bound to sites: any other could be installed wherever its key is trusted.
+/// Returns the claims of a license only if it is bound to sites. Any other license could be copied from the proof and
+/// installed wherever its key is trusted.
 fn signed_claims(license: &License) -> Option<SignedClaims> {
     let envelope = license.program().and_then(|_| Envelope::parse(&license.text).ok())?;
     let (payload, signature) = envelope.signed();

@@ -1,4 +1,4 @@
-//! Slaves and messages.
+//! Handlers for slaves and messages.
 
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::{Name, hex};
@@ -17,7 +17,7 @@ use crate::api::native::fast_json::write;
 use crate::api::native::schema;
 use crate::api::response::Response;
 
-/// What slaves can be sorted by.
+/// The supported sort orders for slaves.
 pub(in crate::api::native) const ORDERS: [(&str, SlaveOrder); 4] = [
     ("label", SlaveOrder::Label),
     ("used", SlaveOrder::Used),
@@ -68,7 +68,7 @@ pub(in crate::api::native) fn list(call: &Call) -> Result {
         let (name, descending) = sort.strip_prefix('-').map_or((sort, false), |name| (name, true));
         let (_, order) = ORDERS.into_iter().find(|(known, _)| *known == name).ok_or_else(|| BadRequest::BadQuery {
             name: "sort",
-            what: format!("{}; - in front reverses it", ORDERS.map(|(name, _)| name).join(", ")),
+            what: format!("expected one of {}, with a leading - for reverse order", ORDERS.map(|(name, _)| name).join(", ")),
         })?;
         let (first, total) = filter.sorted(state, (order, descending), list::sorted(call, sort)?.unwrap_or_default());
         return Ok(list::top(first.into_iter().map(slave), total));

@@ -1,4 +1,4 @@
-//! Sources: what agents read of other license servers.
+//! Handlers for sources, which are other license servers that agents monitor.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,18 +24,18 @@ use crate::api::response::Response;
 use crate::api::submit::needs_upgrade;
 use crate::api::{refusal_messages, shown};
 
-/// How many days of history a request gets that names no first one.
+/// The default number of days of history.
 const DAYS: u32 = 30;
 
 pub(in crate::api::native) async fn report(call: &mut Call) -> Result {
     let (report, body) = call.json::<schema::SourceReport>().await?;
     if report.kind == SourceKind::Other {
-        return Err(bad_body(format!("kind is one of {}", SourceKind::WORDS.join(", "))));
+        return Err(bad_body(format!("kind must be one of {}", SourceKind::WORDS.join(", "))));
     }
     let description = match (&report.licenses, &report.meters, report.problem) {
         (Some(licenses), Some(meters), _) => Some(description(licenses, meters)),
         (None, None, Some(_)) => None,
-        _ => return Err(bad_body("give both licenses and meters, or neither and a problem")),
+        _ => return Err(bad_body("a reading must have either both licenses and meters, or a problem")),
     };
     upgraded(call)?;
     if let Some(refusal) = refuse_other_source(call).await? {
@@ -54,8 +54,8 @@ pub(in crate::api::native) async fn report(call: &mut Call) -> Result {
     call.submit(Command::Source(SourceCommand::Report { source, description, reading }), &body).await.map(|_| done())
 }
 
-/// The reply to an account that is bound to another source. Nothing is proposed, because an agent that is set up
-/// wrongly would leave a record every minute.
+/// Rejects an account that is bound to another source. Nothing is proposed, because a misconfigured agent would add a
+/// journal record every minute.
 async fn refuse_other_source(call: &mut Call) -> Result<Option<Response>> {
     let (user, asked) = (call.caller().actor.user.clone(), Name::from(call.name(0)));
     let other = |state: &State| own_source(state, &user).filter(|own| **own != asked).cloned();
@@ -65,11 +65,11 @@ async fn refuse_other_source(call: &mut Call) -> Result<Option<Response>> {
     // The binding may just have been corrected on another node.
     let fresh = call.cx.replica.view(Consistency::Linearizable, call.head.deadline).await?;
     let Some(own) = other(&fresh.state) else { return Ok(None) };
-    // Released agents expect the code that the rules give.
+    // Released agents expect the same code as for the corresponding refusal.
     let numbers = refusal_messages::refusal(&Refusal::NotAllowed { needs: Right::ReportUsage }).numbers;
     let error = schema::ErrorDetail {
         code: numbers.code().into(),
-        message: format!("this user is bound to {}, and may not report on the source {}", shown(&own), shown(&asked)),
+        message: format!("this user is bound to {}, and cannot report on source {}", shown(&own), shown(&asked)),
         numbers: numbers.numbers(),
         hint: "bind the user to this source: `quartermaster user edit USER --source NAME`".to_owned(),
         done: schema::Done::No,
@@ -85,7 +85,7 @@ pub(in crate::api::native) async fn forget(call: &mut Call) -> Result {
 
 fn upgraded(call: &Call) -> Result<&State> {
     let state = &*call.view().state;
-    if state.rules < RULES_7 { Err(needs_upgrade("a source").into()) } else { Ok(state) }
+    if state.rules < RULES_7 { Err(needs_upgrade("using sources").into()) } else { Ok(state) }
 }
 
 fn description(licenses: &[schema::SourceLicense], meters: &[schema::SourceMeter]) -> Description {
@@ -107,7 +107,7 @@ fn description(licenses: &[schema::SourceLicense], meters: &[schema::SourceMeter
     };
     let mut all =
         Description { licenses: licenses.iter().map(license).collect(), meters: meters.iter().map(meter).collect() };
-    // Another order is no change.
+    // Sort, so that a different order does not count as a change.
     all.licenses.sort_by(|one, other| one.id.cmp(&other.id));
     all.meters.sort_by(|one, other| one.name.cmp(&other.name));
     all
@@ -154,8 +154,8 @@ pub(in crate::api::native) fn days(call: &Call) -> Result {
     Ok(list::top(rows.into_iter(), total))
 }
 
-/// Each license once, however many sources have it. Copies that differ are listed apart, so that no source can hide
-/// what another one says of a license.
+/// Lists each license once, however many sources have it. Copies that differ are listed separately, so that one source
+/// cannot hide what another reports.
 pub(in crate::api::native) fn licenses(call: &Call) -> Result {
     let total = watched(&call.view().state).len();
     list::response(call, Some(total), |view, after, limit| {
@@ -246,7 +246,7 @@ fn meter(Meter { name, unit, daily, limit }: &Meter) -> schema::SourceMeter {
     schema::SourceMeter { name, unit, daily: *daily, limit: *limit, used: None, read_at: None }
 }
 
-/// An event, as the journal shows it.
+/// Converts a source event to its API form.
 pub(in crate::api::native) fn event(event: SourceEvent) -> schema::Event {
     let source = event.source().to_string();
     match event {

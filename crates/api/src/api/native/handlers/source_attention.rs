@@ -1,4 +1,4 @@
-//! What needs attention on sources.
+//! Attention items about sources: expiring licenses, meters near their limit, and failed readings.
 
 use quartermaster_core::domain::source::Source;
 use quartermaster_core::domain::state::State;
@@ -9,13 +9,13 @@ use quartermaster_types::duration::rough;
 use crate::api::native::schema::{AttentionItem, Severity, Topic, amount_text};
 use crate::health::{Advice as _, item, with_name};
 
-/// From which share of its limit a meter is nearly full, in percent.
+/// The percentage of its limit at which a meter is nearly full.
 const NEARLY_FULL: u128 = 90;
-/// After how long without a reading a source is listed, so that a single failure is not.
+/// How long a source must be unreadable before it is listed, so that a single failure is ignored.
 const UNREAD_MS: u64 = 3 * 60_000;
 
-/// At most `per_kind` items of each kind, and one for the rest. Without a leader no reading arrives, which says nothing
-/// of the sources.
+/// Returns at most `per_kind` items of each kind, plus one that summarizes the rest. Without a leader no readings arrive,
+/// so unread sources are not listed then.
 pub(super) fn items(state: &State, has_leader: bool, per_kind: usize) -> Vec<AttentionItem> {
     let mut all = Vec::new();
     for (name, source) in &state.sources {
@@ -27,14 +27,14 @@ pub(super) fn items(state: &State, has_leader: bool, per_kind: usize) -> Vec<Att
     for alike in all.chunk_by(|(_, one), (_, other)| one.kind == other.kind) {
         items.extend(alike.iter().take(per_kind).map(|(_, one)| one.clone()));
         items.extend(alike.get(per_kind).map(|(_, next)| {
-            let text = format!("{} more like this on sources", alike.len() - per_kind);
+            let text = format!("{} more source items like this", alike.len() - per_kind);
             item(next.severity, Topic::Source, &next.kind, text).next("see all sources", "source list")
         }));
     }
     items
 }
 
-/// An item, and its place among those of its kind.
+/// An item with its sort key within its kind.
 type Ranked = (u64, AttentionItem);
 
 fn about(name: &str, severity: Severity, kind: &str, text: &str, step: &str) -> AttentionItem {
@@ -64,7 +64,7 @@ fn of_meters(name: &str, source: &Source, now: Moment) -> impl Iterator<Item = R
         let percent = u128::from(used) * 100 / u128::from(limit.max(1));
         let (severity, kind) = match percent {
             _ if used > limit => (Severity::Warn, "source_over_limit"),
-            // A gauge may stay at its limit for good.
+            // A gauge can legitimately stay at its limit.
             NEARLY_FULL.. if meter.daily => (Severity::Warn, "source_runs_out"),
             NEARLY_FULL.. => (Severity::Info, "source_near_limit"),
             _ => return None,
@@ -72,7 +72,7 @@ fn of_meters(name: &str, source: &Source, now: Moment) -> impl Iterator<Item = R
         let [used, limit] = [used, limit].map(|amount| amount_text(amount, &meter.unit));
         let text = format!("{} is at {used} of {limit}", meter.name);
         let rank = u64::MAX - u64::try_from(percent).unwrap_or(u64::MAX);
-        Some((rank, about(name, severity, kind, &text, "use less there, or raise the limit")))
+        Some((rank, about(name, severity, kind, &text, "reduce usage on that server, or raise the limit")))
     })
 }
 
@@ -81,7 +81,7 @@ fn unread(name: &str, source: &Source, now: Moment) -> Option<Ranked> {
         let text = format!("no agent has reported on it for {}", span(source.tried, now));
         about(name, Severity::Warn, "source_silent", &text, "start its agent, or forget the source")
     } else if !source.problem.is_empty() && source.read.is_none_or(|read| read.plus_ms(UNREAD_MS) < now) {
-        let text = format!("it cannot be read ({})", source.problem.replace('_', " "));
+        let text = format!("the agent cannot read it ({})", source.problem.replace('_', " "));
         about(name, Severity::Warn, "source_failing", &text, "run `source check` on its agent's machine")
     } else {
         return None;

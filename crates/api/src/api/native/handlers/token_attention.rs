@@ -1,4 +1,4 @@
-//! API tokens that need attention, because they are in use and expire soon.
+//! Attention items about API tokens that are in use and expire soon.
 
 use quartermaster_core::domain::account::token_use::expiring;
 use quartermaster_core::domain::account::user::{Right, Token};
@@ -19,7 +19,7 @@ pub(super) fn items(state: &State, caller: &Caller, max_named: usize) -> Vec<Att
     if others > 0 {
         let text =
             format!("{}API tokens in use that expire soon: {others}", if items.is_empty() { "" } else { "more " });
-        let step = "whoever manages users can list and replace them";
+        let step = "a user with the `manage_users` right can list and replace them";
         items.push(item(Severity::Warn, Topic::Token, KIND, text).next(step, "token list"));
     }
     items

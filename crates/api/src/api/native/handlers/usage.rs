@@ -1,4 +1,4 @@
-//! Receives usage reports: one, or many at once.
+//! `POST /usage`: accepts usage reports, singly or in batches. This is the hot path of the API.
 
 use std::collections::BTreeMap;
 use std::mem::discriminant;
@@ -22,22 +22,23 @@ use crate::api::request::Head;
 use crate::api::request_metrics::RequestMetrics;
 use crate::api::response::Response;
 
-/// A request with this header wants to know the members' URLs. They are in the reply's header of this name. The headers
-/// below come with it.
+/// A client sends this header to request the members' URLs, which are returned in a response header of the same name,
+/// along with the headers below.
 const NODES: &str = "quartermaster-nodes";
 /// The cluster's id.
 const CLUSTER: &str = "quartermaster-cluster";
-/// The ids of the clusters that it was restored from, the newest first.
+/// The ids of the clusters that this one was restored from, newest first.
 const RESTORED_FROM: &str = "quartermaster-restored-from";
-/// The last record that all kept backups have.
+/// The last record that every retained backup contains.
 const BACKUP: &str = "quartermaster-backup";
 
-/// Names the cluster for a holder of a seat that asks, so that it notices a restore: ids of seats are then given anew.
+/// Adds the cluster id if the client requested it. A seat holder uses it to detect a restore, after which seat ids are
+/// reused.
 pub(super) fn with_cluster(response: Response, head: &Head, state: &State) -> Response {
     if head.header(NODES).is_some() { response.with(CLUSTER, &state.cluster_id) } else { response }
 }
 
-/// Reports: JSON as one request, `application/x-ndjson` as a stream of lines.
+/// Handles a JSON body as one batch, and `application/x-ndjson` as a stream.
 pub(in crate::api::native) async fn report(call: &mut Call) -> Result {
     if call.head.header("content-type").is_some_and(is_lines) {
         return usage_stream::start(call);
@@ -55,10 +56,11 @@ pub(in crate::api::native) async fn report(call: &mut Call) -> Result {
     .await
 }
 
-/// An agent keeps what it reported until a backup has it, and sends it again to a cluster that was restored without it.
+/// Handles reports from an agent, and adds the headers that it needs to survive a restore. An agent keeps its reports
+/// until a backup contains them, and resends them to a cluster that was restored without them.
 async fn report_of_agent(call: &mut Call, reports: ReportBatch, body: &[u8], nodes: &str) -> Result {
     let interval_ms = call.view().state.settings.report_interval_ms;
-    // without reports, the agent asks whether the cluster was restored: only a majority can tell
+    // An empty request asks whether the cluster was restored, which a stale node might not know.
     let consistency = if reports.is_empty() { Consistency::Linearizable } else { Consistency::Stale };
     let response = submit(call, reports, body, |results, next| {
         write::usage_reply(&schema::UsageAnswer { results, next_report_in_ms: next.unwrap_or(interval_ms) })
@@ -67,7 +69,7 @@ async fn report_of_agent(call: &mut Call, reports: ReportBatch, body: &[u8], nod
     let response = response.with(NODES, nodes);
     let view = match call.cx.replica.view(consistency, call.head.deadline).await {
         Ok(view) => view,
-        // the reports are counted, whatever becomes of this node now
+        // The reports have been counted, so missing headers must not turn the response into an error.
         Err(_) if consistency == Consistency::Stale => return Ok(response),
         Err(error) => return Err(error.into()),
     };
@@ -81,24 +83,24 @@ async fn report_of_agent(call: &mut Call, reports: ReportBatch, body: &[u8], nod
     })
 }
 
-/// The URLs of the cluster's members, separated by spaces.
+/// Returns the members' URLs, separated by spaces.
 fn node_urls(members: &[MemberStatus]) -> String {
     let urls: Vec<&str> =
         members.iter().map(|member| member.member.api.as_str()).filter(|url| url.is_ascii()).collect();
     urls.join(" ")
 }
 
-/// Whether a body of this content type has one JSON value on each line.
+/// Returns true if this content type has one JSON value per line.
 fn is_lines(kind: &str) -> bool {
     let contains = |text: &[u8]| kind.as_bytes().windows(text.len()).any(|part| part.eq_ignore_ascii_case(text));
     contains(b"ndjson") || contains(b"jsonl")
 }
 
-/// The start of every body with many reports, without whitespace.
+/// The prefix of a batch, ignoring whitespace. `reports` is the only field of a batch, so it always comes first.
 const MANY: &[u8] = b"{\"reports\"";
 
-/// Reads one report, or `{"reports":[…]}`. The field tells them apart: it is the only one of its body, so it comes
-/// first.
+/// Parses a single report or a batch. The fast parser handles the common form; anything else falls back to serde, which
+/// also produces the error messages.
 fn parse(body: &[u8]) -> Result<ReportBatch> {
     read::reports(body).map_or_else(|| parse_any(body).map(ReportBatch::from), Ok)
 }
@@ -109,7 +111,7 @@ fn parse_any(body: &[u8]) -> Result<Vec<Report>> {
     let reports = if many { schema::read::<schema::Reports>(body)?.reports } else { vec![schema::read(body)?] };
     if reports.len() > MAX_REPORTS_PER_INTENT {
         return Err(bad_body(format!(
-            "at most {MAX_REPORTS_PER_INTENT} reports at once; stream more as application/x-ndjson"
+            "a request can have at most {MAX_REPORTS_PER_INTENT} reports; stream larger batches as application/x-ndjson"
         )));
     }
     reports.into_iter().map(translate).collect()
@@ -117,9 +119,9 @@ fn parse_any(body: &[u8]) -> Result<Vec<Report>> {
 
 pub(super) fn translate(report: schema::Report) -> Result<Report> {
     if report.rows.len() > MAX_ROWS_PER_REPORT {
-        return Err(bad_body(format!("at most {MAX_ROWS_PER_REPORT} rows in a report")));
+        return Err(bad_body(format!("a report can have at most {MAX_ROWS_PER_REPORT} rows")));
     }
-    let time = report.time.as_deref().map(moment).transpose().map_err(|error| bad_body(format!("time: {error}")))?;
+    let time = report.time.as_deref().map(moment).transpose().map_err(|error| bad_body(format!("invalid time: {error}")))?;
     let text = |text: Option<schema::InternedText>| text.unwrap_or_default().0;
     Ok(Report {
         slave: report.slave.0,
@@ -148,8 +150,8 @@ pub(super) fn translate(report: schema::Report) -> Result<Report> {
     })
 }
 
-/// Submits all reports of a request, or of a stream's piece, as one intent. `render` gets the result of each report,
-/// and when to report again.
+/// Submits the reports of a request, or of one chunk of a stream, as a single intent. `render` receives the result of
+/// each report and the delay until the next one is due.
 pub(super) async fn submit<T>(
     call: &mut Call,
     reports: ReportBatch,
@@ -166,7 +168,7 @@ pub(super) async fn submit<T>(
         state.slaves.prefetch_reporters(&counted);
     }
     let mut results = Vec::with_capacity(counted.len());
-    // Most reports of a request have the same status and pool.
+    // Most reports in a request share their status and pool, so look these up once per run.
     for uniform in
         counted.chunk_by(|one, next| discriminant(&one.status) == discriminant(&next.status) && one.pool == next.pool)
     {
@@ -181,7 +183,7 @@ pub(super) async fn submit<T>(
     Ok(render(results, next))
 }
 
-/// The result of a report. `clear` is a placement history that is known to have no violation, if there is one.
+/// Builds the result of one report. `clear` caches a placement history that is known to be free of violations.
 fn result<'a>(
     counted: &'a CountedReport<'_>,
     pool: Option<&'a Name>,
@@ -196,7 +198,7 @@ fn result<'a>(
         ReportStatus::Duplicate => slave().and_then(|slave| slave.pool).and_then(|uid| pool_name(state, uid)),
         ReportStatus::Refused(_) => None,
     };
-    // Slaves are not looked up while none of them can have warnings.
+    // Skip the slave lookup unless some pool has warnings.
     let suspect = if state.pools.has_warnings { slave().filter(|slave| *clear != Some(slave.placement)) } else { None };
     let violating = suspect.is_some_and(|slave| {
         let warnings = warning::of_slave(state, slave).len();
@@ -219,14 +221,14 @@ fn result<'a>(
     }
 }
 
-/// The features that a violation disables. Every reply lists them until the violation is over.
+/// Returns the features that a violation disables. Every response lists them until the violation ends.
 fn disabled_features(state: &State) -> BTreeMap<String, bool> {
     let features = Features::when(state, true);
     let off = features.iter().filter(|(_, status)| *status == FeatureStatus::DisabledDueToViolation);
     off.map(|(name, _)| (name.to_string(), false)).collect()
 }
 
-/// Counts reports with the same status and pool in the metrics.
+/// Updates the metrics for a run of reports with the same status and pool.
 fn count(uniform: &[CountedReport<'_>], pool: Option<&Name>, metrics: &RequestMetrics) {
     let (status, _, _) = report_status(&uniform[0].status);
     metrics.record_reports(status, uniform.len());
@@ -238,8 +240,8 @@ fn count(uniform: &[CountedReport<'_>], pool: Option<&Name>, metrics: &RequestMe
     }
 }
 
-/// When to report again. Each slave has its own offset within the interval, so that they do not all report at once
-/// after a restart. It is at least half an interval from now. For several slaves, it is the earliest of their times.
+/// Returns the delay until the next report, which is at least half an interval. Each slave has a fixed offset within the
+/// interval, so that they do not all report at once after a restart. For several slaves, the earliest time is used.
 fn next_report<'a>(slaves: impl Iterator<Item = &'a str>, state: &State) -> Option<u64> {
     let interval = state.settings.report_interval_ms.max(1);
     let soonest = (state.now.0 + interval / 2) % interval;
@@ -257,7 +259,7 @@ mod tests {
 
     use super::*;
 
-    /// Values of every kind, plain and not.
+    /// JSON values of every type, both valid and invalid.
     const VALUES: [&str; 24] = [
         "\"web-001\"",
         "\"/var/log/nginx/access-01.log\"",
@@ -319,7 +321,7 @@ mod tests {
         )
     }
 
-    /// A batch as text: equal batches may have different dictionaries.
+    /// Formats a batch for comparison, because equal batches may have different dictionaries.
     fn debug_text(batch: Option<ReportBatch>) -> String {
         format!("{batch:?}")
     }
@@ -328,7 +330,7 @@ mod tests {
         #![proptest_config(ProptestConfig { cases: 4_000, failure_persistence: None, ..ProptestConfig::default() })]
 
         #[test]
-        fn what_is_read_at_once_is_what_serde_reads(body in body()) {
+        fn the_fast_parser_agrees_with_serde(body in body()) {
             if let Some(reports) = read::reports(body.as_bytes()) {
                 let expected = parse_any(body.as_bytes()).map(ReportBatch::from).ok();
                 prop_assert_eq!(debug_text(expected), debug_text(Some(reports)));
@@ -337,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn usual_reports_are_read_at_once_and_others_by_serde() {
+    fn the_fast_parser_handles_common_reports_and_declines_others() {
         let one = concat!(
             r#"{"slave":"S1","sequence":7,"time":"2026-11-22T06:00:00Z","#,
             r#""rows":[{"bytes":5,"sourcetype":"syslog","host":"h"}]}"#

@@ -1,4 +1,4 @@
-//! Receives usage reports as a stream of lines. Results are sent in order while more lines arrive.
+//! Accepts usage reports as an NDJSON stream. Results are sent in order while further lines are still arriving.
 
 use std::sync::Arc;
 
@@ -11,24 +11,23 @@ use tokio::time::Instant;
 use super::usage::{submit, translate};
 use super::{Call, Result, bad_body};
 use crate::api::error::{ApiError, BadRequest};
-use crate::api::native::schema;
-use crate::api::refusal_messages;
+use crate::api::native::{errors, schema};
 use crate::api::request::{Body, Head, check_encoding};
 use crate::api::response::Response;
 
-/// How many reports of a stream go into one intent.
+/// Maximum number of reports per intent.
 const CHUNK_REPORTS: usize = 1_000;
-/// How many bytes of a stream's lines go into one intent.
+/// Number of buffered bytes at which the input is split into lines at the latest.
 const CHUNK_BYTES: usize = 512 << 10;
-/// How many pieces can have results waiting for a client that sends everything before it reads.
+/// Maximum number of buffered result chunks, for clients that send the whole stream before they read the response.
 const RESULTS_WAITING: usize = 256;
 
-/// Reads the stream in the background, splits it into lines and submits them in pieces.
+/// Starts the response, and spawns a task that reads the stream and submits its reports in chunks.
 pub(super) fn start(call: &mut Call) -> Result {
     check_encoding(&call.head)?;
     let body = call.body.take();
     let mut head = Head::clone(&call.head);
-    // A stream is many intents, and each report has its own key, so one key for all of them would have no meaning.
+    // A stream becomes many intents, so one key cannot cover it. Reports are deduplicated individually instead.
     head.headers.remove("idempotency-key");
     let own = Call {
         cx: call.cx.clone(),
@@ -52,7 +51,7 @@ pub(super) fn start(call: &mut Call) -> Result {
     Ok(Response::stream("application/x-ndjson", Box::pin(chunks)))
 }
 
-/// A line of a stream: a report, or why it is not valid.
+/// A line of a stream: either a report or a parse error.
 enum Line {
     Report(Box<Report>),
     Bad { number: u64, what: String },
@@ -63,18 +62,19 @@ struct Lines {
     results: mpsc::Sender<std::io::Result<Bytes>>,
     number: u64,
     chunk: Vec<Line>,
-    /// When to report again: after the interval, or before.
+    /// The delay until the next report is due, at most one interval.
     next_ms: u64,
 }
 
 impl Lines {
     async fn run(&mut self, mut body: Body) -> Result<()> {
-        let (mut rest, mut total) = (BytesMut::new(), 0);
+        let mut rest = BytesMut::new();
+        let mut total = 0;
         loop {
             body.set_deadline(Instant::now() + self.call.cx.limits.chunk);
             let Some(chunk) = body.next().await? else { break };
             if total == 0 && matches!(*chunk, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) {
-                return Err(bad_body("reports are streamed in UTF-8, and this is UTF-16"));
+                return Err(bad_body("the stream must be UTF-8, not UTF-16"));
             }
             total += chunk.len();
             if total > self.call.cx.limits.stream_bytes {
@@ -106,7 +106,7 @@ impl Lines {
             let parsed = schema::read::<schema::Report>(line).map_err(ApiError::from);
             self.chunk.push(match parsed.and_then(translate) {
                 Ok(report) => Line::Report(Box::new(report)),
-                Err(error) => Line::Bad { number, what: describe(&error) },
+                Err(error) => Line::Bad { number, what: errors::message(&self.call.head, &error) },
             });
             if self.chunk.len() >= CHUNK_REPORTS {
                 self.flush().await?;
@@ -147,15 +147,17 @@ impl Lines {
         }
     }
 
-    /// Sends the last line: when to report again, or what stopped the stream. Reports with a result line were counted.
+    /// Sends the final line: the delay until the next report, or the error that ended the stream. The status code has
+    /// already been sent, so this is the only way to report an error.
     async fn finish(&self, end: Result<()>) {
         let last = match end {
             Ok(()) => serde_json::json!({"next_report_in_ms": self.next_ms}),
             Err(error) => {
                 let unknown = matches!(&error, ApiError::Unavailable(error) if !error.surely_not_done());
+                let message = errors::message(&self.call.head, &error);
                 serde_json::json!({"error": {
-                    "code": "stream_ended", "message": describe(&error), "numbers": {"line": self.number},
-                    "hint": "send the reports without a result line again: none is counted twice",
+                    "code": "stream_ended", "message": message, "numbers": {"line": self.number},
+                    "hint": "resend the reports that have no result line; none will be counted twice",
                     "done": if unknown { "unknown" } else { "no" },
                 }})
             }
@@ -164,7 +166,7 @@ impl Lines {
     }
 }
 
-/// One result line for each line of a stream: the result of its report, or what is wrong with it.
+/// Formats one result line for each input line: the report's result, or its parse error.
 fn result_lines(
     lines: Vec<Option<(u64, String)>>,
     results: Vec<schema::ReportResult<'_>>,
@@ -184,14 +186,4 @@ fn result_lines(
         text.push(b'\n');
     }
     text
-}
-
-fn describe(error: &ApiError) -> String {
-    match error {
-        ApiError::BadRequest(BadRequest::BadBody { what }) => what.clone(),
-        ApiError::BadRequest(other) => format!("{other:?}"),
-        ApiError::Unavailable(error) => error.to_string(),
-        ApiError::Refused(refusal) => refusal_messages::refusal(refusal).message,
-        other => format!("{other:?}"),
-    }
 }

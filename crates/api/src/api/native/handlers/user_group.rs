@@ -1,4 +1,4 @@
-//! Groups of users, and the rights of users.
+//! Handlers for user groups and for the rights of users.
 
 use std::collections::BTreeMap;
 
@@ -75,7 +75,7 @@ pub(in crate::api::native) async fn edit(call: &mut Call) -> Result {
     let name = call.name(0).to_owned();
     let (request, body) = call.json::<schema::UserGroupChanges>().await?;
     if let Some(both) = request.add.iter().find(|user| request.remove.contains(user)) {
-        return Err(bad_body(format!("{} stands under add and under remove", crate::api::shown(both))));
+        return Err(bad_body(format!("{} is listed in both add and remove", crate::api::shown(both))));
     }
     let (add, remove) = (names(request.add), names(request.remove));
     let command = UserCommand::EditUserGroup { name: name.as_str().into(), add, remove };

@@ -1,4 +1,4 @@
-//! Events, as the journal API shows them. There is no `_` arm.
+//! Converts journal events to their API form. No match has a `_` arm, so a new event must be added here.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
@@ -18,7 +18,7 @@ use crate::api::native::handlers::source;
 use crate::api::native::schema::{self, Event as Shown, EventTerm};
 use crate::api::refusal_messages;
 
-/// The names of pools are taken from `state`.
+/// Converts an event, taking the names of pools from `state`.
 #[expect(clippy::too_many_lines, reason = "one arm for each event, and no `_` arm")]
 pub(super) fn event(event: Event, state: &State) -> Shown {
     let texts = |names: Vec<Name>| names.into_iter().map(Into::into).collect();

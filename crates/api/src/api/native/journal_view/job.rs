@@ -1,4 +1,4 @@
-//! Events about jobs, as the journal API shows them.
+//! Converts job events to their API form.
 
 use quartermaster_core::domain::job::{JobEvent, Kind};
 use quartermaster_core::domain::time::Moment;

@@ -1,5 +1,5 @@
-//! Records, as the journal API shows them: everything but secrets. A license's text is shown as its hash;
-//! passwords and tokens are not shown. There is no `_` arm.
+//! Converts journal records to their API form, without secrets: passwords and tokens are omitted, and a license's text is
+//! replaced by its hash. No match has a `_` arm.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
@@ -23,7 +23,7 @@ use quartermaster_core::projection::about::about;
 use super::schema::{self, CredentialKind, JournalRecord, KeyAlgorithm, RecordClass, RecordedRefusal};
 use crate::api::refusal_messages::{self, RefusalMessage};
 
-/// One record, as it was stored and decoded. The names of pools are taken from `state`.
+/// Converts a decoded record, taking the names of pools from `state`.
 pub fn record(stored: &Stored, record: &Record, state: &State) -> JournalRecord {
     let (events, refused, repeats) = match &record.outcome {
         Outcome::Done(_) | Outcome::Counted(_) => {

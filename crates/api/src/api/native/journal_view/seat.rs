@@ -1,4 +1,4 @@
-//! Events about seats, as the journal API shows them. A token is shown only by its id. There is no `_` arm.
+//! Converts seat events to their API form. Tokens appear only as ids. No match has a `_` arm.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
@@ -51,7 +51,7 @@ pub(super) fn event(event: SeatEvent) -> Event {
     }
 }
 
-/// A type's rules, as responses have them.
+/// Converts a seat type's rules to their API form.
 pub fn rules(rules: &SeatRules) -> schema::SeatRules {
     let names = |names: &Set<Principal>| names.iter().map(ToString::to_string).collect();
     schema::SeatRules {
