@@ -53,8 +53,11 @@ impl Note {
     /// Verifies the signature and returns the signing node. Its certificate must have been valid at `at` (Unix seconds).
     pub(super) fn signer(&self, authority: &str, at: u64) -> Result<PeerName, VerifyError> {
         let certificate = armored(CERTIFICATE, &self.certificate);
-        verify_statement(authority, &certificate, self.body.as_bytes(), &self.signature, at)
-            .map_err(|error| invalid(format!("invalid signature: the file was modified, or was not signed by a node of this CA ({error})")))
+        verify_statement(authority, &certificate, self.body.as_bytes(), &self.signature, at).map_err(|error| {
+            invalid(format!(
+                "invalid signature: the file was modified, or was not signed by a node of this CA ({error})"
+            ))
+        })
     }
 
     /// The values of all fields with this name.

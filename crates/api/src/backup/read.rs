@@ -160,7 +160,8 @@ fn parse_head(bytes: &[u8]) -> Result<Head, BackupError> {
 }
 
 fn json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, BackupError> {
-    serde_json::from_slice(bytes).map_err(|error| changed(format!("the file is not a backup, or it is damaged: {error}")))
+    serde_json::from_slice(bytes)
+        .map_err(|error| changed(format!("the file is not a backup, or it is damaged: {error}")))
 }
 
 /// Returns the database file name of an entry, or `None` if the name could escape the directory.
@@ -170,7 +171,9 @@ fn database_file(name: &str) -> Option<&str> {
 
 fn copy(from: impl Read, to: &Path, chunk: &mut [u8], mut seen: impl FnMut(u64)) -> Result<Hash, BackupError> {
     let mut to = match OpenOptions::new().write(true).create_new(true).mode(0o600).open(to) {
-        Err(error) if error.kind() == ErrorKind::AlreadyExists => return Err(changed("the backup contains a duplicate file")),
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+            return Err(changed("the backup contains a duplicate file"));
+        }
         file => file.map_err(BackupError::Write)?,
     };
     let mut from = Hashing::new(from);
@@ -183,7 +186,8 @@ fn copy(from: impl Read, to: &Path, chunk: &mut [u8], mut seen: impl FnMut(u64))
 
 fn verify(authority: Option<&str>, by: &Signature, signed: &[u8], made: u64) -> Result<Option<PeerName>, BackupError> {
     let bytes = STANDARD.decode(&by.signature).map_err(|error| changed(format!("malformed signature: {error}")))?;
-    verify_signature(&by.certificate, signed, &bytes).map_err(|error| changed(format!("the backup was modified: {error}")))?;
+    verify_signature(&by.certificate, signed, &bytes)
+        .map_err(|error| changed(format!("the backup was modified: {error}")))?;
     check_dates(&by.certificate, made).map_err(|why| changed(format!("invalid signature: {why}")))?;
     let signer = authority.map(|authority| verify_statement(authority, &by.certificate, signed, &bytes, made));
     signer.transpose().map_err(|error| BackupError::OtherAuthority(error.to_string()))

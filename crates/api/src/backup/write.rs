@@ -20,7 +20,8 @@ pub fn write(head: &Head, dir: &Path, signer: &Signer, mut to: impl Write) -> io
     let mut files = Vec::new();
     for file in fs::read_dir(dir)? {
         let file = file?;
-        let name = file.file_name().into_string().map_err(|_name| io::Error::other("a file name is not valid UTF-8"))?;
+        let name =
+            file.file_name().into_string().map_err(|_name| io::Error::other("a file name is not valid UTF-8"))?;
         files.push((name, file.metadata()?.len()));
     }
     files.sort();

@@ -93,7 +93,8 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
         let text = format!("node {} was removed from the cluster: stop it and use another node", cluster.node);
         add("node_removed", text, "remove it from the clients' address lists");
     } else if let Some(ms) = cluster.quorum_lost_ms {
-        let text = format!("no majority has confirmed a leader for {} s: the cluster does not accept writes", ms / 1_000);
+        let text =
+            format!("no majority has confirmed a leader for {} s: the cluster does not accept writes", ms / 1_000);
         add("no_majority", text, MAJORITY);
     } else if cluster.leader.is_none() {
         let text = "no leader is known: the cluster has no quorum, or an election is in progress".to_owned();

@@ -22,24 +22,33 @@ fn fills_up(member: &Member) -> Option<AttentionItem> {
         1 => "in about a day".to_owned(),
         days => format!("in about {days} days"),
     };
-    let then = if forecast.drops_records { "the oldest usage records will be dropped early" } else { "the node will stop" };
+    let then =
+        if forecast.drops_records { "the oldest usage records will be dropped early" } else { "the node will stop" };
     let (name, rate) = (&member.name, human(forecast.bytes_per_day));
-    let text = format!("the disk of {name} is too small for the retention period: at {rate} a day it will be full {when}, and {then}");
+    let text = format!(
+        "the disk of {name} is too small for the retention period: at {rate} a day it will be full {when}, and {then}"
+    );
     Some(warning("disk_fills_up", text).next(MAKE_ROOM, SET_LIMIT))
 }
 
 fn nearly_full(member: &Member) -> Option<AttentionItem> {
     let (free, total) = member.disk_free_bytes.zip(member.disk_total_bytes)?;
     (free < FREE_BYTES.max(total / 10)).then(|| {
-        warning("disk_nearly_full", format!("node {} has only {} of {} free disk space", member.name, human(free), human(total)))
-            .next(MAKE_ROOM, SET_LIMIT)
+        warning(
+            "disk_nearly_full",
+            format!("node {} has only {} of {} free disk space", member.name, human(free), human(total)),
+        )
+        .next(MAKE_ROOM, SET_LIMIT)
     })
 }
 
 fn skipped_merges(member: &Member) -> Option<AttentionItem> {
     member.skips_merges.then(|| {
-        warning("merges_skipped", format!("node {} does not have enough disk space to compact its journal", member.name))
-            .next(MAKE_ROOM, SET_LIMIT)
+        warning(
+            "merges_skipped",
+            format!("node {} does not have enough disk space to compact its journal", member.name),
+        )
+        .next(MAKE_ROOM, SET_LIMIT)
     })
 }
 

@@ -117,6 +117,7 @@ fn refused(refusal: &Refusal) -> ErrorMessage {
     }
 }
 
+#[expect(clippy::too_many_lines, reason = "one arm for each error, and no `_` arm")]
 fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorMessage {
     let bad = StatusCode::BAD_REQUEST;
     match bad_request {

@@ -11,7 +11,7 @@ use crate::api::MAX_IDEMPOTENCY_KEY_BYTES;
 use crate::api::Needs;
 use crate::api::router::{Route, Schema, Shape, one};
 
-/// What a dry run adds to its answer on request.
+/// The fields that a dry run adds to its response on request.
 const CHANGES: Shape = one::<DryRunChanges>();
 const REPLAY: Shape = one::<DryRunReplay>();
 
@@ -38,7 +38,7 @@ pub fn document() -> Value {
         .map(|(name, schema)| (name, serde_json::to_value(schema).expect("a schema is plain JSON")))
         .collect();
     components.insert("Error".to_owned(), error_schema());
-    // The last form of each is what clients read from a newer node. No node sends it.
+    // The last variant of each is the client's fallback for data from a newer node. No node ever sends it.
     for name in ["Event", "EventTerm", "Term"] {
         components[name]["oneOf"].as_array_mut().map(Vec::pop);
     }
@@ -51,8 +51,8 @@ pub fn document() -> Value {
         "info": {
             "title": "Quartermaster",
             "version": env!("CARGO_PKG_VERSION"),
-            "description": "A high-availability license master: licenses, stacks, pools, slaves and usage, \
-                            answered alike by every node.",
+            "description": "A high-availability license master. It manages licenses, stacks, pools, slaves and usage, \
+                 and every node gives the same responses.",
             "license": {"name": "Apache-2.0", "identifier": "Apache-2.0"},
         },
         "security": [{"bearer": []}, {"basic": []}],
@@ -67,8 +67,8 @@ pub fn document() -> Value {
     })
 }
 
-/// Writes times, dates and states where they are used, so that they stay strings in generated clients. Also replaces
-/// `oneOf` by `anyOf`: a term of a license may match more than one of its forms.
+/// Inlines the schemas of times, dates and states, so that they remain strings in generated clients. Also replaces
+/// `oneOf` with `anyOf`, because a license term may match more than one variant.
 fn simplify(schema: &mut Value, words: &Map<String, Value>) {
     match schema {
         Value::Object(members) => {
@@ -127,10 +127,9 @@ fn parameters(route: &Route) -> Vec<Value> {
         json!({"name": name, "in": "query", "description": says, "schema": schema})
     }));
     if !route.reads() {
-        let says =
-            "only say what would happen: nothing is changed, and the response is marked by Quartermaster-Dry-Run";
+        let says = "Preview the request without changing anything. The response has a Quartermaster-Dry-Run header.";
         all.push(json!({"name": "dry_run", "in": "query", "description": says, "schema": {"type": "boolean"}}));
-        let says = "in a dry run: add the fields of DryRunChanges to the response, if the caller has the right view";
+        let says = "In a dry run, add the fields of DryRunChanges to the response. Requires the view right.";
         all.push(json!({"name": "changes", "in": "query", "description": says, "schema": {"type": "boolean"}}));
         let header = |name: &str, says: &str, most: usize| {
             let schema = json!({"type": "string", "maxLength": most});
@@ -138,14 +137,18 @@ fn parameters(route: &Route) -> Vec<Value> {
         };
         all.push(header(
             "Idempotency-Key",
-            "two requests with the same key are the same request",
+            "Requests with the same key are applied only once.",
             MAX_IDEMPOTENCY_KEY_BYTES,
         ));
-        all.push(header("Quartermaster-Reason", "why it is done, for the audit trail", MAX_REASON_CHARS));
+        all.push(header(
+            "Quartermaster-Reason",
+            "The reason for the change, which is stored in the audit trail.",
+            MAX_REASON_CHARS,
+        ));
         if route.is_versioned {
             let conditions = [
-                ("If-Match", "only if the object still has this ETag, else 412; needs rules 7"),
-                ("If-None-Match", "*: only if the object does not exist, else 412; needs rules 7"),
+                ("If-Match", "Fail with 412 unless the object still has this ETag. Requires rules 7."),
+                ("If-None-Match", "With *, fail with 412 if the object already exists. Requires rules 7."),
             ];
             all.extend(conditions.map(
                 |(name, says)| json!({"name": name, "in": "header", "description": says, "schema": {"type": "string"}}),
@@ -155,28 +158,37 @@ fn parameters(route: &Route) -> Vec<Value> {
     all
 }
 
-/// The description and schema of a parameter that has a meaning of its own in this route.
+/// Returns the description and schema of a parameter whose meaning is specific to this route.
 fn of_route(route: &Route, name: &str) -> Option<(&'static str, Value)> {
     let (text, word) = (json!({"type": "string"}), |word| json!({"type": "string", "enum": [word]}));
     Some(match (route.docs.id, name) {
-        ("listPools", "sort") => ("the first `limit` by the part of their quota that is used", word("fullest")),
-        ("listMessages", "sort") => ("the worst `limit`, and the total", word("severity")),
-        ("listJournal", "from") => {
-            ("a date, or a time such as 2026-11-30T23:59; by default in the cluster's zone", text)
+        ("listPools", "sort") => {
+            ("Return the `limit` pools that have used the largest share of their quota.", word("fullest"))
         }
-        ("listJournal", "to") => ("up to and including this date or time", text),
-        ("listJournal", "object") => ("only records about the pool, license, slave, user or type with this name", text),
-        ("listJournal", "brief") => ("large records may come without their events", json!({"type": "boolean"})),
-        ("listJournal", "audit") => ("leave out usage reports and other bulk records", json!({"type": "boolean"})),
+        ("listMessages", "sort") => ("Return the `limit` most severe messages, and the total.", word("severity")),
+        ("listJournal", "from") => {
+            ("The earliest date or time, such as 2026-11-30T23:59. The default zone is the cluster's.", text)
+        }
+        ("listJournal", "to") => ("The latest date or time, inclusive.", text),
+        ("listJournal", "object") => {
+            ("Only records about the pool, license, slave, user or seat type with this name.", text)
+        }
+        ("listJournal", "brief") => ("Allow the events of large records to be omitted.", json!({"type": "boolean"})),
+        ("listJournal", "audit") => ("Omit usage reports and other bulk records.", json!({"type": "boolean"})),
         ("listSlaves", "sort") => {
             let orders: Vec<_> = ORDERS.iter().flat_map(|(name, _)| [(*name).to_owned(), format!("-{name}")]).collect();
-            ("the first `limit` in this order, and the total; - reverses it", json!({"type": "string", "enum": orders}))
+            (
+                "Return the first `limit` slaves in this order, and the total. A leading - reverses the order.",
+                json!({"type": "string", "enum": orders}),
+            )
         }
-        ("listSlaves", "name") => ("only those with this GUID or label; may be given several times", text),
-        ("listJournal", "search") => ("words that all occur in actor, command or about, in any case", text),
-        ("usageDays" | "usageTop" | "usageChanges", "pool") => ("only this pool; by slave or sourcetype", text),
-        ("usageTop", "day") => ("the license day; by default today", kind("from")),
-        ("usageChanges", "day") => ("the license day; by default yesterday", kind("from")),
+        ("listSlaves", "name") => ("Only slaves with this GUID or label. Can be repeated.", text),
+        ("listJournal", "search") => ("Words that must all occur in actor, command or about, ignoring case.", text),
+        ("usageDays" | "usageTop" | "usageChanges", "pool") => {
+            ("Only this pool. Its usage can be split by slave or sourcetype.", text)
+        }
+        ("usageTop", "day") => ("The license day. Defaults to today.", kind("from")),
+        ("usageChanges", "day") => ("The license day. Defaults to yesterday.", kind("from")),
         _ => return None,
     })
 }
@@ -184,28 +196,32 @@ fn of_route(route: &Route, name: &str) -> Option<(&'static str, Value)> {
 fn describe(name: &str) -> &'static str {
     match name {
         "at" => {
-            "the state as of this record, time or end of a day; see Quartermaster-At-Record and Quartermaster-At-Time"
+            "Read the state as of this record, time or date. See Quartermaster-At-Record and Quartermaster-At-Time."
         }
-        "explain" => "add the rule, its numbers, who held what, and what would have made the request pass",
-        "plain" => "word texts for people: they name what they are about, with rounded volumes and local times",
-        "limit" => "at most so many; 0 means all, streamed",
-        "after" => "begin after this: the last page's `next`",
-        "all" => "everything, streamed",
-        "consistency" => "linearizable (default), or stale: what this node has, with its age in Quartermaster-Age-Ms",
-        "slaves_after" => "begin slaves_used_bytes after this GUID: the last response's `slaves_next`",
-        "search" => "only those that have this in their name or label, in any case",
-        "nonce" => "hex digits that the proof repeats: random ones show that it is new",
-        "before" => "only records before this one",
-        "wait_ms" => "wait so long for the next record, at most 30000",
-        "from" => "the first license day, as 2026-11-22",
-        "replay" => "in a dry run: replay so many days, as 30d, and add the field of DryRunReplay to the response",
-        "instead_of" => "in a replay: leave out the installed license with this id",
-        "person" => "list only this user's refusals; may be given several times",
-        "anonymous" => "count refusals, and name nobody",
-        "short_excerpt" => "end the excerpt of the journal when the last day is final",
-        "to" => "the last license day",
-        "by" => "pool, stack, slave, sourcetype, host, source or index",
-        _ => "only those that have this",
+        "explain" => "Add the rule, its numbers, the state at that time, and what would have made the request pass.",
+        "plain" => "Format texts for people, with object names, rounded volumes and local times.",
+        "limit" => "The maximum number of items. 0 streams all items.",
+        "after" => "Start after this cursor, which is the previous page's `next`.",
+        "all" => "Stream all items.",
+        "consistency" => {
+            "linearizable (default), or stale to read this node's state, whose age is in Quartermaster-Age-Ms."
+        }
+        "slaves_after" => "Start slaves_used_bytes after this GUID, which is the previous response's `slaves_next`.",
+        "search" => "Only items whose name or label contains this text, ignoring case.",
+        "nonce" => "Hex digits to include in the proof. A random value shows that the proof is fresh.",
+        "before" => "Only records before this sequence number.",
+        "wait_ms" => "How long to wait for the next record, at most 30000.",
+        "from" => "The first license day, such as 2026-11-22.",
+        "replay" => {
+            "In a dry run, replay this many days, such as 30d, and add the field of DryRunReplay to the response."
+        }
+        "instead_of" => "In a replay, exclude the installed license with this id.",
+        "person" => "List only this user's refusals. Can be repeated.",
+        "anonymous" => "Count refusals without naming any users.",
+        "short_excerpt" => "End the journal excerpt as soon as the last day is final.",
+        "to" => "The last license day.",
+        "by" => "One of pool, stack, slave, sourcetype, host, source or index.",
+        _ => "Only items with this value.",
     }
 }
 
@@ -242,7 +258,7 @@ fn content(shape: Shape) -> Value {
         Shape::License | Shape::Text => return json!({"text/plain": {"schema": {"type": "string"}}}),
         Shape::OpenApi => json!({"type": "object"}),
         Shape::OneOrLines(schema) => {
-            let lines = "one of them on each line";
+            let lines = "One JSON object per line.";
             return json!({
                 "application/json": {"schema": reference(schema)},
                 "application/x-ndjson": {"schema": {"type": "string", "description": lines}},
@@ -254,7 +270,7 @@ fn content(shape: Shape) -> Value {
 
 fn responses(route: &Route) -> Value {
     let error = json!({
-        "description": "not done, or unknown: the body says which",
+        "description": "The request failed. The `done` field says whether a write may have taken effect.",
         "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Error"}}},
     });
     let mut responses = Map::from_iter([("default".to_owned(), error)]);
@@ -263,25 +279,26 @@ fn responses(route: &Route) -> Value {
             let good = |says: &str| {
                 let mut response = json!({"description": says, "content": content(shape)});
                 if route.is_versioned {
-                    let says = "the version of what can be edited, for If-Match; since rules 7";
+                    let says = "The object's version, for use in If-Match. Requires rules 7.";
                     response["headers"] = json!({"ETag": {"description": says, "schema": {"type": "string"}}});
                 }
                 response
             };
             if !route.reads() {
-                responses.insert("200".to_owned(), good("a preview, where dry_run was asked for"));
+                responses.insert("200".to_owned(), good("The result of a dry run."));
             }
-            responses.extend(route.docs.statuses.iter().map(|status| (status.as_str().to_owned(), good("done"))));
+            responses.extend(route.docs.statuses.iter().map(|status| (status.as_str().to_owned(), good("Success."))));
         }
         None => {
-            let mut changes = json!({"description": "a dry run with changes=true", "content": content(CHANGES)});
+            let mut changes =
+                json!({"description": "The result of a dry run with changes=true.", "content": content(CHANGES)});
             if route.query.contains(&"replay") {
                 let either = [CHANGES, REPLAY].map(|shape| content(shape)["application/json"]["schema"].take());
-                changes["description"] = json!("a dry run with changes=true or replay");
+                changes["description"] = json!("The result of a dry run with changes=true or replay.");
                 changes["content"]["application/json"]["schema"] = json!({"anyOf": either});
             }
             responses.insert("200".to_owned(), changes);
-            responses.insert("204".to_owned(), json!({"description": "done"}));
+            responses.insert("204".to_owned(), json!({"description": "Success."}));
         }
     }
     Value::Object(responses)
@@ -295,14 +312,14 @@ fn error_schema() -> Value {
             "type": "object",
             "required": ["code", "message", "numbers", "hint", "done"],
             "properties": {
-                "code": {"type": "string", "description": "for programs"},
-                "message": {"type": "string", "description": "for people"},
-                "numbers": {"type": "object", "description": "the numbers and names in the message; see Refusal"},
-                "hint": {"type": "string", "description": "what helps"},
+                "code": {"type": "string", "description": "A stable error code for programs."},
+                "message": {"type": "string", "description": "A description of the error for people."},
+                "numbers": {"type": "object", "description": "The numbers and names in the message. See Refusal."},
+                "hint": {"type": "string", "description": "A suggestion for resolving the error."},
                 "done": {
                     "type": "string",
                     "enum": ["no", "unknown"],
-                    "description": "whether a write surely did not happen",
+                    "description": "Whether a write was applied: no, or unknown if it may have been.",
                 },
             },
         }},
@@ -317,7 +334,7 @@ mod tests {
     use crate::api::native::routes::ROUTER;
 
     #[test]
-    fn every_documented_path_is_an_endpoint_and_every_reference_leads_somewhere() {
+    fn every_documented_path_exists_and_every_reference_resolves() {
         let document = document();
         let paths = document["paths"].as_object().expect("has paths");
         let mut operations = 0;
@@ -344,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn every_route_has_a_name_of_its_own_and_says_what_it_does() {
+    fn every_route_has_a_unique_id_and_a_summary() {
         for (at, route) in ROUTES.iter().enumerate() {
             assert!(!route.docs.summary.is_empty() && !route.docs.id.is_empty(), "{}", route.path);
             assert!(ROUTES[..at].iter().all(|other| other.docs.id != route.docs.id), "{}", route.docs.id);

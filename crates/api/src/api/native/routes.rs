@@ -346,10 +346,7 @@ pub static ROUTES: &[Route] = &[
         .quick()
         .statuses(CREATED),
     later("POST", "/api/v1/sessions/{id}/borrow", TAKE_SEATS, |call| Box::pin(session::borrow(call)))
-        .operation(
-            "borrowSession",
-            "Borrow your seat for offline use until a fixed time, and get a signed proof",
-        )
+        .operation("borrowSession", "Borrow your seat for offline use until a fixed time, and get a signed proof")
         .request(one::<schema::BorrowRequest>())
         .response(one::<schema::BorrowAnswer>()),
     now("GET", "/api/v1/sessions/{id}/proof", TAKE_SEATS, seat_proof::get)

@@ -137,7 +137,9 @@ pub(super) fn open<R: Read + Seek>(mut source: R, authority: &str) -> Result<Ope
 
 fn unreadable(error: io::Error) -> VerifyError {
     match error.kind() {
-        ErrorKind::InvalidData | ErrorKind::UnexpectedEof => invalid("the file is not a true-up report, or it is damaged"),
+        ErrorKind::InvalidData | ErrorKind::UnexpectedEof => {
+            invalid("the file is not a true-up report, or it is damaged")
+        }
         _other => invalid(format!("cannot read the report: {error}")),
     }
 }

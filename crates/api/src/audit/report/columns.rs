@@ -7,7 +7,8 @@ use super::table::{Column, Layout};
 /// Maximum number of printed rows per table, enough for one stack in the longest report.
 const PRINTED: usize = super::MAX_REPORT_DAYS as usize;
 
-const RECORD: Column = ("record", "The journal record with these numbers. Empty if there is none, as for the open day.");
+const RECORD: Column =
+    ("record", "The journal record with these numbers. Empty if there is none, as for the open day.");
 const DAY: Column = ("day", "The license day, from midnight to midnight in the cluster's time zone.");
 const STACK: Column = ("stack", "The stack, which combines all volume licenses of one type.");
 const USED: Column = (
@@ -25,7 +26,8 @@ const PEAK_HELD: Column =
     ("peak_held", "Peak number of seats held, including borrowed seats and seats taken on an earlier day.");
 const PEAK_WORKERS: Column = ("peak_workers", "Peak number of workers held.");
 const GRANTED: Column = ("granted", "Requests that were granted a seat immediately.");
-const SERVED: Column = ("served", "Requests that waited in the queue and then got a seat. These do not count as denials.");
+const SERVED: Column =
+    ("served", "Requests that waited in the queue and then got a seat. These do not count as denials.");
 const TRUE_DENIALS: Column = (
     "true_denials",
     "Requests that left the queue without a seat, or were refused because no seat or too few workers were free, the \
@@ -166,7 +168,10 @@ pub(super) static POOL_DAYS: Layout = Layout {
         USED,
         ("quota_bytes", "The pool's share of its stack's quota, as of the end of the day or when it was deleted."),
         OVER,
-        ("pool", "The pool's name. Pools are defined by the operator, and a pool can exceed its quota while its stack does not."),
+        (
+            "pool",
+            "The pool's name. Pools are defined by the operator, and a pool can exceed its quota while its stack does not.",
+        ),
         STACK,
     ],
 };
@@ -213,7 +218,10 @@ pub(super) static DAYS: Layout = Layout {
         DAY,
         ("reports", "Usage reports that were counted."),
         USED,
-        ("unpooled_bytes", "The part of the usage that came from slaves without a pool. It does not count against any stack."),
+        (
+            "unpooled_bytes",
+            "The part of the usage that came from slaves without a pool. It does not count against any stack.",
+        ),
         ("late_bytes", "The part of the usage that was reported after the day ended."),
         STATUS,
     ],

@@ -48,8 +48,10 @@ impl Excerpt {
     }
 
     pub(super) fn notes(&self) -> impl Iterator<Item = String> {
-        let old = |seq| format!("Records up to {seq} are from before rules 6: only the signature vouches for their rows.");
-        let short = |end: Chain| format!("{FILE} is shortened, so it cannot be checked against positions after {}.", end.seq);
+        let old =
+            |seq| format!("Records up to {seq} are from before rules 6: only the signature vouches for their rows.");
+        let short =
+            |end: Chain| format!("{FILE} is shortened, so it cannot be checked against positions after {}.", end.seq);
         self.too_old.map(old).into_iter().chain(self.end.map(short))
     }
 

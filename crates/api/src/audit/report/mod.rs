@@ -206,7 +206,9 @@ impl Report {
             scope, position, chain, trail, days, licenses, excerpt, refusals, refused_by_code, mut notes, ..
         } = self;
         if chain.head != position.audit {
-            return Err(invalid("the journal was modified: its audit records do not match the head of the audit chain"));
+            return Err(invalid(
+                "the journal was modified: its audit records do not match the head of the audit chain",
+            ));
         }
         let period = days.finish(&trail.state, &scope);
         let mut refused = Table::new(&columns::REFUSED);

@@ -66,10 +66,13 @@ pub(super) fn notes(period: &Period, scope: &Scope) -> Vec<String> {
     let mut notes = Vec::new();
     let with = |status| period.days.iter().filter(move |(_, facts)| facts.status == status).map(|(day, _)| day);
     if let Some(day) = with(Status::Provisional).chain(with(Status::Open)).next() {
-        notes.push(format!("Usage from {day} on is not final, because late reports are still accepted for those days."));
+        notes
+            .push(format!("Usage from {day} on is not final, because late reports are still accepted for those days."));
     }
     if let Some(day) = with(Status::AsClosed).next_back() {
-        notes.push(format!("Days marked as_closed (the latest is {day}) do not include reports that arrived after they closed."));
+        notes.push(format!(
+            "Days marked as_closed (the latest is {day}) do not include reports that arrived after they closed."
+        ));
     }
     let missing = (scope.from.0..=scope.to.0).map(Day).filter(|day| !period.days.contains_key(day));
     let (lost, down): (Vec<Day>, Vec<Day>) = missing.partition(|day| period.lost.iter().any(|days| days.contains(day)));
@@ -81,7 +84,9 @@ pub(super) fn notes(period: &Period, scope: &Scope) -> Vec<String> {
     }
     let unpooled: u128 = period.days.values().map(|facts| u128::from(facts.totals.unpooled_bytes)).sum();
     if unpooled > 0 {
-        notes.push(format!("{unpooled} bytes came from slaves without a pool and do not count against any stack. See days.csv."));
+        notes.push(format!(
+            "{unpooled} bytes came from slaves without a pool and do not count against any stack. See days.csv."
+        ));
     }
     match &scope.people {
         Some(people) if people.is_empty() => notes.push("Refusals are counted but not listed.".to_owned()),

@@ -67,7 +67,8 @@ impl Table {
     /// Returns a note if rows were omitted.
     pub(super) fn note(&self) -> Option<String> {
         let (file, left_out) = (self.layout.file, self.left_out);
-        (left_out > 0).then(|| format!("{file} is full, so its last {left_out} rows were omitted. Use a shorter period."))
+        (left_out > 0)
+            .then(|| format!("{file} is full, so its last {left_out} rows were omitted. Use a shorter period."))
     }
 }
 

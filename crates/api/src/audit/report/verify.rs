@@ -52,7 +52,9 @@ impl Verified {
         let (start, end) = self.covers;
         let seq = position.seq;
         if !(start..=end).contains(&seq) {
-            return Err(invalid(format!("the position is at record {seq}, but the report covers only records {start} to {end}")));
+            return Err(invalid(format!(
+                "the position is at record {seq}, but the report covers only records {start} to {end}"
+            )));
         }
         position.compare(self.heads.get(&seq).map(|audit| Found { audit: *audit, digest: None }))
     }

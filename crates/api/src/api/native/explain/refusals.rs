@@ -82,9 +82,11 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [format!("The {what} had been valid.")],
             [],
         ),
-        Refusal::OutOfRange { what, least, most, .. } => {
-            because("Each number must be within its range.", [format!("The value of {what} had been between {least} and {most}.")], [])
-        }
+        Refusal::OutOfRange { what, least, most, .. } => because(
+            "Each number must be within its range.",
+            [format!("The value of {what} had been between {least} and {most}.")],
+            [],
+        ),
         Refusal::RulesUnknown { current, newest, .. } => because(
             "The rules version can only increase, and every node must support it.",
             [format!("A version between {current} and {newest} had been requested.")],
@@ -102,9 +104,11 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             because("A key can be added only once.", [format!("Key {key} had not already been trusted.")], [Keys])
         }
         Refusal::NoSuchLicense { license } => missing("license", license, [Licenses]),
-        Refusal::LicenseExists { .. } => {
-            because("A license can be installed only once.", ["The license had not already been installed.".to_owned()], [Licenses])
-        }
+        Refusal::LicenseExists { .. } => because(
+            "A license can be installed only once.",
+            ["The license had not already been installed.".to_owned()],
+            [Licenses],
+        ),
         Refusal::LicenseExpired { expired } => because(
             "An expired license cannot be installed.",
             [format!("The request had arrived before {}.", time(*expired))],
@@ -117,7 +121,10 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
         ),
         Refusal::LastLicenseOfActiveGroup { group } => because(
             "The active group must keep at least one license.",
-            [format!("Group {group} had contained another license."), format!("A group other than {group} had been active.")],
+            [
+                format!("Group {group} had contained another license."),
+                format!("A group other than {group} had been active."),
+            ],
             [Licenses, Stacks],
         ),
         Refusal::BadStack { stack, .. } => because(
@@ -125,17 +132,19 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [format!("The license had named the group of stack {stack}.")],
             [Stacks],
         ),
-        Refusal::TrialUsed => because(
-            "A cluster can start only one trial.",
-            ["This had been the first trial.".to_owned()],
+        Refusal::TrialUsed => {
+            because("A cluster can start only one trial.", ["This had been the first trial.".to_owned()], [Licenses])
+        }
+        Refusal::LicenseRemovedForGood { .. } => because(
+            "A license's terms can forbid reinstalling it.",
+            ["The license had never been removed.".to_owned()],
             [Licenses],
         ),
-        Refusal::LicenseRemovedForGood { .. } => {
-            because("A license's terms can forbid reinstalling it.", ["The license had never been removed.".to_owned()], [Licenses])
-        }
-        Refusal::LicenseRevoked { .. } => {
-            because("A revoked license is never valid again.", ["The license had not been revoked.".to_owned()], [Licenses])
-        }
+        Refusal::LicenseRevoked { .. } => because(
+            "A revoked license is never valid again.",
+            ["The license had not been revoked.".to_owned()],
+            [Licenses],
+        ),
         Refusal::LicenseSuperseded { newest, .. } => because(
             "An older issue of a license cannot replace a newer one.",
             [format!("The license had been issue {newest} or later.")],
@@ -340,9 +349,11 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [format!("{actor} had used a password, a login or an unrestricted token.")],
             [],
         ),
-        Refusal::SeatNotGranted { id } => {
-            because("A queued request does not hold a seat yet.", [format!("Request {id} had been granted a seat.")], [Seat(*id)])
-        }
+        Refusal::SeatNotGranted { id } => because(
+            "A queued request does not hold a seat yet.",
+            [format!("Request {id} had been granted a seat.")],
+            [Seat(*id)],
+        ),
         Refusal::SeatIsBorrowed { id, user, until } => because(
             "A borrowed seat stays with its holder, unless it is released with even_borrowed.",
             [format!("{user} had not borrowed the seat until {}.", time(*until))],
@@ -400,7 +411,8 @@ fn no_seat(seat_type: &Name, actor: &Name, [count, held, kept, waiting]: [u64; 4
         conditions.push(format!("The licenses had provided {needed} seats of {seat_type} instead of {count}."));
         // A reserved seat that is returned stays reserved for its owner.
         if needed - count <= held {
-            conditions.push(format!("{} of the held seats had been returned, not counting reserved ones.", needed - count));
+            conditions
+                .push(format!("{} of the held seats had been returned, not counting reserved ones.", needed - count));
         }
     }
     if held < count && kept > 0 {

@@ -26,13 +26,19 @@ pub(super) const fn of_command(kind: Kind) -> &'static str {
         Kind::DeletePool => "A deleted pool's quota returns to its stack; its usage stays counted.",
         Kind::ReportUsage => "Each report is counted once, for its own day and its slave's pool, even above the quota.",
         Kind::MoveSlaves => "Moved slaves are removed from their previous pools in the same step.",
-        Kind::DescribeSource | Kind::ReadSource => "A source records what another license server reported. It grants nothing.",
+        Kind::DescribeSource | Kind::ReadSource => {
+            "A source records what another license server reported. It grants nothing."
+        }
         Kind::CountRefusals => "Refusals that an account repeats many times in a day are counted together.",
         Kind::ForgetSource => "Users who edit pools can forget a source.",
         Kind::EditSlave => "Users who edit pools can label a slave.",
         Kind::ForgetSlave => "A slave without usage on the current day can be forgotten.",
-        Kind::CreateUser | Kind::EditUser => "Users who manage users can grant only the rights that they have themselves.",
-        Kind::ChangePassword => "Users can change their own password. Changing another's requires the `manage_users` right.",
+        Kind::CreateUser | Kind::EditUser => {
+            "Users who manage users can grant only the rights that they have themselves."
+        }
+        Kind::ChangePassword => {
+            "Users can change their own password. Changing another's requires the `manage_users` right."
+        }
         Kind::DeleteUser => "A deleted user's tokens are revoked with the account.",
         Kind::PutRole => "Users who manage users can add their own rights to a role.",
         Kind::DeleteRole => "A role that is not in use can be deleted.",

@@ -72,7 +72,8 @@ fn limited_accounts(state: &State) -> Vec<AttentionItem> {
     let warning = |text: String| item(Severity::Warn, Topic::Cluster, "account_limited", text);
     let (mut limited, mut items) = (fair_use::limited(state), Vec::new());
     for (user, limit) in limited.by_ref().take(PER_KIND) {
-        let step = "check its requests; disable the user if its password was stolen, or fix the client and unlock the user";
+        let step =
+            "check its requests; disable the user if its password was stolen, or fix the client and unlock the user";
         let found = warning(format!("user {user} has reached its daily limit for {}", limit.what()));
         items.push(found.next(step, &format!("journal tail {}", option("--actor", user))));
     }
@@ -96,9 +97,12 @@ fn of_message(message: &MessageView) -> AttentionItem {
             let step = "see which pool used the most; adding a license before midnight avoids the warning";
             (Severity::Warn, Topic::Stack, step, "usage history --top".to_owned())
         }
-        Category::PoolOverQuota => {
-            (Severity::Warn, Topic::Pool, "check the top users; raising the quota before midnight avoids the warning", who)
-        }
+        Category::PoolOverQuota => (
+            Severity::Warn,
+            Topic::Pool,
+            "check the top users; raising the quota before midnight avoids the warning",
+            who,
+        ),
         Category::LimitExceeded => {
             (Severity::Warn, Topic::License, "reduce usage, or install a larger license", "license list".to_owned())
         }
@@ -171,7 +175,8 @@ fn add_forecast(items: &mut Vec<AttentionItem>, forecast: Vec<Item<'_>>, state: 
             }
             PER_KIND => {
                 items.push(
-                    item(severity, topic, kind, "the forecast has more items like this").next("see the forecast", "status -o json"),
+                    item(severity, topic, kind, "the forecast has more items like this")
+                        .next("see the forecast", "status -o json"),
                 );
             }
             _ => {}

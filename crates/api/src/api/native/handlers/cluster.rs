@@ -262,7 +262,8 @@ fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Memb
 
 pub(in crate::api::native) async fn create_ticket(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::NewTicket>().await?;
-    let hash = from_hex(&request.secret_hash).ok_or_else(|| bad_body("secret_hash must be a SHA-256 hash of 64 hex digits"))?;
+    let hash = from_hex(&request.secret_hash)
+        .ok_or_else(|| bad_body("secret_hash must be a SHA-256 hash of 64 hex digits"))?;
     let ttl_ms = request.ttl_ms.unwrap_or(TICKET_TTL_MS);
     let command = Command::Ticket(TicketCommand::Create(CreateTicket { hash, ttl_ms }));
     let answer = call.submit(command, &body).await?;

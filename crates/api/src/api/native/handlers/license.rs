@@ -101,7 +101,8 @@ fn one_key(state: &State, id: &str, status: StatusCode) -> Result {
 
 pub(in crate::api::native) async fn trust_key(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::NewKey>().await?;
-    let public = PublicKey::parse(&request.public_key).map_err(|error| bad_body(format!("invalid public key: {error}")))?;
+    let public =
+        PublicKey::parse(&request.public_key).map_err(|error| bad_body(format!("invalid public key: {error}")))?;
     let id = public.id();
     let answer = call.submit(Command::TrustKey(public.trusted(request.label.into())), &body).await?;
     one_key(&answer.view.state, &id, StatusCode::CREATED)
@@ -213,7 +214,8 @@ pub(in crate::api::native) fn list_licenses(call: &Call) -> Result {
 /// Installs a license. A preview also succeeds for a license that is already installed.
 pub(in crate::api::native) async fn install(call: &mut Call) -> Result {
     let body = call.body.read(&call.head, call.cx.limits.license_bytes).await?;
-    let text = &text::decode(&body).map_err(|error| bad_body(format!("a license must be text, but the body is {error}")))?;
+    let text =
+        &text::decode(&body).map_err(|error| bad_body(format!("a license must be text, but the body is {error}")))?;
     if call.head.dry_run {
         let found = call.read_license(text).await?;
         return match call.submit(Command::InstallLicense(Box::new(found.clone())), b"").await {

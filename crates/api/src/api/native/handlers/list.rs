@@ -58,9 +58,11 @@ fn list_query(head: &Head) -> Result<ListQuery> {
         Some(limit) => match usize::try_from(limit).ok().filter(|limit| *limit <= MOST) {
             Some(limit) => Some(limit),
             None => {
-                return Err(
-                    BadRequest::BadQuery { name: "limit", what: format!("must be at most {MOST}, or 0 for all") }.into()
-                );
+                return Err(BadRequest::BadQuery {
+                    name: "limit",
+                    what: format!("must be at most {MOST}, or 0 for all"),
+                }
+                .into());
             }
         },
         None if all => None,

@@ -93,7 +93,8 @@ fn bad_body(what: impl Into<String>) -> ApiError {
 /// Parses a query parameter as a date.
 fn date(call: &Call, name: &'static str) -> Result<Option<Day>> {
     let Some(text) = call.head.param(name) else { return Ok(None) };
-    let bad = || BadRequest::BadQuery { name, what: format!("expected a date such as 2026-11-22, not {:?}", shown(text)) };
+    let bad =
+        || BadRequest::BadQuery { name, what: format!("expected a date such as 2026-11-22, not {:?}", shown(text)) };
     let date = text.parse::<chrono::NaiveDate>().map_err(|_no_date| bad())?;
     let days = date.signed_duration_since(chrono::NaiveDate::default()).num_days();
     Ok(Some(Day(u32::try_from(days).map_err(|_before_1970| bad())?)))

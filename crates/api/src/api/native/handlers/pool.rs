@@ -56,7 +56,8 @@ fn quota(value: &QuotaWord) -> Result<Quota> {
         QuotaWord::Bytes(bytes) => Ok(Quota::Bytes(*bytes)),
         QuotaWord::Text(text) if text.trim().eq_ignore_ascii_case("max") => Ok(Quota::Max),
         QuotaWord::Text(text) => {
-            let wanted = || format!("quota must be a number of bytes, a size such as \"50MB\", or \"MAX\", not {text:?}");
+            let wanted =
+                || format!("quota must be a number of bytes, a size such as \"50MB\", or \"MAX\", not {text:?}");
             quantity::bytes(text).map(Quota::Bytes).map_err(|_reason| bad_body(wanted()))
         }
     }

@@ -84,9 +84,10 @@ pub(super) async fn answer(call: &Call, days: u32) -> Result<Replay> {
         add_seats(&mut replay, &seats, call.caller().may(Right::ReadJournal));
     }
     if replay.notes.is_empty() {
-        replay
-            .notes
-            .push("The change makes no difference to today's quotas and seats, or to the pools that usage counts against.".to_owned());
+        replay.notes.push(
+            "The change makes no difference to today's quotas and seats, or to the pools that usage counts against."
+                .to_owned(),
+        );
     }
     if let Some(starts) = starts {
         replay.notes.insert(0, format!("Replayed with the licenses that would be valid from {starts}."));
@@ -126,7 +127,9 @@ fn of_volume(before: &View, after: &State, from: Day) -> Replay {
     let (old, new) = (&before.state.pools, &after.pools);
     if replayed.days_without_slaves > 0 && (old.by_slave != new.by_slave || old.catch_all != new.catch_all) {
         let days = in_words(replayed.days_without_slaves as usize);
-        notes.push(format!("On {days}, usage is not known per slave, so it does not move to another pool with a slave."));
+        notes.push(format!(
+            "On {days}, usage is not known per slave, so it does not move to another pool with a slave."
+        ));
     }
     let known = before.state.usage.days.get_min().map_or(today, |(day, _)| *day);
     if known > from && !notes.is_empty() {

@@ -40,7 +40,10 @@ pub(in crate::api::native) fn get(call: &Call) -> Result {
         signature: STANDARD.encode(signer.sign(statement.as_bytes()).map_err(failed)?),
         statement,
         certificate: signer.certificate().to_owned(),
-        authority: signer.authority().ok_or_else(|| failed("ca.pem does not contain the issuer of node.pem"))?.to_owned(),
+        authority: signer
+            .authority()
+            .ok_or_else(|| failed("ca.pem does not contain the issuer of node.pem"))?
+            .to_owned(),
         licenses: basis.licenses.into_iter().chain(basis.renewals).filter_map(signed_claims).collect(),
     };
     Ok(Response::ok(&proof).with("cache-control", "no-store"))

@@ -68,7 +68,10 @@ pub(in crate::api::native) fn list(call: &Call) -> Result {
         let (name, descending) = sort.strip_prefix('-').map_or((sort, false), |name| (name, true));
         let (_, order) = ORDERS.into_iter().find(|(known, _)| *known == name).ok_or_else(|| BadRequest::BadQuery {
             name: "sort",
-            what: format!("expected one of {}, with a leading - for reverse order", ORDERS.map(|(name, _)| name).join(", ")),
+            what: format!(
+                "expected one of {}, with a leading - for reverse order",
+                ORDERS.map(|(name, _)| name).join(", ")
+            ),
         })?;
         let (first, total) = filter.sorted(state, (order, descending), list::sorted(call, sort)?.unwrap_or_default());
         return Ok(list::top(first.into_iter().map(slave), total));

@@ -121,7 +121,8 @@ pub(super) fn translate(report: schema::Report) -> Result<Report> {
     if report.rows.len() > MAX_ROWS_PER_REPORT {
         return Err(bad_body(format!("a report can have at most {MAX_ROWS_PER_REPORT} rows")));
     }
-    let time = report.time.as_deref().map(moment).transpose().map_err(|error| bad_body(format!("invalid time: {error}")))?;
+    let time =
+        report.time.as_deref().map(moment).transpose().map_err(|error| bad_body(format!("invalid time: {error}")))?;
     let text = |text: Option<schema::InternedText>| text.unwrap_or_default().0;
     Ok(Report {
         slave: report.slave.0,
