@@ -39,7 +39,7 @@ groups:
             expires in {{ if lt $value 172800.0 }}{{ $value | humanizeDuration }}{{ else }}{{ printf "round(vector(%f / 86400))" $value | query | first | value }} days{{ end }}
           description: &losses >-
             {{ range printf "max by (kind, name) (quartermaster_license_loss{cluster=%q,license=%q})" $labels.cluster $labels.license | query | sortByLabel "name" | sortByLabel "kind" -}}
-            {{ .Labels.kind }} {{ .Labels.name }}: {{ if eq .Labels.kind "quota_bytes" }}{{ humanize1024 .Value }}B{{ else }}{{ .Value }}{{ end }} less.
+            {{ .Labels.kind }} {{ .Labels.name }}: {{ if eq .Labels.kind "quota_bytes" }}{{ humanize1024 .Value }}B{{ else }}{{ .Value }}{{ end }} not covered.
             {{ end }}Install a renewal that covers it.
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#licenseexpiressoon'
       - alert: LicenseExpiresVerySoon
@@ -65,35 +65,35 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.kind }} {{ $labels.name }}: {{ $value | humanize }} more in use than licenses allow"
+          summary: "{{ $labels.kind }} {{ $labels.name }}: {{ $value | humanize }} over the licensed limit"
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#limitexceeded'
       - alert: StackNearQuota
         expr: quartermaster:stack_used:ratio > 0.9 and quartermaster:stack_used:ratio <= 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Stack {{ $labels.stack }} has used {{ $value | humanizePercentage }} of today's volume
+          summary: Stack {{ $labels.stack }} has used {{ $value | humanizePercentage }} of today's quota
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#stacknearquota'
       - alert: StackOverQuota
         expr: max by (job, cluster, stack) (quartermaster_stack_used_bytes and on (job, cluster, instance) quartermaster:nodes:current) - max by (job, cluster, stack) (quartermaster_stack_quota_bytes and on (job, cluster, instance) quartermaster:nodes:current) > 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: Stack {{ $labels.stack }} is {{ $value | humanize1024 }}B over today's volume
+          summary: Stack {{ $labels.stack }} is {{ $value | humanize1024 }}B over today's quota
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#stackoverquota'
       - alert: PoolOverQuota
         expr: max by (job, cluster, stack, pool) (quartermaster_pool_used_bytes and on (job, cluster, instance) quartermaster:nodes:current) - max by (job, cluster, stack, pool) (quartermaster_pool_quota_bytes and on (job, cluster, instance) quartermaster:nodes:current) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: Pool {{ $labels.pool }} is {{ $value | humanize1024 }}B over today's volume
+          summary: Pool {{ $labels.pool }} is {{ $value | humanize1024 }}B over today's quota
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#pooloverquota'
       - alert: PoolWarningsNearLimit
         expr: (max by (job, cluster, stack, pool) (quartermaster_pool_warnings and on (job, cluster, instance) quartermaster:nodes:current) > 0) == max by (job, cluster, stack, pool) (quartermaster_pool_warnings_limit and on (job, cluster, instance) quartermaster:nodes:current) - 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Pool {{ $labels.pool }} has {{ $value }} warnings, one more is a violation
+          summary: Pool {{ $labels.pool }} has {{ $value }} warnings; one more will cause a violation
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#poolwarningsnearlimit'
       - alert: PoolInViolation
         expr: max by (job, cluster, stack, pool) (quartermaster_pool_violation and on (job, cluster, instance) quartermaster:nodes:current) == 1
@@ -107,14 +107,14 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the seats of {{ $labels.product }} are in use"
+          summary: "{{ $value | humanizePercentage }} of the {{ $labels.product }} seats are in use"
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#seatsnearlygone'
       - alert: SeatCheckoutsDenied
         expr: sum by (job, cluster, product, reason) (increase(quartermaster_seat_checkouts_total{result="denied",reason=~"no_seats|no_workers|expired"}[15m])) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value | printf \"%.0f\" }} logins to {{ $labels.product }} were denied ({{ $labels.reason }}) in 15 minutes"
+          summary: "{{ $value | printf \"%.0f\" }} checkouts of {{ $labels.product }} seats were denied ({{ $labels.reason }}) in the last 15 minutes"
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#seatcheckoutsdenied'
       # Without a majority no slave can report, so all look silent there.
       - alert: SlavesSilent
@@ -129,14 +129,14 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} slaves belong to no pool"
+          summary: "{{ $value }} slaves do not belong to any pool"
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#slavesorphaned'
       - alert: DayRolloverMissed
         expr: time() - max by (job, cluster) (quartermaster_day_rollover_timestamp_seconds) > 25 * 3600
         for: 15m
         labels: { severity: critical }
         annotations:
-          summary: No license-day rollover for {{ $value | humanizeDuration }}
+          summary: The license day has not rolled over for {{ $value | humanizeDuration }}
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#dayrollovermissed'
       - alert: SourceLicenseExpiresSoon
         expr: quartermaster:source_license_time_left:seconds < 30 * 86400 and quartermaster:source_license_time_left:seconds > 0
@@ -144,7 +144,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: >-
-            License {{ $labels.label }} of {{ $labels.source }}
+            License {{ $labels.label }} on {{ $labels.source }}
             expires in {{ if lt $value 172800.0 }}{{ $value | humanizeDuration }}{{ else }}{{ printf "round(vector(%f / 86400))" $value | query | first | value }} days{{ end }}
           description: Install a renewal on that server.
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#sourcelicenseexpiressoon'
@@ -154,7 +154,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: >-
-            License {{ $labels.label }} of {{ $labels.source }} has expired
+            License {{ $labels.label }} on {{ $labels.source }} has expired
           description: Install a renewal on that server.
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#sourcelicenseexpired'
       - alert: SourceNearLimit
@@ -163,8 +163,8 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: >-
-            {{ $labels.source }}: {{ $labels.meter }} has used {{ $value | humanizePercentage }} of today's volume
-          description: Use less there, or raise the limit.
+            {{ $labels.source }}: {{ $labels.meter }} has used {{ $value | humanizePercentage }} of today's quota
+          description: Reduce usage on that server, or raise its limit.
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#sourcenearlimit'
       - alert: SourceOverLimit
         expr: quartermaster:source_used:ratio > 1
@@ -173,7 +173,7 @@ groups:
         annotations:
           summary: >-
             {{ $labels.source }}: {{ $labels.meter }} is at {{ $value | humanizePercentage }} of its limit
-          description: Use less there, or raise the limit.
+          description: Reduce usage on that server, or raise its limit.
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#sourceoverlimit'
       - alert: SourceNotRead
         expr: max by (job, cluster, source) (quartermaster_source_up and on (job, cluster, instance) quartermaster_raft_has_leader == 1) == 0
@@ -181,8 +181,8 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: >-
-            Source {{ $labels.source }} is not read
-          description: Run `quartermaster source check` on its agent's machine.
+            No recent data from license server {{ $labels.source }}
+          description: Run `quartermaster source check` on the agent's machine.
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#sourcenotread'
 
   - name: quartermaster.cluster
@@ -192,14 +192,14 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} is down, or restarts again and again"
+          summary: "{{ $labels.instance }} is down or keeps restarting"
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#memberdown'
       - alert: MemberNotReady
         expr: min by (job, cluster, instance) (quartermaster_healthcheck{type="readyz"}) == 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} runs, but is not ready"
+          summary: "{{ $labels.instance }} is running but not ready"
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#membernotready'
       # This depends on `up` alone: it also fires when no node is left, or when Prometheus has no node to scrape.
       - alert: InsufficientMembers
@@ -207,35 +207,35 @@ groups:
         for: 3m
         labels: { severity: critical }
         annotations:
-          summary: Half of the members or more are down, {{ $value }} are up
+          summary: At least half of the members are down ({{ $value }} up)
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#insufficientmembers'
       - alert: NoFaultToleranceLeft
         expr: sum by (job, cluster) (quartermaster_raft_has_leader unless on (job, cluster, instance) quartermaster_raft_state{state="learner"} == 1) == floor((max by (job, cluster) (quartermaster_raft_voters and on (job, cluster, instance) quartermaster_raft_has_leader == 1) > 1) / 2) + 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The next member that stops takes the cluster down
+          summary: The cluster cannot tolerate another node failure
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#nofaulttoleranceleft'
       - alert: NoLeader
         expr: max by (job, cluster) (quartermaster_raft_has_leader) == 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: No majority confirms a leader, so nothing can be written
+          summary: The cluster has no leader and cannot accept writes
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#noleader'
       - alert: TwoLeaders
         expr: count by (job, cluster) (quartermaster_raft_is_leader == 1) > 1
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} nodes say that they lead"
+          summary: "{{ $value }} nodes claim to be the leader"
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#twoleaders'
       - alert: LeaderChangesOften
         expr: max by (job, cluster) (increase(quartermaster_raft_leader_changes_total[15m])) >= 4
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The leader changed {{ $value | printf "%.0f" }} times in 15 minutes
+          summary: The leader changed {{ $value | printf "%.0f" }} times in the last 15 minutes
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#leaderchangesoften'
       - alert: FollowerLagging
         expr: max by (job, cluster, peer) (quartermaster_raft_peer_lag_entries and on (job, cluster, instance) quartermaster_raft_is_leader == 1) > 10000
@@ -249,42 +249,42 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} does not apply committed events ({{ $value }} behind)"
+          summary: "{{ $labels.instance }} is not applying committed log entries ({{ $value }} behind)"
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#applystuck'
       - alert: ProposalsFailing
         expr: sum by (job, cluster, instance) (rate(quartermaster_raft_proposals_total{result="failed"}[5m])) > 0.1
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} fails {{ $value | humanize }} proposals a second"
+          summary: "{{ $labels.instance }} has {{ $value | humanize }} failed proposals per second"
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#proposalsfailing'
       - alert: StatesDiffer
         expr: max by (job, cluster) (quartermaster_state_differs) == 1
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: The nodes' states differ at the same record
+          summary: The nodes' states differ at the same journal position
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#statesdiffer'
       - alert: ProjectionsDisagree
         expr: max by (job, cluster, stack) (quartermaster_stack_quota_bytes and on (job, cluster, instance) quartermaster_raft_has_leader == 1) != min by (job, cluster, stack) (quartermaster_stack_quota_bytes and on (job, cluster, instance) quartermaster_raft_has_leader == 1)
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: The nodes answer different quotas for stack {{ $labels.stack }}
+          summary: The nodes report different quotas for stack {{ $labels.stack }}
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#projectionsdisagree'
       - alert: ClockSkew
         expr: max by (job, cluster) (quartermaster_clock_skew_seconds) > 5
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The clocks of the nodes differ by {{ $value | humanizeDuration }}
+          summary: The nodes' clocks differ by {{ $value | humanizeDuration }}
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#clockskew'
       - alert: ClocksDisagree
         expr: max by (job, cluster) (quartermaster_clocks_agree and on (job, cluster, instance) quartermaster_raft_has_leader == 1) == 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: The clocks of no majority of nodes agree, so cluster time may be wrong
+          summary: Too few node clocks agree to confirm the cluster time
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#clocksdisagree'
       - alert: ClusterTimeWrong
         expr: quantile by (job, cluster) (0.5, abs(quartermaster_cluster_time_ahead_seconds)) > 3600
@@ -301,14 +301,14 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "99th percentile of log fsync on {{ $labels.instance }} is {{ $value | humanizeDuration }}"
+          summary: "99th percentile log fsync latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}"
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#fsyncslow'
       - alert: DiskHangs
         expr: quartermaster_log_fsync_pending_seconds >= 2
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "A sync of the log on {{ $labels.instance }} has been waiting for {{ $value | humanizeDuration }}"
+          summary: "A log sync on {{ $labels.instance }} has been pending for {{ $value | humanizeDuration }}"
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#diskhangs'
       - alert: FilesDamaged
         expr: quartermaster_db_damaged_files > 0
@@ -322,7 +322,7 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: The disk of {{ $labels.instance }} fills up, {{ $value | humanize1024 }}B are free
+          summary: The disk on {{ $labels.instance }} is filling up ({{ $value | humanize1024 }}B free)
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#diskfillsup'
       - alert: BackupTooOld
         expr: time() - max by (job, cluster) (quartermaster_backup_last_success_timestamp_seconds and on (job, cluster, instance) quartermaster:nodes:current) > (max by (job, cluster) (quartermaster_backup_interval_seconds) * 2 > 0 or max by (job, cluster) (quartermaster_backup_interval_seconds) + 7 * 86400)
@@ -336,7 +336,7 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: RocksDB on {{ $labels.instance }} holds back writes ({{ $labels.db }})
+          summary: RocksDB on {{ $labels.instance }} is stalling writes ({{ $labels.db }})
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#writesstalled'
 
   - name: quartermaster.api
@@ -346,7 +346,7 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the {{ $labels.dialect }} answers are 5xx"
+          summary: "{{ $value | humanizePercentage }} of {{ $labels.dialect }} API responses are 5xx errors"
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#apierrors'
       # Requests to these routes may wait on purpose: for the next record, or for a seat.
       - alert: ApiSlow
@@ -354,21 +354,21 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "99th percentile of {{ $labels.dialect }} answers is {{ $value | humanizeDuration }}"
+          summary: "99th percentile response time of the {{ $labels.dialect }} API is {{ $value | humanizeDuration }}"
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#apislow'
       - alert: LoginGuessing
         expr: sum by (job, cluster, dialect) (rate(quartermaster_auth_failures_total{reason=~"bad_credentials|locked_out"}[5m])) > 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value | humanize }} failed logins a second on {{ $labels.dialect }}"
+          summary: "{{ $value | humanize }} failed logins per second on the {{ $labels.dialect }} API"
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#loginguessing'
       - alert: CertificateExpiresSoon
         expr: quartermaster_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         for: 1h
         labels: { severity: warning }
         annotations:
-          summary: The {{ $labels.use }} certificate of {{ $labels.instance }} {{ if gt $value 0.0 }}ends in {{ $value | humanizeDuration }}{{ else }}has ended{{ end }}
+          summary: The {{ $labels.use }} certificate of {{ $labels.instance }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#certificateexpiressoon'
       - alert: TokenExpiresSoon
         expr: min by (job, cluster, token) (quartermaster_token_expiry_timestamp_seconds and on (job, cluster, instance) quartermaster:nodes:current) - time() < 30 * 86400
@@ -378,5 +378,5 @@ groups:
           summary: >-
             API token {{ $labels.token }} is in use and
             expires in {{ if lt $value 172800.0 }}{{ $value | humanizeDuration }}{{ else }}{{ printf "round(vector(%f / 86400))" $value | query | first | value }} days{{ end }}
-          description: Give its program a new token, and then revoke this one.
+          description: Switch the program to a new token, then revoke this one.
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#tokenexpiressoon'

@@ -29,7 +29,7 @@ tests:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, license: lic-a, stack: enterprise }
             exp_annotations:
               summary: License Main 2027 expires in 30 days
-              description: "quota_bytes enterprise: 90GiB less. seats review: 2 less. Install a renewal that covers it."
+              description: "quota_bytes enterprise: 90GiB not covered. seats review: 2 not covered. Install a renewal that covers it."
               runbook_url: docs/monitoring.md#licenseexpiressoon
       - { eval_time: 125m, alertname: LicenseExpiresVerySoon }
   - name: expiry ladder, the last hour
@@ -76,27 +76,27 @@ tests:
         alertname: SourceLicenseExpiresSoon
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, source: lm, license: a, label: Ten }
-            exp_annotations: { summary: "License Ten of lm expires in 10 days", description: "Install a renewal on that server.", runbook_url: "https://n1/ui/manual/monitoring.md#sourcelicenseexpiressoon" }
+            exp_annotations: { summary: "License Ten on lm expires in 10 days", description: "Install a renewal on that server.", runbook_url: "https://n1/ui/manual/monitoring.md#sourcelicenseexpiressoon" }
       - eval_time: 20m
         alertname: SourceLicenseExpired
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, source: lm, license: b, label: Gone }
-            exp_annotations: { summary: "License Gone of lm has expired", description: "Install a renewal on that server.", runbook_url: "https://n1/ui/manual/monitoring.md#sourcelicenseexpired" }
+            exp_annotations: { summary: "License Gone on lm has expired", description: "Install a renewal on that server.", runbook_url: "https://n1/ui/manual/monitoring.md#sourcelicenseexpired" }
       - eval_time: 20m
         alertname: SourceNearLimit
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, source: lm, meter: pool a, unit: bytes }
-            exp_annotations: { summary: "lm: pool a has used 95% of today's volume", description: "Use less there, or raise the limit.", runbook_url: "https://n1/ui/manual/monitoring.md#sourcenearlimit" }
+            exp_annotations: { summary: "lm: pool a has used 95% of today's quota", description: "Reduce usage on that server, or raise its limit.", runbook_url: "https://n1/ui/manual/monitoring.md#sourcenearlimit" }
       - eval_time: 20m
         alertname: SourceOverLimit
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, source: lm, meter: shards, unit: shards }
-            exp_annotations: { summary: "lm: shards is at 150% of its limit", description: "Use less there, or raise the limit.", runbook_url: "https://n1/ui/manual/monitoring.md#sourceoverlimit" }
+            exp_annotations: { summary: "lm: shards is at 150% of its limit", description: "Reduce usage on that server, or raise its limit.", runbook_url: "https://n1/ui/manual/monitoring.md#sourceoverlimit" }
       - eval_time: 20m
         alertname: SourceNotRead
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, source: es }
-            exp_annotations: { summary: "Source es is not read", description: "Run `quartermaster source check` on its agent's machine.", runbook_url: "https://n1/ui/manual/monitoring.md#sourcenotread" }
+            exp_annotations: { summary: "No recent data from license server es", description: "Run `quartermaster source check` on the agent's machine.", runbook_url: "https://n1/ui/manual/monitoring.md#sourcenotread" }
   - name: more shards than licensed
     interval: 1m
     input_series:
@@ -107,7 +107,7 @@ tests:
         alertname: LimitExceeded
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, kind: level, name: shards }
-            exp_annotations: { summary: "level shards: 6 more in use than licenses allow", runbook_url: docs/monitoring.md#limitexceeded }
+            exp_annotations: { summary: "level shards: 6 over the licensed limit", runbook_url: docs/monitoring.md#limitexceeded }
       - { eval_time: 12m, alertname: LimitExceeded }
   - name: three nodes export the same state and give one alert, not three
     interval: 1m
@@ -131,14 +131,14 @@ tests:
         alertname: StackNearQuota
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, stack: enterprise }
-            exp_annotations: { summary: Stack enterprise has used 95% of today's volume, runbook_url: docs/monitoring.md#stacknearquota }
+            exp_annotations: { summary: Stack enterprise has used 95% of today's quota, runbook_url: docs/monitoring.md#stacknearquota }
       - { eval_time: 8m, alertname: StackOverQuota }
       - { eval_time: 20m, alertname: StackNearQuota }
       - eval_time: 20m
         alertname: StackOverQuota
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, stack: enterprise }
-            exp_annotations: { summary: Stack enterprise is 10B over today's volume, runbook_url: docs/monitoring.md#stackoverquota }
+            exp_annotations: { summary: Stack enterprise is 10B over today's quota, runbook_url: docs/monitoring.md#stackoverquota }
       - { eval_time: 20m, alertname: ProjectionsDisagree }
   # After its licenses have ended, a stack has a quota of 0: all use is over it, and no use is not.
   - name: a stack without quota
@@ -155,7 +155,7 @@ tests:
         alertname: StackOverQuota
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, stack: ended }
-            exp_annotations: { summary: Stack ended is 5GiB over today's volume, runbook_url: docs/monitoring.md#stackoverquota }
+            exp_annotations: { summary: Stack ended is 5GiB over today's quota, runbook_url: docs/monitoring.md#stackoverquota }
   # n3 was cut off before midnight. It still has yesterday's use, a license that was removed since, and silent slaves.
   - name: the old state of a node that was cut off
     interval: 1m
@@ -188,7 +188,7 @@ tests:
         alertname: StackNearQuota
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, stack: enterprise }
-            exp_annotations: { summary: Stack enterprise has used 95% of today's volume, runbook_url: docs/monitoring.md#stacknearquota }
+            exp_annotations: { summary: Stack enterprise has used 95% of today's quota, runbook_url: docs/monitoring.md#stacknearquota }
       - { eval_time: 40m, alertname: SlavesSilent }
   # The pool `rest` gets what the others leave of the stack, which is nothing.
   - name: pools over their quota
@@ -206,9 +206,9 @@ tests:
         alertname: PoolOverQuota
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, stack: enterprise, pool: over }
-            exp_annotations: { summary: Pool over is 2B over today's volume, runbook_url: docs/monitoring.md#pooloverquota }
+            exp_annotations: { summary: Pool over is 2B over today's quota, runbook_url: docs/monitoring.md#pooloverquota }
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, stack: enterprise, pool: rest }
-            exp_annotations: { summary: Pool rest is 3B over today's volume, runbook_url: docs/monitoring.md#pooloverquota }
+            exp_annotations: { summary: Pool rest is 3B over today's quota, runbook_url: docs/monitoring.md#pooloverquota }
   # A limit of 0 is never enforced, and with a limit of 1 there is no warning before the violation.
   - name: warnings and violations
     interval: 1m
@@ -232,7 +232,7 @@ tests:
         alertname: PoolWarningsNearLimit
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, stack: enterprise, pool: four }
-            exp_annotations: { summary: "Pool four has 4 warnings, one more is a violation", runbook_url: docs/monitoring.md#poolwarningsnearlimit }
+            exp_annotations: { summary: "Pool four has 4 warnings; one more will cause a violation", runbook_url: docs/monitoring.md#poolwarningsnearlimit }
       - eval_time: 15m
         alertname: PoolInViolation
         exp_alerts:
@@ -251,7 +251,7 @@ tests:
         alertname: SeatsNearlyGone
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, product: review }
-            exp_annotations: { summary: 90% of the seats of review are in use, runbook_url: docs/monitoring.md#seatsnearlygone }
+            exp_annotations: { summary: 90% of the review seats are in use, runbook_url: docs/monitoring.md#seatsnearlygone }
   # What a rule of the seat type forbids needs no more seats.
   - name: denied logins
     interval: 1m
@@ -264,7 +264,7 @@ tests:
         alertname: SeatCheckoutsDenied
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, product: enterprise-workstation, reason: no_seats }
-            exp_annotations: { summary: 15 logins to enterprise-workstation were denied (no_seats) in 15 minutes, runbook_url: docs/monitoring.md#seatcheckoutsdenied }
+            exp_annotations: { summary: 15 checkouts of enterprise-workstation seats were denied (no_seats) in the last 15 minutes, runbook_url: docs/monitoring.md#seatcheckoutsdenied }
   - name: slaves that are silent or in no pool
     interval: 1m
     input_series:
@@ -285,7 +285,7 @@ tests:
         alertname: SlavesOrphaned
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: 3 slaves belong to no pool, runbook_url: docs/monitoring.md#slavesorphaned }
+            exp_annotations: { summary: 3 slaves do not belong to any pool, runbook_url: docs/monitoring.md#slavesorphaned }
   # When clocks are set back, a day has 25 hours. A node that was cut off stays on its old day.
   - name: the license day
     interval: 1m
@@ -298,7 +298,7 @@ tests:
         alertname: DayRolloverMissed
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: No license-day rollover for 1d 1h 30m 0s, runbook_url: docs/monitoring.md#dayrollovermissed }
+            exp_annotations: { summary: The license day has not rolled over for 1d 1h 30m 0s, runbook_url: docs/monitoring.md#dayrollovermissed }
   # A node's own labels `cluster` and `bdb` are Redis Enterprise's; Prometheus keeps them as exported_cluster and bdb.
   - name: shards in use of what the license allows
     interval: 1m
@@ -333,25 +333,25 @@ tests:
         alertname: NoFaultToleranceLeft
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1 }
-            exp_annotations: { summary: The next member that stops takes the cluster down, runbook_url: docs/monitoring.md#nofaulttoleranceleft }
+            exp_annotations: { summary: The cluster cannot tolerate another node failure, runbook_url: docs/monitoring.md#nofaulttoleranceleft }
       - { eval_time: 15m, alertname: MemberDown }
       - eval_time: 20m
         alertname: MemberDown
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, instance: n2 }
-            exp_annotations: { summary: "n2 is down, or restarts again and again", runbook_url: docs/monitoring.md#memberdown }
+            exp_annotations: { summary: "n2 is down or keeps restarting", runbook_url: docs/monitoring.md#memberdown }
       - { eval_time: 20m, alertname: InsufficientMembers }
       - { eval_time: 20m, alertname: NoLeader }
       - eval_time: 40m
         alertname: InsufficientMembers
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1 }
-            exp_annotations: { summary: "Half of the members or more are down, 1 are up", runbook_url: docs/monitoring.md#insufficientmembers }
+            exp_annotations: { summary: "At least half of the members are down (1 up)", runbook_url: docs/monitoring.md#insufficientmembers }
       - eval_time: 40m
         alertname: NoLeader
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1 }
-            exp_annotations: { summary: "No majority confirms a leader, so nothing can be written", runbook_url: docs/monitoring.md#noleader }
+            exp_annotations: { summary: "The cluster has no leader and cannot accept writes", runbook_url: docs/monitoring.md#noleader }
   - name: all members are down
     interval: 1m
     input_series:
@@ -366,16 +366,16 @@ tests:
         alertname: InsufficientMembers
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: "Half of the members or more are down, 0 are up", runbook_url: docs/monitoring.md#insufficientmembers }
+            exp_annotations: { summary: "At least half of the members are down (0 up)", runbook_url: docs/monitoring.md#insufficientmembers }
       - eval_time: 20m
         alertname: MemberDown
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: bad, instance: n1 }
-            exp_annotations: { summary: "n1 is down, or restarts again and again", runbook_url: docs/monitoring.md#memberdown }
+            exp_annotations: { summary: "n1 is down or keeps restarting", runbook_url: docs/monitoring.md#memberdown }
           - exp_labels: { severity: warning, job: quartermaster, cluster: bad, instance: n2 }
-            exp_annotations: { summary: "n2 is down, or restarts again and again", runbook_url: docs/monitoring.md#memberdown }
+            exp_annotations: { summary: "n2 is down or keeps restarting", runbook_url: docs/monitoring.md#memberdown }
           - exp_labels: { severity: warning, job: quartermaster, cluster: bad, instance: n3 }
-            exp_annotations: { summary: "n3 is down, or restarts again and again", runbook_url: docs/monitoring.md#memberdown }
+            exp_annotations: { summary: "n3 is down or keeps restarting", runbook_url: docs/monitoring.md#memberdown }
   # A service discovery may drop nodes that are down.
   - name: Prometheus has no member to scrape
     interval: 1m
@@ -386,7 +386,7 @@ tests:
         alertname: InsufficientMembers
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster }
-            exp_annotations: { summary: "Half of the members or more are down, 0 are up", runbook_url: docs/monitoring.md#insufficientmembers }
+            exp_annotations: { summary: "At least half of the members are down (0 up)", runbook_url: docs/monitoring.md#insufficientmembers }
   - name: half of four members are down, two of five
     interval: 1m
     input_series:
@@ -404,7 +404,7 @@ tests:
         alertname: InsufficientMembers
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: "Half of the members or more are down, 2 are up", runbook_url: docs/monitoring.md#insufficientmembers }
+            exp_annotations: { summary: "At least half of the members are down (2 up)", runbook_url: docs/monitoring.md#insufficientmembers }
   # n1 ends every five minutes and is up again at the next scrape. n2 was restarted twice.
   - name: a member that restarts again and again
     interval: 1m
@@ -418,7 +418,7 @@ tests:
         alertname: MemberDown
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, instance: n1 }
-            exp_annotations: { summary: "n1 is down, or restarts again and again", runbook_url: docs/monitoring.md#memberdown }
+            exp_annotations: { summary: "n1 is down or keeps restarting", runbook_url: docs/monitoring.md#memberdown }
   # All processes run, but the network between them is gone: at first for n3, then for all.
   - name: members that cannot reach each other
     interval: 1m
@@ -440,18 +440,18 @@ tests:
         alertname: MemberNotReady
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, instance: n3 }
-            exp_annotations: { summary: "n3 runs, but is not ready", runbook_url: docs/monitoring.md#membernotready }
+            exp_annotations: { summary: "n3 is running but not ready", runbook_url: docs/monitoring.md#membernotready }
       - eval_time: 20m
         alertname: NoFaultToleranceLeft
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1 }
-            exp_annotations: { summary: The next member that stops takes the cluster down, runbook_url: docs/monitoring.md#nofaulttoleranceleft }
+            exp_annotations: { summary: The cluster cannot tolerate another node failure, runbook_url: docs/monitoring.md#nofaulttoleranceleft }
       - { eval_time: 20m, alertname: NoLeader }
       - eval_time: 33m
         alertname: NoLeader
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1 }
-            exp_annotations: { summary: "No majority confirms a leader, so nothing can be written", runbook_url: docs/monitoring.md#noleader }
+            exp_annotations: { summary: "The cluster has no leader and cannot accept writes", runbook_url: docs/monitoring.md#noleader }
       - { eval_time: 40m, alertname: InsufficientMembers }
   # Three voters and a learner survive the loss of a voter. Of `bad`, a voter is down, and the learner cannot replace it.
   # A cluster of one never had any tolerance. n9 was removed when there were five voters, and knows nothing else.
@@ -477,7 +477,7 @@ tests:
         alertname: NoFaultToleranceLeft
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: The next member that stops takes the cluster down, runbook_url: docs/monitoring.md#nofaulttoleranceleft }
+            exp_annotations: { summary: The cluster cannot tolerate another node failure, runbook_url: docs/monitoring.md#nofaulttoleranceleft }
   - name: leaders
     interval: 1m
     input_series:
@@ -492,12 +492,12 @@ tests:
         alertname: TwoLeaders
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: 2 nodes say that they lead, runbook_url: docs/monitoring.md#twoleaders }
+            exp_annotations: { summary: 2 nodes claim to be the leader, runbook_url: docs/monitoring.md#twoleaders }
       - eval_time: 30m
         alertname: LeaderChangesOften
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: The leader changed 15 times in 15 minutes, runbook_url: docs/monitoring.md#leaderchangesoften }
+            exp_annotations: { summary: The leader changed 15 times in the last 15 minutes, runbook_url: docs/monitoring.md#leaderchangesoften }
   # Only the leader has these series, and only for members. In `good`, n1 led until a change; then n2 leads, whose peer 3 has
   # caught up, and peer 4 is removed.
   - name: only the leader knows who lags
@@ -532,7 +532,7 @@ tests:
         alertname: ApplyStuck
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, instance: n1 }
-            exp_annotations: { summary: n1 does not apply committed events (3 behind), runbook_url: docs/monitoring.md#applystuck }
+            exp_annotations: { summary: n1 is not applying committed log entries (3 behind), runbook_url: docs/monitoring.md#applystuck }
   # n2 lost many results at once, when its leader stopped.
   - name: proposals without a result
     interval: 1m
@@ -545,7 +545,7 @@ tests:
         alertname: ProposalsFailing
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, instance: n1 }
-            exp_annotations: { summary: n1 fails 1 proposals a second, runbook_url: docs/monitoring.md#proposalsfailing }
+            exp_annotations: { summary: n1 has 1 failed proposals per second, runbook_url: docs/monitoring.md#proposalsfailing }
   # In `good`, n2 is cut off and does not know the newest license.
   - name: nodes that disagree
     interval: 1m
@@ -564,7 +564,7 @@ tests:
         alertname: ProjectionsDisagree
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: bad, stack: enterprise }
-            exp_annotations: { summary: The nodes answer different quotas for stack enterprise, runbook_url: docs/monitoring.md#projectionsdisagree }
+            exp_annotations: { summary: The nodes report different quotas for stack enterprise, runbook_url: docs/monitoring.md#projectionsdisagree }
   - name: states that differ
     interval: 1m
     input_series:
@@ -577,7 +577,7 @@ tests:
         alertname: StatesDiffer
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: The nodes' states differ at the same record, runbook_url: docs/monitoring.md#statesdiffer }
+            exp_annotations: { summary: The nodes' states differ at the same journal position, runbook_url: docs/monitoring.md#statesdiffer }
   # One wrong clock is far from all others, so every node reports the same distance.
   - name: clocks that differ give one alert
     interval: 1m
@@ -590,7 +590,7 @@ tests:
         alertname: ClockSkew
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: The clocks of the nodes differ by 9s, runbook_url: docs/monitoring.md#clockskew }
+            exp_annotations: { summary: The nodes' clocks differ by 9s, runbook_url: docs/monitoring.md#clockskew }
   - name: a cluster that serves although no majority of clocks agrees
     interval: 1m
     input_series:
@@ -605,7 +605,7 @@ tests:
         alertname: ClocksDisagree
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: "The clocks of no majority of nodes agree, so cluster time may be wrong", runbook_url: docs/monitoring.md#clocksdisagree }
+            exp_annotations: { summary: "Too few node clocks agree to confirm the cluster time", runbook_url: docs/monitoring.md#clocksdisagree }
   # One wrong clock of three is no matter for an administrator.
   - name: cluster time that is far from most clocks gives an alert
     interval: 1m
@@ -640,7 +640,7 @@ tests:
         alertname: FsyncSlow
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, instance: n1 }
-            exp_annotations: { summary: 99th percentile of log fsync on n1 is 1.985s, runbook_url: docs/monitoring.md#fsyncslow }
+            exp_annotations: { summary: 99th percentile log fsync latency on n1 is 1.985s, runbook_url: docs/monitoring.md#fsyncslow }
   # n1's disk hangs from the start, n2's is slow, and n3's hangs once. n2 finds a damaged file after five minutes.
   - name: hanging disks and damaged files
     interval: 1m
@@ -655,7 +655,7 @@ tests:
         alertname: DiskHangs
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, instance: n1 }
-            exp_annotations: { summary: A sync of the log on n1 has been waiting for 5m 0s, runbook_url: docs/monitoring.md#diskhangs }
+            exp_annotations: { summary: A log sync on n1 has been pending for 5m 0s, runbook_url: docs/monitoring.md#diskhangs }
       - eval_time: 5m
         alertname: FilesDamaged
         exp_alerts:
@@ -676,9 +676,9 @@ tests:
         alertname: DiskFillsUp
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, instance: n2 }
-            exp_annotations: { summary: "The disk of n2 fills up, 9GiB are free", runbook_url: docs/monitoring.md#diskfillsup }
+            exp_annotations: { summary: "The disk on n2 is filling up (9GiB free)", runbook_url: docs/monitoring.md#diskfillsup }
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, instance: n3 }
-            exp_annotations: { summary: "The disk of n3 fills up, 900MiB are free", runbook_url: docs/monitoring.md#diskfillsup }
+            exp_annotations: { summary: "The disk on n3 is filling up (900MiB free)", runbook_url: docs/monitoring.md#diskfillsup }
   # All disks have 100 GiB. n1 and n2 have just started: each writes 2 GiB in ten minutes and little after that. n3 loses 1.2 GiB
   # an hour and has 36; n4 loses 3.75 and has 30.
   - name: a forecast from enough data
@@ -699,13 +699,13 @@ tests:
         alertname: DiskFillsUp
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, instance: n4 }
-            exp_annotations: { summary: "The disk of n4 fills up, 25GiB are free", runbook_url: docs/monitoring.md#diskfillsup }
+            exp_annotations: { summary: "The disk on n4 is filling up (25GiB free)", runbook_url: docs/monitoring.md#diskfillsup }
       - eval_time: 290m
         alertname: DiskFillsUp
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, instance: n4 }
-            exp_annotations: { summary: "The disk of n4 fills up, 11.88GiB are free", runbook_url: docs/monitoring.md#diskfillsup }
-  - name: RocksDB holds back writes
+            exp_annotations: { summary: "The disk on n4 is filling up (11.88GiB free)", runbook_url: docs/monitoring.md#diskfillsup }
+  - name: RocksDB is stalling writes
     interval: 1m
     input_series:
       - { series: 'quartermaster_db_write_stall{job="quartermaster",cluster="c1",instance="n1",db="state"}', values: '1x10' }
@@ -715,7 +715,7 @@ tests:
         alertname: WritesStalled
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, instance: n1, db: state }
-            exp_annotations: { summary: RocksDB on n1 holds back writes (state), runbook_url: docs/monitoring.md#writesstalled }
+            exp_annotations: { summary: RocksDB on n1 is stalling writes (state), runbook_url: docs/monitoring.md#writesstalled }
   - name: backups that are not made any more, twice the interval or a week after the last one
     interval: 1m
     input_series:
@@ -746,7 +746,7 @@ tests:
         alertname: ApiErrors
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, dialect: redis }
-            exp_annotations: { summary: 10% of the redis answers are 5xx, runbook_url: docs/monitoring.md#apierrors }
+            exp_annotations: { summary: 10% of redis API responses are 5xx errors, runbook_url: docs/monitoring.md#apierrors }
   # Clients of the native API wait for the next record and for seats.
   - name: slow answers
     interval: 1m
@@ -767,7 +767,7 @@ tests:
         alertname: ApiSlow
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, dialect: redis }
-            exp_annotations: { summary: 99th percentile of redis answers is 2.485s, runbook_url: docs/monitoring.md#apislow }
+            exp_annotations: { summary: 99th percentile response time of the redis API is 2.485s, runbook_url: docs/monitoring.md#apislow }
   # After five failures a guesser is locked out and goes on failing: both count. A missing right does not.
   - name: wrong passwords
     interval: 1m
@@ -781,7 +781,7 @@ tests:
         alertname: LoginGuessing
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, dialect: native }
-            exp_annotations: { summary: 2 failed logins a second on native, runbook_url: docs/monitoring.md#loginguessing }
+            exp_annotations: { summary: 2 failed logins per second on the native API, runbook_url: docs/monitoring.md#loginguessing }
   # Time starts at 0. Token 7 is revoked after 30 minutes; only n3, which is cut off, still has token 9.
   - name: tokens
     interval: 1m
@@ -798,14 +798,14 @@ tests:
         alertname: TokenExpiresSoon
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, token: "7" }
-            exp_annotations: { summary: API token 7 is in use and expires in 10 days, description: "Give its program a new token, and then revoke this one.", runbook_url: docs/monitoring.md#tokenexpiressoon }
+            exp_annotations: { summary: API token 7 is in use and expires in 10 days, description: "Switch the program to a new token, then revoke this one.", runbook_url: docs/monitoring.md#tokenexpiressoon }
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, token: "8" }
-            exp_annotations: { summary: API token 8 is in use and expires in 1h 40m 0s, description: "Give its program a new token, and then revoke this one.", runbook_url: docs/monitoring.md#tokenexpiressoon }
+            exp_annotations: { summary: API token 8 is in use and expires in 1h 40m 0s, description: "Switch the program to a new token, then revoke this one.", runbook_url: docs/monitoring.md#tokenexpiressoon }
       - eval_time: 40m
         alertname: TokenExpiresSoon
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, token: "8" }
-            exp_annotations: { summary: API token 8 is in use and expires in 1h 20m 0s, description: "Give its program a new token, and then revoke this one.", runbook_url: docs/monitoring.md#tokenexpiressoon }
+            exp_annotations: { summary: API token 8 is in use and expires in 1h 20m 0s, description: "Switch the program to a new token, then revoke this one.", runbook_url: docs/monitoring.md#tokenexpiressoon }
   # Time starts at 0. n1's API certificate ends after an hour, n2's after 20 days.
   - name: certificates
     interval: 1m
@@ -818,9 +818,9 @@ tests:
         alertname: CertificateExpiresSoon
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, instance: n1, use: server }
-            exp_annotations: { summary: The server certificate of n1 ends in 20m 0s, runbook_url: docs/monitoring.md#certificateexpiressoon }
+            exp_annotations: { summary: The server certificate of n1 expires in 20m 0s, runbook_url: docs/monitoring.md#certificateexpiressoon }
       - eval_time: 95m
         alertname: CertificateExpiresSoon
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, instance: n1, use: server }
-            exp_annotations: { summary: The server certificate of n1 has ended, runbook_url: docs/monitoring.md#certificateexpiressoon }
+            exp_annotations: { summary: The server certificate of n1 has expired, runbook_url: docs/monitoring.md#certificateexpiressoon }
