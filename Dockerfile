@@ -1,11 +1,11 @@
-# `docker build .` compiles the program, which takes some 30 minutes on two cores. RocksDB and the dependencies have layers
-# of their own, so the next build compiles only Quartermaster.
+# `docker build .` compiles the binary, which takes about 30 minutes on two cores. RocksDB and the other dependencies have
+# their own layers, so later builds only compile Quartermaster.
 FROM rust:1.95-bookworm AS tools
 WORKDIR /source
 COPY scripts/setup scripts/
 RUN QM_NO_BUILD=1 bash -ec '. scripts/setup; need_build_tools; need python3=python3 strip=binutils'
 
-# What the next two layers are made from. They are built again only when this changes.
+# The inputs of the next two layers, which are only rebuilt when these files change.
 FROM tools AS plan
 COPY . .
 RUN scripts/tool packages.skeleton /plan
@@ -13,17 +13,17 @@ RUN scripts/tool packages.skeleton /plan
 FROM tools AS build
 COPY --from=plan /plan/rocksdb /rocksdb
 RUN /rocksdb/scripts/setup
-# `quick` builds sooner, and runs slower.
+# `quick` builds faster but produces a slower binary.
 ARG QM_PROFILE=optimized
 COPY --from=plan /plan/dependencies .
 RUN scripts/build
 COPY . .
-# cargo goes by times, and the skeleton's files may be the newer ones.
+# cargo compares modification times, and the skeleton's files may be newer than the real sources.
 RUN find build.rs src crates -type f -exec touch {} + && scripts/tool packages.image /image
 
-# The images. `scripts/stack` takes the rest of this file, and /image from the program that this machine has built.
+# The images. `scripts/stack` reuses the rest of this file, and fills /image from a locally built binary.
 FROM scratch AS base
-# An empty volume takes over the owner of /data or /setup, so that the node can write to it.
+# An empty volume inherits the owner of /data or /setup, which lets the node write to it.
 COPY --from=build /image/node /
 USER 65532:65532
 VOLUME /data

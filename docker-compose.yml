@@ -1,6 +1,6 @@
-# For one machine, not for production: the volume `setup` gives every node the CA's key and the administrator's password.
+# For evaluation on one machine, not for production: the `setup` volume exposes the CA key and admin password to every node.
 #
-# `docker compose up` builds the images and starts this; see docs/containers.md. Needs Compose 1.29 or newer.
+# `docker compose up` builds the images and starts the services; see docs/containers.md. Requires Compose 1.29 or newer.
 
 x-service: &service
   restart: unless-stopped
@@ -10,7 +10,7 @@ x-service: &service
     driver: json-file
     options: { max-size: 10m, max-file: "3" }
 
-# No node depends on another one's health: after `down` and `up`, none is ready until a majority runs.
+# No node depends on another's health check, because after `down` and `up` none is ready until a majority is running.
 x-node: &node
   <<: *service
   image: quartermaster:local
@@ -55,7 +55,7 @@ services:
     volumes: ["prometheus:/prometheus"]
     ports: ["127.0.0.1:${QM_PROMETHEUS_PORT:-9090}:9090"]
 
-  # QM_ALERTS names another file of prometheus/, which sends the alerts; see docs/monitoring.md.
+  # Set QM_ALERTS to another file in prometheus/ to send notifications; see docs/monitoring.md.
   alertmanager:
     <<: *service
     image: quartermaster-alertmanager:local
@@ -75,7 +75,7 @@ services:
     pull_policy: never
     build: { context: ., dockerfile: packaging/grafana.Dockerfile }
     environment:
-      # Anybody on this machine may look. There is no account, and so no default password.
+      # Anonymous read-only access. There is no account, and therefore no default password.
       GF_AUTH_ANONYMOUS_ENABLED: "true"
       GF_AUTH_ANONYMOUS_ORG_ROLE: Viewer
       GF_AUTH_DISABLE_LOGIN_FORM: "true"
@@ -89,7 +89,7 @@ services:
     volumes: ["grafana:/var/lib/grafana"]
     ports: ["127.0.0.1:${QM_GRAFANA_PORT:-3000}:3000"]
 
-  # Sample data and load. Its log says how to sign in.
+  # Generates sample data and load. Its log explains how to sign in.
   demo:
     <<: *service
     build: { context: ., target: demo, args: *build }

@@ -1,4 +1,4 @@
-# The files are copied, not mounted: the server's user cannot read those of a clone that was made with umask 077.
+# The files are copied rather than mounted, because the server's user cannot read a clone made with umask 077.
 FROM grafana/grafana:13.1.2
 COPY --chown=472:0 grafana/provisioning/datasources /etc/grafana/provisioning/datasources
 COPY --chown=472:0 grafana/provisioning/dashboards /etc/grafana/provisioning/dashboards

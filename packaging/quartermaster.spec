@@ -1,4 +1,4 @@
-# scripts/package lays the files out in files_dir.
+# scripts/package stages the files in files_dir.
 %global __os_install_post %{nil}
 %global _build_id_links none
 %global _buildhost localhost
@@ -14,14 +14,14 @@ Recommends: ca-certificates, tzdata
 Requires(post): /usr/bin/systemd-sysusers
 
 %description
-Three or five nodes keep one replicated record of licenses, quotas, usage and
-floating seats. Any node takes reads and writes, and a usage report counts
-exactly once.
+Quartermaster tracks software licenses, quotas, usage and floating seats on a
+replicated cluster of three or five nodes. Every node serves reads and writes,
+and each usage report is counted exactly once.
 
 %install
 cp -a %{files_dir}/. %{buildroot}
 
-# A node's data belongs to no package, and so outlives it.
+# The node's data is not owned by the package, so it is kept when the package is removed.
 %post
 systemd-sysusers quartermaster.conf
 for dir in /var/lib/quartermaster /var/backups/quartermaster; do

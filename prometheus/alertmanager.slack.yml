@@ -1,4 +1,4 @@
-# Sends alerts to Slack. The file has the address of an incoming webhook; see docs/monitoring.md.
+# Sends alerts to Slack. The file named below must contain an incoming webhook URL; see docs/monitoring.md.
 templates: [alertmanager.tmpl]
 route:
   receiver: slack
@@ -10,5 +10,5 @@ receivers:
       - api_url_file: /run/secrets/slack.url
         send_resolved: true
         title: '{{ .CommonLabels.alertname }} in {{ .CommonLabels.cluster }}: {{ .Status }}'
-        # In Slack, `<` begins a link or a mention, and labels are what somebody typed.
+        # Labels can contain user input, and Slack treats `<` as the start of a link or mention.
         text: '{{ template "quartermaster.slack" . }}'

@@ -1,4 +1,4 @@
-# Alerts show on Alertmanager's page, and go nowhere else. The two files beside this one send them.
+# Shows alerts in Alertmanager's web UI without sending notifications. See the mail and Slack examples in this directory.
 templates: [alertmanager.tmpl]
 route:
   receiver: nobody

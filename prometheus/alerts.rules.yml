@@ -1,12 +1,12 @@
-# Alert rules for the license master, checked with promtool 2.42 (Debian 12).
-# `cluster` and `job` come from the scrape configuration, `instance` is one node.
-# The external label `manual` says where links lead, such as https://n1.example:8089/ui/manual.
+# Alert rules for Quartermaster, tested with promtool 2.42 (Debian 12).
+# The `cluster` and `job` labels come from the scrape configuration, and `instance` identifies a node.
+# The external label `manual` is the base URL of the runbook links, such as https://n1.example:8089/ui/manual.
 groups:
   - name: quartermaster.recording
     interval: 30s
     rules:
-      # A node that was cut off goes on exporting the state that it had. So the rules read replicated state only from nodes
-      # whose leader a majority confirms; without a majority, from all nodes.
+      # A partitioned node keeps exporting stale state, so the rules only read replicated state from nodes whose leader
+      # is confirmed by a majority. If there is no majority, they read it from all nodes.
       - record: quartermaster:nodes:current
         expr: quartermaster_raft_has_leader == 1 or on (job, cluster) quartermaster_raft_has_leader
       - record: quartermaster:stack_used:ratio
@@ -17,7 +17,7 @@ groups:
         expr: max by (job, cluster, product) (quartermaster_seats_in_use and on (job, cluster, instance) quartermaster:nodes:current) / (max by (job, cluster, product) (quartermaster_seats_limit and on (job, cluster, instance) quartermaster:nodes:current) > 0)
       - record: quartermaster:shards_in_use:ratio
         expr: max by (job, cluster, shard_type) (bdb_shards_used and on (job, cluster, instance) quartermaster:nodes:current) / (max by (job, cluster, shard_type) (license_shards_limit and on (job, cluster, instance) quartermaster:nodes:current) > 0)
-      # Without licenses that a renewal covers.
+      # Excludes licenses that are covered by a renewal.
       - record: quartermaster:license_time_left:seconds
         expr: min by (job, cluster, license, stack) (quartermaster_license_expiry_timestamp_seconds and on (job, cluster, instance) quartermaster:nodes:current) - time() unless on (job, cluster, license) (quartermaster_license_covered == 1 and on (job, cluster, instance) quartermaster:nodes:current)
       - record: quartermaster:source_license_time_left:seconds
@@ -116,7 +116,7 @@ groups:
         annotations:
           summary: "{{ $value | printf \"%.0f\" }} checkouts of {{ $labels.product }} seats were denied ({{ $labels.reason }}) in the last 15 minutes"
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#seatcheckoutsdenied'
-      # Without a majority no slave can report, so all look silent there.
+      # Without a majority, no slave can report, so all of them would appear silent.
       - alert: SlavesSilent
         expr: max by (job, cluster) (quartermaster_slaves{state="silent"} and on (job, cluster, instance) quartermaster_raft_has_leader == 1) > 0
         for: 15m
@@ -201,7 +201,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is running but not ready"
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#membernotready'
-      # This depends on `up` alone: it also fires when no node is left, or when Prometheus has no node to scrape.
+      # This only depends on `up`, so it also fires when all nodes are down or when Prometheus has no targets.
       - alert: InsufficientMembers
         expr: sum by (job, cluster) (up{job="quartermaster"}) <= count by (job, cluster) (up{job="quartermaster"}) / 2 or absent(up{job="quartermaster"}) * 0
         for: 3m
@@ -316,7 +316,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has damaged files: {{ $value }}"
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#filesdamaged'
-      # The forecast needs an hour of data: a node writes much right after its start.
+      # The forecast needs an hour of data, because a node writes a lot right after it starts.
       - alert: DiskFillsUp
         expr: quartermaster_data_dir_free_bytes and (quartermaster_data_dir_free_bytes < 2^30 or quartermaster_data_dir_free_bytes / quartermaster_data_dir_total_bytes < 0.1 or quartermaster_data_dir_free_bytes / quartermaster_data_dir_total_bytes < 0.4 and predict_linear(quartermaster_data_dir_free_bytes[4h], 24 * 3600) < 0 and quartermaster_data_dir_free_bytes offset 1h)
         for: 5m
@@ -348,7 +348,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of {{ $labels.dialect }} API responses are 5xx errors"
           runbook_url: '{{ or $externalLabels.manual "docs" }}/monitoring.md#apierrors'
-      # Requests to these routes may wait on purpose: for the next record, or for a seat.
+      # These routes use long polling to wait for the next record or for a seat.
       - alert: ApiSlow
         expr: histogram_quantile(0.99, sum by (job, cluster, dialect, le) (rate(quartermaster_http_request_duration_seconds_bucket{route!~"/api/v1/journal|/api/v1/sessions(/[{]id[}]/beat)?"}[5m]))) > 1
         for: 10m

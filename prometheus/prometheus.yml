@@ -1,8 +1,8 @@
-# For docker-compose.yml. docs/monitoring.md has the settings for a Prometheus of your own.
+# Used by docker-compose.yml. See docs/monitoring.md to configure your own Prometheus.
 global:
   scrape_interval: 5s
   evaluation_interval: 15s
-  # Where the links in alerts lead.
+  # The base URL of the runbook links in alerts.
   external_labels: { manual: "https://127.0.0.1:8089/ui/manual" }
 alerting:
   alertmanagers:

@@ -1,26 +1,26 @@
-# docs/kubernetes.md says how to install, scale and repair.
+# See docs/kubernetes.md for how to install, scale and repair a cluster.
 
-# Three or five. Each needs its file in the Secret.
+# Three or five. Each node needs a prepared file in the Secret.
 replicas: 3
 
-# Build it with `docker build .`, and push it to a registry of yours.
+# Build the image with `docker build .` and push it to your own registry.
 image: quartermaster:local
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# The Secret with the files of `cluster prepare`. Empty: RELEASE-nodes.
+# The Secret that contains the files from `cluster prepare`. Defaults to RELEASE-nodes.
 nodesSecret: ""
-# A Secret with tls.crt and tls.key for the API, as cert-manager makes it. Empty: certificates of the cluster's own CA.
+# A Secret with tls.crt and tls.key for the API, such as one from cert-manager. If empty, the cluster's own CA is used.
 tlsSecret: ""
 
-# Settings of a node, by their names in docs/configuration.md.
+# Node settings, using the keys listed in docs/configuration.md.
 settings:
-  # A node that stops goes on serving for this long, until the Service has dropped it.
+  # A stopping node keeps serving for this long, so that the Service has time to remove it.
   shutdown_delay_ms: 5000
 
 storage:
   size: 10Gi
-  # Empty: the default class.
+  # If empty, the default storage class is used.
   className: ""
 
 service:
@@ -31,7 +31,7 @@ service:
 resources:
   requests: { cpu: 250m, memory: 512Mi }
 
-# On OpenShift, which chooses the ids itself, set the first three to null.
+# OpenShift assigns its own ids, so set the first three values to null there.
 podSecurityContext:
   runAsUser: 65532
   runAsGroup: 65532
@@ -40,17 +40,17 @@ podSecurityContext:
   runAsNonRoot: true
   seccompProfile: { type: RuntimeDefault }
 
-# Empty: pods go to different machines where that is possible.
+# If empty, the pods are spread across different machines where possible.
 affinity: {}
 nodeSelector: {}
 tolerations: []
 podAnnotations: {}
 
-# For example for the setting backup_folder.
+# Additional volumes, for example for the backup_folder setting.
 extraVolumes: []
 extraVolumeMounts: []
 
-# Both need the Prometheus Operator.
+# Both of these require the Prometheus Operator.
 serviceMonitor:
   enabled: false
   labels: {}

@@ -5,7 +5,7 @@ metadata:
   name: {{ .Release.Name }}
   labels: {{- toYaml (merge (include "quartermaster.labels" . | fromYaml) .Values.serviceMonitor.labels) | nindent 4 }}
 spec:
-  # The rules and the dashboards ask for the job `quartermaster`.
+  # The alert rules and dashboards expect the job name `quartermaster`.
   jobLabel: app.kubernetes.io/name
   selector:
     matchLabels:

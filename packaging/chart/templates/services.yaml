@@ -1,4 +1,4 @@
-# For clients: the nodes that are ready.
+# The Service for clients, which only routes to ready nodes.
 apiVersion: v1
 kind: Service
 metadata:
@@ -11,7 +11,7 @@ spec:
   ports:
     - { name: api, port: {{ .Values.service.port }}, targetPort: api }
 ---
-# A name for each pod. Nodes must find each other to become ready.
+# Gives each pod a DNS name even before it is ready, because nodes must find each other to become ready.
 apiVersion: v1
 kind: Service
 metadata:

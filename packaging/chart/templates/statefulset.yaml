@@ -6,7 +6,7 @@ metadata:
 spec:
   serviceName: {{ .Release.Name }}-peers
   replicas: {{ .Values.replicas }}
-  # No pod is ready until the others run.
+  # A pod cannot become ready until the others are running.
   podManagementPolicy: Parallel
   minReadySeconds: 5
   selector:
@@ -17,7 +17,7 @@ spec:
       annotations: {{- toYaml .Values.podAnnotations | nindent 8 }}
     spec:
       automountServiceAccountToken: false
-      # They would be variables whose names begin with QUARTERMASTER_.
+      # Service links would add environment variables that start with QUARTERMASTER_.
       enableServiceLinks: false
       terminationGracePeriodSeconds: 60
       securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
@@ -42,7 +42,7 @@ spec:
           imagePullPolicy: {{ .Values.imagePullPolicy }}
           args:
             - serve
-            # Below the volume's top, which has lost+found and belongs to root.
+            # A subdirectory, because the root of the volume contains lost+found and is owned by root.
             - --data-dir=/data/node
             - --prepared=/prepared/$(POD_NAME).node
             {{- if .Values.tlsSecret }}
@@ -54,14 +54,14 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             {{- range $name, $value := .Values.settings }}
             - name: QUARTERMASTER_{{ upper $name }}
-              # Helm reads numbers as floats, and would write a million as 1e+06.
+              # Helm parses numbers as floats, and would render a million as 1e+06.
               value: {{ kindIs "float64" $value | ternary (int64 $value) $value | quote }}
             {{- end }}
           ports:
             - { name: api, containerPort: 8089 }
             - { name: peers, containerPort: 8090 }
             - { name: metrics, containerPort: 8091 }
-          # A large journal takes its time to open.
+          # Opening a large journal can be slow.
           startupProbe: { httpGet: { path: /livez, port: metrics }, periodSeconds: 2, failureThreshold: 450 }
           livenessProbe: { httpGet: { path: /livez, port: metrics }, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6 }
           readinessProbe: { httpGet: { path: /readyz, port: metrics }, periodSeconds: 2, timeoutSeconds: 3 }
@@ -72,7 +72,7 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /data }
-            # The whole Secret, because a single file of it would not follow changes.
+            # Mounts the whole Secret, because a single mounted file would not receive updates.
             - { name: prepared, mountPath: /prepared, readOnly: true }
             {{- if .Values.tlsSecret }}
             - { name: tls, mountPath: /tls, readOnly: true }

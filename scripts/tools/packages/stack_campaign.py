@@ -60,8 +60,8 @@ def cut_off(load: Load, name: str) -> None:
     rule = ["INPUT", "-p", "tcp", "-m", "multiport", "--ports", "8090", "-j", "DROP"]
     run(*inside, "-A", *rule)
     load.goes_on()
-    panel_shows("Nodes that may still be lost", 0)
-    panel_shows("Takes writes", 1)
+    panel_shows("Node failures tolerated", 0)
+    panel_shows("Accepting writes", 1)
     wait_for(f"{name} to be unhealthy", lambda: [] if stack.state(containers()[name]) == "unhealthy" else ["it is not"])
     run(*inside, "-D", *rule)
 
@@ -76,7 +76,7 @@ def left_alone(load: Load, name: str) -> None:
     [network] = found[name]["NetworkSettings"]["Networks"]
     others = sorted(set(NODES) - {name}, key=lambda other: found[other]["NetworkSettings"]["Networks"][network]["IPAddress"])
     compose("kill", *others)
-    panel_shows("Takes writes", 0)
+    panel_shows("Accepting writes", 0)
     for other in reversed(others):
         compose("start", other)
 
