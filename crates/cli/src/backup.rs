@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use quartermaster_api::backup::{self, BackupError, Contents, Head};
 use quartermaster_client::Request;
+use quartermaster_client::types::SavedBackup;
 use quartermaster_core::domain::state::State;
 use serde_json::{Value, json};
 
@@ -97,9 +98,9 @@ impl Save {
         let bytes = part.fill(download.number("quartermaster-backup-bytes"), download).await?;
         let head = verify(&part.path, file, authority).await?;
         part.keep()?;
-        let note = json!({ "node": head.node, "began": head.time, "seq": head.seq, "bytes": bytes });
-        match client.send(Request::post(["backup"]).json(&note)).await {
-            Ok(_) => {}
+        let saved = SavedBackup { node: head.node, began: head.time.clone(), seq: head.seq, bytes };
+        match client.record_backup(&saved).await {
+            Ok(()) => {}
             Err(error) => {
                 context.out.say(&format!("the backup is valid, but the cluster does not know of it: {error}"))
             }

@@ -31,7 +31,7 @@ impl GroupCommand {
         match self {
             GroupCommand::List => context.out.list(&client.send(Request::get(["groups"])).await?.json()?, &COLUMNS),
             GroupCommand::Activate { name } => {
-                let reply = client.send(Request::post(["groups", &name, "activate"])).await?.json()?;
+                let reply = client.send(Request::activate_group(&name)).await?.json()?;
                 context.out.either(&reply, || format!("group {name} is active\n"))
             }
         }

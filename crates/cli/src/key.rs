@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use clap::Subcommand;
 use quartermaster_api::fields::pointer;
 use quartermaster_client::Request;
+use quartermaster_client::types::NewKey;
 use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::signing::keys::{MAX_KEY_BYTES, PublicKey};
-use serde_json::json;
 
 use super::print::{Field, Kind};
 use super::{Context, Failure, files, labels};
@@ -80,10 +80,8 @@ impl KeyCommand {
                 context.out.one(&reply.json()?, &FIELDS)
             }
             KeyCommand::Trust { file, label } => {
-                let key = read_public(&file, label)?;
-                let public = PublicKey::from_trusted(&key).to_pem();
-                let body = json!({ "public_key": public, "label": key.label.as_str() });
-                let reply = context.client.connect()?.send(Request::post(["keys"]).json(&body)).await?;
+                let request = trust_request(&read_public(&file, label)?);
+                let reply = context.client.connect()?.send(request).await?;
                 context.out.one(&reply.json()?, &FIELDS)
             }
             KeyCommand::Distrust { id, yes } => {
@@ -92,7 +90,7 @@ impl KeyCommand {
                     .confirm(&format!("distrust {id}, so that every license it signed stops counting?"), yes)?;
                 let client = context.client.connect()?;
                 let id = labels::key(&client, id).await?;
-                client.send(Request::delete(["keys", &id])).await?;
+                client.distrust_key(&id).await?;
                 context.out.say(&format!("{id} is no longer trusted"));
                 Ok(())
             }
@@ -108,4 +106,9 @@ pub(super) fn read_public(file: &Path, label: Option<String>) -> Result<TrustedK
         file.file_stem().map(|stem| stem.to_string_lossy().trim_end_matches(".pem").to_owned()).unwrap_or_default()
     });
     Ok(key.trusted(Name::from(label)))
+}
+
+/// Returns the request that makes the cluster trust `key`.
+pub(super) fn trust_request(key: &TrustedKey) -> Request {
+    Request::trust_key(&NewKey { public_key: PublicKey::from_trusted(key).to_pem(), label: key.label.to_string() })
 }

@@ -92,9 +92,9 @@ pub(super) async fn key(client: &Client, name: String) -> Result<String, Failure
 }
 
 /// The id of the API token with this label.
-pub(super) async fn token(client: &Client, name: String) -> Result<String, Failure> {
-    if name.parse::<u64>().is_ok() {
-        return Ok(name);
+pub(super) async fn token(client: &Client, name: String) -> Result<u64, Failure> {
+    if let Ok(id) = name.parse() {
+        return Ok(id);
     }
     let all = client.list::<Token>("tokens").await?.into_iter();
     let labelled = all.filter(|token| token.kind == TokenKind::Api && token.label == name);
@@ -102,20 +102,20 @@ pub(super) async fn token(client: &Client, name: String) -> Result<String, Failu
 }
 
 /// The id of the session or queue entry of this user or client.
-pub(super) async fn seat(client: &Client, name: String) -> Result<String, Failure> {
-    if name.parse::<u64>().is_ok() {
-        return Ok(name);
+pub(super) async fn seat(client: &Client, name: String) -> Result<u64, Failure> {
+    if let Ok(id) = name.parse() {
+        return Ok(id);
     }
     let held = client.sessions().await?.into_iter().filter(|seat| seat.user == name || seat.client == name);
     numbered("seat", &name, held.map(|seat| seat.seat), "seat sessions")
 }
 
-fn numbered(what: &str, name: &str, ids: impl Iterator<Item = u64>, list: &str) -> Result<String, Failure> {
-    let ids: Vec<String> = ids.map(|id| id.to_string()).collect();
+fn numbered(what: &str, name: &str, ids: impl Iterator<Item = u64>, list: &str) -> Result<u64, Failure> {
+    let ids: Vec<u64> = ids.collect();
     if ids.is_empty() || name.is_empty() {
         return Err(Failure::not_found(format!("no such {what}: {name}")).hint(format!("see quartermaster {list}")));
     }
-    only(what, name, ids)
+    only(what, name, ids.iter().map(u64::to_string).collect()).map(|_| ids[0])
 }
 
 fn only(what: &str, name: &str, mut ids: Vec<String>) -> Result<String, Failure> {

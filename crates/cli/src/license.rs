@@ -186,7 +186,7 @@ impl LicenseCommand {
             }
             LicenseCommand::Add { files, .. } => add(context, files).await,
             LicenseCommand::Grant { grant } => {
-                let request = Request::post(["grants"]).json(&json!({ "grant": grant }));
+                let request = Request::grant_license(&types::GrantRequest { grant });
                 context.out.one(&context.client.connect()?.send(request).await?.json()?, &FIELDS)
             }
             LicenseCommand::List => {
@@ -208,15 +208,14 @@ impl LicenseCommand {
                 context.client.confirm_if_signed_in(&format!("remove license {id}?"), yes || replay.is_asked())?;
                 let client = context.client.connect()?;
                 let id = labels::license(&client, id).await?;
-                let request = Request::delete(["licenses".to_owned(), id.clone()]);
+                let request = Request::remove_license(&id);
                 replay.send_and_say(context, client, request, &format!("removed license {id}")).await
             }
             LicenseCommand::Revoke { id, series, yes, replay } => {
                 let client = context.client.connect()?;
                 let id = labels::license(&client, id).await?;
                 context.client.confirm(&format!("revoke license {id} permanently?"), yes || replay.is_asked())?;
-                let path = ["licenses".to_owned(), id.clone(), "revoke".to_owned()];
-                let request = Request::post(path).query("series", series);
+                let request = Request::revoke_license(&id, series);
                 replay.send_and_say(context, client, request, &format!("revoked license {id}")).await
             }
             LicenseCommand::Text { id } => {
@@ -410,8 +409,7 @@ async fn try_out(
 ) -> Result<(), Failure> {
     let [file] = files else { return Err(Failure::usage("--replay takes one license at a time")) };
     let client = context.client.connect()?;
-    let mut request =
-        Request::post(["licenses"]).body("text/plain; charset=utf-8", files::read(file, MAX_DOCUMENT_BYTES)?);
+    let mut request = Request::install_license(files::read(file, MAX_DOCUMENT_BYTES)?);
     if let Some(id) = instead_of {
         request = request.query("instead_of", labels::license(&client, id).await?);
     }
@@ -420,7 +418,7 @@ async fn try_out(
 
 async fn add_one(client: &Client, file: &std::path::Path, dry_run: bool) -> Result<Response<types::License>, Failure> {
     let document = files::read(file, MAX_DOCUMENT_BYTES)?;
-    let mut request = Request::post(["licenses"]).body("text/plain; charset=utf-8", document);
+    let mut request = Request::install_license(document);
     // the first release knows this one preview
     if dry_run {
         request = request.query("dry_run", true);

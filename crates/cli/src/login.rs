@@ -4,7 +4,7 @@ use std::io::IsTerminal as _;
 
 use clap::{Args, Subcommand};
 use quartermaster_api::health::with_name;
-use quartermaster_client::{Client, ClientConfig, ClientError, Credential, Request, Secret};
+use quartermaster_client::{Client, ClientConfig, ClientError, Credential, Secret};
 use serde_json::{Value, json};
 
 use super::contexts::{Contexts, Stored, missing};
@@ -146,8 +146,8 @@ async fn revoke_replaced(context: &Context, replaced: Option<Stored>) {
 
 /// Revokes the token that a client signs in with. One that is refused counts as revoked.
 async fn revoke_own(client: &Client) -> Result<(), ClientError> {
-    match client.send(Request::post(["logout"])).await {
-        Ok(_) | Err(ClientError::Refused { status: 401, .. }) => Ok(()),
+    match client.logout().await {
+        Ok(()) | Err(ClientError::Refused { status: 401, .. }) => Ok(()),
         Err(error) => Err(error),
     }
 }

@@ -26,14 +26,13 @@ pub(super) fn keep_if_shown(path: &Path, shown: Result<(), Failure>) -> Result<(
 
 /// Revokes a token that could not be handed over, and returns the failure.
 pub(super) async fn revoke_token(client: &Client, id: u64, failure: Failure) -> Failure {
-    revoke(client, Request::delete(["tokens", &id.to_string()]), &format!("token {id}")).await;
+    revoke(client, Request::revoke_token(id), &format!("token {id}")).await;
     failure
 }
 
 /// Revokes a ticket that could not be handed over, and returns the failure.
 pub(super) async fn revoke_ticket(client: &Client, node: u64, failure: Failure) -> Failure {
-    let request = Request::delete(["cluster", "tickets", &node.to_string()]);
-    revoke(client, request, &format!("the ticket for node {node}")).await;
+    revoke(client, Request::revoke_ticket(node), &format!("the ticket for node {node}")).await;
     failure
 }
 

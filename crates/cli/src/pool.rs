@@ -6,10 +6,9 @@ use std::collections::BTreeMap;
 use clap::Subcommand;
 use quartermaster_api::fields::pointer;
 use quartermaster_api::health::option;
-use quartermaster_client::types::{Page, Pool, Slave};
+use quartermaster_client::types::{NewPool, Page, Pool, PoolChanges, QuotaWord, Slave};
 use quartermaster_client::{Client, Request};
 use quartermaster_types::quantity;
-use serde_json::{Map, Value, json};
 
 use super::list::{self, Names};
 use super::print::{self, Field, Kind, shown};
@@ -52,7 +51,7 @@ pub(super) enum PoolCommand {
         stack: String,
         /// Bytes a day, such as 50MB or 1TB (powers of 1024), or MAX
         #[arg(long, value_parser = quota)]
-        quota: Value,
+        quota: QuotaWord,
         /// A slave's GUID or label, or * for all slaves that no pool names; may be given several times
         #[arg(long = "slave", value_name = "GUID", value_parser = list::names)]
         slaves: Vec<Names>,
@@ -68,7 +67,7 @@ pub(super) enum PoolCommand {
         name: String,
         /// Bytes a day, such as 50MB or 1TB (powers of 1024), or MAX
         #[arg(long, value_parser = quota)]
-        quota: Option<Value>,
+        quota: Option<QuotaWord>,
         /// A slave's GUID or label, or *; may be given several times; replaces the present ones
         #[arg(long = "slave", value_name = "GUID", value_parser = list::names)]
         slaves: Vec<Names>,
@@ -132,33 +131,25 @@ impl PoolCommand {
             }
             PoolCommand::Show { name } => show(context, &client, &name).await,
             PoolCommand::Create { name, stack, quota, slaves, description, replay } => {
-                let (description, slaves) =
-                    (description.unwrap_or_default(), labels::slaves(&client, list::all(slaves)).await?);
-                let body = json!({ "name": name, "stack": stack, "quota": quota, "slaves": slaves, "description": description });
-                let request = Request::post(["pools"]).json(&body);
+                let description = description.unwrap_or_default();
+                let slaves = labels::slaves(&client, list::all(slaves)).await?;
+                let request = Request::create_pool(&NewPool { name, stack, quota, slaves, description });
                 replay.send(context, client, request, |pool| context.out.one(&pool, &FIELDS)).await
             }
             PoolCommand::Edit { name, quota, slaves, append, no_slaves, description, replay } => {
-                let mut body = Map::new();
-                body.extend(quota.map(|quota| ("quota".to_owned(), quota)));
-                body.extend(description.map(|text| ("description".to_owned(), text.into())));
+                let mut changes = PoolChanges { quota, slaves: None, append_slaves: append, description };
                 if no_slaves || !slaves.is_empty() {
-                    body.insert("slaves".to_owned(), labels::slaves(&client, list::all(slaves)).await?.into());
+                    changes.slaves = Some(labels::slaves(&client, list::all(slaves)).await?);
                 }
-                if append {
-                    body.insert("append_slaves".to_owned(), true.into());
-                }
-                if body.is_empty() {
+                if changes == PoolChanges::default() {
                     return Err(Failure::usage("nothing to change").hint("see quartermaster pool edit --help"));
                 }
-                let request = Request::patch(["pools", &name]).json(&body);
+                let request = Request::edit_pool(&name, &changes);
                 replay.send(context, client, request, |pool| context.out.one(&pool, &FIELDS)).await
             }
             PoolCommand::Delete { name, yes, replay } => {
                 context.client.confirm_if_signed_in(&format!("delete pool {name}?"), yes || replay.is_asked())?;
-                replay
-                    .send_and_say(context, client, Request::delete(["pools", &name]), &format!("deleted pool {name}"))
-                    .await
+                replay.send_and_say(context, client, Request::delete_pool(&name), &format!("deleted pool {name}")).await
             }
         }
     }
@@ -201,9 +192,9 @@ async fn show(context: &Context, client: &Client, name: &str) -> Result<(), Fail
 }
 
 /// A quota as the API takes it: a number, or `MAX`.
-fn quota(text: &str) -> Result<Value, String> {
+fn quota(text: &str) -> Result<QuotaWord, String> {
     if text.trim().eq_ignore_ascii_case("max") {
-        return Ok("MAX".into());
+        return Ok(QuotaWord::max());
     }
-    quantity::bytes(text).map(Value::from).map_err(|_reason| "a number of bytes, 50MB or MAX is needed".to_owned())
+    quantity::bytes(text).map(QuotaWord::Bytes).map_err(|_reason| "a number of bytes, 50MB or MAX is needed".to_owned())
 }

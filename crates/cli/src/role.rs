@@ -3,8 +3,8 @@
 use clap::Subcommand;
 use quartermaster_api::fields::pointer;
 use quartermaster_client::Request;
+use quartermaster_client::types::RoleRights;
 use quartermaster_core::domain::account::user::Right;
-use serde_json::json;
 
 use super::print::{Field, Kind};
 use super::{Context, Failure};
@@ -55,12 +55,12 @@ impl RoleCommand {
                 context.out.one(&client.send(Request::get(["roles", &name])).await?.json()?, &COLUMNS)
             }
             RoleCommand::Put { name, rights } => {
-                let request = Request::put(["roles", &name]).json(&json!({ "rights": rights }));
+                let request = Request::put_role(&name, &RoleRights { rights });
                 context.out.one(&client.send(request).await?.json()?, &COLUMNS)
             }
             RoleCommand::Delete { name, yes } => {
                 context.client.confirm_if_signed_in(&format!("delete role {name}?"), yes)?;
-                client.send(Request::delete(["roles", &name])).await?;
+                client.delete_role(&name).await?;
                 context.out.say(&format!("deleted role {name}"));
                 Ok(())
             }

@@ -5,10 +5,10 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use quartermaster_api::fields::pointer;
 use quartermaster_client::Request;
+use quartermaster_client::types::{NewChoice, SettingsChanges};
 use quartermaster_core::domain::cluster::policy::{Choice, Policy};
 use quartermaster_types::duration;
 use quartermaster_types::quantity;
-use serde_json::{Map, Value, json};
 
 use super::print::{Field, Kind};
 use super::{Context, Failure};
@@ -98,30 +98,28 @@ impl Set {
     /// One request for the settings, and one for each policy, because each policy is a command of its own.
     fn requests(mut self) -> Vec<Request> {
         let policies = std::mem::take(&mut self.policies);
-        let body = self.body();
-        let settings = (!body.is_empty()).then(|| Request::patch(["settings"]).json(&body));
-        let policies = policies.into_iter().map(|(policy, choice)| {
-            Request::put(["settings", "policies", policy.name()]).json(&json!({ "choice": choice.name() }))
-        });
+        let changes = self.changes();
+        let settings = (changes != SettingsChanges::default()).then(|| Request::change_settings(&changes));
+        let policies = policies
+            .into_iter()
+            .map(|(policy, choice)| Request::set_policy(policy.name(), &NewChoice::new(choice.name())));
         settings.into_iter().chain(policies).collect()
     }
 
-    fn body(self) -> Map<String, Value> {
-        let ms = |span: Option<Duration>| span.map(|span| Value::from(duration::millis(span)));
-        let given = [
-            ("zone", self.zone.map(Value::from)),
-            ("retention_days", self.retention_days.map(Value::from)),
-            ("retention_bytes", self.retention_bytes.map(Value::from)),
-            ("report_interval_ms", ms(self.report_interval)),
-            ("silent_after_ms", ms(self.silent_after)),
-            ("squash_threshold", self.squash_threshold.map(Value::from)),
-            ("lockout_failures", self.lockout_failures.map(Value::from)),
-            ("lockout_ms", ms(self.lockout)),
-            ("session_ms", ms(self.session)),
-            ("backup_every_ms", ms(self.backup_every)),
-            ("backup_keep", self.backup_keep.map(Value::from)),
-        ];
-        given.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
+    fn changes(self) -> SettingsChanges {
+        SettingsChanges {
+            zone: self.zone,
+            retention_days: self.retention_days,
+            retention_bytes: self.retention_bytes,
+            report_interval_ms: self.report_interval.map(duration::millis),
+            silent_after_ms: self.silent_after.map(duration::millis),
+            squash_threshold: self.squash_threshold,
+            lockout_failures: self.lockout_failures,
+            lockout_ms: self.lockout.map(duration::millis),
+            session_ms: self.session.map(duration::millis),
+            backup_every_ms: self.backup_every.map(duration::millis),
+            backup_keep: self.backup_keep,
+        }
     }
 }
 

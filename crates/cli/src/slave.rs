@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use clap::Subcommand;
 use quartermaster_api::fields::pointer;
-use quartermaster_client::types::Slave;
+use quartermaster_client::types::{MovedSlaves, Slave, SlaveChanges};
 use quartermaster_client::{Client, Request};
 use quartermaster_types::duration;
-use serde_json::json;
 
 use super::list::{self, Names};
 use super::print::{Field, Kind};
@@ -124,12 +123,12 @@ impl SlaveCommand {
             }
             SlaveCommand::Edit { guid, label } => {
                 let guid = labels::slave(&client, guid).await?;
-                let request = Request::patch(["slaves", &guid]).json(&json!({ "label": label }));
+                let request = Request::edit_slave(&guid, &SlaveChanges { label: Some(label) });
                 context.out.one(&client.send(request).await?.json()?, &FIELDS)
             }
             SlaveCommand::Move { slaves, to } => {
                 let slaves = labels::slaves(&client, list::all(slaves)).await?;
-                let request = Request::post(["pools", &to, "slaves"]).json(&json!({ "slaves": slaves }));
+                let request = Request::move_slaves(&to, &MovedSlaves { slaves });
                 context.out.one(&client.send(request).await?.json()?, &super::pool::FIELDS)
             }
             SlaveCommand::Forget { silent_for: Some(span), yes, .. } => {
@@ -143,7 +142,7 @@ impl SlaveCommand {
 }
 
 async fn forget(context: &Context, client: &Client, guid: &str) -> Result<(), Failure> {
-    client.send(Request::delete(["slaves", guid])).await?;
+    client.forget_slave(guid).await?;
     context.out.say(&format!("forgot slave {guid}"));
     Ok(())
 }

@@ -141,7 +141,7 @@ impl SourceCommand {
             SourceCommand::Check { name, config } => check(context, AgentSettings::read(&config)?, name).await,
             SourceCommand::Forget { name, yes } => {
                 context.client.confirm(&format!("forget source {name} and its history?"), yes)?;
-                client()?.send(Request::delete(["sources", &name])).await?;
+                client()?.forget_source(&name).await?;
                 context.out.say(&format!("forgot source {name}"));
                 Ok(())
             }

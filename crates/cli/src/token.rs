@@ -6,10 +6,9 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use quartermaster_api::fields::name;
 use quartermaster_api::fields::pointer;
-use quartermaster_client::types::TokenAnswer;
+use quartermaster_client::types::{NewToken, TokenAnswer};
 use quartermaster_client::{Client, Request};
 use quartermaster_types::duration;
-use serde_json::json;
 
 use super::print::{Field, Kind};
 use super::{Context, Failure, Response, files, labels, new_credential};
@@ -84,7 +83,7 @@ impl TokenCommand {
             }
             TokenCommand::Revoke { id } => {
                 let id = labels::token(&client, id).await?;
-                client.send(Request::delete(["tokens", &id])).await?;
+                client.revoke_token(id).await?;
                 context.out.say(&format!("token {id} is revoked"));
                 Ok(())
             }
@@ -95,12 +94,13 @@ impl TokenCommand {
 impl Create {
     pub(super) async fn request(&self, context: &Context, client: &Client) -> Result<Response<TokenAnswer>, Failure> {
         self.out.as_deref().filter(|_| !context.client.is_dry_run()).map(new_credential::check_writable).transpose()?;
-        let mut body = json!({ "label": self.label, "ttl_ms": self.ttl.map(duration::millis), "user": self.owner });
-        // older nodes refuse the field
-        if self.restricted {
-            body["restricted"] = true.into();
-        }
-        Response::to(Request::post(["tokens"]).json(&body), client).await.map_err(|error| {
+        let token = NewToken {
+            user: self.owner.clone(),
+            label: self.label.clone(),
+            ttl_ms: self.ttl.map(duration::millis),
+            restricted: self.restricted,
+        };
+        Response::to(Request::create_token(&token), client).await.map_err(|error| {
             let failure = Failure::from(error);
             let is_too_old = failure.message.contains("unknown field `restricted`");
             if is_too_old { failure.hint("restricted tokens need version 0.4 on every node") } else { failure }

@@ -5,9 +5,8 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use quartermaster_api::fields::pointer;
-use quartermaster_client::types::{KnownRight, LockOut, Page, Rights, User};
+use quartermaster_client::types::{KnownRight, LockOut, NewPassword, NewUser, Page, Rights, User, UserChanges};
 use quartermaster_client::{Client, Request, Secret};
-use serde_json::{Map, json};
 
 use super::list::{self, Names};
 use super::print::{Field, Kind, Output, grid, lines, shown};
@@ -153,48 +152,36 @@ impl UserCommand {
             UserCommand::Create { name, roles, slave, source, new_password_file, no_password } => {
                 let slave = slave_id(&client, slave).await?;
                 let password = first_password(new_password_file.as_deref(), no_password)?;
-                let mut body =
-                    json!({ "name": name, "password": password.expose(), "roles": list::all(roles), "slave": slave });
-                // Older nodes refuse the field.
-                if let Some(source) = source {
-                    body["source"] = source.into();
-                }
-                out.one(&client.send(Request::post(["users"]).json(&body)).await?.json()?, &COLUMNS)
+                let user = NewUser { roles: list::all(roles), slave, source, ..NewUser::new(name, password.expose()) };
+                out.one(&client.send(Request::create_user(&user)).await?.json()?, &COLUMNS)
             }
             UserCommand::Edit { name, roles, disable, enable, slave, any_slave, source, no_source } => {
-                let mut body = Map::new();
-                if !roles.is_empty() {
-                    body.insert("roles".to_owned(), list::all(roles).into());
-                }
-                if disable || enable {
-                    body.insert("disabled".to_owned(), disable.into());
-                }
-                if any_slave || slave.is_some() {
-                    body.insert("slave".to_owned(), slave_id(&client, slave).await?.into());
-                }
-                if no_source || source.is_some() {
-                    body.insert("source".to_owned(), source.into());
-                }
-                if body.is_empty() {
+                let slave = slave_id(&client, slave).await?;
+                let changes = UserChanges {
+                    roles: (!roles.is_empty()).then(|| list::all(roles)),
+                    disabled: (disable || enable).then_some(disable),
+                    slave: (any_slave || slave.is_some()).then_some(slave),
+                    source: (no_source || source.is_some()).then_some(source),
+                };
+                if changes == UserChanges::default() {
                     return Err(Failure::usage("nothing to change").hint("see quartermaster user edit --help"));
                 }
-                out.one(&client.send(Request::patch(["users", &name]).json(&body)).await?.json()?, &COLUMNS)
+                out.one(&client.send(Request::edit_user(&name, &changes)).await?.json()?, &COLUMNS)
             }
             UserCommand::Password { name, new_password_file } => {
                 let password = ask::new_secret(new_password_file.as_deref(), "password", "--new-password-file FILE")?;
-                let body = json!({ "password": password.expose() });
-                client.send(Request::put(["users", &name, "password"]).json(&body)).await?;
+                client.set_password(&name, &NewPassword::new(password.expose())).await?;
                 out.say(&format!("{name} has a new password"));
                 Ok(())
             }
             UserCommand::Unlock { name } => {
-                client.send(Request::post(["users", &name, "unlock"])).await?;
+                client.send(Request::unlock_user(&name)).await?;
                 out.say(&format!("{name} can log in again from every address"));
                 Ok(())
             }
             UserCommand::Delete { name, yes } => {
                 context.client.confirm_if_signed_in(&format!("delete user {name} and its tokens?"), yes)?;
-                client.send(Request::delete(["users", &name])).await?;
+                client.delete_user(&name).await?;
                 out.say(&format!("deleted user {name}"));
                 Ok(())
             }

@@ -3,7 +3,7 @@
 use clap::Subcommand;
 use quartermaster_api::fields::pointer;
 use quartermaster_client::Request;
-use serde_json::json;
+use quartermaster_client::types::{NewUserGroup, UserGroupChanges};
 
 use super::list::{self, Names};
 use super::print::{Field, Kind};
@@ -74,25 +74,26 @@ impl UserGroupCommand {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let client = context.client.connect()?;
         let out = context.out;
-        let path = |name: &str| ["user-groups".to_owned(), name.to_owned()];
         match self {
             UserGroupCommand::List => {
                 out.list(&client.send(Request::get(["user-groups"]).query("all", true)).await?.json()?, &COLUMNS)
             }
-            UserGroupCommand::Show { name } => out.one(&client.send(Request::get(path(&name))).await?.json()?, &FIELDS),
+            UserGroupCommand::Show { name } => {
+                out.one(&client.send(Request::get(["user-groups", &name])).await?.json()?, &FIELDS)
+            }
             UserGroupCommand::Put { name, roles, members } => {
-                let request = Request::put(path(&name))
-                    .json(&json!({ "roles": list::all(roles), "members": list::all(members) }));
+                let group = NewUserGroup { roles: list::all(roles), members: list::all(members) };
+                let request = Request::put_user_group(&name, &group);
                 out.one(&client.send(request).await?.json()?, &FIELDS)
             }
             UserGroupCommand::Edit { name, add, remove } => {
-                let request =
-                    Request::patch(path(&name)).json(&json!({ "add": list::all(add), "remove": list::all(remove) }));
+                let changes = UserGroupChanges { add: list::all(add), remove: list::all(remove) };
+                let request = Request::edit_user_group(&name, &changes);
                 out.one(&client.send(request).await?.json()?, &FIELDS)
             }
             UserGroupCommand::Delete { name, yes } => {
                 context.client.confirm_if_signed_in(&format!("delete user group {name}?"), yes)?;
-                client.send(Request::delete(path(&name))).await?;
+                client.delete_user_group(&name).await?;
                 out.say(&format!("deleted user group {name}"));
                 Ok(())
             }

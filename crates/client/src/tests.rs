@@ -10,21 +10,21 @@ use super::*;
 
 /// How the test node handles a request.
 #[derive(Clone, Copy)]
-enum Act {
+enum Action {
     /// Responds with this status (and headers) and body.
-    Answer(&'static str, &'static str),
+    Respond(&'static str, &'static str),
     /// Reads the request and closes the connection without a response.
     Drop,
     /// Reads the request and never responds.
     Hang,
 }
 
-const OK: Act = Act::Answer("200 OK", r#"{"done":17}"#);
-const NO_LEADER: Act =
-    Act::Answer("503 Service Unavailable", r#"{"error":{"code":"no_leader","message":"no leader"}}"#);
-const UNKNOWN: Act = Act::Answer("504 Gateway Timeout\r\nquartermaster-write: unknown", "{}");
-const LATER: Act = Act::Answer("503 Service Unavailable\r\nretry-after: 60", "");
-const REFUSED: Act = Act::Answer(
+const OK: Action = Action::Respond("200 OK", r#"{"done":17}"#);
+const NO_LEADER: Action =
+    Action::Respond("503 Service Unavailable", r#"{"error":{"code":"no_leader","message":"no leader"}}"#);
+const UNKNOWN: Action = Action::Respond("504 Gateway Timeout\r\nquartermaster-write: unknown", "{}");
+const LATER: Action = Action::Respond("503 Service Unavailable\r\nretry-after: 60", "");
+const REFUSED: Action = Action::Respond(
     "409 Conflict",
     r#"{"error":{"code":"pool_exists","message":"there is such a pool","numbers":{},"hint":"edit it","done":"no"}}"#,
 );
@@ -36,27 +36,27 @@ struct Node {
 }
 
 impl Node {
-    async fn start(script: &'static [Act]) -> Node {
+    async fn start(script: &'static [Action]) -> Node {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let url = format!("http://{}", listener.local_addr().expect("an address"));
         let seen = Arc::new(Mutex::new(Vec::new()));
         let heard = seen.clone();
         tokio::spawn(async move {
             let mut hung = Vec::new();
-            let mut acts =
+            let mut actions =
                 script.iter().copied().cycle().take(script.len()).chain(script.last().copied().into_iter().cycle());
             while let Ok((mut socket, _)) = listener.accept().await {
                 let request = read_request(&mut socket).await;
                 heard.lock().expect("no panic").push(request);
-                match acts.next().expect("an endless script") {
-                    Act::Answer(head, body) => {
+                match actions.next().expect("an endless script") {
+                    Action::Respond(head, body) => {
                         let length = body.len();
                         let text =
                             format!("HTTP/1.1 {head}\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n{body}");
                         socket.write_all(text.as_bytes()).await.expect("written");
                     }
-                    Act::Drop => drop(socket),
-                    Act::Hang => hung.push(socket),
+                    Action::Drop => drop(socket),
+                    Action::Hang => hung.push(socket),
                 }
             }
         });
@@ -88,7 +88,7 @@ fn header(request: &str, name: &str) -> Option<String> {
 }
 
 #[tokio::test]
-async fn a_dead_node_is_passed_over_and_the_next_one_remembered() {
+async fn fails_over_from_a_dead_node_and_remembers_the_next() {
     let (dead, alive) = (closed_address().await, Node::start(&[OK]).await);
     let client = client(&[&dead, &alive.url], 5_000);
     for _ in 0..2 {
@@ -99,8 +99,8 @@ async fn a_dead_node_is_passed_over_and_the_next_one_remembered() {
 }
 
 #[tokio::test]
-async fn a_write_whose_answer_was_lost_is_sent_again_under_the_same_key() {
-    let (first, second) = (Node::start(&[Act::Drop]).await, Node::start(&[NO_LEADER, UNKNOWN, OK]).await);
+async fn a_write_with_a_lost_response_is_retried_with_the_same_key() {
+    let (first, second) = (Node::start(&[Action::Drop]).await, Node::start(&[NO_LEADER, UNKNOWN, OK]).await);
     let client = client(&[&first.url, &second.url], 5_000);
     let request = Request::post(["pools"]).json(&serde_json::json!({"name": "a"}));
     client.send(request).await.expect("done in the end");
@@ -112,8 +112,8 @@ async fn a_write_whose_answer_was_lost_is_sent_again_under_the_same_key() {
 }
 
 #[tokio::test]
-async fn a_hanging_node_does_not_keep_the_next_one_from_being_asked() {
-    let (hanging, alive) = (Node::start(&[Act::Hang]).await, Node::start(&[OK]).await);
+async fn fails_over_from_a_hanging_node() {
+    let (hanging, alive) = (Node::start(&[Action::Hang]).await, Node::start(&[OK]).await);
     let client = client(&[&hanging.url, &alive.url], 2_000);
     client.send(Request::get(["pools"])).await.expect("an answer");
     assert_eq!(hanging.seen().len(), 1);
@@ -121,7 +121,7 @@ async fn a_hanging_node_does_not_keep_the_next_one_from_being_asked() {
 
 #[tokio::test]
 async fn a_short_timeout_is_shared_between_the_nodes() {
-    let (hanging, alive) = (Node::start(&[Act::Hang]).await, Node::start(&[OK]).await);
+    let (hanging, alive) = (Node::start(&[Action::Hang]).await, Node::start(&[OK]).await);
     let config =
         ClientConfig { timeout: Some(super::ATTEMPT_TIMEOUT), ..ClientConfig::new([&hanging.url, &alive.url]) };
     let reply = Client::new(config).expect("a client").send(Request::get(["pools"])).await.expect("an answer");
@@ -129,7 +129,7 @@ async fn a_short_timeout_is_shared_between_the_nodes() {
 }
 
 #[tokio::test]
-async fn no_other_node_is_asked_when_its_answer_could_hardly_come_in_time() {
+async fn no_attempt_starts_just_before_the_deadline() {
     let (first, second) = (Node::start(&[NO_LEADER]).await, Node::start(&[OK]).await);
     let error = client(&[&first.url, &second.url], 50).send(Request::get(["pools"])).await.expect_err("no time");
     assert!(matches!(error, ClientError::NotServed { .. }), "{error:?}");
@@ -147,7 +147,7 @@ async fn the_error_says_whether_a_write_may_have_been_done() {
     let error = client(&[&refusing.url], 400).send(Request::delete(["pools", "a"])).await.expect_err("no leader");
     assert!(matches!(error, ClientError::NotServed { ref tried, .. } if tried[0].why == "no leader"), "{error:?}");
 
-    let dropping = Node::start(&[Act::Drop]).await;
+    let dropping = Node::start(&[Action::Drop]).await;
     let error = client(&[&dropping.url], 400).send(Request::delete(["pools", "a"])).await.expect_err("no answer");
     assert!(matches!(error, ClientError::Unknown { ref key, .. } if key.len() == 36), "{error:?}");
     let error = client(&[&dropping.url], 400).send(Request::get(["pools"])).await.expect_err("no answer");
@@ -164,7 +164,7 @@ async fn a_refusal_is_not_retried() {
 }
 
 #[tokio::test]
-async fn a_node_that_asks_for_time_is_left_alone_until_then() {
+async fn retry_after_is_honored() {
     let node = Node::start(&[LATER, OK]).await;
     let error = client(&[&node.url], 2_000).send(Request::get(["pools"])).await.expect_err("not within the time");
     assert!(
@@ -188,7 +188,7 @@ async fn names_are_encoded_and_credentials_go_into_a_header_only() {
 }
 
 #[test]
-fn what_is_no_address_is_refused_before_anything_is_sent() {
+fn invalid_addresses_are_rejected() {
     for node in ["", "ftp://a", "http://", "http://u:p@a:1", "https://:80"] {
         assert!(matches!(Client::new(ClientConfig::new([node])), Err(ClientError::Config(_))), "{node}");
     }
@@ -201,7 +201,7 @@ fn what_is_no_address_is_refused_before_anything_is_sent() {
 }
 
 #[tokio::test]
-async fn a_dry_run_asks_for_what_an_older_node_does_not_know() {
+async fn a_dry_run_uses_a_path_that_older_nodes_reject() {
     let node = Node::start(&[OK]).await;
     let client = client(&[&node.url], 5_000).with_dry_run();
     client.send(Request::delete(["pools", "a"])).await.expect("an answer");
@@ -243,9 +243,9 @@ fn a_credential_goes_to_a_learned_address_only_under_the_configured_ca() {
 const COUNTED: &str = r#"{"results":[],"next_report_in_ms":1000}"#;
 
 #[tokio::test]
-async fn a_node_of_a_cluster_that_was_left_takes_no_reports_and_the_next_one_is_asked() {
-    const OLD: Act = Act::Answer("200 OK\r\nquartermaster-cluster: A\r\nquartermaster-record: 7", COUNTED);
-    const NEW: Act = Act::Answer(
+async fn reports_skip_nodes_of_a_superseded_cluster() {
+    const OLD: Action = Action::Respond("200 OK\r\nquartermaster-cluster: A\r\nquartermaster-record: 7", COUNTED);
+    const NEW: Action = Action::Respond(
         "200 OK\r\nquartermaster-cluster: C\r\nquartermaster-restored-from: B A\r\nquartermaster-record: 5\r\n\
          quartermaster-backup: 3",
         COUNTED,
@@ -269,9 +269,10 @@ async fn a_node_of_a_cluster_that_was_left_takes_no_reports_and_the_next_one_is_
 }
 
 #[tokio::test]
-async fn a_journal_s_position_is_sent_with_the_cluster_that_it_belongs_to() {
-    const PAGE: Act = Act::Answer("200 OK", r#"{"cluster_id":"A","records":[{"seq":1}],"next":1}"#);
-    const OTHER: Act = Act::Answer("409 Conflict", r#"{"error":{"code":"another_cluster","message":"restored"}}"#);
+async fn journal_requests_include_the_cluster_id() {
+    const PAGE: Action = Action::Respond("200 OK", r#"{"cluster_id":"A","records":[{"seq":1}],"next":1}"#);
+    const OTHER: Action =
+        Action::Respond("409 Conflict", r#"{"error":{"code":"another_cluster","message":"restored"}}"#);
     let node = Node::start(&[PAGE, OTHER]).await;
     let mut journal = client(&[&node.url], 2_000).journal(0, 10);
     assert_eq!(journal.next().await.expect("a record").len(), 1);
@@ -285,9 +286,9 @@ async fn a_journal_s_position_is_sent_with_the_cluster_that_it_belongs_to() {
 }
 
 #[tokio::test]
-async fn the_present_is_never_taken_for_the_past() {
-    const THEN: Act = Act::Answer("200 OK\r\nquartermaster-at-record: 7\r\nquartermaster-at-time: then", "{}");
-    let (old, new) = (Node::start(&[Act::Answer("404 Not Found", ""), OK]).await, Node::start(&[THEN]).await);
+async fn as_of_queries_skip_nodes_that_ignore_at() {
+    const THEN: Action = Action::Respond("200 OK\r\nquartermaster-at-record: 7\r\nquartermaster-at-time: then", "{}");
+    let (old, new) = (Node::start(&[Action::Respond("404 Not Found", ""), OK]).await, Node::start(&[THEN]).await);
     for _ in 0..2 {
         let refused = client(&[&old.url], 60_000).at(7).send(Request::get(["pools"])).await;
         assert!(matches!(refused, Err(ClientError::NotServed { .. })), "{refused:?}");
@@ -300,12 +301,12 @@ async fn the_present_is_never_taken_for_the_past() {
 }
 
 #[tokio::test]
-async fn a_list_is_read_page_by_page_and_a_newer_node_may_say_more() {
+async fn lists_are_paged_and_unknown_fields_are_ignored() {
     const FIRST: &str = r#"{"items":[{"id":"a","category":"pool_over_quota","severity":"WARN","text":"full",
         "created":"2026-11-22T00:00:00.000Z","pool":"web","added_later":1}],"next":"a"}"#;
     const SECOND: &str = r#"{"items":[{"id":"b","category":"added_later","severity":"INFO","text":"new",
         "created":"2026-11-22T00:00:01.000Z"}],"next":null}"#;
-    let node = Node::start(&[Act::Answer("200 OK", FIRST), Act::Answer("200 OK", SECOND)]).await;
+    let node = Node::start(&[Action::Respond("200 OK", FIRST), Action::Respond("200 OK", SECOND)]).await;
     let messages = client(&[&node.url], 20_000).messages().await.expect("both pages");
     let read: Vec<_> =
         messages.iter().map(|message| (&*message.id, message.pool.as_deref(), message.created.millis())).collect();
@@ -314,13 +315,52 @@ async fn a_list_is_read_page_by_page_and_a_newer_node_may_say_more() {
 }
 
 #[tokio::test]
-async fn a_refusal_has_a_type_with_its_numbers() {
+async fn refusals_are_parsed_with_their_numbers() {
     const FULL: &str =
         r#"{"error":{"code":"quota_beyond_stack","message":"no room","numbers":{"asked_bytes":9,"free_bytes":4}}}"#;
-    let node = Node::start(&[Act::Answer("409 Conflict", FULL)]).await;
+    let node = Node::start(&[Action::Respond("409 Conflict", FULL)]).await;
     let error = client(&[&node.url], 20_000).pool("web").await.expect_err("refused");
     assert!(
         matches!(error.refusal(), Some(types::Refusal::QuotaBeyondStack { asked_bytes: 9, free_bytes: 4, .. })),
         "{error:?}"
     );
+}
+
+#[test]
+fn typed_writes_omit_unset_fields_and_send_null_to_remove_a_limit() {
+    use types::{NewToken, NewUser, SeatRulesChanges, UserChanges};
+    let body = |request: Request| String::from_utf8(request.body.expect("a body").1.into()).expect("UTF-8");
+    // Version 0.1 rejects `source` and `restricted`, even if they are null or false.
+    let user = NewUser::new("ann", "correct horse");
+    assert_eq!(body(Request::create_user(&user)), r#"{"name":"ann","password":"correct horse"}"#);
+    assert!(!format!("{user:?} {:?}", Request::create_user(&user)).contains("horse"));
+    assert_eq!(body(Request::create_token(&NewToken::default())), "{}");
+
+    let mut changes = UserChanges::default();
+    assert_eq!(body(Request::edit_user("ann", &changes)), "{}");
+    changes.disabled = Some(false);
+    changes.slave = Some(None);
+    assert_eq!(body(Request::edit_user("ann", &changes)), r#"{"disabled":false,"slave":null}"#);
+
+    let mut rules = SeatRulesChanges::default();
+    assert_eq!(body(Request::set_seat_rules("sim", &rules)), "{}");
+    rules.allow = Some(None);
+    rules.deny = Some(Vec::new());
+    assert_eq!(body(Request::set_seat_rules("sim", &rules)), r#"{"allow":null,"deny":[]}"#);
+}
+
+#[tokio::test]
+async fn typed_writes_carry_a_reason_and_an_idempotency_key_and_can_be_dry_runs() {
+    const ROLE: &str = r#"{"name":"ops","rights":["view"],"builtin":false,"added_later":1}"#;
+    let node = Node::start(&[Action::Respond("200 OK", ROLE), Action::Respond("204 No Content", "")]).await;
+    let client = client(&[&node.url], 4_000).with_reason("order 7").expect("a valid reason");
+    let role = client.put_role("ops", &types::RoleRights::new(["view"])).await.expect("a role");
+    assert_eq!(role.rights, ["view"]);
+    client.with_dry_run().delete_role("ops").await.expect("an empty response");
+
+    let seen = node.seen();
+    assert!(seen[0].starts_with("PUT /api/v1/roles/ops "), "{seen:?}");
+    assert!(seen[1].starts_with("DELETE /api/v1/dry-run/roles/ops "), "{seen:?}");
+    assert_eq!(header(&seen[0], "quartermaster-reason").as_deref(), Some("order 7"));
+    assert!(header(&seen[0], "idempotency-key").is_some());
 }

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use quartermaster_client::types::{NewUser, NewUserGroup, RoleRights, UserChanges};
 use quartermaster_client::{Request, Secret};
 use quartermaster_core::domain::account::user_group::{MAX_GROUP_MEMBERS, MAX_USER_GROUPS};
 use quartermaster_core::domain::account::{MAX_ROLES, MAX_ROLES_PER_USER, MAX_USERS};
 use quartermaster_core::domain::name::check_new_name;
 use quartermaster_core::domain::state::NEWEST_RULES;
-use serde_json::json;
 
 use super::file::{Fault, Objects, User, UserGroup, all, fault, get};
 use super::plan::{Goal, refused};
-use super::step::{Action, Kind, Step, fields};
+use super::step::{Action, Kind, Step};
 use super::values::Names;
 use crate::role::right;
 
@@ -51,7 +51,7 @@ pub(super) fn steps(goal: Goal<'_>, passwords: &Passwords) -> Result<(Vec<Step>,
     for (name, role) in all(&wanted.roles) {
         let before = get(&found.roles, name);
         first.extend(Step::towards((Kind::Roles, name), (before, role), || {
-            put(before.is_none(), Request::put(["roles", name]).json(role))
+            put(before.is_none(), Request::put_role(name, &RoleRights::new(&role.rights)))
         }));
     }
     for (name, user) in all(&wanted.users) {
@@ -61,40 +61,51 @@ pub(super) fn steps(goal: Goal<'_>, passwords: &Passwords) -> Result<(Vec<Step>,
     for (name, group) in all(&wanted.user_groups) {
         let before = get(&found.user_groups, name);
         first.extend(Step::towards((Kind::UserGroups, name), (before, group), || {
-            let mut whole = before.map(fields).unwrap_or_default();
-            whole.extend(fields(group));
-            put(before.is_none(), Request::put(["user-groups", name]).json(&whole))
+            // The request replaces the whole group, so fields that the file omits are sent with their current values.
+            let current = before.cloned().unwrap_or_default();
+            let whole = NewUserGroup {
+                roles: Vec::from_iter(group.roles.clone().or(current.roles).unwrap_or_default()),
+                members: Vec::from_iter(group.members.clone().or(current.members).unwrap_or_default()),
+            };
+            put(before.is_none(), Request::put_user_group(name, &whole))
         }));
     }
-    let delete =
-        |kind, path, name: &String| Step::new(Action::Delete, kind, name, Request::delete([path, name.as_str()]));
+    let delete = |kind, name: &str, request: fn(&str) -> Request| Step::new(Action::Delete, kind, name, request(name));
     // Groups go first: deleting a member would change their versions.
     let groups = all(&found.user_groups).filter(|(name, _)| !goal.keeps_group(name));
     let users = all(&found.users).filter(|(name, _)| !goal.keeps_user(name));
     let roles = all(&found.roles).filter(|(name, _)| !goal.keeps_role(name));
-    let last = groups.map(|(name, _)| delete(Kind::UserGroups, "user-groups", name));
-    let last = last.chain(users.map(|(name, _)| delete(Kind::Users, "users", name))).chain(own);
-    Ok((first, last.chain(roles.map(|(name, _)| delete(Kind::Roles, "roles", name))).collect()))
+    let last = groups.map(|(name, _)| delete(Kind::UserGroups, name, Request::delete_user_group));
+    let last = last.chain(users.map(|(name, _)| delete(Kind::Users, name, Request::delete_user))).chain(own);
+    Ok((first, last.chain(roles.map(|(name, _)| delete(Kind::Roles, name, Request::delete_role))).collect()))
 }
 
 fn user_steps(name: &str, (found, wanted): (Option<&User>, &User), password: Option<&Secret>) -> [Option<Step>; 2] {
-    let slave = wanted.slave.as_ref().map(|slave| Some(slave).filter(|slave| !slave.is_empty()));
-    let source = wanted.source.as_ref().filter(|source| !source.is_empty());
+    let roles = wanted.roles.clone().map(Vec::from_iter);
+    // In the file, an empty string removes the restriction. In the API, null does.
+    let slave = wanted.slave.clone().filter(|slave| !slave.is_empty());
+    let source = wanted.source.clone().filter(|source| !source.is_empty());
     let created = User { disabled: Some(false), ..wanted.clone() };
     let create = found.is_none().then(|| {
-        let body =
-            json!({ "name": name, "password": password.map(Secret::expose), "roles": wanted.roles, "slave": slave, "source": source });
-        let shown = User { disabled: None, slave: slave.flatten().cloned(), source: source.cloned(), ..wanted.clone() };
-        Step::towards((Kind::Users, name), (None, &shown), || Request::post(["users"]).json(&fields(&body)))
+        let user = NewUser {
+            roles: roles.clone().unwrap_or_default(),
+            slave: slave.clone(),
+            source: source.clone(),
+            ..NewUser::new(name, password.map_or("", Secret::expose))
+        };
+        let shown = User { disabled: None, slave: slave.clone(), source: source.clone(), ..wanted.clone() };
+        Step::towards((Kind::Users, name), (None, &shown), || Request::create_user(&user))
     });
     let change = Step::towards((Kind::Users, name), (found.or(Some(&created)), wanted), || {
-        let mut body = fields(wanted);
-        body.extend(slave.map(|slave| ("slave".to_owned(), json!(slave))));
-        // Older nodes refuse the field, so it is only sent when it changes.
-        if body.remove("source").is_some() && found.is_some_and(|found| found.source != wanted.source) {
-            body.insert("source".to_owned(), json!(source));
-        }
-        Request::patch(["users", name]).json(&body)
+        // Older nodes reject `source`, so it is only sent when it changes.
+        let changes_source = wanted.source.is_some() && found.is_some_and(|found| found.source != wanted.source);
+        let changes = UserChanges {
+            roles,
+            disabled: wanted.disabled,
+            slave: wanted.slave.is_some().then_some(slave),
+            source: changes_source.then_some(source),
+        };
+        Request::edit_user(name, &changes)
     });
     [create.flatten(), change]
 }

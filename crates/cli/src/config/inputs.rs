@@ -13,7 +13,6 @@ use quartermaster_core::domain::slave::spelling::canonical;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::keys::PublicKey;
 use quartermaster_core::signing::{self, MAX_DOCUMENT_BYTES};
-use serde_json::json;
 
 use super::accounts::Passwords;
 use super::file::{Config, Fault, Key, all, fault, get};
@@ -31,7 +30,7 @@ pub(super) struct NewLicense {
 
 impl NewLicense {
     pub(super) fn request(&self) -> Request {
-        Request::post(["licenses"]).body("text/plain; charset=utf-8", self.license.text.to_string())
+        Request::install_license(self.license.text.to_string())
     }
 
     pub(super) fn step(&self) -> Step {
@@ -67,8 +66,7 @@ pub(super) fn keys(wanted: &Config, found: &Found, dir: &Path) -> Result<(Vec<St
             ));
         }
         check_text("label", &key.label, MAX_NAME_CHARS).map_err(super::plan::refused(&at))?;
-        let body = json!({ "public_key": PublicKey::from_trusted(&key).to_pem(), "label": key.label.as_str() });
-        steps.push(Step::new(Action::Create, Kind::Keys, &key.label, Request::post(["keys"]).json(&body)));
+        steps.push(Step::new(Action::Create, Kind::Keys, &key.label, key::trust_request(&key)));
         trusted.insert(key.id.clone(), key);
     }
     Ok((steps, trusted))

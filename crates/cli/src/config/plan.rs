@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use quartermaster_api::api::refusal_messages;
 use quartermaster_client::Request;
+use quartermaster_client::types::{NewChoice, SettingsChanges};
 use quartermaster_core::domain::cluster::backup::{self, ChangeSchedule};
 use quartermaster_core::domain::cluster::settings::ChangeSettings;
 use quartermaster_core::domain::refusal::Refusal;
@@ -39,27 +40,27 @@ pub(super) fn settings(wanted: &Settings, found: &Settings) -> Result<Vec<Step>,
     let plain = Settings { policies: None, ..wanted.clone() };
     let mut steps = Vec::from_iter(Step::towards((Kind::Settings, ""), (Some(found), &plain), || {
         let ms = |span: Option<super::values::Span>| span.map(|span| span.0);
-        Request::patch(["settings"]).json(&fields(&json!({
-            "zone": plain.zone,
-            "retention_days": plain.retention_days,
-            "retention_bytes": plain.retention_bytes.map(|bytes| bytes.0),
-            "report_interval_ms": ms(plain.report_interval),
-            "silent_after_ms": ms(plain.silent_after),
-            "squash_threshold": plain.squash_threshold,
-            "lockout_failures": plain.lockout_failures,
-            "lockout_ms": ms(plain.lockout),
-            "session_ms": ms(plain.session),
-            // naming these needs rules 6, even without a change
-            "backup_every_ms": ms(plain.backup_every.filter(|_| plain.backup_every != found.backup_every)),
-            "backup_keep": plain.backup_keep.filter(|_| plain.backup_keep != found.backup_keep),
-        })))
+        Request::change_settings(&SettingsChanges {
+            zone: plain.zone.clone(),
+            retention_days: plain.retention_days,
+            retention_bytes: plain.retention_bytes.map(|bytes| bytes.0),
+            report_interval_ms: ms(plain.report_interval),
+            silent_after_ms: ms(plain.silent_after),
+            squash_threshold: plain.squash_threshold,
+            lockout_failures: plain.lockout_failures,
+            lockout_ms: ms(plain.lockout),
+            session_ms: ms(plain.session),
+            // These fields require rules 6, even if their values do not change.
+            backup_every_ms: ms(plain.backup_every.filter(|_| plain.backup_every != found.backup_every)),
+            backup_keep: plain.backup_keep.filter(|_| plain.backup_keep != found.backup_keep),
+        })
     }));
     let chosen = found.policies.clone().unwrap_or_default();
     for (policy, word) in wanted.policies.iter().flatten() {
         choice(&format!("{policy}={word}")).map_err(|what| fault(&["settings", "policies", policy], what))?;
         let one = BTreeMap::from([(policy.clone(), word.clone())]);
         steps.extend(Step::towards((Kind::Settings, ""), (Some(&chosen), &one), || {
-            Request::put(["settings", "policies", policy]).json(&json!({ "choice": word }))
+            Request::set_policy(policy, &NewChoice::new(word))
         }));
     }
     Ok(steps)

@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 
 use quartermaster_client::Request;
+use quartermaster_client::types::{NewPool, PoolChanges, QuotaWord};
 use quartermaster_core::domain::name::{self, check_text};
 use quartermaster_core::domain::pool::{AUTOMATIC_PREFIX, MAX_DESCRIPTION_CHARS, MAX_NAMED_SLAVES, MAX_POOLS};
 use quartermaster_core::domain::slave::spelling::canonical;
 use quartermaster_types::quantity::volume;
-use serde_json::json;
 
 use super::accounts::check_name;
 use super::file::{Fault, Pool, all, fault, get};
 use super::plan::{Goal, refused};
-use super::step::{Action, Kind, Step, fields};
+use super::step::{Action, Kind, Step};
 use super::values::{Names, Quota};
 
 /// The stack of a new pool that names none, as in `pool create`.
@@ -46,9 +46,8 @@ pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
     check_slaves(goal, &end)?;
     let stays = |name: &str, pool: &Pool| end.get(name).is_some_and(|later| later.stack == pool.stack);
     let deleted = all(found).filter(|(name, pool)| !stays(name, pool));
-    let mut steps: Vec<Step> = deleted
-        .map(|(name, _)| Step::new(Action::Delete, Kind::Pools, name, Request::delete(["pools", name])))
-        .collect();
+    let mut steps: Vec<Step> =
+        deleted.map(|(name, _)| Step::new(Action::Delete, Kind::Pools, name, Request::delete_pool(name))).collect();
     let max_stacks: Names = end.values().filter(|pool| pool.is_max()).map(|pool| pool.stack().to_owned()).collect();
     let mut taking = Vec::new();
     for (name, later) in &end {
@@ -80,13 +79,15 @@ fn step(name: &str, before: Option<&Pool>, later: &Pool) -> Option<Step> {
     // a new pool's empty description is not worth a word
     let description = later.description.clone().filter(|text| before.is_some() || !text.is_empty());
     Step::towards((Kind::Pools, name), (before, &Pool { description, ..later.clone() }), || {
-        let mut body = fields(later);
+        let quota = if later.is_max() { QuotaWord::max() } else { QuotaWord::Bytes(later.sized()) };
+        let slaves = later.slaves().cloned().collect();
+        let description = later.description.clone();
         if before.is_some() {
-            body.remove("stack");
-            return Request::patch(["pools", name]).json(&body);
+            let changes = PoolChanges { quota: Some(quota), slaves: Some(slaves), append_slaves: false, description };
+            return Request::edit_pool(name, &changes);
         }
-        body.insert("name".to_owned(), json!(name));
-        Request::post(["pools"]).json(&body)
+        let description = description.unwrap_or_default();
+        Request::create_pool(&NewPool { slaves, description, ..NewPool::new(name, later.stack(), quota) })
     })
 }
 

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use quartermaster_client::Request;
+use quartermaster_client::types::{NewReservation, SeatRulesChanges};
 use quartermaster_core::domain::seat::rules::{self, MAX_RESERVATIONS, Principal, SeatRules};
 use serde_json::json;
 
 use super::file::{Fault, SeatType, all, fault, get};
 use super::found::new_seat_type;
 use super::plan::{Goal, refused};
-use super::step::{Kind, Step, fields};
+use super::step::{Kind, Step};
 
 pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
     let found = &goal.found.config.seats;
@@ -32,20 +33,20 @@ pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
 }
 
 fn request(name: &str, rules: &SeatType) -> Request {
-    let mut body = fields(&json!({
-        "deny": rules.deny,
-        "priorities": rules.priorities,
-        "lease_ms": rules.lease.map(|span| span.0),
-        "place_ms": rules.place.map(|span| span.0),
-        "borrow_seats": rules.borrow_seats,
-        "borrow_ms": rules.borrow_for.map(|span| span.0),
-    }));
-    // here null lifts a limit
-    body.extend(rules.allow.as_ref().map(|allowed| ("allow".to_owned(), json!(allowed.0))));
-    for (field, limit) in [("per_user", rules.per_user), ("per_address", rules.per_address)] {
-        body.extend(limit.map(|limit| (field.to_owned(), json!((limit > 0).then_some(limit)))));
-    }
-    Request::patch(["seats", name]).json(&body)
+    // In the file, 0 means no limit. In the API, null does.
+    let limit = |limit: u32| (limit > 0).then_some(limit);
+    let changes = SeatRulesChanges {
+        allow: rules.allow.clone().map(|allowed| allowed.0.map(Vec::from_iter)),
+        deny: rules.deny.clone().map(Vec::from_iter),
+        per_user: rules.per_user.map(limit),
+        per_address: rules.per_address.map(limit),
+        priorities: rules.priorities.clone(),
+        lease_ms: rules.lease.map(|span| span.0),
+        place_ms: rules.place.map(|span| span.0),
+        borrow_seats: rules.borrow_seats,
+        borrow_ms: rules.borrow_for.map(|span| span.0),
+    };
+    Request::set_seat_rules(name, &changes)
 }
 
 /// Those that shrink come first.
@@ -57,7 +58,7 @@ fn reservations(name: &str, before: &BTreeMap<String, u64>, wanted: &BTreeMap<St
     let step = |whom: &String| {
         let [old, new] = [before, wanted].map(|all| json!({ format!("reserve {whom}"): seats(all, whom) }));
         Step::towards((Kind::Seats, name), (Some(&old), &new), || {
-            Request::put(["seats", name, "reservations", whom]).json(&json!({ "seats": seats(wanted, whom) }))
+            Request::reserve_seats(name, whom, &NewReservation::new(seats(wanted, whom)))
         })
     };
     whose.into_iter().filter_map(step).collect()

@@ -1,11 +1,12 @@
 //! `seat rules`: changes who may have how many seats of a type.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
 use quartermaster_client::Request;
+use quartermaster_client::types::SeatRulesChanges;
 use quartermaster_types::duration::{self, millis};
-use serde_json::{Map, Value};
 
 use super::TYPE;
 use crate::list::{Names, all, names};
@@ -53,33 +54,30 @@ pub(crate) struct Rules {
 impl Rules {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let name = self.name.clone();
-        let body = self.body();
-        if body.is_empty() {
+        let changes = self.changes();
+        if changes == SeatRulesChanges::default() {
             return Err(Failure::usage("nothing to change").hint("see quartermaster seat rules --help"));
         }
         let client = context.client.connect()?;
-        context.out.one(&client.send(Request::patch(["seats", &name]).json(&body)).await?.json()?, &TYPE)
+        context.out.one(&client.send(Request::set_seat_rules(&name, &changes)).await?.json()?, &TYPE)
     }
 
-    fn body(self) -> Map<String, Value> {
-        let mut body = Map::new();
-        let mut put = |field: &str, value: Option<Value>| {
-            body.extend(value.map(|value| (field.to_owned(), value)));
-        };
-        let list = |names: Vec<Names>| (!names.is_empty()).then(|| Value::from(all(names)));
-        let limit = |limit: Option<u32>| limit.map(|limit| if limit == 0 { Value::Null } else { limit.into() });
-        put("allow", if self.allow_all { Some(Value::Null) } else { list(self.allow) });
-        put("deny", if self.deny_nobody { Some(Value::Array(Vec::new())) } else { list(self.deny) });
-        put("per_user", limit(self.per_user));
-        put("per_address", limit(self.per_address));
-        let priorities: Map<String, Value> =
-            self.priorities.into_iter().flatten().map(|(who, n)| (who, n.into())).collect();
-        put("priorities", (!priorities.is_empty()).then(|| priorities.into()));
-        put("lease_ms", self.lease.map(|span| millis(span).into()));
-        put("place_ms", self.queue_lease.map(|span| millis(span).into()));
-        put("borrow_seats", self.borrow_seats.map(Value::from));
-        put("borrow_ms", self.borrow_for.map(|span| millis(span).into()));
-        body
+    fn changes(self) -> SeatRulesChanges {
+        let list = |names: Vec<Names>| (!names.is_empty()).then(|| all(names));
+        // On the command line, 0 means no limit. In the API, null does.
+        let limit = |limit: u32| (limit > 0).then_some(limit);
+        let priorities: BTreeMap<String, u8> = self.priorities.into_iter().flatten().collect();
+        SeatRulesChanges {
+            allow: if self.allow_all { Some(None) } else { list(self.allow).map(Some) },
+            deny: if self.deny_nobody { Some(Vec::new()) } else { list(self.deny) },
+            per_user: self.per_user.map(limit),
+            per_address: self.per_address.map(limit),
+            priorities: (!priorities.is_empty()).then_some(priorities),
+            lease_ms: self.lease.map(millis),
+            place_ms: self.queue_lease.map(millis),
+            borrow_seats: self.borrow_seats,
+            borrow_ms: self.borrow_for.map(millis),
+        }
     }
 }
 

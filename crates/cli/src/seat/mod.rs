@@ -14,9 +14,10 @@ use std::time::Duration;
 
 use clap::Subcommand;
 use quartermaster_api::fields::pointer;
+use quartermaster_client::types::{BeatRequest, BorrowRequest, NewReservation, ReleaseRequest};
 use quartermaster_client::{Client, ClientError, Reply, Request};
 use quartermaster_types::duration::{self, millis};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::print::{Field, Kind};
 use super::{Context, Failure, Response, files, labels, print};
@@ -239,7 +240,8 @@ impl SeatCommand {
             }
             SeatCommand::Beat { id } => {
                 let (client, id) = session(context, id).await?;
-                let seat = as_holder(context, &client, Request::post(["sessions", &id, "beat"])).await?.json()?;
+                let request = Request::beat_session(id, &BeatRequest::default());
+                let seat = as_holder(context, &client, request).await?.json()?;
                 if let Some(seats) = seat.pointer(pointer!(Seat.unlicensed_seats)) {
                     print::say(&format!("warning: no license covers {seats} of the held seats of this type"));
                 }
@@ -247,13 +249,13 @@ impl SeatCommand {
             }
             SeatCommand::Return { id } => {
                 let (client, id) = session(context, id).await?;
-                as_holder(context, &client, Request::delete(["sessions", &id])).await?;
+                as_holder(context, &client, Request::return_session(id)).await?;
                 out.say(&format!("returned {id}"));
                 Ok(())
             }
             SeatCommand::Release { id, even_borrowed } => {
-                let ((client, id), body) = (session(context, id).await?, json!({ "even_borrowed": even_borrowed }));
-                client.send(Request::post(["sessions", &id, "release"]).json(&body)).await?;
+                let (client, id) = session(context, id).await?;
+                client.release_session(id, &ReleaseRequest { even_borrowed }).await?;
                 out.say(&format!("released {id}"));
                 Ok(())
             }
@@ -268,12 +270,12 @@ impl SeatCommand {
             SeatCommand::Reserve { name, principal, seats } => reserve(context, &name, &principal, seats).await,
             SeatCommand::Borrow { id, span, out: file } => {
                 let (client, id) = session(context, id).await?;
-                let request = Request::post(["sessions", &id, "borrow"]).json(&json!({ "for_ms": millis(span) }));
+                let request = Request::borrow_session(id, &BorrowRequest::new(millis(span)));
                 proof::save(context, Response::to(request, &client).await?, file.as_deref())
             }
             SeatCommand::Proof { id, nonce, out: file } => {
                 let (client, id) = session(context, id).await?;
-                let request = Request::get(["sessions", &id, "proof"]).maybe("nonce", nonce);
+                let request = Request::get(["sessions", &id.to_string(), "proof"]).maybe("nonce", nonce);
                 let proof = as_holder(context, &client, request).await?.text() + "\n";
                 file.map_or_else(|| out.text(&proof), |file| files::write(&file, proof.as_bytes()))
             }
@@ -293,7 +295,7 @@ async fn reserve(context: &Context, name: &str, principal: &str, seats: u64) -> 
         _ => return Err(Failure::usage(format!("write user:{principal} or group:{principal}"))),
     };
     let client = context.client.connect()?;
-    let request = Request::put(["seats", name, "reservations", principal]).json(&json!({ "seats": seats }));
+    let request = Request::reserve_seats(name, principal, &NewReservation::new(seats));
     let kind = client.send(request).await?.json()?;
     if seats > 0 && matches!(client.send(holder).await, Err(ClientError::Refused { status: 404, .. })) {
         print::say(&format!("warning: there is no {principal}; its seats stay idle until you create it, or reserve 0"));
@@ -301,7 +303,7 @@ async fn reserve(context: &Context, name: &str, principal: &str, seats: u64) -> 
     context.out.one(&kind, &TYPE)
 }
 
-async fn session(context: &Context, name: String) -> Result<(Client, String), Failure> {
+async fn session(context: &Context, name: String) -> Result<(Client, u64), Failure> {
     let client = context.client.connect()?;
     labels::seat(&client, name).await.map(|id| (client, id))
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use quartermaster_client::types::Refusal;
-use quartermaster_client::{Request, SeatError, SeatRequest};
+use quartermaster_client::{SeatError, SeatRequest};
 use quartermaster_types::duration;
 use serde_json::json;
 
@@ -73,7 +73,7 @@ impl Take {
         let written = file.map_or(Ok(()), |(path, token)| files::write_new(path, token.as_bytes(), true));
         let shown = written.and_then(|()| context.out.one(&json!(response.seat), &SESSION));
         if shown.as_ref().is_err_and(|failure| *failure != Failure::broken_pipe()) {
-            drop(client.send(Request::delete(["sessions", &response.seat.seat.to_string()])).await);
+            drop(client.return_session(response.seat.seat).await);
         }
         shown
     }

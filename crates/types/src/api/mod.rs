@@ -1,7 +1,7 @@
-//! The responses of `/api/v1`.
+//! The request and response bodies of `/api/v1`.
 //!
-//! They are read from nodes of every version: fields that an older one does not send are optional, and fields, states
-//! and events that only a newer one knows are accepted.
+//! Responses can be read from nodes of any version. Fields that older nodes do not send are optional, and unknown
+//! fields, states and events from newer nodes are accepted.
 
 #[macro_use]
 mod macros;
@@ -17,6 +17,7 @@ mod license;
 mod outlook;
 mod pool;
 mod refusal;
+mod request;
 mod seat;
 mod seat_proof;
 mod settings;
@@ -35,6 +36,7 @@ pub use license::*;
 pub use outlook::*;
 pub use pool::*;
 pub use refusal::*;
+pub use request::*;
 pub use seat::*;
 pub use seat_proof::*;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -47,18 +49,18 @@ pub use usage::*;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Page<T> {
-    /// The items, in the list's order.
+    /// The items on this page, in list order.
     pub items: Vec<T>,
-    /// The value of `after` for the next page; `None` on the last.
+    /// The value to pass as `after` to get the next page; `None` on the last page.
     pub next: Option<String>,
-    /// How many items the list has; `None` if a filter makes that unknown.
+    /// Total number of items in the list; `None` if it is unknown because of a filter.
     pub total: Option<usize>,
 }
 
-/// Reads a field for which `null` and absence mean different things.
+/// Deserializes a field that distinguishes `null` from absence.
 ///
 /// # Errors
-/// When the value itself is invalid.
+/// Fails if the value is invalid.
 #[doc(hidden)]
 pub fn nullable<'de, T: Deserialize<'de>, D: Deserializer<'de>>(from: D) -> Result<Option<Option<T>>, D::Error> {
     Deserialize::deserialize(from).map(Some)

@@ -1,5 +1,7 @@
-//! Writes the replies to the most frequent requests in one pass, exactly as serde writes them. A reply with something
-//! rare, such as a string with an escape, is left to serde. A field that is added to a reply must be added here, too.
+//! Writes the responses to the most frequent requests in one pass, byte for byte as serde would. Responses with rare
+//! content, such as a string that needs escaping, fall back to serde.
+//!
+//! The writers destructure their input without `..`, so a new field is a compile error here instead of being dropped.
 
 use bytes::Bytes;
 use hyper::StatusCode;
@@ -42,8 +44,11 @@ fn usage(to: &mut Json<'_>, answer: &UsageAnswer<'_>) -> Option<()> {
     let UsageAnswer { results, next_report_in_ms } = answer;
     to.put("{\"results\":[");
     for (at, result) in results.iter().enumerate() {
-        let ReportResult { sequence, report_id, status, pool, reason, slave, .. } = result;
-        let ReportResult { day: None, disallowed_bytes: None, features: None, .. } = result else { return None };
+        let ReportResult { sequence, report_id, status, pool, reason, slave, day, disallowed_bytes, features, record } =
+            result;
+        if day.is_some() || disallowed_bytes.is_some() || features.is_some() || record.is_some() {
+            return None;
+        }
         to.put(if at == 0 { "{\"sequence\":" } else { ",{\"sequence\":" });
         match sequence {
             Some(sequence) => to.number("", *sequence),
@@ -64,10 +69,22 @@ fn usage(to: &mut Json<'_>, answer: &UsageAnswer<'_>) -> Option<()> {
 /// `None`: serde must write it.
 fn slave(to: &mut Json<'_>, slave: &QuickSlave) -> Option<()> {
     let QuickSlave {
-        slave: id, label, state, used_bytes, warning_count, warning_days, in_violation, pools, pool, ..
-    } = slave;
-    let QuickSlave {
-        used_bytes_by_pool, disallowed_bytes, features, first_report, last_report, silent, levels, ..
+        slave: id,
+        label,
+        state,
+        used_bytes,
+        warning_count,
+        warning_days,
+        in_violation,
+        pools,
+        pool,
+        used_bytes_by_pool,
+        disallowed_bytes,
+        features,
+        first_report,
+        last_report,
+        silent,
+        levels,
     } = slave;
     to.text("{\"slave\":", id)?;
     to.text(",\"label\":", label)?;
@@ -197,6 +214,7 @@ mod tests {
             ReportResult { day: "2026-11-22".parse().ok(), ..result(None, None, None, None) },
             ReportResult { disallowed_bytes: Some(1), ..result(None, None, None, None) },
             ReportResult { features: Some(BTreeMap::new()), ..result(None, None, None, None) },
+            ReportResult { record: Some(7), ..result(None, None, None, None) },
             result(None, Some("a\"b"), None, None),
             result(None, None, Some("a\\b"), None),
             result(None, None, Some("a\tb"), None),

@@ -221,7 +221,7 @@ pub(in crate::api::native) async fn checkout(call: &mut Call) -> Result {
     };
     let token = if request.token && !call.head.dry_run { Some(new_token()?) } else { None };
     let command = Checkout {
-        seat_type: requested_type(request.product),
+        seat_type: requested_type(request.seat_type),
         workers: request.workers,
         overflow_policy: over,
         hash: token.as_ref().map(|(_, hash)| *hash),

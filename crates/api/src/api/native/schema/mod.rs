@@ -1,23 +1,15 @@
-//! The bodies of `/api/v1`: requests, and the responses that are written too often for their public form. The others
-//! are those of `quartermaster_types::api`. Unknown fields of a request are refused.
+//! The bodies of `/api/v1`. Most are re-exported from `quartermaster_types::api`. The ones defined here are on hot
+//! paths, and use interned or borrowed strings to avoid allocations.
 
-mod account;
-mod cluster;
-mod license;
 mod pool;
-mod seat;
 mod usage;
 
-pub use account::*;
 use chrono::DateTime;
-pub use cluster::*;
-pub use license::*;
 pub use pool::*;
 use quartermaster_core::codec;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::time::Moment;
 pub use quartermaster_types::api::*;
-pub use seat::*;
 use serde::de::DeserializeOwned;
 pub use usage::*;
 

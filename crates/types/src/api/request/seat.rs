@@ -1,0 +1,130 @@
+//! Request bodies for seat types and sessions.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+/// Changes to the rules of a seat type. Omitted fields are left unchanged, and null removes a limit.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+#[serde(deny_unknown_fields)]
+pub struct SeatRulesChanges {
+    /// The users and groups that may take seats. Null allows everyone with the `take_seats` right.
+    #[serde(default, deserialize_with = "crate::api::nullable", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "server", schema(value_type = Option<Vec<String>>))]
+    pub allow: Option<Option<Vec<String>>>,
+    /// The users and groups that may not take seats.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deny: Option<Vec<String>>,
+    /// Maximum number of seats and queue entries per user; null for no limit.
+    #[serde(default, deserialize_with = "crate::api::nullable", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "server", schema(value_type = Option<u32>))]
+    pub per_user: Option<Option<u32>>,
+    /// Maximum number of seats and queue entries per client address; null for no limit.
+    #[serde(default, deserialize_with = "crate::api::nullable", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "server", schema(value_type = Option<u32>))]
+    pub per_address: Option<Option<u32>>,
+    /// Queue priorities of users and groups, from 1 to 255. Higher priorities are served first.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub priorities: Option<BTreeMap<String, u8>>,
+    /// Time after which a session expires without a heartbeat, in milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lease_ms: Option<u64>,
+    /// Time after which a queue entry expires without a heartbeat or a new request, in milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub place_ms: Option<u64>,
+    /// Maximum number of seats that can be borrowed at the same time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub borrow_seats: Option<u64>,
+    /// Maximum time for which a seat can be borrowed, in milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub borrow_ms: Option<u64>,
+}
+
+/// A request to reserve seats for a user or group.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+#[serde(deny_unknown_fields)]
+pub struct NewReservation {
+    /// The number of seats; 0 removes the reservation.
+    pub seats: u64,
+}
+
+impl NewReservation {
+    /// Creates the request body.
+    #[must_use]
+    pub fn new(seats: u64) -> NewReservation {
+        NewReservation { seats }
+    }
+}
+
+/// A request to check out a seat and its workers.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+#[serde(deny_unknown_fields)]
+pub struct CheckoutRequest {
+    /// The seat type. Defaults to the first type, ordered by name, that has a free seat for the caller.
+    #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
+    pub seat_type: Option<String>,
+    /// The number of workers. Defaults to the type's fixed number, or to one if the type has workers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub workers: Option<u64>,
+    /// What to do if too few workers are free: `clamp` (the default) takes the free ones, and `refuse` fails.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub over: Option<String>,
+    /// If true, the response includes a token that is valid on every node until the session ends.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub token: bool,
+    /// If true, the caller joins the queue when no seat is free.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub queue: bool,
+    /// Maximum time to wait for a seat, in milliseconds. The caller stays in the queue after this time.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub wait_ms: u64,
+    /// A name that identifies the client, such as a host name or a job id.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub client: String,
+}
+
+/// A heartbeat, which keeps a session or a queue entry alive.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+#[serde(deny_unknown_fields)]
+pub struct BeatRequest {
+    /// For a queue entry, the maximum time to wait for a seat, in milliseconds.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub wait_ms: u64,
+}
+
+/// A request to borrow a seat for offline use.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+#[serde(deny_unknown_fields)]
+pub struct BorrowRequest {
+    /// Duration of the borrow in milliseconds.
+    pub for_ms: u64,
+}
+
+impl BorrowRequest {
+    /// Creates the request body.
+    #[must_use]
+    pub fn new(for_ms: u64) -> BorrowRequest {
+        BorrowRequest { for_ms }
+    }
+}
+
+/// A request to end any user's session or queue entry.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+#[serde(deny_unknown_fields)]
+pub struct ReleaseRequest {
+    /// If true, the seat is released even if it is borrowed and may be in use offline.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub even_borrowed: bool,
+}
