@@ -1,9 +1,9 @@
-//! A licensed program. It works until its standard input ends. docs/vendors.md leads through it.
+//! A licensed program. It runs until its standard input is closed. docs/vendors.md explains it step by step.
 //!
 //!     cargo run -p quartermaster-client --example solver
 //!
-//! `SOLVER_SERVERS` has the nodes' URLs, with commas between them. `SOLVER_TOKEN` and `SOLVER_CA` name the files of an API
-//! token and of the cluster's CA. Without a cluster, `SOLVER_PROOF` names the saved proof of a borrowed seat.
+//! `SOLVER_SERVERS` is a comma-separated list of node URLs. `SOLVER_TOKEN` and `SOLVER_CA` are the paths of an API token
+//! and of the cluster's CA certificate. To run offline, set `SOLVER_PROOF` to the saved proof of a borrowed seat.
 
 use std::error::Error;
 use std::io::Write as _;
@@ -43,7 +43,7 @@ async fn with_seat() -> Result<(), Box<dyn Error>> {
 }
 
 async fn with_borrowed_seat(file: &str) -> Result<(), Box<dyn Error>> {
-    // Any name will do that your program can find out, and that its user cannot change at will.
+    // Use any machine identifier that your program can read and that its user cannot easily change.
     let machine = fs::read_to_string("/proc/sys/kernel/hostname")?;
     let expected = Expected::borrowed(SEAT_TYPE, machine.trim());
     let verified = Program::new(ISSUER, RELEASED)?.verify(&fs::read(file)?, &expected)?;
@@ -52,7 +52,7 @@ async fn with_borrowed_seat(file: &str) -> Result<(), Box<dyn Error>> {
         .unwrap_or_else(|_elapsed| Err("the borrowed seat has ended".into()))
 }
 
-/// The program's own work.
+/// Stands in for the program's real work.
 async fn solve(with_gpu: bool) -> Result<(), Box<dyn Error>> {
     writeln!(io::stdout(), "solving {} a GPU", if with_gpu { "with" } else { "without" })?;
     let (done, is_done) = tokio::sync::oneshot::channel();

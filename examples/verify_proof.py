@@ -38,7 +38,7 @@ def require(condition: bool, reason: str) -> None:
 
 
 def typed(value: Any, kind: type[T]) -> T:
-    """Return a JSON value if it has this type. No number is negative."""
+    """Return a JSON value if it has the expected type. Negative numbers are rejected."""
     if type(value) is not kind or (isinstance(value, int) and value < 0):
         raise Refused("malformed")
     return value
@@ -49,7 +49,7 @@ def strings(value: Any) -> list[str]:
 
 
 def millis(text: str) -> int:
-    """Read an RFC 3339 time, without its fraction."""
+    """Parse an RFC 3339 time, ignoring fractions of a second."""
     return int(datetime.strptime(re.sub(r"\.\d+", "", text), "%Y-%m-%dT%H:%M:%S%z").timestamp()) * 1000
 
 
@@ -119,7 +119,7 @@ def verify(
 
     `issuers` are your public keys as PEM. `nonce` is None for a saved proof. `renewal`: not the seat's first proof.
     Count `valid_for_ms` from your request, and check yourself that a renewal has the same `seat`.
-    A bad proof never raises. A bad key or nonce of your own raises ValueError.
+    An invalid proof never raises an exception. An invalid key or nonce argument raises ValueError.
     """
     keys = [key for key in map(serialization.load_pem_public_key, issuers) if isinstance(key, ed25519.Ed25519PublicKey)]
     if not keys or len(keys) != len(issuers):
@@ -143,7 +143,7 @@ def verify(
         node, ca = (x509.load_pem_x509_certificate(parts[name].encode()) for name in ("certificate", "authority"))
         ca_key = ca.public_key().public_bytes(serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo)
         licenses = [License(entry, keys, seat_type) for entry in typed(parts["licenses"], list)]
-    except Exception:  # whatever the parsers raise
+    except Exception:  # the parsers raise many different exception types
         return {"verdict": "malformed"}
     site, now = sha256(ca_key).hexdigest(), max(clock, time_ms)
     ours = {lic.id: lic for lic in licenses if lic.signed and lic.sites}
@@ -193,14 +193,14 @@ def verify(
 
 def main() -> int:
     parser = argparse.ArgumentParser(description="Verify a Quartermaster seat proof.")
-    parser.add_argument("proof", type=Path, help="the proof's file")
-    parser.add_argument("--issuer", type=Path, action="append", required=True, help="your public key's file; repeatable")
+    parser.add_argument("proof", type=Path, help="the proof file")
+    parser.add_argument("--issuer", type=Path, action="append", required=True, help="your public key file; can be repeated")
     parser.add_argument("--released", type=date.fromisoformat, required=True, help="your release date, YYYY-MM-DD")
     parser.add_argument("--type", required=True, help="your seat type")
     parser.add_argument("--client", required=True, help="the client that took the seat")
-    parser.add_argument("--nonce", help="your request's nonce; without it, this is a saved proof")
-    parser.add_argument("--renewal", action="store_true", help="this is not the seat's first proof")
-    parser.add_argument("--now-ms", type=int, help="replaces this machine's clock")
+    parser.add_argument("--nonce", help="the nonce of your request; omit it for a saved proof")
+    parser.add_argument("--renewal", action="store_true", help="an earlier proof for this seat was verified")
+    parser.add_argument("--now-ms", type=int, help="use this time instead of the system clock")
     args = parser.parse_args()
     try:
         result = verify(

@@ -163,7 +163,7 @@ fn the_example_runs_only_on_what_its_vendor_signed() {
     let first = std::sync::OnceLock::new();
     let replayed = in_between(node, move |proof| first.get_or_init(|| proof).clone());
     stdout(run(command(&cluster).env("SOLVER_SERVERS", &replayed)));
-    refused(command(&cluster).env("SOLVER_SERVERS", &replayed), "answers another request");
+    refused(command(&cluster).env("SOLVER_SERVERS", &replayed), "issued for a different request");
 
     cluster.install(&cluster.signed(&json!({"label": "own", "seats": [{"type": "solver", "count": 1_000}]})));
     refused(&mut command(&cluster), "this program's vendor has not signed");
@@ -184,7 +184,7 @@ fn a_borrowed_seat_starts_the_example_without_the_cluster_and_counts_to_its_end(
     for words in ["borrow 1 --for 2d", &format!("proof 1 --out {}", proof.display()), "return 1"] {
         stdout(seat(words));
     }
-    refused(&mut command(&cluster), "2 seats or workers are held or borrowed, and the licenses grant 1");
+    refused(&mut command(&cluster), "2 seats or workers are held or borrowed, but the licenses grant only 1");
     cluster.nodes[0].kill();
     assert_eq!(stdout(run(command(&cluster).env("SOLVER_PROOF", &proof))), "solving without a GPU");
 }

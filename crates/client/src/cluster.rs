@@ -1,48 +1,49 @@
-//! Which cluster answered an agent, and what its backups cover. A cluster that was restored has a new id, and its
-//! records end where the backup did.
+//! Identifies the cluster that responded to an agent, and how far its backups reach. A restored cluster has a new id,
+//! and lacks the records that came after its backup.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use reqwest::header::HeaderMap;
 
-/// Most ids that are read from a response, and remembered.
+/// Maximum number of cluster ids that are read from a response and remembered.
 #[doc(hidden)]
 pub const CLUSTERS: usize = 32;
-/// The longest id, in bytes.
-const ID_BYTES: usize = 400;
-/// What an operator can do about a node of a cluster that was left.
-const WHAT_TO_DO: &str = "stop this node; or, to go back to its cluster, stop the agent, delete the file `cluster` in \
-                          its state_dir, and start it";
+/// Maximum length of a cluster id in bytes.
+const MAX_ID_BYTES: usize = 400;
+/// Advice for an operator whose agent reaches a node of a superseded cluster.
+const ADVICE: &str = "stop this node or, to return to its cluster, stop the agent, delete the file `cluster` in \
+                      its state_dir, and restart the agent";
 
-/// The cluster that answered, as the response's headers say.
+/// The responding cluster, according to the response headers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct AnsweringCluster {
     pub id: String,
-    /// The clusters that it was restored from, newest first.
+    /// The clusters that this one was restored from, newest first.
     pub restored_from: Vec<String>,
-    /// The journal position that covers the response; the greatest number if none was named.
+    /// The journal position that includes the request's effects; `u64::MAX` if the node did not send one.
     pub record: u64,
     /// The journal position that the last verified backup covers.
     pub backup: Option<u64>,
 }
 
 impl AnsweringCluster {
-    /// `None` from an older node, which does not send these headers.
+    /// Returns `None` for an older node, which does not send these headers.
     pub(crate) fn read(headers: &HeaderMap) -> Option<AnsweringCluster> {
         let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok()).map(str::trim);
         let position = |name: &str| text(name).and_then(|position| position.parse().ok());
         let ids = text("quartermaster-restored-from").unwrap_or_default().split_ascii_whitespace();
         Some(AnsweringCluster {
-            id: text("quartermaster-cluster").filter(|id| (1..=ID_BYTES).contains(&id.len()))?.to_owned(),
-            restored_from: ids.filter(|id| id.len() <= ID_BYTES).take(CLUSTERS).map(str::to_owned).collect(),
+            id: text("quartermaster-cluster").filter(|id| (1..=MAX_ID_BYTES).contains(&id.len()))?.to_owned(),
+            restored_from: ids.filter(|id| id.len() <= MAX_ID_BYTES).take(CLUSTERS).map(str::to_owned).collect(),
             record: position("quartermaster-record").unwrap_or(u64::MAX),
             backup: position("quartermaster-backup"),
         })
     }
 }
 
-/// Clusters that were restored under another id. A node of theirs that still runs must not take reports.
+/// Clusters that have been superseded by a restore under a new id. If one of their nodes is still running, it must not
+/// receive reports.
 #[derive(Debug, Default)]
 #[doc(hidden)]
 pub struct LeftClusters {
@@ -63,7 +64,7 @@ impl LeftClusters {
         self.ids.iter().any(|left| left == id)
     }
 
-    /// Why an answer of this cluster does not count, if it was left. The first time, the log says so, too.
+    /// If the cluster has been superseded, returns the reason for ignoring its response. Logs an error the first time.
     pub(crate) fn refuse(&self, cluster: &AnsweringCluster, node: &str) -> Option<String> {
         if !self.contains(&cluster.id) {
             return None;
@@ -72,10 +73,10 @@ impl LeftClusters {
             tracing::error!(
                 node,
                 cluster = cluster.id,
-                "this node belongs to a cluster that has been restored under another id, and takes no reports from \
-                 here any more: {WHAT_TO_DO}"
+                "this node belongs to a cluster that has been restored under another id, so reports are no longer \
+                 sent to it: {ADVICE}"
             );
         }
-        Some(format!("it belongs to cluster {}, which has been restored under another id: {WHAT_TO_DO}", cluster.id))
+        Some(format!("it belongs to cluster {}, which has been restored under another id: {ADVICE}", cluster.id))
     }
 }

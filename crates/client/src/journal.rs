@@ -7,28 +7,28 @@ use serde_json::Value;
 
 use super::{Client, ClientError, Request};
 
-/// How long one long poll waits for records.
-const POLL: Duration = Duration::from_secs(20);
+/// Maximum time that one long poll waits for records.
+const POLL_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A position in the journal, with a filter for records.
+/// A cursor that reads journal records, optionally filtered.
 #[derive(Debug, Clone)]
 pub struct Journal {
     client: Client,
     after: u64,
     limit: usize,
     filter: Vec<(String, String)>,
-    /// The cluster that the position belongs to, once a page has named it.
+    /// The id of the cluster that the position refers to, known after the first page.
     cluster: Option<String>,
 }
 
 #[derive(Deserialize)]
 struct Page {
-    /// Older nodes leave it out.
+    /// Not sent by older nodes.
     #[serde(default)]
     cluster_id: Option<String>,
     records: Vec<Value>,
     next: u64,
-    /// How far a search back came; nodes of the first release do not know such searches, and leave it out.
+    /// The earliest position that a backward search reached. Version 0.1 cannot search backwards and omits it.
     #[serde(default)]
     previous: Option<u64>,
 }
@@ -37,17 +37,17 @@ struct Page {
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Newest {
-    /// The records, in order.
+    /// The records in journal order.
     pub records: Vec<Value>,
-    /// The position back to which the journal was searched; 1 if that was all of it.
+    /// The earliest position that was searched; 1 if the whole journal was searched.
     pub searched_to: u64,
 }
 
-/// Most requests of one search. Each reads up to 50,000 records.
-const SEARCH_REQUESTS: usize = 100;
+/// Maximum number of requests in one search. Each request scans up to 50,000 records.
+const MAX_SEARCH_REQUESTS: usize = 100;
 
 impl Client {
-    /// Reads the journal after sequence number `after`, at most `limit` records per page.
+    /// Returns a cursor that starts after sequence number `after` and reads at most `limit` records per page.
     #[must_use]
     pub fn journal(&self, after: u64, limit: usize) -> Journal {
         Journal { client: self.clone(), after, limit, filter: Vec::new(), cluster: None }
@@ -55,8 +55,8 @@ impl Client {
 }
 
 impl Journal {
-    /// Returns only records whose `field` (`kind`, `actor`, `outcome`, `object`, `audit`, `from` or `to`) fits this
-    /// value. `None` does not filter.
+    /// Restricts the cursor to records whose `field` (`kind`, `actor`, `outcome`, `object`, `audit`, `from` or `to`)
+    /// matches `value`. `None` adds no filter.
     #[must_use]
     pub fn only(mut self, field: &str, value: Option<&str>) -> Journal {
         if let Some(value) = value {
@@ -65,28 +65,29 @@ impl Journal {
         self
     }
 
-    /// The sequence number up to which the journal has been read.
+    /// Returns the sequence number up to which the journal has been read.
     #[must_use]
     pub const fn position(&self) -> u64 {
         self.after
     }
 
-    /// The newest `count` records before a position, and at most about five million records read for them. Continue with
-    /// [`Journal::next`] for what comes after them.
+    /// Returns the newest `count` records before a position, scanning at most about five million records. Use
+    /// [`Journal::next`] to continue with later records.
     ///
     /// # Errors
     /// See [`ClientError`].
     pub async fn newest(&mut self, before: u64, count: usize) -> Result<Newest, ClientError> {
         let (mut found, mut searched_to) = (Vec::new(), before);
         self.after = before.saturating_sub(1);
-        for _ in 0..SEARCH_REQUESTS {
+        for _ in 0..MAX_SEARCH_REQUESTS {
             if found.len() >= count || searched_to <= 1 {
                 break;
             }
             let request = Request::get(["journal"]).query("before", searched_to).query("limit", count - found.len());
             let mut page = self.fetch(request).await?;
             let Some(previous) = page.previous else {
-                let why = "this node's version cannot search the journal back: give a position to begin at".to_owned();
+                let why =
+                    "this node's version cannot search the journal backwards; specify a start position".to_owned();
                 return Err(ClientError::Config(why));
             };
             searched_to = previous;
@@ -96,8 +97,8 @@ impl Journal {
         Ok(Newest { records: found, searched_to })
     }
 
-    /// Requests a page. After the first one, only the same cluster may answer: elsewhere the position means another
-    /// record, or one that never comes.
+    /// Requests a page. All pages must come from the same cluster, because a position refers to a different record in
+    /// any other cluster, including a restored one.
     async fn fetch(&mut self, request: Request) -> Result<Page, ClientError> {
         let request = self.filter.iter().fold(request, |request, (field, value)| request.query(field, value));
         let page: Page = self.client.send(request.maybe("cluster", self.cluster.as_ref())).await?.read()?;
@@ -109,7 +110,7 @@ impl Journal {
         Ok(page)
     }
 
-    /// The next existing records; empty at the journal's end.
+    /// Returns the next page of existing records, which is empty at the end of the journal.
     ///
     /// # Errors
     /// See [`ClientError`].
@@ -117,21 +118,21 @@ impl Journal {
         loop {
             let before = self.after;
             let records = self.read(Duration::ZERO).await?;
-            // a page without matching records is not necessarily the last one
+            // A page without matching records is not necessarily the last one.
             if !records.is_empty() || self.after == before {
                 return Ok(records);
             }
         }
     }
 
-    /// The next records; waits until there is at least one.
+    /// Returns the next records, waiting until there is at least one.
     ///
     /// # Errors
-    /// See [`ClientError`]. The position does not change, so the caller can simply call again, except after a refusal
-    /// with the code `another_cluster`: the cluster was restored, and its journal goes on with other records.
+    /// See [`ClientError`]. An error does not change the position, so the call can be retried. The exception is the
+    /// code `another_cluster`, which means that the cluster was restored and its journal has diverged.
     pub async fn next(&mut self) -> Result<Vec<Value>, ClientError> {
         loop {
-            let records = self.read(POLL).await?;
+            let records = self.read(POLL_TIMEOUT).await?;
             if !records.is_empty() {
                 return Ok(records);
             }

@@ -1,5 +1,5 @@
-//! Looks up the names of nodes. The first lookup of a name gets a time of its own, so that a slow name server does not
-//! make every attempt to connect time out.
+//! Resolves the host names of nodes. The first lookup of a name has its own timeout, so that a slow name server does
+//! not make every connection attempt time out.
 
 use std::io;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 
 use super::Client;
 
-/// Makes reqwest use the resolver of this process, which falls back on the last addresses of a name.
+/// Makes reqwest use this process's resolver, which falls back to the last known addresses of a name.
 #[derive(Debug, Clone, Copy)]
 pub struct CachingResolver;
 
@@ -30,11 +30,11 @@ fn unresolved(node: &Url) -> Option<&str> {
 }
 
 impl Client {
-    /// Waits until the node has an address.
-    pub(crate) async fn look_up(&self, node: usize, patience: Duration) -> io::Result<()> {
+    /// Waits until the node's host name has been resolved.
+    pub(crate) async fn look_up(&self, node: usize, timeout: Duration) -> io::Result<()> {
         let Some(host) = unresolved(&self.inner.nodes[node]) else { return Ok(()) };
-        // All at once, so that a failover does not wait for the name server again.
+        // Resolve all names at once, so that a failover does not have to wait for the name server again.
         self.inner.nodes.iter().filter_map(unresolved).for_each(|host| resolver().refresh(host));
-        resolver().resolve(host, patience).await.map(drop)
+        resolver().resolve(host, timeout).await.map(drop)
     }
 }

@@ -1,4 +1,5 @@
-//! When to report again: after a success, when the cluster asks for it; after failures, with exponential backoff.
+//! Schedules usage reports: at the time that the cluster requests after a success, and with exponential backoff after a
+//! failure.
 
 use std::time::Duration;
 
@@ -6,11 +7,11 @@ use super::send::jittered;
 use super::{Acknowledged, ClientError};
 
 /// Delay after the first failure.
-const FIRST: Duration = Duration::from_millis(500);
+const MIN_BACKOFF: Duration = Duration::from_millis(500);
 /// Maximum delay after failures, which limits how long it takes to notice that the cluster is back.
-const MOST: Duration = Duration::from_secs(30);
-/// Minimum and maximum delay that the cluster can ask for, so that a wrong value neither floods the cluster with
-/// requests nor stops the reports.
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
+/// Bounds for the delay that the cluster requests, so that a wrong value can neither flood the cluster with requests
+/// nor stop the reports.
 const SERVER_WAIT: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(3_600));
 
 /// Paces a slave's reports. See [`Client::report`](super::Client::report).
@@ -20,8 +21,9 @@ pub struct Pace {
 }
 
 impl Pace {
-    /// How long to wait after a response: after a success, as long as the cluster asks, which spreads the slaves over
-    /// the interval; after an error, twice as long each time, up to 30 seconds, with random jitter.
+    /// Returns the delay before the next report. After a success, this is the delay that the cluster requested, which
+    /// spreads slaves over the reporting interval. After an error, the delay doubles each time up to 30 seconds, with
+    /// random jitter.
     pub fn after(&mut self, response: &Result<Acknowledged, ClientError>) -> Duration {
         match response {
             Ok(response) => {
@@ -32,11 +34,11 @@ impl Pace {
         }
     }
 
-    /// How long to wait after another kind of failure, at least `asked`.
+    /// Returns the delay after any other kind of failure. The delay is at least `asked`.
     pub fn failed(&mut self, asked: Option<Duration>) -> Duration {
-        let pause = FIRST * 2_u32.saturating_pow(self.failures.min(16));
+        let pause = MIN_BACKOFF * 2_u32.saturating_pow(self.failures.min(16));
         self.failures = self.failures.saturating_add(1);
-        jittered(pause.min(MOST)).max(asked.unwrap_or_default().min(SERVER_WAIT.1))
+        jittered(pause.min(MAX_BACKOFF)).max(asked.unwrap_or_default().min(SERVER_WAIT.1))
     }
 }
 
@@ -45,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn failures_wait_longer_each_time_and_a_success_ends_that() {
+    fn backoff_grows_with_failures_and_resets_on_success() {
         let mut pace = Pace::default();
         let unserved = |retry_after| Err(ClientError::NotServed { tried: Vec::new(), retry_after });
         for least in [250, 500, 1_000, 2_000, 4_000, 8_000, 15_000, 15_000, 15_000] {
@@ -57,6 +59,6 @@ mod tests {
         assert_eq!(pace.after(&asks(42_000)), Duration::from_secs(42));
         assert_eq!(pace.after(&asks(0)), SERVER_WAIT.0);
         assert_eq!(pace.after(&asks(u64::MAX)), SERVER_WAIT.1);
-        assert!(pace.after(&unserved(None)) <= FIRST);
+        assert!(pace.after(&unserved(None)) <= MIN_BACKOFF);
     }
 }

@@ -1,53 +1,55 @@
-//! Reads as of an earlier moment. A node of the first release ignores `at` and answers with the present, so only a
-//! response that names its moment is accepted.
+//! As-of queries, which read an earlier state. Version 0.1 ignores `at` and returns the current state, so a response is
+//! only accepted if its headers name the record that it reflects.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
 use super::{Client, ClientError, Request};
 
-/// Why such a node is passed over.
-pub(crate) const OUTDATED: &str = "its version cannot answer as of an earlier moment";
+/// The reason for skipping a node that ignores `at`.
+pub(crate) const OUTDATED: &str = "this node's version does not support queries about the past";
 
-/// The moment that a response is of.
+/// The point in history that a response reflects.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct AsOf {
-    /// The last record that it includes.
+    /// The sequence number of the last record that the response includes.
     pub record: u64,
-    /// Cluster time, in RFC 3339.
+    /// The cluster time of that point, in RFC 3339 format.
     pub time: String,
 }
 
-/// What a client asks for, and what it last got.
+/// The point in history that a client requests, and the one that it last received.
 pub(crate) struct Past {
     when: String,
     answered: Mutex<Option<AsOf>>,
 }
 
 impl Client {
-    /// The same client, whose reads are as of a record (`8419`), a time (`2026-11-30T23:59`) or the end of a day. It
-    /// sends no writes, and passes over nodes that cannot answer about the past.
+    /// Returns a client that reads the state as of a record (`8419`), a time (`2026-11-30T23:59`) or the end of a day
+    /// (`2026-11-30`). It rejects writes, and skips nodes that do not support as-of queries.
     #[must_use]
     pub fn at(self, when: impl ToString) -> Client {
         Client { past: Some(Arc::new(Past { when: when.to_string(), answered: Mutex::default() })), ..self }
     }
 
-    /// After [`Client::at`]: the moment of the last response to this client or a clone of it.
+    /// For a client from [`Client::at`], returns the point in history of the last response to it or to any of its
+    /// clones.
     #[must_use]
     pub fn answered_as_of(&self) -> Option<AsOf> {
         self.past.as_ref()?.answered.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// The request with this client's moment.
+    /// Adds this client's `at` parameter to a request. Fails if the request is a write.
     pub(crate) fn dated(&self, request: Request) -> Result<Request, ClientError> {
         let request = request.maybe("at", self.past.as_ref().map(|past| &past.when));
         if request.has_query("at") && !request.is_read() {
-            return Err(ClientError::Config("the past cannot be changed, so nothing was sent".to_owned()));
+            return Err(ClientError::Config("cannot send a write as of an earlier time".to_owned()));
         }
         Ok(request)
     }
 
-    /// Whether a response is not the present in place of the past. Notes the moment that it names.
+    /// Returns false if the node ignored `at` and sent the current state. Otherwise, remembers the point in history
+    /// that the response names.
     pub(crate) fn is_of_asked_moment(&self, request: &Request, response: &reqwest::Response) -> bool {
         if !request.has_query("at") || !matches!(response.status().as_u16(), 200..300 | 404) {
             return true;

@@ -1,4 +1,4 @@
-//! The usual reads, with typed responses.
+//! Typed methods for common reads.
 
 use serde::de::DeserializeOwned;
 
@@ -7,11 +7,11 @@ use super::types::{
 };
 use super::{Client, ClientError, Request};
 
-/// How many items of a list are requested at a time: all of them may be too many for one response.
-const PAGE: usize = 10_000;
+/// Number of list items to request at a time. A whole list may be too large for one response.
+const PAGE_ITEMS: usize = 10_000;
 
 impl Client {
-    /// The cluster and its members.
+    /// Returns the state of the cluster and its members.
     ///
     /// # Errors
     /// See [`ClientError`].
@@ -19,7 +19,7 @@ impl Client {
         self.send(Request::get(["cluster"])).await?.read()
     }
 
-    /// Whose the credential is, and what it may do.
+    /// Returns the user that this client authenticates as, with the user's rights.
     ///
     /// # Errors
     /// See [`ClientError`].
@@ -27,7 +27,7 @@ impl Client {
         self.send(Request::get(["whoami"])).await?.read()
     }
 
-    /// The cluster's settings.
+    /// Returns the cluster's settings.
     ///
     /// # Errors
     /// See [`ClientError`].
@@ -35,7 +35,7 @@ impl Client {
         self.send(Request::get(["settings"])).await?.read()
     }
 
-    /// All installed licenses.
+    /// Returns all installed licenses.
     ///
     /// # Errors
     /// See [`ClientError`].
@@ -43,7 +43,7 @@ impl Client {
         self.list("licenses").await
     }
 
-    /// All stacks.
+    /// Returns all stacks.
     ///
     /// # Errors
     /// See [`ClientError`].
@@ -51,7 +51,7 @@ impl Client {
         self.list("stacks").await
     }
 
-    /// All pools.
+    /// Returns all pools.
     ///
     /// # Errors
     /// See [`ClientError`].
@@ -59,7 +59,7 @@ impl Client {
         self.list("pools").await
     }
 
-    /// A pool, with what each slave used of it today.
+    /// Returns a pool, including each slave's usage on the current day.
     ///
     /// # Errors
     /// See [`ClientError`].
@@ -67,7 +67,7 @@ impl Client {
         self.send(Request::get(["pools", name])).await?.read()
     }
 
-    /// All slaves.
+    /// Returns all slaves.
     ///
     /// # Errors
     /// See [`ClientError`].
@@ -75,7 +75,7 @@ impl Client {
         self.list("slaves").await
     }
 
-    /// A slave.
+    /// Returns the slave with this GUID.
     ///
     /// # Errors
     /// See [`ClientError`].
@@ -83,7 +83,7 @@ impl Client {
         self.send(Request::get(["slaves", guid])).await?.read()
     }
 
-    /// All seat types.
+    /// Returns all seat types.
     ///
     /// # Errors
     /// See [`ClientError`].
@@ -91,7 +91,7 @@ impl Client {
         self.list("seats").await
     }
 
-    /// The caller's seats and places in a queue; with the right `view`, everybody's.
+    /// Returns the caller's sessions and queue entries, or those of all users if the caller has the `view` right.
     ///
     /// # Errors
     /// See [`ClientError`].
@@ -99,7 +99,7 @@ impl Client {
         self.list("sessions").await
     }
 
-    /// All current messages.
+    /// Returns all active messages.
     ///
     /// # Errors
     /// See [`ClientError`].
@@ -107,7 +107,7 @@ impl Client {
         self.list("messages").await
     }
 
-    /// What runs out, if things go on as they have.
+    /// Returns a forecast of the resources that will run out if current trends continue.
     ///
     /// # Errors
     /// See [`ClientError`].
@@ -115,7 +115,7 @@ impl Client {
         self.send(Request::get(["forecast"])).await?.read()
     }
 
-    /// A record of the journal.
+    /// Returns the journal record with this sequence number.
     ///
     /// # Errors
     /// See [`ClientError`].
@@ -123,14 +123,14 @@ impl Client {
         self.send(Request::get(["journal", &seq.to_string()])).await?.read()
     }
 
-    /// All items of a list below `/api/v1`, such as `users`.
+    /// Returns all items of a list under `/api/v1`, such as `users`, fetching as many pages as needed.
     ///
     /// # Errors
     /// See [`ClientError`].
     pub async fn list<T: DeserializeOwned>(&self, path: &str) -> Result<Vec<T>, ClientError> {
         let (mut items, mut after) = (Vec::new(), None);
         loop {
-            let request = Request::get([path]).query("limit", PAGE).maybe("after", after);
+            let request = Request::get([path]).query("limit", PAGE_ITEMS).maybe("after", after);
             let page: Page<T> = self.send(request).await?.read()?;
             items.extend(page.items);
             after = page.next;

@@ -6,9 +6,9 @@ use quartermaster_types::text;
 
 use super::{CONNECT_TIMEOUT, CachingResolver, ClientError};
 
-/// A connection pool that trusts the system's CA certificates, or only those in `ca_pem`.
+/// Creates a connection pool that trusts only the CA certificates in `ca_pem`, or the system's if it is `None`.
 pub(crate) fn http_client(ca_pem: Option<&[u8]>, needs_tls: bool) -> Result<reqwest::Client, ClientError> {
-    // the provider is global; if another thread has just installed it, the error does not matter
+    // The provider is global. Installing it only fails if another thread was faster, which is harmless.
     if rustls::crypto::CryptoProvider::get_default().is_none() {
         drop(rustls::crypto::aws_lc_rs::default_provider().install_default());
     }
@@ -24,20 +24,20 @@ pub(crate) fn http_client(ca_pem: Option<&[u8]>, needs_tls: bool) -> Result<reqw
     let built = match ca_pem {
         Some(pem) => builder().tls_backend_preconfigured(only_from(pem)?).build(),
         None if needs_tls => {
-            let why = "this machine has no CA certificates: name the cluster's ca.pem, as with --ca";
+            let why = "no system CA certificates found; specify the cluster's ca.pem, for example with --ca";
             return builder().build().map_err(|error| ClientError::Config(format!("{why} ({error})")));
         }
-        // a machine without any CA certificates can still speak plain HTTP
+        // A machine without any CA certificates can still use plain HTTP.
         None => builder().build().or_else(|_no_certificates| builder().tls_certs_only([]).build()),
     };
     built.map_err(|error| ClientError::Config(format!("cannot create the TLS client: {error}")))
 }
 
-/// A TLS configuration that trusts only the CA certificates in `pem`.
+/// Creates a TLS configuration that trusts only the CA certificates in `pem`.
 fn only_from(pem: &[u8]) -> Result<rustls::ClientConfig, ClientError> {
     use rustls::pki_types::CertificateDer;
     use rustls::pki_types::pem::PemObject as _;
-    let bad = |why: String| ClientError::Config(format!("the CA file is not usable: {why}"));
+    let bad = |why: String| ClientError::Config(format!("invalid CA file: {why}"));
     let unmarked = text::unmarked(pem);
     let pem = unmarked.as_deref().map_or(pem, str::as_bytes);
     let mut roots = rustls::RootCertStore::empty();
@@ -47,7 +47,7 @@ fn only_from(pem: &[u8]) -> Result<rustls::ClientConfig, ClientError> {
     }
     if roots.is_empty() {
         let why = text::decode(pem).err().map(|error| error.to_string());
-        return Err(bad(why.unwrap_or_else(|| "it contains no PEM certificate".to_owned())));
+        return Err(bad(why.unwrap_or_else(|| "no PEM certificate found".to_owned())));
     }
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let builder = rustls::ClientConfig::builder_with_provider(provider)

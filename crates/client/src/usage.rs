@@ -1,4 +1,4 @@
-//! Usage reports of slaves. A report counts once, however often it is sent, so a slave sends it again until it is
+//! Usage reports. A report is counted once no matter how often it is sent, so a slave resends it until it is
 //! acknowledged.
 
 use std::sync::Arc;
@@ -10,21 +10,21 @@ use serde_json::json;
 use super::send::Delivered;
 use super::{AnsweringCluster, Client, ClientError, LeftClusters, Reply, Request};
 
-/// A number of bytes that a slave indexed. Only `bytes` is required.
+/// An amount of data that a slave indexed. Only `bytes` is required.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Row {
     /// The number of bytes.
     pub bytes: u64,
-    /// Their sourcetype.
+    /// The sourcetype of the data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sourcetype: Option<String>,
-    /// The host they came from.
+    /// The host that the data came from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<String>,
-    /// The source they came from.
+    /// The source that the data came from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
-    /// The index they went to.
+    /// The index that the data was written to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub index: Option<String>,
 }
@@ -34,22 +34,22 @@ pub struct Row {
 pub struct Report {
     /// The slave's GUID.
     pub slave: String,
-    /// Increases with each report within an epoch.
+    /// A number that increases with each report within an epoch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sequence: Option<u64>,
-    /// The slave's epoch; begin a new one when the sequence is lost.
+    /// The slave's epoch. Start a new one if the sequence number is lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub epoch: Option<String>,
     /// The slave's own identifier for the report.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub report_id: Option<String>,
-    /// The pool that the slave asks to be counted in.
+    /// The pool in which the slave asks to be counted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pool: Option<String>,
-    /// When the bytes were indexed, in RFC 3339; `None` means now.
+    /// The time at which the data was indexed, in RFC 3339 format; `None` means now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time: Option<String>,
-    /// What was indexed.
+    /// The data that was indexed.
     pub rows: Vec<Row>,
     /// Gauges, such as `ram_shards`.
     #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
@@ -59,24 +59,25 @@ pub struct Report {
 /// The result for one report.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportResult {
-    /// The report's sequence.
+    /// The report's sequence number.
     #[serde(default)]
     pub sequence: Option<u64>,
     /// The report's identifier.
     #[serde(default)]
     pub report_id: Option<String>,
-    /// `accepted`, `duplicate`, `late` or `refused`.
+    /// The outcome: `accepted`, `duplicate`, `late` or `refused`.
     pub status: String,
-    /// The pool that it was counted in, if any.
+    /// The pool in which the report was counted, if any.
     #[serde(default)]
     pub pool: Option<String>,
-    /// Why it was refused.
+    /// The reason why the report was refused.
     #[serde(default)]
     pub reason: Option<String>,
 }
 
 impl ReportResult {
-    /// Whether the report's bytes are counted, now or earlier. Only then may the slave discard the report.
+    /// Returns true if the report has been counted, by this request or an earlier one. Only then may the slave discard
+    /// it.
     #[must_use]
     pub fn is_counted(&self) -> bool {
         matches!(self.status.as_str(), "accepted" | "duplicate" | "late")
@@ -86,15 +87,15 @@ impl ReportResult {
 /// The cluster's response to reports.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Acknowledged {
-    /// One for each report, in order.
+    /// One result for each report, in the same order.
     pub results: Vec<ReportResult>,
-    /// When the cluster asks this slave to report again, in milliseconds.
+    /// The delay that the cluster requests before the next report, in milliseconds.
     #[serde(default)]
     pub next_report_in_ms: u64,
 }
 
 impl Acknowledged {
-    /// How long to wait before the next report.
+    /// Returns the delay before the next report.
     #[must_use]
     pub const fn next_report_in(&self) -> Duration {
         Duration::from_millis(self.next_report_in_ms)
@@ -106,22 +107,22 @@ impl Acknowledged {
 #[doc(hidden)]
 pub struct Delivery {
     pub response: Acknowledged,
-    /// Whether a node may have counted the reports before the one that responded. If not, `duplicate` means that they
-    /// were counted before this request.
+    /// True if an earlier attempt of this request may have been applied. If false, `duplicate` means that a report was
+    /// counted before this request.
     pub repeated: bool,
-    /// The URLs of the cluster's members; empty if the node does not name them.
+    /// The URLs of the cluster's members; empty if the node does not send them.
     pub nodes: Vec<String>,
-    /// The cluster that answered; `None` from an older node.
+    /// The cluster that responded; `None` for an older node.
     pub cluster: Option<AnsweringCluster>,
 }
 
-/// The slowest line on which reports get through, in bytes per second. Each request gets the time that its body takes
-/// at this speed in addition to the usual timeouts.
-const SLOWEST: u64 = 16 << 10;
+/// The lowest supported bandwidth, in bytes per second. The time that a request's body takes at this rate is added to
+/// the usual timeouts.
+const MIN_BYTES_PER_SECOND: u64 = 16 << 10;
 
 impl Client {
-    /// Reports usage. After [`ClientError::Unknown`], send the same reports again: those already counted are
-    /// duplicates.
+    /// Reports usage. After [`ClientError::Unknown`], send the same reports again; those that were already counted are
+    /// recognized as duplicates.
     ///
     /// # Errors
     /// See [`ClientError`]. The refusal of a single report is part of the response, not an error.
@@ -130,8 +131,8 @@ impl Client {
         read(&self.send(request).await?, reports)
     }
 
-    /// As [`Client::report`], for an agent. A slow line gets the time that it needs for the reports. Nodes of the
-    /// clusters in `left` are passed over.
+    /// Like [`Client::report`], but for the agent. Extends the timeouts for slow links, and skips nodes of the clusters
+    /// in `left`.
     #[doc(hidden)]
     pub async fn deliver_reports(&self, reports: &[Report], left: &Arc<LeftClusters>) -> Result<Delivery, ClientError> {
         let mut request = Request::post(["usage"]).json(&json!({ "reports": reports }));
@@ -144,12 +145,12 @@ impl Client {
     }
 }
 
-/// How long a body of this size takes on the slowest line.
+/// Returns the time that it takes to send `bytes` at the lowest supported bandwidth.
 const fn time_for(bytes: u64) -> Duration {
-    Duration::from_millis(bytes * 1_000 / SLOWEST)
+    Duration::from_millis(bytes * 1_000 / MIN_BYTES_PER_SECOND)
 }
 
-/// The response to these reports.
+/// Parses the response, and checks that it has one result for each report.
 fn read(reply: &Reply, reports: &[Report]) -> Result<Acknowledged, ClientError> {
     let response: Acknowledged = reply.read()?;
     if response.results.len() != reports.len() {

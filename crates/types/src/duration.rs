@@ -1,8 +1,8 @@
-//! Time spans as people write and read them.
+//! Parses and formats durations such as `15s` and `30d`.
 
 use std::time::Duration;
 
-/// The units of a time span in milliseconds, and what people call them. The first name is written.
+/// Each unit's length in milliseconds and its accepted names. The first name is used for formatting.
 const UNITS: [(u64, &[&str]); 6] = [
     (604_800_000, &["w", "week", "weeks"]),
     (86_400_000, &["d", "day", "days"]),
@@ -12,15 +12,15 @@ const UNITS: [(u64, &[&str]); 6] = [
     (1, &["ms", "millisecond", "milliseconds"]),
 ];
 
-/// A text that is no time span.
+/// An error from parsing a duration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is not a time span; write for example 500ms, 15s, 2m, 12h or 30d")]
+#[error("invalid duration `{0}`: expected a value such as 500ms, 15s, 2m, 12h or 30d")]
 pub struct DurationError(String);
 
-/// Parses a time span such as `15s`, `2 min` or `12 hours`.
+/// Parses a duration such as `15s`, `2 min` or `12 hours`.
 ///
 /// # Errors
-/// When it has no known unit, is 0, or is too long.
+/// Fails if the unit is unknown, or if the duration is zero or too long.
 pub fn parse(text: &str) -> Result<Duration, DurationError> {
     let bad = || DurationError(text.to_owned());
     let lower = text.trim().to_lowercase();
@@ -31,14 +31,14 @@ pub fn parse(text: &str) -> Result<Duration, DurationError> {
     number.checked_mul(*ms).filter(|ms| *ms > 0).map(Duration::from_millis).ok_or_else(bad)
 }
 
-/// Formats milliseconds as a time span that [`parse`] reads back: in the largest unit that leaves no rest.
+/// Formats milliseconds in the largest unit that divides them evenly, so that [`parse`] returns the same duration.
 #[must_use]
 pub fn format(ms: u64) -> String {
     let whole = UNITS.iter().skip(1).find(|(unit, _)| ms.is_multiple_of(*unit));
     whole.map_or_else(|| format!("{ms}ms"), |(unit, names)| format!("{}{}", ms / unit, names[0]))
 }
 
-/// A time span in whole milliseconds, as the API takes it.
+/// Converts a duration to whole milliseconds, which is the unit of the API.
 #[must_use]
 pub fn millis(span: Duration) -> u64 {
     u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_span_has_a_number_and_a_unit() {
+    fn durations_parse_and_round_trip() {
         assert_eq!(parse("500ms"), Ok(Duration::from_millis(500)));
         assert_eq!(parse("15"), Ok(Duration::from_secs(15)));
         assert_eq!(parse("30d"), Ok(Duration::from_secs(30 * 86_400)));

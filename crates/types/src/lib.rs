@@ -1,4 +1,4 @@
-//! What Quartermaster's server and its clients share.
+//! Types and parsers that are shared by Quartermaster's server and its clients.
 
 #![warn(missing_docs)]
 

@@ -1,4 +1,4 @@
-//! How a node and an agent write their logs.
+//! The log format of nodes and agents.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,7 +1,7 @@
 //! Parses and formats amounts of bytes such as `10TB`, `1.5 GB` and `1048576`. All units are powers of 1024, as in
 //! Splunk.
 
-/// Unit names and their powers of 1024, the largest first, in lower case.
+/// Lowercase unit names and their powers of 1024. Longer names come first, because they are matched as suffixes.
 const UNITS: [(&str, u32); 18] = [
     ("bytes", 0),
     ("byte", 0),
@@ -23,31 +23,31 @@ const UNITS: [(&str, u32); 18] = [
     ("b", 0),
 ];
 
-/// Most decimals that are read: with more, a number of bytes does not fit in 64 bits.
-const DECIMALS: usize = 18;
+/// Maximum number of decimal places. With more, the calculation could overflow.
+const MAX_DECIMALS: usize = 18;
 
-/// Why a text is no amount of bytes.
+/// An error from parsing a size.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum QuantityError {
-    /// It is no number, or has an unknown unit.
-    #[error("`{}` is not a number of bytes, such as 500MB, 1.5TB or 1048576", .0.escape_debug())]
+    /// The text is not a number, or has an unknown unit.
+    #[error("invalid size `{}`: expected a value such as 500MB, 1.5TB or 1048576", .0.escape_debug())]
     Malformed(String),
-    /// Its point may separate thousands.
+    /// The point could be either a decimal point or a thousands separator.
     #[error(
-        "`{}` may be a thousand times as much: write it without a point, or with one or two decimals and a unit",
+        "ambiguous size `{}`: the point could be a thousands separator; omit it, or use one or two decimals and a unit",
         .0.escape_debug()
     )]
     Ambiguous(String),
-    /// It is too large.
-    #[error("`{0}` does not fit in 64 bits")]
+    /// The size does not fit in 64 bits.
+    #[error("size `{0}` is too large")]
     TooLarge(String),
 }
 
-/// Parses an amount of bytes. What is less than a byte is rounded up, so that each amount that [`human`] writes is read
-/// back as one that it writes alike.
+/// Parses a size in bytes. Fractions of a byte are rounded up, so that parsing and formatting the output of [`human`]
+/// gives the same text again.
 ///
 /// # Errors
-/// When `text` is not a number with a known unit, or does not fit in 64 bits.
+/// Fails if `text` is not a number with a known unit, or if the size does not fit in 64 bits.
 pub fn bytes(text: &str) -> Result<u64, QuantityError> {
     let lower = text.trim().to_ascii_lowercase();
     let (number, power) = UNITS
@@ -57,10 +57,10 @@ pub fn bytes(text: &str) -> Result<u64, QuantityError> {
     let wrong = || QuantityError::Malformed(text.to_owned());
     let (whole, decimals) = number.split_once('.').unwrap_or((number, "0"));
     let is_number = |digits: &str| !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
-    if !is_number(whole) || !is_number(decimals) || decimals.len() > DECIMALS {
+    if !is_number(whole) || !is_number(decimals) || decimals.len() > MAX_DECIMALS {
         return Err(wrong());
     }
-    // some write 500.000 for 500,000
+    // In some locales, 500.000 means 500,000.
     if number.contains('.') && (decimals.len() == 3 || number == lower) {
         return Err(QuantityError::Ambiguous(text.to_owned()));
     }
@@ -86,19 +86,19 @@ pub fn human(bytes: u64) -> String {
     }
 }
 
-/// A number with a noun whose plural ends in s: "1 seat", "2 seats".
+/// Formats a count with a noun whose plural ends in s, such as "1 seat" or "2 seats".
 #[must_use]
 pub fn counted(number: u64, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
-/// Formats `bytes` so that [`bytes`] reads them back exactly: with a unit, unless that would round them.
+/// Formats a size so that [`bytes`] parses it back exactly. A unit is used only if it causes no rounding.
 #[must_use]
 pub fn exact(amount: u64) -> String {
     Some(human(amount)).filter(|text| bytes(text) == Ok(amount)).unwrap_or_else(|| amount.to_string())
 }
 
-/// Formats a limit for a sentence: one that is rounded comes with its exact bytes.
+/// Formats a size for a message, adding the exact number of bytes if the short form is rounded.
 #[must_use]
 pub fn volume(amount: u64) -> String {
     let rounded = human(amount);
@@ -123,18 +123,18 @@ mod tests {
     }
 
     #[test]
-    fn what_is_shown_is_read_back() {
+    fn formatted_sizes_round_trip() {
         for tenths in 10..10_240_u64 {
             for unit in 1..=5 {
-                let shown = human((tenths << (10 * unit)).div_ceil(10));
-                assert_eq!(bytes(&shown).map(human), Ok(shown));
+                let text = human((tenths << (10 * unit)).div_ceil(10));
+                assert_eq!(bytes(&text).map(human), Ok(text));
             }
         }
         assert_eq!(bytes(&human(u64::MAX)).map(human), Ok("16383.9 PB".to_owned()));
     }
 
     #[test]
-    fn what_is_no_amount_is_refused() {
+    fn invalid_sizes_are_rejected() {
         for text in [
             "",
             "MB",
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn volumes_are_rounded_for_people() {
+    fn human_rounds_to_one_decimal() {
         assert_eq!(human(0), "0 B");
         assert_eq!(human(1023), "1023 B");
         assert_eq!(human(10 << 40), "10 TB");

@@ -1,18 +1,18 @@
-//! Text that a person brings: files, secrets and request bodies, however an editor, Windows or a spreadsheet saved them.
+//! Decodes user-supplied text, such as files, secrets and request bodies, which may come from any editor or platform.
 //!
-//! A byte-order mark is skipped, and UTF-16 with a mark is read. Any other encoding is named, never guessed.
+//! A byte-order mark is skipped, and UTF-16 is accepted if it has one. Other encodings are reported, never guessed.
 
 use std::borrow::Cow;
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::Path;
 
-/// Why bytes are not text.
+/// An error from decoding bytes as text.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct EncodingError(Cow<'static, str>);
 
-/// What a file is that begins with these bytes, and has no text.
+/// The magic numbers of common formats that cannot be read as text, each with its error message.
 const BINARY: [(&[u8], &str); 6] = [
     (&[0xff, 0xfe, 0, 0], "UTF-32; save it as UTF-8"),
     (&[0, 0, 0xfe, 0xff], "UTF-32; save it as UTF-8"),
@@ -22,10 +22,11 @@ const BINARY: [(&[u8], &str); 6] = [
     (&[0x30, 0x82], "binary (DER); convert it to PEM with openssl"),
 ];
 
-/// The text in `bytes`, without byte-order marks. Files that were put together have one in front of each part.
+/// Decodes `bytes` and removes byte-order marks. Concatenated files can have a mark at the start of each part.
 ///
 /// # Errors
-/// When it is neither UTF-8 nor UTF-16 with a byte-order mark. The error says what it is, without quoting it.
+/// Fails if the input is neither UTF-8 nor UTF-16 with a byte-order mark. The error names the format, but never quotes
+/// the input.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, EncodingError> {
     if let Some((_, what)) = BINARY.iter().find(|(begin, _)| bytes.starts_with(begin)) {
         return Err(EncodingError((*what).into()));
@@ -40,16 +41,15 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, EncodingError> {
             Ok(text) => Ok(without_marks(text)),
             Err(error) => {
                 let line = bytes[..error.valid_up_to()].iter().filter(|byte| **byte == b'\n').count() + 1;
-                let what = format!(
-                    "not UTF-8 in line {line}, but perhaps Windows-1252 or another code page; save it as UTF-8"
-                );
+                let what =
+                    format!("not UTF-8 in line {line} (possibly Windows-1252 or another code page); save it as UTF-8");
                 Err(EncodingError(what.into()))
             }
         },
     }
 }
 
-/// The same text without its byte-order mark and in UTF-8; `None` when `bytes` have no mark, or are no text.
+/// Decodes text that starts with a byte-order mark. Returns `None` if there is no mark or the text is invalid.
 #[must_use]
 pub fn unmarked(bytes: &[u8]) -> Option<String> {
     let marked = matches!(bytes, [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, ..] | [0xfe, 0xff, ..]);
@@ -73,13 +73,13 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, EncodingError
     }
 }
 
-/// The maximum size of a file with settings, keys or certificates. A system's bundle of authorities has 0.2 to 1 MB.
+/// Maximum size of a file with settings, keys or certificates. A system CA bundle is 0.2 to 1 MB.
 pub const MAX_FILE_BYTES: usize = 4 << 20;
 
-/// Returns the bytes of a file. The limit also holds for pipes and devices, which have no size to ask for.
+/// Reads a file. The limit also applies to pipes and devices, whose size is not known in advance.
 ///
 /// # Errors
-/// When the file cannot be read, or has more than `max_bytes`.
+/// Fails if the file cannot be read or is larger than `max_bytes`.
 pub fn read_bytes(path: &Path, max_bytes: usize) -> io::Result<Vec<u8>> {
     let too_large = || io::Error::new(io::ErrorKind::FileTooLarge, format!("larger than {max_bytes} bytes"));
     let file = File::open(path)?;
@@ -94,24 +94,25 @@ pub fn read_bytes(path: &Path, max_bytes: usize) -> io::Result<Vec<u8>> {
 /// Returns the text of a file of at most [`MAX_FILE_BYTES`].
 ///
 /// # Errors
-/// When the file cannot be read, is too large, or is not text.
+/// Fails if the file cannot be read, is too large, or is not text.
 pub fn read(path: &Path) -> io::Result<String> {
     read_at_most(path, MAX_FILE_BYTES)
 }
 
-/// Like [`read`], with another limit.
+/// Like [`read`], but with a custom size limit.
 ///
 /// # Errors
-/// As [`read`].
+/// See [`read`].
 pub fn read_at_most(path: &Path, max_bytes: usize) -> io::Result<String> {
     let bytes = read_bytes(path, max_bytes)?;
     decode(&bytes).map(Cow::into_owned).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
 
-/// Replaces the errors of PEM parsers. They quote the first line, which is the whole key if line breaks were lost.
-pub const INVALID_PEM: &str = "invalid PEM: it needs BEGIN and END lines, with base64 on the lines between them";
+/// The message to use instead of a PEM parser's error. Those errors quote the first line, which is the whole key if the
+/// line breaks were lost.
+pub const INVALID_PEM: &str = "invalid PEM: expected BEGIN and END lines with base64 between them";
 
-/// Removes the offending value from an error message of serde. It may be a secret in the wrong place.
+/// Removes the offending value from a serde error message, because it may be a misplaced secret.
 #[must_use]
 pub fn without_values(message: &str) -> String {
     let is_quoting =
@@ -122,7 +123,7 @@ pub fn without_values(message: &str) -> String {
     format!("{}, expected {expected}", found.split(['"', '`']).next().unwrap_or_default().trim_end())
 }
 
-/// Returns a parser's error with the line of the byte at `offset`, but without anything that the file has there.
+/// Formats a parse error with the line number of `offset`, without quoting the file's contents.
 #[must_use]
 pub fn parse_error(text: &str, offset: Option<usize>, message: &str) -> String {
     let line = |offset| text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1;
@@ -130,13 +131,13 @@ pub fn parse_error(text: &str, offset: Option<usize>, message: &str) -> String {
     place.unwrap_or_default() + &without_values(message)
 }
 
-/// Whether a character can control a terminal, or turn the rest of a line around.
+/// Returns true if a character can control a terminal or reverse the direction of text.
 #[must_use]
 pub fn controls_terminal(c: char) -> bool {
     c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// Writes such characters as `\u` escapes, except line feeds and tabs. JSON keeps its meaning.
+/// Replaces terminal control characters other than line feeds and tabs with `\u` escapes. JSON input stays equivalent.
 #[must_use]
 pub fn escape_controls(text: &str) -> Cow<'_, str> {
     let is_escaped = |c| controls_terminal(c) && c != '\n' && c != '\t';
@@ -159,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_is_read_however_it_was_saved() {
+    fn utf8_and_utf16_with_byte_order_marks_are_decoded() {
         let text = "l\u{e4}bel = \"\u{1f511}\"\r\n";
         let little: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
         let big: Vec<u8> = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
@@ -176,11 +177,11 @@ mod tests {
         assert_eq!(unmarked(b"\xef\xbb\xbfa").as_deref(), Some("a"));
         assert_eq!((unmarked(b"a"), unmarked(b"\xff\xfea")), (None, None));
         assert_eq!(decode(b"").as_deref(), Ok(""));
-        assert_eq!(decode(b"a\0\0\0").as_deref(), Ok("a\0\0\0"), "zeros after a text are for its reader to judge");
+        assert_eq!(decode(b"a\0\0\0").as_deref(), Ok("a\0\0\0"), "trailing zero bytes are left to the caller");
     }
 
     #[test]
-    fn an_error_keeps_what_was_expected_but_not_what_was_found() {
+    fn parse_errors_omit_the_offending_value() {
         for (message, expected) in [
             ("invalid type: string \"a, expected b\", expected u64", "invalid type: string, expected u64"),
             ("invalid value: integer `-1234`, expected u64", "invalid value: integer, expected u64"),
@@ -200,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_text_is_named() {
+    fn errors_name_the_unsupported_format() {
         for (bytes, what) in [
             (&b"a = 1\nlabel = \"B\xe4r\""[..], "not UTF-8 in line 2"),
             (b"a\0=\0b\0", "UTF-16 without a byte-order mark"),

@@ -1,70 +1,71 @@
-//! Why a proof is refused.
+//! Errors from verifying a seat proof.
 
 use std::fmt;
 
 use crate::types::Timestamp;
 
-/// Why a proof does not let a program run. Licenses are named by their ids, as `quartermaster license list` shows them.
+/// The reason why a proof does not allow a program to run. Licenses are identified by the ids that `quartermaster
+/// license list` shows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ProofError {
-    /// It is no proof, or contradicts itself.
+    /// The input is not a valid proof, or is inconsistent.
     Malformed(String),
-    /// It was altered, or no node of the CA that it names has signed it.
+    /// The proof was altered, or was not signed by a node of the CA that it names.
     BadSignature,
-    /// It answers another request.
+    /// The proof was issued for a different request.
     Replayed,
-    /// It is about a seat of another type, or of another client.
+    /// The proof is for a different seat type or client.
     OtherHolder,
     /// No valid license has seats of this type.
     NoLicense,
-    /// A license adds seats that the program's vendor has not signed for any site.
+    /// A license adds seats, but is not a site-bound license signed by the program's vendor.
     ForeignLicense {
-        /// Its id.
+        /// The license id.
         license: String,
     },
     /// A license is bound to other sites.
     OtherSite {
-        /// Its id.
+        /// The license id.
         license: String,
         /// The site that signed the proof.
         site: String,
     },
     /// The licenses have expired.
     Expired {
-        /// When.
+        /// The time of the expiry.
         at: Timestamp,
     },
     /// The program was released after the last date that a license covers.
     NewerRelease {
-        /// Its id.
+        /// The license id.
         license: String,
-        /// That date.
+        /// The last release date that the license covers.
         releases_until: Timestamp,
     },
-    /// More seats or workers are in use than the licenses grant. That may pass.
+    /// More seats or workers are in use than the licenses grant. This condition may be temporary.
     Overused {
-        /// How many are in use.
+        /// The number in use.
         held: u64,
-        /// How many there are.
+        /// The number that the licenses grant.
         licensed: u64,
     },
-    /// A saved proof is not of a borrowed seat, or the licenses allow no borrowing.
+    /// A saved proof is not for a borrowed seat, or the licenses do not allow borrowing.
     NotBorrowed,
     /// The seat has ended.
     SeatEnded {
-        /// When.
+        /// The time at which the seat ended.
         at: Timestamp,
     },
     /// This machine's clock and the cluster's are more than a day apart.
     WrongClock {
-        /// The cluster's time in the proof.
+        /// The cluster time in the proof.
         cluster: Timestamp,
     },
 }
 
 impl ProofError {
-    /// A stable word for the reason.
+    /// Returns a stable, machine-readable code for the error.
     #[must_use]
     pub const fn code(&self) -> &'static str {
         match self {
@@ -92,15 +93,15 @@ pub(super) fn malformed(why: impl fmt::Display) -> ProofError {
 impl fmt::Display for ProofError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            ProofError::Malformed(why) => write!(f, "the proof cannot be read: {why}"),
+            ProofError::Malformed(why) => write!(f, "invalid proof: {why}"),
             ProofError::BadSignature => f.write_str("the proof's signature is not valid"),
-            ProofError::Replayed => f.write_str("the proof answers another request"),
-            ProofError::OtherHolder => f.write_str("the proof is about another client or seat type"),
+            ProofError::Replayed => f.write_str("the proof was issued for a different request"),
+            ProofError::OtherHolder => f.write_str("the proof is for a different client or seat type"),
             ProofError::NoLicense => f.write_str("no valid license has seats of this type"),
             ProofError::ForeignLicense { license } => {
                 write!(
                     f,
-                    "license {license} adds seats that this program's vendor has not signed for a site: remove it"
+                    "license {license} adds seats but is not a site license from this program's vendor; remove it"
                 )
             }
             ProofError::OtherSite { license, site } => {
@@ -110,17 +111,17 @@ impl fmt::Display for ProofError {
             ProofError::NewerRelease { license, releases_until } => {
                 write!(
                     f,
-                    "license {license} covers versions released until {releases_until}, and this one is newer: wait \
+                    "license {license} covers versions released until {releases_until}, but this one is newer: wait \
                      for a seat of a newer license if there is one, or ask the vendor to extend this license"
                 )
             }
             ProofError::Overused { held, licensed } => {
-                write!(f, "{held} seats or workers are held or borrowed, and the licenses grant {licensed}")
+                write!(f, "{held} seats or workers are held or borrowed, but the licenses grant only {licensed}")
             }
-            ProofError::NotBorrowed => f.write_str("the seat is not borrowed, or its license allows no borrowing"),
+            ProofError::NotBorrowed => f.write_str("the seat is not borrowed, or its license does not allow borrowing"),
             ProofError::SeatEnded { at } => write!(f, "the seat ended at {at}"),
             ProofError::WrongClock { cluster } => {
-                write!(f, "this machine's clock is more than a day off the cluster's, which said {cluster}")
+                write!(f, "this machine's clock differs from cluster time ({cluster}) by more than a day")
             }
         }
     }

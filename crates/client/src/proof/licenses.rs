@@ -1,4 +1,4 @@
-//! The vendor's part of a proof: the licenses, and what they grant together.
+//! Verifies the vendor's part of a proof: the licenses and what they grant in total.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,10 +12,10 @@ use super::error::{ProofError, malformed};
 use super::statement::sha256;
 use crate::types::{SeatStatement, SignedClaims, Timestamp};
 
-/// Most licenses in a proof: as many as a cluster holds.
-const LICENSES: usize = 1_000;
+/// Maximum number of licenses in a proof, which equals the limit for a cluster.
+const MAX_LICENSES: usize = 1_000;
 
-/// The claims that concern a program, as `license sign` writes them.
+/// The claims that are relevant to a program, as written by `license sign`.
 #[derive(Deserialize)]
 struct Claims {
     #[serde(default)]
@@ -42,7 +42,7 @@ struct Seats {
     workers: u64,
 }
 
-/// What the licenses of a seat grant together.
+/// The combined entitlements of a seat's licenses.
 pub(super) struct Grant {
     pub(super) owner: String,
     pub(super) seats: u64,
@@ -50,7 +50,7 @@ pub(super) struct Grant {
     pub(super) features: BTreeSet<String>,
     pub(super) grace_ms: u64,
     pub(super) borrow_ms: u64,
-    /// The first moment that neither a license nor a renewal covers; `u64::MAX` for none.
+    /// The first instant that neither a license nor a renewal covers; `u64::MAX` if there is none.
     pub(super) ends_ms: u64,
 }
 
@@ -64,7 +64,7 @@ impl Claims {
         self.seats.iter().filter(move |seats| seats.product == product)
     }
 
-    /// Whether it is for this site and this release.
+    /// Checks that the license covers this site and this release.
     fn check(&self, id: &str, program: &Program, site: &str) -> Result<(), ProofError> {
         if !self.sites.iter().any(|allowed| allowed == site) {
             return Err(ProofError::OtherSite { license: id.to_owned(), site: site.to_owned() });
@@ -76,10 +76,10 @@ impl Claims {
     }
 }
 
-/// The licenses that the program's vendor signed, by their ids.
+/// Returns the licenses that the program's vendor signed, keyed by id.
 fn of_vendor(program: &Program, licenses: &[SignedClaims]) -> Result<BTreeMap<String, Claims>, ProofError> {
-    if licenses.len() > LICENSES {
-        return Err(malformed(format!("it has more than {LICENSES} licenses")));
+    if licenses.len() > MAX_LICENSES {
+        return Err(malformed(format!("more than {MAX_LICENSES} licenses")));
     }
     let mut signed = BTreeMap::new();
     for license in licenses {
@@ -95,7 +95,7 @@ fn of_vendor(program: &Program, licenses: &[SignedClaims]) -> Result<BTreeMap<St
     Ok(signed)
 }
 
-/// Checks each license that the statement counts, and adds them up.
+/// Verifies each license that the statement lists, and adds up their entitlements.
 pub(super) fn verify(
     program: &Program,
     licenses: &[SignedClaims],
@@ -105,14 +105,14 @@ pub(super) fn verify(
 ) -> Result<Grant, ProofError> {
     let (mut others, mut counting) = (of_vendor(program, licenses)?, Vec::new());
     for id in &statement.licenses {
-        // One that is named twice is missing the second time.
+        // Removing the entry ensures that a license that is listed twice is not counted twice.
         let claims = others.remove(id).ok_or_else(|| ProofError::ForeignLicense { license: printable(id) })?;
         claims.check(id, program, site)?;
         if let Some(at) = claims.expires.filter(|_| claims.ends_ms() <= statement.time_ms) {
             return Err(ProofError::Expired { at });
         }
         if claims.starts.millis() > statement.time_ms || claims.seats_of(&statement.product).next().is_none() {
-            return Err(malformed(format!("license {id} does not count")));
+            return Err(malformed(format!("license {id} is not yet valid or has no seats of this type")));
         }
         counting.push(claims);
     }
@@ -144,8 +144,8 @@ pub(super) fn verify(
     })
 }
 
-/// Returns the first end of a license after which the others lack the seat's own workers or one of its features.
-/// Servers of version 0.3 let a borrow run beyond that.
+/// Returns the first license expiry after which the remaining licenses lack the seat's workers or one of its features.
+/// Version 0.3 nodes let a borrow extend beyond that time.
 fn first_shortage(licenses: &[&Claims], statement: &SeatStatement, features: &BTreeSet<String>) -> u64 {
     let is_short = |at: &u64| {
         let valid = || licenses.iter().filter(|claims| (claims.starts.millis()..claims.ends_ms()).contains(at));
@@ -157,7 +157,7 @@ fn first_shortage(licenses: &[&Claims], statement: &SeatStatement, features: &BT
     ends.filter(|at| *at > statement.time_ms).filter(is_short).min().unwrap_or(u64::MAX)
 }
 
-/// What is an id in a text that anybody may have written.
+/// Sanitizes an untrusted license id for use in an error message.
 fn printable(id: &str) -> String {
     id.chars().filter(char::is_ascii_hexdigit).take(64).collect()
 }

@@ -1,4 +1,4 @@
-//! Verifies that a seat is held under the licenses of a program's vendor. `docs/vendors.md` has the steps in words.
+//! Verifies that a seat is held under the licenses of a program's vendor. `docs/vendors.md` describes the steps.
 
 mod error;
 mod licenses;
@@ -18,132 +18,136 @@ use rustls::pki_types::pem::PemObject as _;
 use crate::types::{Date, SeatProof, SeatStatement, Timestamp};
 use crate::{Client, ClientError, Request};
 
-/// Largest proof, in bytes: room for as many licenses as a cluster holds.
+/// Maximum size of a proof in bytes. It is large enough for the maximum number of licenses in a cluster.
 pub const PROOF_BYTES: usize = 16 << 20;
-/// The longest lease that a proof is trusted for. The customer sets the lease, and can end a seat within it.
-const LONGEST_LEASE_MS: u64 = 15 * 60_000;
-/// How far two clocks may be apart: more than a wrong time zone makes.
-const CLOCKS_APART_MS: u64 = 24 * 3_600_000;
-/// What precedes the 32 bytes of an Ed25519 key in a `SubjectPublicKeyInfo` (RFC 8410).
+/// Maximum time for which one proof is trusted. The customer controls the lease and can end a seat before its lease
+/// expires, so a long lease must not be taken at face value.
+const MAX_LEASE_MS: u64 = 15 * 60_000;
+/// Maximum difference between this machine's clock and the cluster's. It tolerates a misconfigured time zone.
+const MAX_CLOCK_SKEW_MS: u64 = 24 * 3_600_000;
+/// The bytes that precede a 32-byte Ed25519 key in a `SubjectPublicKeyInfo` (RFC 8410).
 const ED25519_PREFIX: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
 
-/// What a vendor builds into a program: the keys that sign its licenses, and the date of this release.
+/// The data that a vendor embeds in a program: the public keys for its licenses, and the program's release date.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Program {
     keys: Vec<Vec<u8>>,
     released: Timestamp,
 }
 
-/// The seat that a proof has to be about.
+/// The seat that a proof must refer to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Expected {
-    /// Its type.
+    /// The seat type.
     pub product: String,
-    /// Its client: a random id of this process, or for a borrowed seat the name of this machine.
+    /// The client name: a random id for this process or, for a borrowed seat, the name of this machine.
     pub client: String,
     /// The nonce that was sent with the request; `None` for the saved proof of a borrowed seat.
     pub nonce: Option<String>,
-    /// Whether an earlier proof of this seat was verified. It then stays valid for as long as the cluster
-    /// finds room for it, whatever other seats are held.
+    /// True if an earlier proof for this seat was verified. The seat then stays valid as long as the cluster has
+    /// license capacity for it, regardless of how many other seats are held.
     pub is_renewal: bool,
 }
 
 impl Expected {
-    /// The first proof of a seat, in answer to a request with this random nonce.
+    /// Expects the first proof for a seat, in response to a request with this random nonce.
     pub fn fresh(product: impl Into<String>, client: impl Into<String>, nonce: impl Into<String>) -> Expected {
         Expected { nonce: Some(nonce.into()), ..Expected::borrowed(product, client) }
     }
 
-    /// The saved proof of a borrowed seat.
+    /// Expects the saved proof of a borrowed seat.
     pub fn borrowed(product: impl Into<String>, client: impl Into<String>) -> Expected {
         Expected { product: product.into(), client: client.into(), nonce: None, is_renewal: false }
     }
 }
 
-/// What a proof has shown.
+/// The facts that a valid proof establishes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Verified {
-    /// The seat's id.
+    /// The session id.
     pub seat: u64,
-    /// Its workers.
+    /// The number of workers that the seat holds.
     pub workers: u64,
-    /// Whom the first license was issued to.
+    /// The licensee of the first license.
     pub owner: String,
-    /// The features that all its licenses have.
+    /// The features that all of the seat's licenses have in common.
     pub features: BTreeSet<String>,
-    /// The last second that its licenses and the renewals in the proof cover; `None`: they do not expire.
+    /// The last second that is covered by the seat's licenses or by the renewals in the proof; `None` if they never
+    /// expire.
     pub expires: Option<Timestamp>,
-    /// How long the program may run without another proof, from when this one was asked for.
+    /// The time for which the program may run without another proof, measured from when this one was requested.
     pub valid_for: Duration,
-    /// The part of that which is no grace. Ask for the next proof after a third of it.
+    /// `valid_for` without the grace period. Request the next proof after a third of this time.
     pub lease: Duration,
-    /// Whether `valid_for` ends with the licenses.
+    /// True if `valid_for` is limited by the expiry of the licenses.
     pub(crate) ends_with_license: bool,
 }
 
 impl Program {
-    /// Takes one or more public keys in PEM, as `quartermaster license keygen` writes them, and a date such as
-    /// `2027-03-01`.
+    /// Creates a `Program` from one or more PEM public keys, as written by `quartermaster license keygen`, and a
+    /// release date such as `2027-03-01`.
     ///
     /// # Errors
-    /// If a key is not a public Ed25519 key, or the date is none.
+    /// Fails if a key is not an Ed25519 public key, or if the date is invalid.
     pub fn new(issuer_keys: &str, released: &str) -> Result<Program, ClientError> {
         let raw = |key: Result<SubjectPublicKeyInfoDer<'_>, _>| {
             Some(key.ok()?.strip_prefix(&ED25519_PREFIX).filter(|key| key.len() == 32)?.to_vec())
         };
         let pem = issuer_keys.trim_start_matches('\u{feff}').as_bytes();
         let keys: Option<Vec<_>> = SubjectPublicKeyInfoDer::pem_slice_iter(pem).map(raw).collect();
-        let no_key = || ClientError::Config("the issuer's key is not a public Ed25519 key in PEM".to_owned());
-        let no_date = |_why| ClientError::Config(format!("`{released}` is not a date such as 2027-03-01"));
+        let no_key = || ClientError::Config("the issuer's key is not an Ed25519 public key in PEM format".to_owned());
+        let no_date = |_why| {
+            ClientError::Config(format!("invalid release date `{released}`: expected a date such as 2027-03-01"))
+        };
         let Date(day) = released.parse().map_err(no_date)?;
         let released = Timestamp(day.and_time(Default::default()).and_utc());
         Ok(Program { keys: keys.filter(|keys| !keys.is_empty()).ok_or_else(no_key)?, released })
     }
 
-    /// Verifies a proof, as a node sent it or as it was saved, by this machine's clock.
+    /// Verifies a fresh or saved proof against this machine's clock.
     ///
     /// # Errors
-    /// Why the program must not run.
+    /// Returns the reason why the program must not run.
     #[expect(clippy::disallowed_methods, reason = "licenses end by the wall clock")]
     pub fn verify(&self, proof: &[u8], expected: &Expected) -> Result<Verified, ProofError> {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         self.verify_at(proof, expected, Timestamp::from_millis(millis(now)))
     }
 
-    /// Like [`Program::verify`], at a given time.
+    /// Like [`Program::verify`], but at the given time.
     ///
     /// # Errors
-    /// Why the program must not run.
+    /// Returns the reason why the program must not run.
     pub fn verify_at(&self, proof: &[u8], expected: &Expected, now: Timestamp) -> Result<Verified, ProofError> {
         if proof.len() > PROOF_BYTES {
-            return Err(malformed(format!("it has more than {PROOF_BYTES} bytes")));
+            return Err(malformed(format!("larger than {PROOF_BYTES} bytes")));
         }
         let proof: SeatProof = serde_json::from_str(&text::decode(proof).map_err(malformed)?)
             .map_err(|error| malformed(text::without_values(&error.to_string())))?;
-        let (said, site) = statement::verify(&proof)?;
-        if expected.nonce.as_ref().is_some_and(|nonce| nonce.is_empty() || *nonce != said.nonce) {
+        let (stated, site) = statement::verify(&proof)?;
+        if expected.nonce.as_ref().is_some_and(|nonce| nonce.is_empty() || *nonce != stated.nonce) {
             return Err(ProofError::Replayed);
         }
-        if said.product != expected.product || said.client != expected.client {
+        if stated.product != expected.product || stated.client != expected.client {
             return Err(ProofError::OtherHolder);
         }
-        let grant = licenses::verify(self, &proof.licenses, &said, &site, expected.nonce.is_none())?;
-        check_amounts(&said, &grant, expected.is_renewal)?;
+        let grant = licenses::verify(self, &proof.licenses, &stated, &site, expected.nonce.is_none())?;
+        check_amounts(&stated, &grant, expected.is_renewal)?;
         let expires = (grant.ends_ms != u64::MAX).then(|| Timestamp::from_millis(grant.ends_ms.saturating_sub(1_000)));
-        let latest_ms = now.millis().max(said.time_ms);
+        let latest_ms = now.millis().max(stated.time_ms);
         if let Some(at) = expires.filter(|_| grant.ends_ms <= latest_ms) {
             return Err(ProofError::Expired { at });
         }
         let (lease_ms, grace_ms) = match expected.nonce {
-            Some(_) => (lease_ms(&said, now.millis())?, grant.grace_ms),
-            None => (borrow_ms(&said, &grant, now.millis())?, 0),
+            Some(_) => (lease_ms(&stated, now.millis())?, grant.grace_ms),
+            None => (borrow_ms(&stated, &grant, now.millis())?, 0),
         };
         let (seat_ms, licensed_ms) = (lease_ms.saturating_add(grace_ms), grant.ends_ms - latest_ms);
         Ok(Verified {
-            seat: said.seat,
-            workers: said.workers,
+            seat: stated.seat,
+            workers: stated.workers,
             owner: grant.owner,
             features: grant.features,
             expires,
@@ -154,38 +158,41 @@ impl Program {
     }
 }
 
-/// Seats that were taken under a license that is gone again show here.
-fn check_amounts(said: &SeatStatement, grant: &Grant, is_renewal: bool) -> Result<(), ProofError> {
-    if said.count > grant.seats {
-        return Err(malformed(format!("it counts {} seats, and its licenses grant {}", said.count, grant.seats)));
+/// Checks that the licenses cover the seats and workers in use. This detects seats that were taken under a license that
+/// has since been removed.
+fn check_amounts(stated: &SeatStatement, grant: &Grant, is_renewal: bool) -> Result<(), ProofError> {
+    if stated.count > grant.seats {
+        return Err(malformed(format!("it claims {} seats, but its licenses grant {}", stated.count, grant.seats)));
     }
-    // An even share of the workers is at least one.
-    let amounts = [(said.held, said.count), (said.held_workers.max(said.workers), grant.workers.max(said.held))];
-    // The cluster ends the proof of a running program that no license has room for. This gives the reason.
-    let is_kept = is_renewal && said.ends_ms > said.time_ms;
+    // Every seat gets at least one worker when workers are shared evenly.
+    let amounts =
+        [(stated.held, stated.count), (stated.held_workers.max(stated.workers), grant.workers.max(stated.held))];
+    // For a running program that has lost its license capacity, the cluster issues a proof that has already ended.
+    // Checking the amounts in that case gives a more useful error than `SeatEnded`.
+    let is_kept = is_renewal && stated.ends_ms > stated.time_ms;
     match amounts.into_iter().find(|(held, licensed)| held > licensed) {
         Some((held, licensed)) if !is_kept => Err(ProofError::Overused { held, licensed }),
         _ => Ok(()),
     }
 }
 
-/// How long a fresh proof shows that the seat is held.
-fn lease_ms(said: &SeatStatement, now_ms: u64) -> Result<u64, ProofError> {
-    if now_ms.abs_diff(said.time_ms) > CLOCKS_APART_MS {
-        return Err(ProofError::WrongClock { cluster: Timestamp::from_millis(said.time_ms) });
+/// Returns the time for which a fresh proof is valid.
+fn lease_ms(stated: &SeatStatement, now_ms: u64) -> Result<u64, ProofError> {
+    if now_ms.abs_diff(stated.time_ms) > MAX_CLOCK_SKEW_MS {
+        return Err(ProofError::WrongClock { cluster: Timestamp::from_millis(stated.time_ms) });
     }
-    Ok(left_ms(said.time_ms, said.ends_ms)?.min(LONGEST_LEASE_MS))
+    Ok(left_ms(stated.time_ms, stated.ends_ms)?.min(MAX_LEASE_MS))
 }
 
-/// How long a saved proof still shows that the seat is borrowed.
-fn borrow_ms(said: &SeatStatement, grant: &Grant, now_ms: u64) -> Result<u64, ProofError> {
-    if !said.borrowed || grant.borrow_ms == 0 {
+/// Returns the time for which a saved proof of a borrowed seat remains valid.
+fn borrow_ms(stated: &SeatStatement, grant: &Grant, now_ms: u64) -> Result<u64, ProofError> {
+    if !stated.borrowed || grant.borrow_ms == 0 {
         return Err(ProofError::NotBorrowed);
     }
-    if now_ms.saturating_add(CLOCKS_APART_MS) < said.time_ms {
-        return Err(ProofError::WrongClock { cluster: Timestamp::from_millis(said.time_ms) });
+    if now_ms.saturating_add(MAX_CLOCK_SKEW_MS) < stated.time_ms {
+        return Err(ProofError::WrongClock { cluster: Timestamp::from_millis(stated.time_ms) });
     }
-    left_ms(now_ms.max(said.time_ms), said.ends_ms.min(said.time_ms.saturating_add(grant.borrow_ms)))
+    left_ms(now_ms.max(stated.time_ms), stated.ends_ms.min(stated.time_ms.saturating_add(grant.borrow_ms)))
 }
 
 fn left_ms(now_ms: u64, ends_ms: u64) -> Result<u64, ProofError> {
@@ -194,8 +201,8 @@ fn left_ms(now_ms: u64, ends_ms: u64) -> Result<u64, ProofError> {
 }
 
 impl Client {
-    /// The proof for one's own seat, for [`Program::verify`]. The nonce is random hex digits; leave it empty to save the
-    /// proof of a borrowed seat.
+    /// Fetches the proof for one of the caller's seats, to be passed to [`Program::verify`]. The nonce consists of
+    /// random hex digits; leave it empty to get a proof that can be saved for a borrowed seat.
     ///
     /// # Errors
     /// See [`ClientError`].

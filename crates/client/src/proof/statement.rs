@@ -1,4 +1,4 @@
-//! The node's part of a proof: who signed it, and what it says.
+//! Verifies the node's part of a proof: the statement and its signature.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use rustls::server::ParsedCertificate;
 use super::error::{ProofError, malformed};
 use crate::types::{SEAT_PROOF_TITLE, SeatProof, SeatStatement};
 
-/// The statement, and the site of the node that signed it.
+/// Verifies the signature, and returns the statement with the site of the node that signed it.
 pub(super) fn verify(proof: &SeatProof) -> Result<(SeatStatement, String), ProofError> {
     let [node, authority] = [&proof.certificate, &proof.authority]
         .map(|pem| CertificateDer::from_pem_slice(pem.as_bytes()).map_err(malformed));
@@ -26,7 +26,7 @@ pub(super) fn verify(proof: &SeatProof) -> Result<(SeatStatement, String), Proof
     UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, node.subject_public_key_info())
         .verify(proof.statement.as_bytes(), &signature)
         .map_err(|_unspecified| ProofError::BadSignature)?;
-    let json = proof.statement.strip_prefix(SEAT_PROOF_TITLE).ok_or_else(|| malformed("it has another first line"))?;
+    let json = proof.statement.strip_prefix(SEAT_PROOF_TITLE).ok_or_else(|| malformed("unexpected first line"))?;
     let statement: SeatStatement = serde_json::from_str(json).map_err(malformed)?;
 
     let site = sha256(&ParsedCertificate::try_from(&authority).map_err(malformed)?.subject_public_key_info());
@@ -39,10 +39,10 @@ pub(super) fn verify(proof: &SeatProof) -> Result<(SeatStatement, String), Proof
     Ok((statement, site))
 }
 
-/// SHA-256, in hex.
+/// Returns the SHA-256 hash in hex.
 pub(super) fn sha256(bytes: &[u8]) -> String {
     digest(&SHA256, bytes).as_ref().iter().fold(String::new(), |mut hex, byte| {
-        write!(hex, "{byte:02x}").expect("a string takes any text");
+        write!(hex, "{byte:02x}").expect("writing to a String cannot fail");
         hex
     })
 }

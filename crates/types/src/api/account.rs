@@ -6,126 +6,128 @@ use serde::{Deserialize, Serialize};
 
 use super::Timestamp;
 
-/// A session.
+/// The response to a successful login.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct LoginAnswer {
-    /// The token: send it as `Authorization: Bearer TOKEN`. It is not shown again.
+    /// The token, to be sent as `Authorization: Bearer TOKEN`. It cannot be retrieved again.
     pub token: String,
-    /// Its id, for listing and revoking.
+    /// The token's id, which is used to list and revoke it.
     pub token_id: u64,
-    /// Whose it is.
+    /// The user who owns the token.
     pub username: String,
-    /// When it ends.
+    /// The time at which the token expires.
     pub expires: Option<Timestamp>,
-    /// What licenses say to whoever logs in: notices of those that count, and of those that have ended.
+    /// Notices that valid and expired licenses show to users at login.
     pub notices: Vec<String>,
 }
 
-/// Who a credential belongs to.
+/// The user that a credential belongs to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Identity {
-    /// The user.
+    /// The user name.
     pub username: String,
-    /// `password` or `token`.
+    /// The kind of credential: `password` or `token`.
     pub credential: CredentialKind,
-    /// The token's id.
+    /// The id of the token, if one was used.
     pub token_id: Option<u64>,
-    /// Its roles.
+    /// The roles assigned to the user.
     pub roles: Vec<String>,
-    /// Groups that it is in; their roles are its own, too.
+    /// The groups that the user belongs to. The user also has their roles.
     pub groups: Vec<String>,
-    /// What all of these allow together.
+    /// The combined rights of the user's roles and groups.
     pub rights: Vec<String>,
-    /// The one slave that it may report for.
+    /// The only slave that the user may report usage for; null if the user is not restricted to a slave.
     pub slave: Option<String>,
-    /// The one source that it may report on; absent if it is bound to none.
+    /// The only source that the user may report on; absent if the user is not restricted to a source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
-    /// What licenses say to whoever logs in.
+    /// Notices that licenses show to users at login.
     pub notices: Vec<String>,
 }
 
-/// A user.
+/// A user account.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct User {
-    /// Its name.
+    /// The user name.
     pub name: String,
-    /// Its roles.
+    /// The roles assigned to the user.
     pub roles: Vec<String>,
-    /// Groups that it is in; their roles are its own, too.
+    /// The groups that the user belongs to. The user also has their roles.
     pub groups: Vec<String>,
-    /// Whether it is refused.
+    /// True if the account is disabled.
     pub disabled: bool,
-    /// The one slave that it may report for.
+    /// The only slave that the user may report usage for; null if the user is not restricted to a slave.
     pub slave: Option<String>,
-    /// The one source that it may report on; absent if it is bound to none.
+    /// The only source that the user may report on; absent if the user is not restricted to a source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
-    /// When it was created.
+    /// The time at which the user was created.
     pub created: Timestamp,
-    /// From where it is locked out after too many wrong passwords, at most 100 addresses; absent if it is not.
+    /// The addresses from which the user is locked out after too many failed logins, up to 100; absent if there are
+    /// none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lock_outs: Vec<LockOut>,
-    /// Its version, as in the header `ETag`: send it in `If-Match`. Absent before rules 7.
+    /// The object's version, as in the `ETag` header. Send it in `If-Match` to make a write conditional. Absent until
+    /// the cluster has been upgraded to 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etag: Option<String>,
 }
 
-/// An address from which a user cannot log in for now.
+/// A temporary block on a user's logins from one address.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct LockOut {
-    /// The address.
+    /// The client address.
     pub address: String,
-    /// Since when; null if that was before the upgrade to rules 6.
+    /// The time at which the lockout began; null if it began before the upgrade to 0.2.
     pub since: Option<Timestamp>,
-    /// Until when.
+    /// The time at which the lockout ends.
     pub until: Timestamp,
 }
 
-/// What a user may do.
+/// The effective rights of a user.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Rights {
-    /// The user.
+    /// The user name.
     pub name: String,
-    /// Its roles.
+    /// The roles assigned to the user.
     pub roles: Vec<String>,
-    /// Groups that it is in.
+    /// The groups that the user belongs to.
     pub groups: Vec<String>,
-    /// What all of these allow together.
+    /// The combined rights of the user's roles and groups.
     pub rights: Vec<String>,
-    /// The same in each product's words.
+    /// The same rights in each vendor's terms, keyed by product.
     pub dialects: BTreeMap<String, ProductRights>,
 }
 
-/// What a user may do, as one product calls it.
+/// A user's rights in the terms of one product.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct ProductRights {
-    /// Its privileges, permissions or capabilities.
+    /// The user's privileges, permissions or capabilities in that product.
     pub privileges: Vec<String>,
-    /// Its roles that the user's rights amount to.
+    /// The product's roles that correspond to the user's rights.
     pub roles: Vec<String>,
 }
 
-/// A right, and what the products call it.
+/// A right and its equivalents in the vendors' products.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct KnownRight {
-    /// Its name.
+    /// The name of the right.
     pub name: String,
-    /// By product: the privileges that need it.
+    /// The privileges that require this right, keyed by product.
     pub dialects: BTreeMap<String, Vec<String>>,
 }
 
@@ -134,92 +136,95 @@ pub struct KnownRight {
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct UserGroup {
-    /// Its name.
+    /// The group name.
     pub name: String,
-    /// Roles that its members have besides their own.
+    /// The roles that members get in addition to their own.
     pub roles: Vec<String>,
-    /// How many users are in it.
+    /// The number of members.
     pub member_count: usize,
-    /// Who is in it; not in lists.
+    /// The user names of the members. Omitted in lists.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub members: Option<Vec<String>>,
-    /// Its version, as in the header `ETag`: send it in `If-Match`. Absent before rules 7.
+    /// The object's version, as in the `ETag` header. Send it in `If-Match` to make a write conditional. Absent until
+    /// the cluster has been upgraded to 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etag: Option<String>,
 }
 
-/// A role.
+/// A named set of rights.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Role {
-    /// Its name.
+    /// The role name.
     pub name: String,
-    /// What it allows.
+    /// The rights that the role grants.
     pub rights: Vec<String>,
-    /// Whether it came with the cluster and cannot be changed.
+    /// True if the role is built in and cannot be changed.
     pub builtin: bool,
-    /// Its version, as in the header `ETag`: send it in `If-Match`. Absent before rules 7.
+    /// The object's version, as in the `ETag` header. Send it in `If-Match` to make a write conditional. Absent until
+    /// the cluster has been upgraded to 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etag: Option<String>,
 }
 
-/// A token, once.
+/// A newly created token, including its secret.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct TokenAnswer {
-    /// The token. It is not shown again.
+    /// The secret token. It cannot be retrieved again.
     pub token: String,
-    /// The token's other facts.
+    /// The token's metadata.
     #[serde(flatten)]
     pub facts: Token,
 }
 
-/// A token without its secret.
+/// A token's metadata, without its secret.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Token {
-    /// Its id.
+    /// The token id.
     pub id: u64,
-    /// Whose it is.
+    /// The user who owns the token.
     pub user: String,
-    /// `session` or `api`.
+    /// The kind of token: `session` or `api`.
     pub kind: TokenKind,
-    /// What its owner calls it.
+    /// A label that identifies the token in lists.
     pub label: String,
-    /// When it was made.
+    /// The time at which the token was created.
     pub created: Timestamp,
-    /// When it ends.
+    /// The time at which the token expires.
     pub expires: Option<Timestamp>,
-    /// Whether it is a restricted API token, which cannot create tokens, passwords, users or tickets.
+    /// True for a restricted API token, which cannot create tokens, users or tickets, or set passwords.
     #[serde(default)]
     pub restricted: bool,
-    /// When it was last used, to within an hour; null if no use is recorded. Uses are recorded since rules 8.
+    /// The time of the token's last use, accurate to an hour; null if no use was recorded. Uses are recorded once the
+    /// cluster has been upgraded to 0.4.
     pub last_used: Option<Timestamp>,
 }
 
 string_enum! {
-    /// How a request was authenticated.
+    /// The method by which a request was authenticated.
     pub enum CredentialKind {
-        /// By user name and password.
+        /// A user name and password.
         Password = "password",
-        /// By a token.
+        /// A bearer token.
         Token = "token",
-        /// The cluster itself sent it.
+        /// The request came from the cluster itself.
         System = "system",
     }
 }
 
 string_enum! {
-    /// What a token was created for.
+    /// The purpose of a token.
     pub enum TokenKind {
-        /// A login.
+        /// A login session.
         Session = "session",
-        /// A program.
+        /// API access by a program.
         Api = "api",
-        /// A seat. It is valid as long as the seat is held.
+        /// A seat. The token is valid as long as the seat is held.
         Seat = "seat",
     }
 }

@@ -1,41 +1,43 @@
-//! What needs attention.
+//! Problems that need an operator's attention.
 
 use serde::{Deserialize, Serialize};
 
 use super::Severity;
 
-/// Everything that needs attention.
+/// The list of problems that need attention.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Attention {
-    /// The worst first. Of many of one kind, the last item stands for the rest.
+    /// The problems, most severe first. If there are many of one kind, the last item summarizes the rest.
     pub items: Vec<AttentionItem>,
 }
 
-/// Something that needs attention, and what to do about it.
+/// A problem that needs attention, with the recommended action.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct AttentionItem {
-    /// `ERROR` has consequences now, `WARN` will have unless somebody acts, and `INFO` is worth knowing.
+    /// `ERROR` already has consequences, `WARN` will have consequences unless someone acts, and `INFO` is
+    /// informational.
     pub severity: Severity,
-    /// What it is, for programs: a message's category, or a word such as `no_backup`.
+    /// A machine-readable kind: a message category, or an identifier such as `no_backup`.
     pub kind: String,
-    /// What it is, for people.
+    /// A human-readable description.
     pub text: String,
-    /// What to do next.
+    /// The recommended action.
     pub next_step: String,
-    /// A command line that does it, or shows more. Words in capitals are to be filled in.
+    /// A command that performs the action or shows details. Uppercase words are placeholders.
     pub command: Option<String>,
-    /// What kind of thing it is about.
+    /// The kind of object that is affected.
     pub topic: Topic,
-    /// The name of the pool, stack, seat type or source, a license's or token's id or a slave's GUID; null if it is about no single one.
+    /// The affected object: the name of a pool, stack, seat type or source, the id of a license or token, or the GUID
+    /// of a slave. Null if the problem does not concern a single object.
     pub name: Option<String>,
 }
 
 string_enum! {
-    /// What kind of thing needs attention.
+    /// The kind of object that a problem affects.
     pub enum Topic {
         /// Nodes, backups and upgrades.
         Cluster = "cluster",

@@ -1,42 +1,42 @@
-//! Backups, and the clusters that were restored.
+//! Backups and restores.
 
 use serde::{Deserialize, Serialize};
 
 use super::Timestamp;
 
-/// What became of the last backups.
+/// The status of the most recent backups.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Backups {
-    /// The node that makes a scheduled backup now; null if none does.
+    /// The node that is currently running a scheduled backup; null if none is.
     pub running: Option<u64>,
-    /// The last one, good or not; null if there was none.
+    /// The most recent backup, whether or not it succeeded; null if there is none.
     pub last: Option<Backup>,
-    /// The last one that was scheduled; null if there was none.
+    /// The most recent scheduled backup; null if there is none.
     pub last_scheduled: Option<Backup>,
-    /// The one with the newest records that was read back without an error; null if there was none.
+    /// The successfully verified backup with the newest records; null if there is none.
     pub last_good: Option<Backup>,
 }
 
-/// A backup that has ended.
+/// A backup that has completed or failed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Backup {
-    /// The node that it was made of.
+    /// The id of the node that the backup was taken from.
     pub node: u64,
-    /// When it began.
+    /// The time at which the backup started.
     pub began: Timestamp,
-    /// When it ended.
+    /// The time at which the backup ended.
     pub ended: Timestamp,
-    /// Its last record.
+    /// The sequence number of the last record in the backup.
     pub seq: u64,
-    /// The size of its file.
+    /// The size of the backup file in bytes.
     pub bytes: u64,
-    /// What went wrong; null if it is good.
+    /// The reason why the backup failed; null if it succeeded.
     pub error: Option<String>,
-    /// Whether it was scheduled; otherwise somebody saved it.
+    /// True for a scheduled backup, false for a manual one.
     pub scheduled: bool,
 }
 
@@ -45,8 +45,8 @@ pub struct Backup {
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Ancestor {
-    /// Its id.
+    /// The id of the original cluster.
     pub cluster_id: String,
-    /// Its last record that this cluster has.
+    /// The sequence number of the last record that was restored from it.
     pub seq: u64,
 }

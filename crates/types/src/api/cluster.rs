@@ -4,151 +4,155 @@ use serde::{Deserialize, Serialize};
 
 use super::{Ancestor, Backups, Date, Timestamp};
 
-/// The cluster as the answering node knows it.
+/// The state of the cluster as seen by the responding node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Cluster {
-    /// Its id.
+    /// The cluster id.
     pub cluster_id: String,
-    /// What people call it.
+    /// The cluster name.
     pub name: String,
-    /// The site that vendors bind licenses to: a hash of the key of the CA that issued the answering node's certificate.
+    /// The site id that vendors bind licenses to. It is a hash of the key of the CA that issued the responding node's
+    /// certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub site: Option<String>,
-    /// The answering node.
+    /// The id of the responding node.
     pub node: u64,
-    /// The leader; null when none is known.
+    /// The id of the leader; null if no leader is known.
     pub leader: Option<u64>,
-    /// How long no majority has confirmed a leader to the answering node; absent while one does, and writes are taken.
+    /// Time since a majority last confirmed a leader to the responding node, in milliseconds. Absent while the cluster
+    /// has a quorum and accepts writes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quorum_lost_ms: Option<u64>,
-    /// Whether the answering node was removed from the cluster; absent if not.
+    /// True if the responding node was removed from the cluster; otherwise absent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub removed: bool,
-    /// The Raft term; with `at` it is 0, which no leader has.
+    /// The Raft term. It is 0, which is never a leader's term, in a response to a query with `at`.
     pub term: u64,
-    /// The members.
+    /// The members of the cluster.
     pub members: Vec<Member>,
-    /// The answering node's last applied record.
+    /// The sequence number of the last record that the responding node has applied.
     pub applied_seq: u64,
-    /// The journal's digest at that record.
+    /// The journal digest at `applied_seq`.
     pub digest: String,
-    /// Cluster time.
+    /// The current cluster time.
     pub time: Timestamp,
-    /// By how many milliseconds the clocks of a majority of nodes are ahead of cluster time; null if no majority
-    /// agrees.
+    /// Offset of the clocks of a majority of nodes from cluster time, in milliseconds; positive if the clocks are
+    /// ahead. Null if no majority agrees.
     pub clocks_ahead_ms: Option<i64>,
-    /// Whether cluster time is so far off that an administrator must set it.
+    /// True if cluster time is so far off that an administrator must set it.
     #[serde(default)]
     #[cfg_attr(feature = "server", schema(value_type = bool, required = true))]
     pub must_set_time: bool,
-    /// The open license day.
+    /// The current license day.
     pub day: Date,
-    /// When it ends.
+    /// The time at which the current license day ends.
     pub day_ends: Timestamp,
-    /// The rules that decide.
+    /// The active rules version.
     pub rules: u32,
     /// The active license group.
     pub active_group: String,
-    /// Tickets that were not used yet.
+    /// The join tickets that have not been used yet.
     pub tickets: Vec<OpenTicket>,
-    /// What became of the last backups. Version 0.1 does not tell.
+    /// The status of the most recent backups. Not reported by version 0.1.
     #[cfg_attr(feature = "server", schema(value_type = Backups, required = true))]
     pub backups: Option<Backups>,
-    /// The clusters that this one was restored from, the newest first; absent if there are none.
+    /// The clusters that this one was restored from, newest first; absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restored_from: Vec<Ancestor>,
-    /// The nodes that the answering node rejects because they do not share its history; absent if there are none.
+    /// The nodes that the responding node rejects because they do not share its history; absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rejected_nodes: Vec<RejectedNode>,
 }
 
-/// A node that has a valid certificate of the cluster, but cannot be the member that it claims to be.
+/// A node that has a valid certificate for the cluster but cannot be the member that it claims to be.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct RejectedNode {
-    /// The id that it claims.
+    /// The id that the node claims to have.
     pub id: u64,
-    /// Why it is rejected.
+    /// The reason for the rejection.
     pub reason: String,
 }
 
-/// One member.
+/// A member of the cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Member {
-    /// Its id.
+    /// The node id.
     pub id: u64,
-    /// Its name.
+    /// The node name.
     pub name: String,
-    /// Its role.
+    /// The node's Raft role.
     pub role: MemberRole,
-    /// The last record that it was known to have applied.
+    /// The sequence number of the last record that the node is known to have applied.
     pub applied_seq: Option<u64>,
-    /// Where its peers reach it.
+    /// The host and port that other nodes connect to.
     pub peer: String,
-    /// Where clients reach it.
+    /// The URL that clients connect to.
     pub api: String,
-    /// How long ago it was heard of.
+    /// Time since the last contact with the node, in milliseconds.
     pub last_contact_ms: Option<u64>,
-    /// Since when it has not responded to the answering node; absent while it does.
+    /// The time since which the responding node has been unable to reach this node; absent while it is reachable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub down_since: Option<Timestamp>,
-    /// The version that it runs, if it was heard of.
+    /// The software version that the node runs, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// The newest rules that it knows, if it was heard of.
+    /// The newest rules version that the node supports, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub newest_rules: Option<u32>,
-    /// When the first of its certificates from the cluster's CA ends, if it was heard of.
+    /// The earliest expiry of the node's certificates from the cluster's CA, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificates_end: Option<Timestamp>,
-    /// By how many milliseconds its clock is ahead of cluster time, if it was heard of.
+    /// Offset of the node's clock from cluster time in milliseconds, if known; positive if the clock is ahead.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub clock_ahead_ms: Option<i64>,
-    /// How many records it is behind the member that is furthest, if it was heard of.
+    /// Number of records by which the node lags behind the most up-to-date member, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub behind_records: Option<u64>,
-    /// Free space for its data when it was last heard of; version 0.1 does not tell.
+    /// Free space on the node's data disk at the last contact, in bytes. Not reported by version 0.1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk_free_bytes: Option<u64>,
-    /// The size of that file system.
+    /// Total size of the node's data disk in bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk_total_bytes: Option<u64>,
-    /// The last round trip from the answering node to it, in microseconds.
+    /// The latest round-trip time from the responding node to this node, in microseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub round_trip_us: Option<u64>,
-    /// The average time of its last log syncs, in microseconds. Versions 0.1 and 0.2 tell neither this nor what follows.
+    /// Average duration of the node's recent log syncs, in microseconds. This field and the following ones are not
+    /// reported by versions 0.1 and 0.2.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sync_us: Option<u64>,
-    /// Whether it says that it takes writes.
+    /// True if the node reports that it accepts writes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub takes_writes: Option<bool>,
-    /// Whether it has a leader, but gets no writes through; absent if not. Versions up to 0.3 do not tell.
+    /// True if the node has a leader but its writes do not complete; otherwise absent. Reported since version 0.4.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub busy: bool,
-    /// The names of its peers whose lookups fail or are slow; absent if there are none. Versions up to 0.3 do not tell.
+    /// The peer host names that the node resolves slowly or not at all; absent if there are none. Reported since
+    /// version 0.4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lookup_problems: Vec<LookupProblem>,
-    /// How long its disk has been hanging; absent while it does not.
+    /// Time for which the node's disk has been unresponsive, in milliseconds; absent while the disk responds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk_hangs_ms: Option<u64>,
-    /// The names of its first damaged files; absent if none is known.
+    /// The names of the first few damaged files on the node; absent if none are known.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub damaged_files: Vec<String>,
-    /// Why the leader cannot give it the snapshot that it needs; absent otherwise.
+    /// The reason why the leader cannot send the snapshot that the node needs; otherwise absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshot_error: Option<String>,
-    /// Present if it has dropped days that `retention_days` would still keep.
+    /// Present if the node has dropped days that are still within `retention_days`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub short_past: Option<ShortPast>,
-    /// Present if the retention does not fit its disk. Versions before 0.4 do not tell.
+    /// Present if the node's disk is too small for the configured retention. Reported since version 0.4.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk_forecast: Option<DiskForecast>,
-    /// Whether a merge of its journal's files waits for room on the disk; absent if none does.
+    /// True if a merge of the node's journal files is waiting for free disk space; otherwise absent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skips_merges: bool,
 }
@@ -158,84 +162,84 @@ pub struct Member {
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct LookupProblem {
-    /// The name.
+    /// The host name.
     pub host: String,
-    /// What is wrong, for people.
+    /// A human-readable description of the problem.
     pub error: String,
-    /// Whether the node has an address for it nevertheless.
+    /// True if the node still has a cached address for the host.
     pub has_address: bool,
 }
 
-/// When a node's disk is full, at the journal's recent growth.
+/// An estimate of when a node's disk will be full, based on the journal's recent growth.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct DiskForecast {
-    /// The whole days until then.
+    /// Number of whole days until the disk is full.
     pub days_left: u32,
-    /// That growth.
+    /// The journal's recent growth in bytes per day.
     pub bytes_per_day: u64,
-    /// Whether the node then drops its oldest usage records and goes on. Otherwise it stops.
+    /// True if the node will then drop its oldest usage records and keep running, false if it will stop.
     pub drops_records: bool,
 }
 
-/// A node keeps fewer days than is set.
+/// Details about a node that keeps fewer days of history than configured.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct ShortPast {
-    /// How many closed days it keeps.
+    /// Number of completed days that the node keeps.
     pub days: u32,
-    /// How many it should keep.
+    /// Number of days that the node is configured to keep.
     pub retention_days: u32,
-    /// The size of its audit records, which are never dropped.
+    /// Total size of the node's audit records, which are never dropped.
     pub audit_bytes: u64,
-    /// The limit for all records.
+    /// The size limit for all records.
     pub retention_bytes: u64,
-    /// Whether the days were dropped because a disk was nearly full, and not by that limit.
+    /// True if the days were dropped because a disk was nearly full, and not because of `retention_bytes`.
     #[serde(default)]
     pub dropped_for_room: bool,
 }
 
-/// An unused ticket.
+/// An unused join ticket.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct OpenTicket {
-    /// The id that the node will have.
+    /// The id that the new node will get.
     pub node: u64,
-    /// When it ends.
+    /// The time at which the ticket expires.
     pub expires: Timestamp,
 }
 
-/// A ticket.
+/// A ticket that lets one new node join the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Ticket {
-    /// The id that the node will have.
+    /// The id that the new node will get.
     pub node: u64,
-    /// The cluster's id.
+    /// The cluster id.
     pub cluster_id: String,
-    /// The cluster as its CA names it: by the id that it began with. Version 0.1 does not tell.
+    /// The cluster's original id, which its CA still uses after a restore. Not reported by version 0.1.
     #[cfg_attr(feature = "server", schema(value_type = String, required = true))]
     pub authority: Option<String>,
-    /// When it ends.
+    /// The time at which the ticket expires.
     pub expires: Timestamp,
-    /// The members to ask.
+    /// The members that the new node can contact to join.
     pub members: Vec<Member>,
 }
 
 string_enum! {
-    /// A member's part in the cluster.
+    /// A member's Raft role.
     pub enum MemberRole {
-        /// It leads.
+        /// The node is the leader.
         Leader = "leader",
-        /// It votes.
+        /// The node is a voter that follows the leader.
         Follower = "follower",
-        /// It gets the log, and does not vote.
+        /// The node receives the log but does not vote.
         Learner = "learner",
-        /// The question was about the past, and the journal does not say.
+        /// The role is unknown, because the query is about the past and the journal does not record roles.
         Unknown = "unknown",
     }
 }

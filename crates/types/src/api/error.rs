@@ -1,38 +1,38 @@
-//! The body of every error.
+//! Error responses.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// The body of every error.
+/// The body of every error response.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct ErrorResponse {
-    /// The error.
+    /// The details of the error.
     pub error: ErrorDetail,
 }
 
-/// Why a request failed.
+/// The reason why a request failed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct ErrorDetail {
-    /// A stable code for programs. Those of rules are in [`super::Refusal`].
+    /// A stable, machine-readable code. The `Refusal` type lists the codes for requests that a rule refuses.
     pub code: String,
-    /// A message for people.
+    /// A human-readable message.
     pub message: String,
-    /// The numbers and names in the message.
+    /// The numbers and names that appear in the message.
     pub numbers: Value,
-    /// What helps.
+    /// A suggestion for resolving the error.
     pub hint: String,
-    /// Whether a write may have happened all the same.
+    /// Indicates whether a write may have been applied despite the error.
     pub done: Done,
 }
 
 string_enum! {
-    /// Whether a write that failed has happened.
+    /// Indicates whether a failed write was applied.
     pub enum Done {
-        /// It has not.
+        /// The write was not applied.
         No = "no",
-        /// It may have.
+        /// The write may have been applied.
         Unknown = "unknown",
     }
 }

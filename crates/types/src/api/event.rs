@@ -1,4 +1,5 @@
-//! The events in the journal's records. None has a secret: a license's text is shown as its hash, a token by its id.
+//! The events in journal records. Events contain no secrets: a license document appears as its hash, and a token as its
+//! id.
 
 #![expect(missing_docs, reason = "the fields mean what they mean in the responses about the same things")]
 
@@ -10,7 +11,7 @@ use super::{Backup, Date, KeyAlgorithm, SeatRules, Settings, SourceLicense, Sour
 
 macro_rules! events {
     ($($(#[$doc:meta])* $name:ident { $($field:ident: $type:ty),* $(,)? })*) => {
-        /// Something that happened. The field `event` says what.
+        /// An event in the journal. The `event` field identifies its type.
         #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
         #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
         #[cfg_attr(not(feature = "server"), non_exhaustive)]
@@ -25,43 +26,43 @@ macro_rules! events {
 }
 
 events! {
-    /// The cluster began.
+    /// The cluster was created.
     ClusterInitialized { cluster_id: String, name: String, settings: Settings, day: Date, rules: u32 }
-    /// The cluster went on from record `seq` of the cluster `from`.
+    /// The cluster was restored from record `seq` of the cluster `from`.
     ClusterRestored {
         from: String, seq: u64, cluster_id: String, node: u64, name: String, peer: String, api: String,
         tokens_ended: bool,
     }
-    /// The settings from now on.
+    /// The settings were changed. The event contains their new values.
     SettingsChanged { settings: Settings }
-    /// A policy got a new choice.
+    /// A policy was changed.
     PolicySet { policy: String, choice: String }
-    /// Newer rules decide from now on.
+    /// A newer rules version was activated.
     RulesAdopted { rules: u32 }
     /// An administrator set cluster time.
     TimeSet { to: Timestamp, day: Date, ends: Timestamp }
-    /// The open day got another end.
+    /// The end of the current license day was changed.
     CalendarChanged { day: Date, ends: Timestamp }
-    /// All nodes compare their state here.
+    /// A marker at which all nodes compare their state.
     StateMarked {}
-    /// A node may join.
+    /// A ticket was created that lets a node join.
     TicketCreated { node: u64, expires: Timestamp }
     /// Tickets expired or were revoked.
     TicketsEnded { nodes: Vec<u64> }
-    /// A node joined, or got new addresses.
+    /// A node joined, or its addresses changed.
     NodeJoined { node: u64, name: String, peer: String, api: String }
-    /// A node left for good.
+    /// A node was removed permanently.
     NodeRemoved { node: u64 }
-    /// The schedule of backups from now on.
+    /// The backup schedule was changed.
     BackupsScheduled { every_ms: u64, keep: u32 }
-    /// A node began a scheduled backup.
+    /// A node started a scheduled backup.
     BackupBegan { node: u64 }
-    /// A backup ended, well or not.
+    /// A backup completed or failed.
     BackupEnded { backup: Backup }
 
-    /// An issuer's key is trusted.
+    /// An issuer's key was trusted.
     KeyTrusted { key: EventKey }
-    /// An issuer's key is no longer trusted.
+    /// An issuer's key was distrusted.
     KeyDistrusted { key: String }
     /// A license was installed.
     LicenseInstalled { license: EventLicense }
@@ -71,9 +72,9 @@ events! {
     LicenseStarted { license: String }
     /// A license expired.
     LicenseExpired { license: String }
-    /// A license, or each of its series, can never be installed again.
+    /// A license, or its whole series, was revoked and can never be installed again.
     LicenseRevoked { license: String, series: Option<Series> }
-    /// A stack's warnings up to a day no longer count.
+    /// A stack's warnings were reset, up to and including the day `through`.
     WarningsReset { stack: String, through: Date }
     /// A license group became the active one.
     GroupActivated { group: String }
@@ -83,40 +84,41 @@ events! {
         pool: String, number: u32, stack: String, quota_bytes: Option<u64>, slaves: Vec<String>, description: String,
         fixed: bool,
     }
-    /// A pool as it is from now on.
+    /// A pool was changed. The event contains its new configuration.
     PoolEdited { pool: String, quota_bytes: Option<u64>, slaves: Vec<String>, description: String }
     /// A pool was deleted.
     PoolDeleted { pool: String }
-    /// A usage report was counted, or was not.
+    /// A usage report was either counted or rejected.
     ReportJudged {
         slave: String, sequence: Option<u64>, epoch: String, report_id: String, status: String, reason: Option<String>,
         day: Option<Date>, pool: Option<String>, stack: String, bytes: u64, rows: Vec<EventRow>,
         levels: BTreeMap<String, u64>,
     }
-    /// Reports with these sequences never came, and no longer count.
+    /// The reports in this range of sequence numbers never arrived, and are no longer accepted.
     GapClosed { slave: String, epoch: String, first: u64, last: u64 }
-    /// Reports of this epoch no longer count.
+    /// Reports from this epoch are no longer accepted.
     EpochClosed { slave: String, epoch: String }
     /// A license day ended.
     DayClosed { day: Date, totals: DayTotals, bulk_head: String, next_day: Date }
-    /// A day that late reports have changed takes no more of them.
+    /// The totals of a day that was changed by late reports became final.
     DaySettled { day: Date, totals: DayTotals }
-    /// A slave got a label.
+    /// A slave's label was changed.
     SlaveEdited { slave: String, label: String }
     /// A slave was forgotten.
     SlaveForgotten { slave: String }
-    /// A source has other licenses or limits.
+    /// A source's licenses or limits changed.
     SourceDescribed { source: String, licenses: Vec<SourceLicense>, meters: Vec<SourceMeter> }
-    /// A source was read, or could not be.
+    /// An agent read a source, or failed to read it.
     SourceRead { source: String, day: Option<Date>, values: BTreeMap<String, u64>, problem: Option<String> }
     /// A source was forgotten.
     SourceForgotten { source: String }
 
     /// A user was created or changed.
     UserPut { user: String, account: EventAccount }
-    /// A user got `count` more refusals of a command on the open day, which have no audit records of their own.
+    /// A user's command was refused `count` more times on the current day. These refusals have no audit records of
+    /// their own.
     RefusalsCounted { user: String, command: String, code: String, message: String, count: u64 }
-    /// A user was bound to a source, or is no longer.
+    /// A user was restricted to a source, or the restriction was removed.
     UserBound { user: String, source: Option<String> }
     /// A user was deleted.
     UserDeleted { user: String }
@@ -136,16 +138,16 @@ events! {
     TokensEnded { ids: Vec<u64> }
     /// Tokens were used. The use of each is recorded at most once an hour.
     TokensUsed { ids: Vec<u64> }
-    /// A user cannot log in from an address for a while.
+    /// A user was temporarily locked out from an address.
     LockedOut { user: String, address: String, until: Timestamp }
-    /// Lock-outs expired.
+    /// Lockouts expired.
     LocksEnded { locks: Vec<Lock> }
-    /// An administrator ended a user's lock-outs.
+    /// An administrator lifted a user's lockouts.
     UserUnlocked { user: String }
-    /// The operator reset an administrator.
+    /// The operator reset an administrator account.
     AdminReset { request: String }
 
-    /// A client got a seat.
+    /// A client took a seat.
     SeatTaken {
         seat: u64, r#type: String, user: String, address: String, client: String, workers: u64,
         reservation: Option<String>, waited_ms: u64, token_id: Option<u64>, until: Timestamp,
@@ -161,28 +163,28 @@ events! {
     SeatClaimed { seat: u64, token_id: u64, token_version: u32, until: Timestamp }
     /// A seat was borrowed.
     SeatBorrowed { seat: u64, until: Option<Timestamp> }
-    /// The cluster served again. `began` is the time of the last record before the outage.
+    /// The cluster recovered from an outage. `began` is the time of the last record before the outage.
     OutageEnded { began: Timestamp, ended: Timestamp }
-    /// After an outage, these seats, or places in a queue, got more time.
+    /// Leases of seats or queue entries were extended after an outage.
     SeatsExtended { seats: Vec<u64> }
-    /// Seats, or places in a queue, ended.
+    /// Seats or queue entries ended.
     SeatsEnded { seats: Vec<u64>, cause: String }
-    /// Seats are kept for a user or a group.
+    /// Seats were reserved for a user or a group.
     SeatsReserved { r#type: String, r#for: String, seats: u64 }
-    /// A seat type's rules from now on.
+    /// A seat type's rules were changed. The event contains the new rules.
     SeatRulesSet { r#type: String, rules: SeatRules }
     /// A job was submitted on a seat.
     WorkAsked {
         work: u64, key: String, seat: u64, user: String, r#type: String, kind: String, label: String, bytes: u64,
         run_ms: u64, ends: Option<Timestamp>,
     }
-    /// A job got a worker.
+    /// A job was assigned a worker.
     WorkBegun { work: u64, ends: Timestamp }
     /// A job ended.
     WorkEnded { work: u64, cancelled: bool }
-    /// The results of jobs are no longer kept.
+    /// The results of jobs were discarded.
     WorkForgotten { works: Vec<u64> }
-    /// A session ends after its jobs.
+    /// A session will end once its jobs have finished.
     SessionClosing { seat: u64, ignore_done: bool }
 }
 
@@ -196,7 +198,7 @@ pub struct EventKey {
     pub label: String,
 }
 
-/// A license as it was installed.
+/// A license at the time it was installed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
@@ -214,7 +216,7 @@ pub struct EventLicense {
     pub terms: Vec<EventTerm>,
 }
 
-/// The main figures of a `Term`.
+/// A summary of a license term.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
@@ -232,7 +234,7 @@ pub enum EventTerm {
     Other(BTreeMap<String, serde_json::Value>),
 }
 
-/// All issues of one license.
+/// A license series, which comprises all issues of one license.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
@@ -253,7 +255,7 @@ pub struct EventRow {
     pub index: String,
 }
 
-/// What was used on a license day.
+/// The total usage of a license day.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
@@ -265,7 +267,7 @@ pub struct DayTotals {
     pub stacks: BTreeMap<String, DayUse>,
 }
 
-/// What a pool or a stack used on a day, and what it was allowed.
+/// The usage and the quota of a pool or stack on one day.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
@@ -274,7 +276,7 @@ pub struct DayUse {
     pub quota_bytes: u64,
 }
 
-/// A user's account.
+/// A user account.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
@@ -285,7 +287,7 @@ pub struct EventAccount {
     pub password_version: u64,
 }
 
-/// A token.
+/// A token's metadata.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
@@ -300,7 +302,7 @@ pub struct EventToken {
     pub restricted: bool,
 }
 
-/// A user and an address.
+/// The user and the address of a lockout.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]

@@ -1,4 +1,4 @@
-//! Records of the journal, their explanations, and what proves them unchanged.
+//! Journal records, their explanations, and the data that proves their integrity.
 
 use std::collections::BTreeMap;
 
@@ -7,221 +7,222 @@ use serde_json::Value;
 
 use super::{CredentialKind, Event, Refusal, Timestamp};
 
-/// Where the journal stands, signed by a node.
+/// The current position of the journal, signed by a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct SignedPosition {
-    /// The cluster's id.
+    /// The cluster id.
     pub cluster_id: String,
-    /// The last record.
+    /// The sequence number of the last record.
     pub seq: u64,
-    /// Cluster time.
+    /// The cluster time at that position.
     pub time: Timestamp,
-    /// The journal's digest, in hex.
+    /// The journal digest, in hex.
     pub digest: String,
     /// The head of the audit chain, in hex.
     pub audit: String,
-    /// All of this with signature and certificate: the file that `journal verify --checkpoint` takes.
+    /// The position with its signature and certificate, in the format that `journal verify --checkpoint` reads.
     pub text: String,
 }
 
-/// What the journal has at a position.
+/// The audit chain and the digest at a journal position.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct JournalChain {
-    /// The cluster's id.
+    /// The cluster id.
     pub cluster_id: String,
-    /// The position that was asked for, or the last one if the journal ends before.
+    /// The requested position, or the last position if the journal is shorter.
     pub seq: u64,
-    /// The head of the audit chain, computed again from all audit records up to there; in hex.
+    /// The head of the audit chain in hex, recomputed from all audit records up to this position.
     pub audit: String,
-    /// The digest that is stored with the record; null if that was dropped by age.
+    /// The digest stored with the record; null if retention has dropped the record.
     pub digest: Option<String>,
 }
 
-/// What the answering node found in some of its files.
+/// The result of verifying the checksums of some of the responding node's files.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Checksums {
-    /// The size of the files that were read.
+    /// Total size of the files that were read.
     pub bytes: u64,
-    /// The value of `after` for the next files; null after the last.
+    /// The value to pass as `after` to verify the next files; null if there are no more.
     pub next: Option<u64>,
-    /// All damaged files that the node knows of, and what is wrong with each.
+    /// All damaged files known to the node, each with a description of the damage.
     pub damaged_files: BTreeMap<String, String>,
 }
 
-/// The journal's digest at a position.
+/// The journal digest at a position.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Digest {
-    /// The position.
+    /// The sequence number of the record.
     pub seq: u64,
-    /// The digest: covers every record up to and with it.
+    /// The digest of all records up to and including this one.
     pub digest: String,
 }
 
-/// Some records.
+/// A page of journal records.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct JournalPage {
-    /// The cluster's id. Give it as `cluster` in the next request: after a restore, positions mean other records.
-    /// Version 0.1 does not tell.
+    /// The cluster id. Pass it as `cluster` in the next request, because the same positions refer to different records
+    /// after a restore. Not reported by version 0.1.
     #[cfg_attr(feature = "server", schema(value_type = String, required = true))]
     pub cluster_id: Option<String>,
-    /// In order.
+    /// The records in journal order.
     pub records: Vec<JournalRecord>,
-    /// Ask for what is after this next.
+    /// The value to pass as `after` to get the next page.
     pub next: u64,
-    /// Only in an answer to `before`: the search came back to this position. Ask with `before` for what is earlier; at
-    /// 1 there is nothing left.
+    /// For a request with `before`, the earliest position that was searched. Pass it as `before` to get earlier
+    /// records; 1 means that there are none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub previous: Option<u64>,
 }
 
-/// Where a request came from, and why.
+/// The origin of a request and the reason given for it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Origin {
-    /// The request's id, as its answer named it.
+    /// The request id, as returned in the response.
     pub request_id: String,
     /// The client's address.
     pub address: String,
-    /// What the client calls itself.
+    /// The name that the client gave for itself.
     pub client: String,
-    /// Why a person did it, if it said so.
+    /// The reason that the caller gave, if any.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
 }
 
-/// What a refused request was about.
+/// The subject of a refused request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Asked {
-    /// The name of what it was about.
+    /// The name of the object that the request concerned.
     pub object: String,
-    /// The numbers that were asked for.
+    /// The amounts that were requested.
     pub numbers: BTreeMap<String, u64>,
 }
 
-/// One record.
+/// A journal record.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct JournalRecord {
-    /// Its position.
+    /// The record's sequence number.
     pub seq: u64,
-    /// Cluster time at which it was applied.
+    /// The cluster time at which the record was applied.
     pub time: Timestamp,
-    /// Who wanted it; `system` for the cluster itself.
+    /// The user who made the request, or `system` for the cluster itself.
     pub actor: String,
-    /// By which credential: `password`, `token` or `system`.
+    /// The kind of credential that was used: `password`, `token` or `system`.
     pub credential: CredentialKind,
-    /// The token's id.
+    /// The id of the token, if one was used.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub token_id: Option<u64>,
-    /// What kind of command it answers.
+    /// The kind of command that produced the record.
     pub command: String,
-    /// `done`, `refused` or `repeated`.
+    /// The outcome of the command: `done`, `refused` or `repeated`.
     pub outcome: Outcome,
-    /// What happened.
+    /// The events that the command caused.
     #[serde(serialize_with = "sorted")]
     pub events: Vec<Event>,
-    /// Why a rule said no.
+    /// The reason why a rule refused the command.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refusal: Option<RecordedRefusal>,
-    /// For a repeated request: the record that answered it first.
+    /// For a repeated request, the sequence number of the original record.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repeats: Option<u64>,
-    /// `audit` or `bulk`.
+    /// The retention class: `audit` or `bulk`.
     pub class: RecordClass,
-    /// Where the request came from, and why; not for usage, heartbeats, and what the cluster does by itself.
+    /// The origin of the request. Absent for usage reports, heartbeats and the cluster's own actions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub origin: Option<Origin>,
-    /// What was refused.
+    /// The subject of the request, if it was refused.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub asked: Option<Asked>,
-    /// The journal's digest up to and with this record.
+    /// The journal digest up to and including this record.
     pub digest: String,
-    /// Why it came out so; only with `explain=true`.
+    /// An explanation of the outcome. Only present with `explain=true`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub explanation: Option<Explanation>,
-    /// The name or label of what it is mainly about; absent if it has none.
+    /// The name or label of the record's main subject; absent if there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub about: Option<String>,
 }
 
-/// The explanation of a record. Names that end in `_bytes` are volumes, those in `_ms` time spans.
+/// The explanation of a record. Names that end in `_bytes` are sizes, and names that end in `_ms` are durations.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Explanation {
-    /// The rule that decided, as a sentence.
+    /// A sentence that describes the deciding rule.
     pub rule: String,
-    /// Its numbers at that moment. `NAME_not_shown` counts the rows that the table `NAME` leaves out.
+    /// The values that the rule used at the time. `NAME_not_shown` is the number of rows omitted from the table `NAME`.
     pub numbers: BTreeMap<String, u64>,
-    /// Who held what right after the record: tables of flat objects, such as `holders`, `pools` and `licenses`.
+    /// The state right after the record, as tables of flat objects such as `holders`, `pools` and `licenses`.
     pub then: BTreeMap<String, Vec<Value>>,
-    /// What would have satisfied the rule, or avoided a warning. Another rule might still have refused.
+    /// Changes that would have satisfied the rule or avoided a warning. Another rule might still have refused the
+    /// request.
     pub would_pass_if: Vec<String>,
-    /// What happened to the same things afterwards, the earliest first.
+    /// Later events that affected the same objects, earliest first.
     pub since: Vec<String>,
-    /// Why the explanation is incomplete; absent if it is not.
+    /// The reason why the explanation is incomplete; absent if it is complete.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
 }
 
 string_enum! {
-    /// What became of a command.
+    /// The outcome of a command.
     pub enum Outcome {
-        /// It was carried out.
+        /// The command was applied.
         Done = "done",
-        /// A rule refused it.
+        /// A rule refused the command.
         Refused = "refused",
-        /// An earlier record had answered it.
+        /// The command repeated a request that an earlier record had already decided.
         Repeated = "repeated",
     }
 }
 
 string_enum! {
-    /// How long a record is kept.
+    /// The retention class of a record.
     pub enum RecordClass {
-        /// Forever.
+        /// The record is kept forever.
         Audit = "audit",
-        /// As long as the settings say.
+        /// The record is kept according to the retention settings.
         Bulk = "bulk",
     }
 }
 
-/// Why a rule refused a command.
+/// The reason why a rule refused a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct RecordedRefusal {
     /// One of the codes of `Refusal`.
     pub code: String,
-    /// A message for people.
+    /// A human-readable message.
     pub message: String,
-    /// The numbers and names in the message, as `Refusal` has them for this code.
+    /// The numbers and names that appear in the message, as `Refusal` defines them for this code.
     pub numbers: Value,
 }
 
 impl RecordedRefusal {
-    /// The code with its numbers; `None` if this version does not know it.
+    /// Returns the typed refusal, or `None` if this version does not know the code.
     #[must_use]
     pub fn refusal(&self) -> Option<Refusal> {
         Refusal::from_parts(&self.code, &self.numbers)
     }
 }
 
-/// Writes the fields of each event in alphabetical order, as all releases do.
+/// Serializes the fields of each event in alphabetical order, as every release has done.
 fn sorted<S: serde::Serializer>(events: &[Event], to: S) -> Result<S::Ok, S::Error> {
     serde_json::to_value(events).map_err(serde::ser::Error::custom)?.serialize(to)
 }

@@ -7,22 +7,22 @@ use serde_json::Value;
 
 use super::Timestamp;
 
-/// An issuer's key.
+/// An issuer's public key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Key {
-    /// Its id.
+    /// The key id.
     pub id: String,
-    /// `ed25519` or `rsa2048`.
+    /// The signature algorithm: `ed25519` or `rsa2048`.
     pub algorithm: KeyAlgorithm,
-    /// What the operator calls it.
+    /// A label that identifies the key in lists.
     pub label: String,
-    /// The public key as PEM.
+    /// The public key in PEM format.
     pub public_key: String,
-    /// Since when it is trusted.
+    /// The time at which the key was trusted.
     pub trusted_since: Timestamp,
-    /// Since when it is trusted no more.
+    /// The time at which the key was distrusted; null while it is trusted.
     pub distrusted_since: Option<Timestamp>,
 }
 
@@ -31,131 +31,131 @@ pub struct Key {
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct License {
-    /// SHA-256 of its signed bytes.
+    /// The license id, which is the SHA-256 hash of the signed bytes.
     pub id: String,
-    /// The document's format.
+    /// The format of the license document.
     pub format: String,
-    /// `valid`, `expired`, `not_yet_valid` or `untrusted`.
+    /// The state of the license: `valid`, `expired`, `not_yet_valid` or `untrusted`.
     pub state: LicenseState,
-    /// The key that signed it.
+    /// The id of the key that signed the license.
     pub key: Option<String>,
-    /// What its issuer calls it.
+    /// The name that the issuer gave the license.
     pub label: String,
-    /// Whom it was issued to.
+    /// The licensee.
     pub owner: String,
-    /// What kind of license it is.
+    /// The kind of license.
     pub kind: String,
-    /// The issuer's own id.
+    /// The issuer's own id for the license.
     pub issue: String,
-    /// When it was issued.
+    /// The time at which the license was issued.
     pub created: Timestamp,
-    /// When it begins to count.
+    /// The time at which the license becomes valid.
     pub starts: Timestamp,
-    /// When it ends; null for perpetual ones.
+    /// The time at which the license expires; null for a perpetual license.
     pub expires: Option<Timestamp>,
-    /// When it was installed; null for a dry run.
+    /// The time at which the license was installed; null in a dry run.
     pub installed: Option<Timestamp>,
-    /// What it entitles to.
+    /// The entitlements and conditions of the license.
     pub terms: Vec<Term>,
 }
 
-/// One thing that a license entitles to.
+/// An entitlement or condition of a license.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 #[serde(untagged)]
 pub enum Term {
-    /// Metered volume a day.
+    /// A metered daily volume.
     Volume {
-        /// The group.
+        /// The license group.
         group: String,
-        /// The stack that it adds to.
+        /// The stack that the volume is added to.
         stack: String,
-        /// Bytes a day.
+        /// The volume in bytes per day.
         quota_bytes: u64,
-        /// How many warnings within the window make a violation.
+        /// Number of warnings within the window that constitutes a violation.
         max_violations: u32,
-        /// The window in days.
+        /// Length of the rolling window for warnings, in days.
         window_days: u32,
-        /// Features.
+        /// The licensed features.
         features: Vec<String>,
-        /// Allowed sourcetypes; empty: all.
+        /// The allowed sourcetypes; empty if all are allowed.
         sourcetypes: Vec<String>,
     },
     /// Floating seats.
     Seats {
-        /// The seat type that it adds to.
+        /// The seat type that the seats are added to.
         seats: String,
-        /// What the type is.
+        /// A description of the seat type.
         description: String,
-        /// How many seats.
+        /// The number of seats.
         count: u64,
-        /// How many workers they share.
+        /// The number of workers that the seats share.
         workers: u64,
-        /// Whether a checkout may say how many workers it wants.
+        /// True if a checkout can choose its number of workers.
         can_choose_workers: bool,
-        /// Whether its use is audited.
+        /// True if use of the seats is audited.
         audited: bool,
-        /// From how many bytes on, if it is.
+        /// The size in bytes from which use is audited, if `audited` is true.
         audit_threshold_bytes: u64,
     },
-    /// People who may have an account.
+    /// A limit on the number of user accounts.
     Accounts {
-        /// How many.
+        /// The number of licensed accounts.
         accounts: u64,
-        /// How many more before the limit holds.
+        /// The number of additional accounts that are tolerated before the limit is enforced.
         soft_accounts: u64,
-        /// Whether people are shut out when the license ends.
+        /// True if users lose access when the license expires.
         hard_expiration: bool,
-        /// Whether it can never be added again once it was removed.
+        /// True if the license cannot be installed again after it has been removed.
         hard_delete: bool,
-        /// What whoever logs in is told.
+        /// A notice that is shown to users at login.
         notice: String,
-        /// What whoever logs in is told when the license has ended.
+        /// A notice that is shown to users at login after the license has expired.
         notice_on_expire: String,
     },
-    /// What is limited of a seat type beside seats and workers.
+    /// Additional limits of a seat type.
     Limits {
         /// The seat type.
         limits_of: String,
-        /// Most users that hold a seat or wait for one at once.
+        /// Maximum number of users that hold or wait for a seat at the same time.
         users: Option<u64>,
-        /// Most legal holds at once.
+        /// Maximum number of concurrent legal holds.
         legal_holds: Option<u64>,
     },
-    /// How much there may be of something that slaves report as a gauge.
+    /// A limit on a gauge that slaves report.
     Level {
-        /// The gauge.
+        /// The name of the gauge.
         level: String,
-        /// How much, summed over the slaves that are not silent; null: without a limit.
+        /// The limit on the sum over all slaves that are not silent; null for no limit.
         limit: Option<u64>,
     },
-    /// Features that no stack shares out.
+    /// Features that do not belong to a stack.
     Features {
-        /// Their names.
+        /// The names of the features.
         features: Vec<String>,
     },
-    /// The only cluster that may install it.
+    /// Restricts the license to one cluster.
     Cluster {
-        /// Its name.
+        /// The cluster name.
         cluster: String,
     },
-    /// Its place among the issues of one license.
+    /// The position of the license in a series of issues.
     Issue {
-        /// The license.
+        /// The name of the series.
         series: String,
-        /// A higher one supersedes those below it.
+        /// The issue number. A higher number supersedes lower ones.
         number: u64,
     },
-    /// Where and how its vendor's program may run.
+    /// Conditions under which the vendor's program may run.
     Program {
-        /// The sites that may install it.
+        /// The sites at which the license may be installed.
         sites: Vec<String>,
-        /// It covers versions that were released until then; null: all.
+        /// The license covers versions released up to this time; null if it covers all versions.
         releases_until: Option<Timestamp>,
-        /// How long the program may run after a lease that was not renewed.
+        /// Time for which the program may keep running after its lease has expired, in milliseconds.
         grace_ms: u64,
-        /// The longest borrow; 0: seats cannot be borrowed.
+        /// Maximum time for which a seat can be borrowed, in milliseconds; 0 disables borrowing.
         borrow_ms: u64,
     },
     /// A term that this version does not know.
@@ -167,67 +167,67 @@ pub enum Term {
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Group {
-    /// Its name.
+    /// The group name.
     pub name: String,
-    /// Whether it is the active one.
+    /// True if this is the active group.
     pub active: bool,
-    /// Its stacks.
+    /// The ids of the group's stacks.
     pub stacks: Vec<String>,
 }
 
-/// A stack.
+/// A stack, which combines the volume of licenses of the same kind.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Stack {
-    /// Its id.
+    /// The stack id.
     pub id: String,
-    /// Its group.
+    /// The license group that the stack belongs to.
     pub group: String,
-    /// Whether its group is the active one.
+    /// True if the stack belongs to the active group.
     pub active: bool,
-    /// The label of its first license.
+    /// The label of the stack's first license.
     pub label: String,
-    /// The kind of its licenses.
+    /// The kind of the stack's licenses.
     pub kind: String,
-    /// What its licenses add up to, a day.
+    /// The combined volume of the stack's licenses, in bytes per day.
     pub quota_bytes: u64,
-    /// What was used today.
+    /// Bytes used on the current license day.
     pub used_bytes: u64,
-    /// How many warnings within the window make a violation.
+    /// Number of warnings within the window that constitutes a violation.
     pub max_violations: u32,
-    /// The window in days.
+    /// Length of the rolling window for warnings, in days.
     pub window_days: u32,
-    /// Features.
+    /// The licensed features.
     pub features: Vec<String>,
-    /// Allowed sourcetypes; null: all.
+    /// The allowed sourcetypes; null if all are allowed.
     pub sourcetypes: Option<Vec<String>>,
-    /// Its pools.
+    /// The names of the stack's pools.
     pub pools: Vec<String>,
-    /// Ids of its licenses that count.
+    /// The ids of the valid licenses in the stack.
     pub licenses: Vec<String>,
 }
 
 string_enum! {
-    /// Whether a license counts.
+    /// The state of a license.
     pub enum LicenseState {
-        /// It counts.
+        /// The license is in effect.
         Valid = "valid",
-        /// It has expired.
+        /// The license has expired.
         Expired = "expired",
-        /// It is valid from its start.
+        /// The license's start time is in the future.
         NotYetValid = "not_yet_valid",
-        /// Its key is not trusted.
+        /// The key that signed the license is not trusted.
         Untrusted = "untrusted",
     }
 }
 
 string_enum! {
-    /// How a key signs.
+    /// A signature algorithm.
     pub enum KeyAlgorithm {
         /// Ed25519.
         Ed25519 = "ed25519",
-        /// RSA with 2,048 bits.
+        /// RSA with a 2048-bit key.
         Rsa2048 = "rsa2048",
     }
 }

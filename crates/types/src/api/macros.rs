@@ -1,6 +1,6 @@
-//! Declares what is written as a string.
+//! Macros for types that are serialized as strings.
 
-/// Writes a type as `Display` does, reads it as `FromStr` does, and gives it a schema of type `string`.
+/// Implements serialization through `Display` and `FromStr`, and an OpenAPI schema of type `string`.
 macro_rules! as_string {
     ($name:ident, $schema:expr) => {
         impl serde::Serialize for $name {
@@ -28,7 +28,7 @@ macro_rules! as_string {
     };
 }
 
-/// An enum of words. A word that only a newer node knows is read as `Other`.
+/// Defines an enum that is serialized as a string. Unknown strings from newer nodes are deserialized as `Other`.
 macro_rules! string_enum {
     ($(#[$doc:meta])* pub enum $name:ident { $($(#[$variant_doc:meta])* $variant:ident = $word:literal,)* }) => {
         $(#[$doc])*
@@ -36,16 +36,16 @@ macro_rules! string_enum {
         #[cfg_attr(not(feature = "server"), non_exhaustive)]
         pub enum $name {
             $($(#[$variant_doc])* $variant,)*
-            /// One that this version does not know.
+            /// A value that this version does not know.
             #[default]
             Other,
         }
 
         impl $name {
-            /// The words of all variants that this version knows.
+            /// The string forms of all known variants.
             pub const WORDS: &[&str] = &[$($word),*];
 
-            /// Its word in the API.
+            /// Returns the string form that the API uses.
             #[must_use]
             pub const fn as_str(self) -> &'static str {
                 match self {

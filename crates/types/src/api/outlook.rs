@@ -1,18 +1,18 @@
-//! What would or will happen: dry runs, replays and the forecast.
+//! Dry runs, replays and forecasts.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{Date, Timestamp};
 
-/// What `changes=true` adds to the answer to a dry run, for callers with the right `view`.
+/// The fields that `changes=true` adds to the response of a dry run. Requires the `view` right.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct DryRunChanges {
     /// The fields that would change.
     pub changes: Vec<Change>,
-    /// How many more there are.
+    /// The number of further changes that are not listed.
     pub more_changes: usize,
 }
 
@@ -21,97 +21,98 @@ pub struct DryRunChanges {
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Change {
-    /// `group`, `license`, `stack`, `seats`, `limit`, `feature` or `pool`.
+    /// The kind of object: `group`, `license`, `stack`, `seats`, `limit`, `feature` or `pool`.
     pub kind: String,
-    /// The object's name; a license's label.
+    /// The object's name, or the label of a license.
     pub name: String,
-    /// A license's id.
+    /// The license id, if the object is a license.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub license: Option<String>,
-    /// The field. One that ends in `_bytes` is a volume.
+    /// The field name. Names that end in `_bytes` are sizes.
     pub field: String,
-    /// Its value now; null if there is no such object.
+    /// The current value; null if the object does not exist.
     pub before: Value,
-    /// Its value after the write; null if the object would be gone.
+    /// The value after the write; null if the object would be deleted.
     pub after: Value,
-    /// The start of a license that is not valid yet: `after` is the value from then on. Absent if it changes at once.
+    /// The start time of a license that is not valid yet, from which `after` applies. Absent if the change is
+    /// immediate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from: Option<Timestamp>,
 }
 
-/// What runs out, if things go on as they have.
+/// A forecast of the resources that will run out if current trends continue.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Forecast {
-    /// When the open license day ends, and quotas begin anew.
+    /// The time at which the current license day ends and daily usage is reset.
     pub day_ends_at: Timestamp,
-    /// The soonest first; at most 20 of a kind.
+    /// The predictions, soonest first, with at most 20 of each kind.
     pub items: Vec<ForecastItem>,
 }
 
-/// Something that runs out.
+/// A resource that is predicted to run out.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct ForecastItem {
-    /// `stack`, `pool`, `warnings`, `seats` or `license`.
+    /// The kind of resource: `stack`, `pool`, `warnings`, `seats` or `license`.
     pub kind: ForecastKind,
-    /// The stack, pool or seat type; a license's label.
+    /// The name of the stack, pool or seat type, or the label of the license.
     pub name: String,
-    /// A license's id.
+    /// The license id, if the object is a license.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub license: Option<String>,
-    /// When.
+    /// The time at which the resource is predicted to run out.
     pub runs_out_at: Timestamp,
-    /// One sentence with the numbers that it follows from.
+    /// A sentence that states the prediction and the numbers behind it.
     pub text: String,
 }
 
-/// What `replay` adds to the answer to a dry run.
+/// The field that `replay` adds to the response of a dry run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct DryRunReplay {
-    /// The replay.
+    /// The result of the replay.
     pub replay: Replay,
 }
 
-/// The use of past days, held against the pools and licenses after a change.
+/// Past usage, evaluated against the pools and licenses as they would be after a change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Replay {
-    /// The first license day.
+    /// The first license day that was replayed.
     pub from: Date,
-    /// The last one: today, so far.
+    /// The last license day that was replayed, which is the current, incomplete day.
     pub to: Date,
-    /// The days that were over or would have been, of each pool and stack that the change touches.
+    /// For each affected pool and stack, the days on which it exceeded or would have exceeded its quota.
     pub days: Vec<ReplayedDay>,
-    /// Seats that were granted and would have been refused. Empty without the right read_journal.
+    /// Seats that were granted but would have been refused. Empty unless the caller has the `read_journal` right.
     pub seats: Vec<ReplayedSeat>,
-    /// The result in sentences, and what it leaves out.
+    /// A human-readable summary of the result and its limitations.
     pub notes: Vec<String>,
 }
 
-/// A day of a pool or a stack.
+/// One replayed day of a pool or stack.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct ReplayedDay {
     /// The license day.
     pub day: Date,
-    /// `pool` or `stack`.
+    /// The kind of object: `pool` or `stack`.
     pub kind: String,
-    /// Its name.
+    /// The name of the pool or stack.
     pub name: String,
-    /// What it would have used.
+    /// The bytes that the pool or stack would have used.
     pub used_bytes: u64,
-    /// Its quota after the change.
+    /// The quota after the change.
     pub quota_bytes: u64,
-    /// Whether it really was over.
+    /// True if the quota was actually exceeded.
     pub was_over: bool,
-    /// Whether it would have been.
+    /// True if the quota would have been exceeded after the change.
     pub over: bool,
 }
 
@@ -122,31 +123,31 @@ pub struct ReplayedDay {
 pub struct ReplayedSeat {
     /// The license day.
     pub day: Date,
-    /// When it was granted.
+    /// The time at which the seat was granted.
     pub time: Timestamp,
-    /// Its type.
+    /// The seat type.
     #[serde(rename = "type")]
     pub product: String,
-    /// Who got it.
+    /// The user who took the seat.
     pub user: String,
-    /// What would have been lacking: `seats` or `workers`.
+    /// The resource that would have been exhausted: `seats` or `workers`.
     pub lacking: String,
-    /// The journal record that granted it.
+    /// The journal record that granted the seat.
     pub record: u64,
 }
 
 string_enum! {
-    /// What runs out.
+    /// The kind of resource that runs out.
     pub enum ForecastKind {
-        /// A stack's quota for today.
+        /// A stack's quota for the current day.
         Stack = "stack",
-        /// A pool's quota for today.
+        /// A pool's quota for the current day.
         Pool = "pool",
-        /// The warnings that a pool may have.
+        /// The number of warnings that a pool can get before it is in violation.
         Warnings = "warnings",
         /// The seats of a type.
         Seats = "seats",
-        /// A license's time.
+        /// A license's validity period.
         License = "license",
     }
 }

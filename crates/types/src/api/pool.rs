@@ -6,142 +6,144 @@ use serde::{Deserialize, Serialize};
 
 use super::{Date, Timestamp};
 
-/// A pool.
+/// A pool, which assigns part of a stack's volume to a set of slaves.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Pool {
-    /// Its name.
+    /// The pool name.
     pub name: String,
-    /// Its stack.
+    /// The stack that the pool takes its volume from.
     pub stack: String,
-    /// Whether its stack is in the active group.
+    /// True if the pool's stack belongs to the active group.
     pub active: bool,
-    /// How much a day; null for MAX.
+    /// The configured quota in bytes per day; null for `MAX`.
     pub quota_bytes: Option<u64>,
-    /// How much a day in effect: for MAX, what the stack leaves.
+    /// The effective quota in bytes per day. For `MAX`, this is the part of the stack's volume that other pools leave.
     pub effective_quota_bytes: u64,
-    /// What was used today.
+    /// Bytes used on the current license day.
     pub used_bytes: u64,
-    /// GUIDs of the slaves that it names, and `*` if it takes all others.
+    /// The GUIDs of the pool's slaves. `*` matches every slave that no other pool of the stack lists.
     pub slaves: Vec<String>,
-    /// What each slave used of it today; whole up to 10,000 slaves, else paged with `?slaves_after=`. Not in lists.
+    /// Bytes used on the current day, by slave. Beyond 10,000 slaves, use `slaves_after` to get further pages. Omitted
+    /// in lists.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub slaves_used_bytes: Option<BTreeMap<String, u64>>,
-    /// Where the next page of `slaves_used_bytes` begins; null when there is none.
+    /// The value to pass as `slaves_after` to get the next page of `slaves_used_bytes`; null on the last page.
     #[serde(default, deserialize_with = "super::nullable", skip_serializing_if = "Option::is_none")]
     pub slaves_next: Option<Option<String>>,
-    /// Free text.
+    /// A free-form description.
     pub description: String,
-    /// Whether it can never be edited or deleted.
+    /// True if the pool cannot be edited or deleted.
     pub fixed: bool,
-    /// Days within the window on which it was over its quota.
+    /// Number of days within the window on which the pool exceeded its quota.
     pub warning_count: u64,
-    /// Which days these are.
+    /// The days within the window on which the pool exceeded its quota.
     pub warning_days: Vec<Date>,
-    /// Whether that is too many.
+    /// True if the pool has enough warnings to be in violation.
     pub in_violation: bool,
-    /// How many slaves are in it by their last report.
+    /// Number of slaves whose last report was counted in this pool.
     pub slave_count: u64,
-    /// How many of them are in violation.
+    /// Number of the pool's slaves that are in violation.
     pub violating_slaves: u64,
-    /// When it was made.
+    /// The time at which the pool was created.
     pub created: Timestamp,
-    /// The labels of the slaves that it names, by GUID; only of those that have one. Not in lists.
+    /// The labels of the slaves in `slaves`, keyed by GUID. Slaves without a label are left out. Omitted in lists.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub slave_labels: BTreeMap<String, String>,
-    /// Its version, as in the header `ETag`: send it in `If-Match`. Absent before rules 7.
+    /// The object's version, as in the `ETag` header. Send it in `If-Match` to make a write conditional. Absent until
+    /// the cluster has been upgraded to 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etag: Option<String>,
 }
 
-/// A slave.
+/// A slave, which is an instance that reports usage.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Slave {
-    /// Its GUID.
+    /// The slave's GUID.
     pub slave: String,
-    /// What people call it.
+    /// A human-readable name for the slave.
     pub label: String,
-    /// `active`, `silent`, `orphan` or `violating`.
+    /// The state of the slave: `active`, `silent`, `orphan` or `violating`.
     pub state: SlaveState,
-    /// Bytes of the open day, in all pools and in none.
+    /// Bytes used on the current license day, including those outside any pool.
     pub used_bytes: u64,
-    /// Warnings that count within its window.
+    /// Number of warnings within the window.
     pub warning_count: u64,
-    /// The days that they are for.
+    /// The days for which the warnings were issued.
     pub warning_days: Vec<Date>,
-    /// Whether that is too many.
+    /// True if the slave has enough warnings to be in violation.
     pub in_violation: bool,
-    /// The pools that it is in, one a stack.
+    /// The pools that the slave belongs to, at most one per stack.
     pub pools: Vec<String>,
-    /// The one of them that counts: of the active group.
+    /// The slave's pool in the active group, in which its usage is counted.
     pub pool: Option<String>,
-    /// Bytes of the open day by pool; the empty name is no pool. A pool that was deleted and made again under its name
-    /// on that day has the bytes of both.
+    /// Bytes used on the current license day, by pool. The empty name stands for usage outside any pool. If a pool was
+    /// deleted and recreated on the same day, its entry includes the usage of both.
     pub used_bytes_by_pool: BTreeMap<String, u64>,
-    /// Bytes of the open day of sourcetypes that its stack does not allow.
+    /// Bytes used on the current license day by sourcetypes that the slave's stack does not allow.
     pub disallowed_bytes: u64,
-    /// Its features, on or off.
+    /// The slave's features, each with a flag that is true if the feature is enabled.
     pub features: BTreeMap<String, bool>,
-    /// When it first reported.
+    /// The time of the slave's first report.
     pub first_report: Timestamp,
-    /// When it last reported.
+    /// The time of the slave's latest report.
     pub last_report: Timestamp,
-    /// Whether it has been silent for too long.
+    /// True if the slave has not reported for longer than `silent_after_ms`.
     pub silent: bool,
-    /// Its gauges.
+    /// The latest values of the slave's gauges.
     pub levels: BTreeMap<String, u64>,
 }
 
-/// A message that stands now.
+/// An active message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Message {
-    /// Its id: stays while it stands.
+    /// The message id, which is stable while the message is active.
     pub id: String,
-    /// What kind of message.
+    /// The category of the message.
     pub category: String,
-    /// `INFO`, `WARN` or `ERROR`.
+    /// The severity: `INFO`, `WARN` or `ERROR`.
     pub severity: Severity,
-    /// The message.
+    /// The message text.
     pub text: String,
-    /// Since when.
+    /// The time at which the message became active.
     pub created: Timestamp,
-    /// The pool that it is about.
+    /// The affected pool, if any.
     pub pool: Option<String>,
-    /// The slave that it is about.
+    /// The affected slave, if any.
     pub slave: Option<String>,
-    /// The stack that it is about.
+    /// The affected stack, if any.
     pub stack: Option<String>,
-    /// The license that it is about.
+    /// The affected license, if any.
     pub license: Option<String>,
 }
 
 string_enum! {
-    /// How a slave is doing.
+    /// The state of a slave.
     pub enum SlaveState {
-        /// It reports.
+        /// The slave reports normally.
         Active = "active",
-        /// It has not reported for too long.
+        /// The slave has not reported for too long.
         Silent = "silent",
-        /// It is in no pool.
+        /// The slave does not belong to any pool.
         Orphan = "orphan",
-        /// It has too many warnings.
+        /// The slave has too many warnings.
         Violating = "violating",
     }
 }
 
 string_enum! {
-    /// How serious a message is.
+    /// The severity of a message.
     pub enum Severity {
-        /// It can still be fixed before the day ends.
+        /// The problem can still be fixed before the license day ends.
         Info = "INFO",
-        /// It needs attention.
+        /// The problem needs attention.
         Warn = "WARN",
-        /// It has consequences now.
+        /// The problem already has consequences.
         Error = "ERROR",
     }
 }

@@ -1,4 +1,4 @@
-//! Why a rule refuses a command: the `code` of an error, with its `numbers`.
+//! The reasons why a rule refuses a command. Each corresponds to the `code` and `numbers` of an error.
 
 #![expect(missing_docs, reason = "the code is the name, and the error's message says what its numbers mean")]
 
@@ -9,7 +9,7 @@ use super::Timestamp;
 
 macro_rules! refusals {
     ($($name:ident = $code:literal { $($field:ident: $type:ty),* })*) => {
-        /// The code and the numbers of an error that a rule decided.
+        /// The code and the numbers of an error that results from a rule refusing a command.
         #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
         #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
         #[cfg_attr(not(feature = "server"), non_exhaustive)]
@@ -19,7 +19,7 @@ macro_rules! refusals {
         }
 
         impl Refusal {
-            /// Its code, such as `no_seat_left`.
+            /// Returns the error code, such as `no_seat_left`.
             #[must_use]
             pub const fn code(&self) -> &'static str {
                 match self {
@@ -117,13 +117,14 @@ refusals! {
 }
 
 impl Refusal {
-    /// The refusal with this code; `None` if this version knows none, or the numbers are not its.
+    /// Builds a refusal from an error's code and numbers. Returns `None` if this version does not know the code, or if
+    /// the numbers do not match it.
     #[must_use]
     pub fn from_parts(code: &str, numbers: &Value) -> Option<Refusal> {
         serde_json::from_value(json!({"code": code, "numbers": numbers})).ok()
     }
 
-    /// Its numbers, as an object.
+    /// Returns the refusal's numbers as a JSON object.
     #[must_use]
     pub fn numbers(&self) -> Value {
         json!(self)["numbers"].take()

@@ -6,149 +6,153 @@ use serde::{Deserialize, Serialize};
 
 use super::{Date, Timestamp};
 
-/// A type of seat: what licenses give, and what is in use.
+/// A seat type, with its licensed capacity and its current use.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct SeatType {
-    /// Its short name.
+    /// The name of the seat type.
     #[serde(rename = "type")]
     pub product: String,
-    /// What it is.
+    /// A description of the seat type.
     pub description: String,
-    /// Seats that licenses give.
+    /// Number of licensed seats.
     pub count: u64,
-    /// Seats held; with `free` all there are, unless licenses shrank below use.
+    /// Number of seats in use. This can exceed `count` after a license has expired or was removed.
     pub used: u64,
-    /// Seats that nobody holds.
+    /// Number of seats that are not in use.
     pub free: u64,
-    /// Free seats that are kept for somebody.
+    /// Number of free seats that are reserved.
     pub kept: u64,
-    /// Held seats that are borrowed.
+    /// Number of seats in use that are borrowed.
     pub borrowed: u64,
-    /// Borrow proofs that are still valid although their seats have ended. They count against `borrow_seats`. Absent if
-    /// there are none.
+    /// Number of borrow proofs that are still valid although their seats have ended. They count against `borrow_seats`.
+    /// Absent if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proofs_without_seat: Option<u64>,
-    /// Clients in the queue.
+    /// Number of clients in the queue.
     pub waiting: u64,
-    /// How long the next one in the queue would wait, in milliseconds; null when that is not known.
+    /// Estimated wait for the next client to join the queue, in milliseconds; null if unknown.
     pub estimate_ms: Option<u64>,
-    /// Workers that licenses give.
+    /// Number of licensed workers.
     pub workers: u64,
-    /// Workers held.
+    /// Number of workers in use.
     pub used_workers: u64,
-    /// Workers that nobody holds.
+    /// Number of workers that are not in use.
     pub free_workers: u64,
-    /// Whether a checkout says how many workers it wants.
+    /// True if a checkout can choose its number of workers.
     pub can_choose_workers: bool,
-    /// How many workers each seat has when it does not.
+    /// Number of workers per seat, if checkouts cannot choose it.
     pub fixed_workers: Option<u64>,
-    /// Whether its use is audited.
+    /// True if use of the seats is audited.
     pub audited: bool,
-    /// From how many bytes on, if it is.
+    /// The size in bytes from which use is audited, if `audited` is true.
     pub audit_threshold_bytes: u64,
-    /// When the last of its licenses ends, or ended; null for perpetual ones.
+    /// The expiry time of the type's longest-running license; null if that license is perpetual.
     pub expires: Option<Timestamp>,
-    /// Its rules. Not in lists.
+    /// The rules of the seat type. Omitted in lists.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rules: Option<SeatRules>,
-    /// Its reservations. Not in lists.
+    /// The reservations of the seat type. Omitted in lists.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reservations: Option<Vec<SeatReservation>>,
-    /// Its version, as in the header `ETag`: send it in `If-Match`. Absent before rules 7.
+    /// The object's version, as in the `ETag` header. Send it in `If-Match` to make a write conditional. Absent until
+    /// the cluster has been upgraded to 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etag: Option<String>,
 }
 
-/// Who may have how much of a type. Users and groups are written `user:NAME` and `group:NAME`.
+/// The access rules and limits of a seat type. Users and groups are written as `user:NAME` and `group:NAME`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct SeatRules {
-    /// Who may have seats; null: everybody with the right take_seats.
+    /// The users and groups that may take seats. Null allows everyone with the `take_seats` right.
     pub allow: Option<Vec<String>>,
-    /// Who may not, whatever `allow` says.
+    /// The users and groups that may not take seats, even if `allow` includes them.
     pub deny: Vec<String>,
-    /// Most seats and places of one user; null: no limit.
+    /// Maximum number of seats and queue entries per user; null for no limit.
     pub per_user: Option<u32>,
-    /// Most seats and places of one address; null: no limit.
+    /// Maximum number of seats and queue entries per client address; null for no limit.
     pub per_address: Option<u32>,
-    /// Who waits before others: 1 to 255, the others have 0.
+    /// Queue priorities of users and groups, from 1 to 255. Higher priorities are served first, and the default is 0.
     pub priorities: BTreeMap<String, u8>,
-    /// How long a session lives without a beat.
+    /// Time after which a session expires without a heartbeat, in milliseconds.
     pub lease_ms: u64,
-    /// How long a queue entry lives without a question, and a seat that came up there without an answer.
+    /// Time after which a queue entry expires without a heartbeat or a new request, in milliseconds. A seat that is
+    /// granted from the queue must be confirmed within the same time.
     pub place_ms: u64,
-    /// Most seats that are borrowed at a time; 0: none may be.
+    /// Maximum number of seats that can be borrowed at the same time; 0 disables borrowing.
     pub borrow_seats: u64,
-    /// Longest borrow.
+    /// Maximum time for which a seat can be borrowed, in milliseconds.
     pub borrow_ms: u64,
 }
 
-/// Seats kept for somebody.
+/// Seats that are reserved for a user or group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct SeatReservation {
-    /// For whom: `user:NAME` or `group:NAME`.
+    /// The user or group, as `user:NAME` or `group:NAME`.
     #[serde(rename = "for")]
     pub principal: String,
-    /// How many are kept.
+    /// Number of reserved seats.
     pub seats: u64,
-    /// How many of them are held.
+    /// Number of reserved seats that are in use.
     pub used: u64,
 }
 
-/// A session, or a queue entry.
+/// A session or a queue entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Seat {
-    /// Its id: the same from the queue entry to the session's end.
+    /// The session id. A queue entry keeps its id when it becomes a session.
     pub seat: u64,
-    /// `held`, `borrowed` or `waiting`.
+    /// The state: `held`, `borrowed` or `waiting`.
     pub state: SeatState,
-    /// The seat's type.
+    /// The seat type.
     #[serde(rename = "type")]
     pub product: String,
-    /// Who holds it or waits.
+    /// The user who holds or waits for the seat.
     pub user: String,
-    /// From which address.
+    /// The client's address.
     pub address: String,
-    /// What the client calls itself.
+    /// The name that the client gave for itself.
     pub client: String,
-    /// Workers held; for a place, the most that are wanted.
+    /// Number of workers held or, for a queue entry, the maximum number requested.
     pub workers: u64,
-    /// Whose reservation it counts on.
+    /// The user or group whose reservation the seat counts against.
     pub reservation: Option<String>,
-    /// Since when.
+    /// The time at which the session or the wait began.
     pub since: Timestamp,
-    /// How long the session was waited for.
+    /// Time that the client waited for the seat, in milliseconds.
     pub waited_ms: Option<u64>,
-    /// When its client was last heard of.
+    /// The time of the client's last heartbeat.
     pub last_beat: Option<Timestamp>,
-    /// When it ends unless its client is heard of again; for a borrowed one its absolute end.
+    /// The time at which the lease expires unless it is renewed. For a borrowed seat, the end of the borrow.
     pub ends: Option<Timestamp>,
-    /// When to beat next, in milliseconds from this answer; null for a borrowed one, which needs none.
+    /// Time until the next heartbeat is due, in milliseconds from this response. Null for a borrowed seat, which needs
+    /// no heartbeats.
     pub next_beat_in_ms: Option<u64>,
-    /// For a place: 1 is next.
+    /// For a queue entry, its position in the queue, starting at 1.
     pub position: Option<u64>,
-    /// For a place: how long it will wait, in milliseconds; null when that is not known.
+    /// For a queue entry, the estimated wait in milliseconds; null if unknown.
     pub estimate_ms: Option<u64>,
-    /// How many held seats of this type no license covers any more. Their holders keep them. Absent if there are none.
+    /// Number of seats of this type that are in use but no longer covered by a license. Their holders keep them. Absent
+    /// if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unlicensed_seats: Option<u64>,
 }
 
-/// A seat that was taken or waited for, with its token.
+/// A new session or queue entry, with its token.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct SeatAnswer {
-    /// The session's token, when one was asked for; shown once.
+    /// The session's token, if one was requested. It cannot be retrieved again.
     pub token: Option<String>,
-    /// The seat.
+    /// The session or queue entry.
     #[serde(flatten)]
     pub seat: Seat,
 }
@@ -158,75 +162,76 @@ pub struct SeatAnswer {
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct BorrowAnswer {
-    /// The seat.
+    /// The borrowed seat.
     #[serde(flatten)]
     pub seat: Seat,
-    /// A signed document that can be checked without the cluster; null when the answering node has no certificate.
+    /// A signed document that can be verified offline; null if the responding node has no certificate.
     pub proof: Option<BorrowProof>,
-    /// Whether it ends sooner than was asked for, because licenses do.
+    /// True if the borrow ends earlier than requested because a license expires.
     pub shortened: bool,
 }
 
-/// A signed document: `quartermaster seat verify` checks it with nothing but the cluster's CA certificate.
+/// A signed proof of a borrow. `quartermaster seat verify` needs only the cluster's CA certificate to verify it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct BorrowProof {
-    /// `quartermaster-borrow-1`.
+    /// The format identifier, `quartermaster-borrow-1`.
     pub format: String,
-    /// What is proved: JSON, in base64.
+    /// The signed statement, as base64-encoded JSON.
     pub payload: String,
-    /// ECDSA P-256 over the payload's bytes by the key of `certificate`, in base64.
+    /// The base64-encoded ECDSA P-256 signature of the payload, made with the key of `certificate`.
     pub signature: String,
-    /// The certificate of the node that signed, from the cluster's CA, as PEM.
+    /// The signing node's certificate in PEM format, issued by the cluster's CA.
     pub certificate: String,
 }
 
-/// What happened to a type on one day.
+/// The statistics of a seat type for one day.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct SeatDay {
-    /// The day.
+    /// The license day.
     pub day: Date,
-    /// Seats that licenses gave at its last change.
+    /// Number of licensed seats after the day's last change.
     pub count: u64,
-    /// Most seats held at a time.
+    /// Peak number of seats in use.
     pub peak_used: u64,
-    /// Most workers held at a time.
+    /// Peak number of workers in use.
     pub peak_workers: u64,
-    /// Most clients in the queue at a time.
+    /// Peak number of clients in the queue.
     pub peak_waiting: u64,
-    /// Checkouts that got a seat at once.
+    /// Number of checkouts that got a seat immediately.
     pub granted: u64,
-    /// Checkouts that had to wait.
+    /// Number of checkouts that joined the queue.
     pub queued: u64,
-    /// Those that waited and got a seat: no denials.
+    /// Number of queued checkouts that got a seat. These do not count as denials.
     pub served: u64,
-    /// Those that left the queue without one.
+    /// Number of queued checkouts that left the queue without a seat.
     pub unserved: u64,
-    /// Checkouts that were refused, by reason: `no_seats`, `no_workers`, `expired`, `by_rule`.
+    /// Number of refused checkouts by reason: `no_seats`, `no_workers`, `expired` or `by_rule`.
     pub denied: BTreeMap<String, u64>,
-    /// Refused for want of a seat, workers or a license, or left the queue without one.
+    /// Number of checkouts that were refused for lack of a seat, workers or a license, or that left the queue without a
+    /// seat.
     pub true_denials: u64,
-    /// Sessions that ended, by cause: `returned`, `lease_ended`, `taken_away`.
+    /// Number of ended sessions by cause: `returned`, `lease_ended` or `taken_away`.
     pub ended: BTreeMap<String, u64>,
-    /// Borrows.
+    /// Number of seats that were borrowed.
     pub borrowed: u64,
-    /// How long the sessions that ended were held, together.
+    /// Total duration of the sessions that ended, in milliseconds.
     pub held_ms: u64,
-    /// How long those that were served had waited, together.
+    /// Total wait of the queued checkouts that got a seat, in milliseconds.
     pub waited_ms: u64,
 }
 
 string_enum! {
-    /// Whether a client has its seat.
+    /// The state of a session or queue entry.
     pub enum SeatState {
-        /// It has, while it sends heartbeats.
+        /// The client holds the seat as long as it sends heartbeats.
         Held = "held",
-        /// It has, until a fixed time.
+        /// The client holds the seat until a fixed time.
         Borrowed = "borrowed",
-        /// It is in the queue.
+        /// The client is waiting in the queue.
         Waiting = "waiting",
     }
 }

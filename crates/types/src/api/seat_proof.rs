@@ -1,70 +1,72 @@
-//! The proof that a seat is held under a vendor's licenses. `docs/vendors.md` says how to verify one.
+//! The proof that a seat is held under a vendor's licenses. `docs/vendors.md` explains how to verify one.
 
 use serde::{Deserialize, Serialize};
 
-/// The first line of a statement. A node's key signs other things, too.
+/// The first line of a statement. It distinguishes statements from other data that a node's key signs.
 pub const SEAT_PROOF_TITLE: &str = "quartermaster seat proof 1\n";
 
-/// What leads from a vendor's key to the holder of a seat.
+/// The chain of signatures that links a vendor's key to the holder of a seat.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct SeatProof {
-    /// The line `quartermaster seat proof 1`, and then a JSON object that describes the seat.
+    /// The line `quartermaster seat proof 1`, followed by a JSON object that describes the seat.
     pub statement: String,
-    /// ECDSA P-256 with SHA-256 over the statement, by the key of `certificate`: DER, in base64.
+    /// The ECDSA P-256/SHA-256 signature of the statement, made with the key of `certificate`, as base64-encoded DER.
     pub signature: String,
-    /// The certificate of the node that signed, as PEM.
+    /// The signing node's certificate in PEM format.
     pub certificate: String,
-    /// The certificate of the CA that issued it, as PEM.
+    /// The certificate of the CA that issued `certificate`, in PEM format.
     pub authority: String,
-    /// The site-bound licenses that the seat counts against, and the renewals that have room for it.
+    /// The site-bound licenses that the seat counts against, and any renewals with enough capacity for it.
     pub licenses: Vec<SignedClaims>,
 }
 
-/// What a license's issuer signed.
+/// The claims of a license, with the issuer's signature.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct SignedClaims {
-    /// The claims: JSON, in base64. Their SHA-256 is the license's id.
+    /// The claims as base64-encoded JSON. Their SHA-256 hash is the license id.
     pub payload: String,
-    /// Ed25519 over the claims, in base64.
+    /// The base64-encoded Ed25519 signature of the claims.
     pub signature: String,
 }
 
-/// What a node says about a seat.
+/// A node's signed statement about a seat.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct SeatStatement {
     /// The nonce of the request; empty if it had none.
     pub nonce: String,
-    /// The cluster's id.
+    /// The cluster id.
     pub cluster: String,
-    /// The seat's id.
+    /// The session id.
     pub seat: u64,
-    /// Its type.
+    /// The seat type.
     #[serde(rename = "type")]
     pub product: String,
-    /// What its client calls itself.
+    /// The name that the client gave for itself.
     pub client: String,
-    /// Its workers.
+    /// Number of workers that the seat holds.
     pub workers: u64,
-    /// Cluster time, in milliseconds since 1970.
+    /// Cluster time, in milliseconds since the Unix epoch.
     pub time_ms: u64,
-    /// When the seat ends, unless it is renewed.
+    /// The time at which the seat expires unless it is renewed, in milliseconds since the Unix epoch.
     pub ends_ms: u64,
-    /// Whether it is borrowed.
+    /// True if the seat is borrowed.
     pub borrowed: bool,
-    /// The seats that `licenses` grant.
+    /// Number of seats that `licenses` grant.
     pub count: u64,
-    /// How many of them are held. A borrowed seat counts to its end, also after it was returned.
+    /// Number of those seats that are in use. A borrowed seat counts until the end of the borrow, even if it was
+    /// returned early.
     pub held: u64,
-    /// The workers of `licenses` that are held.
+    /// Number of workers from `licenses` that are in use.
     pub held_workers: u64,
     /// The ids of the licenses that the seat counts against.
     pub licenses: Vec<String>,
-    /// When the licenses no longer have room for the seat, if that is before the last of them ends.
+    /// The time from which the licenses no longer have capacity for the seat, if that is before the last of them
+    /// expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_ms: Option<u64>,
 }

@@ -11,37 +11,38 @@ use super::Timestamp;
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Settings {
-    /// The zone whose midnight ends the license day.
+    /// The IANA time zone whose midnight ends the license day.
     pub zone: String,
-    /// When the open day ends; absent in the journal.
+    /// The time at which the current license day ends. Absent in journal events.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub day_ends: Option<Timestamp>,
-    /// How many days of bulk journal are kept.
+    /// Number of days for which bulk journal records are kept.
     pub retention_days: u32,
-    /// How many bytes of bulk journal are kept.
+    /// Maximum total size of the bulk journal records, in bytes.
     pub retention_bytes: u64,
-    /// How often a slave should report.
+    /// Interval at which slaves should report, in milliseconds.
     pub report_interval_ms: u64,
-    /// After how long a slave counts as silent.
+    /// Time without a report after which a slave is considered silent, in milliseconds.
     pub silent_after_ms: u64,
-    /// More distinct rows than this in a report: host and source are dropped.
+    /// If a report has more distinct rows than this, host and source are dropped from its rows.
     pub squash_threshold: u32,
-    /// Failed logins before a lock-out.
+    /// Number of failed logins that triggers a lockout.
     pub lockout_failures: u32,
-    /// How long a lock-out lasts.
+    /// Duration of a lockout in milliseconds.
     pub lockout_ms: u64,
-    /// How long a login's token is good.
+    /// Lifetime of a login token in milliseconds.
     pub session_ms: u64,
-    /// The time between two scheduled backups, 0 without them; absent in the journal.
+    /// Interval between scheduled backups in milliseconds; 0 if they are disabled. Absent in journal events.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup_every_ms: Option<u64>,
-    /// How many scheduled backups each node keeps; absent in the journal.
+    /// Number of scheduled backups that each node keeps. Absent in journal events.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup_keep: Option<u32>,
-    /// What was chosen where a product and its documentation differ: policy to choice.
+    /// The value of each policy. A policy selects a behavior where a product differs from its documentation.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub policies: BTreeMap<String, String>,
-    /// Its version, as in the header `ETag`: send it in `If-Match`. Absent before rules 7.
+    /// The object's version, as in the `ETag` header. Send it in `If-Match` to make a write conditional. Absent until
+    /// the cluster has been upgraded to 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etag: Option<String>,
 }

@@ -1,11 +1,11 @@
-//! Sources: license servers of other products that an agent reads.
+//! Sources, which are license servers of other products that an agent monitors.
 
 use serde::{Deserialize, Serialize};
 
 use super::{Date, Timestamp};
 
 string_enum! {
-    /// The product of a source.
+    /// The product that a source runs.
     pub enum SourceKind {
         /// A Splunk license manager.
         Splunk = "splunk",
@@ -17,122 +17,123 @@ string_enum! {
 }
 
 string_enum! {
-    /// Whether a source is read.
+    /// The monitoring state of a source.
     pub enum SourceState {
-        /// It is.
+        /// The last read succeeded.
         Ok = "ok",
-        /// The last attempt failed, or read only a part.
+        /// The last read failed or was incomplete.
         Failing = "failing",
-        /// No agent has reported on it for ten minutes.
+        /// No agent has reported on the source for ten minutes.
         Silent = "silent",
     }
 }
 
 string_enum! {
-    /// Why a source was not read. The agent's log has the details.
+    /// The reason why a source could not be read. The agent's log has the details.
     pub enum SourceProblem {
-        /// No connection, or no trusted certificate.
+        /// The connection failed, or the source's certificate is not trusted.
         Unreachable = "unreachable",
-        /// It did not respond in time.
+        /// The source did not respond in time.
         Timeout = "timeout",
         /// The credential is missing or wrong.
         Unauthorized = "unauthorized",
-        /// The credential lacks a right.
+        /// The credential lacks a required permission.
         Forbidden = "forbidden",
-        /// It responded with another error.
+        /// The source responded with another error.
         Error = "error",
-        /// Its response is empty, cut off, or not what its product sends.
+        /// The response was empty, truncated or malformed.
         Unreadable = "unreadable",
-        /// Its response is beyond a limit.
+        /// The response exceeded a size limit.
         TooLarge = "too_large",
     }
 }
 
-/// What an agent has read of a source.
+/// The result of an agent reading a source.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SourceReport {
-    /// Its product.
+    /// The product that the source runs.
     pub kind: SourceKind,
-    /// Its license day; absent: the cluster's.
+    /// The source's license day; defaults to the cluster's.
     pub day: Option<Date>,
-    /// All its licenses. Absent, like `meters`, if it could not be read: what is known of it stays.
+    /// All of the source's licenses. If the source could not be read, this field and `meters` are absent, and the
+    /// cluster keeps the previous values.
     pub licenses: Option<Vec<SourceLicense>>,
-    /// All its meters.
+    /// All of the source's meters.
     pub meters: Option<Vec<SourceMeter>>,
-    /// Why it was not read, or only in part.
+    /// The reason why the read failed or was incomplete.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<SourceProblem>,
 }
 
-/// A license that a source has. Nobody has verified it here, and it grants nothing.
+/// A license that is installed on a source. The cluster does not verify it, and it grants nothing here.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 pub struct SourceLicense {
-    /// The same on all sources that have it.
+    /// The license id, which is the same on every source that has the license.
     pub id: String,
-    /// What people call it.
+    /// A human-readable name for the license.
     pub label: String,
-    /// Its type, in the vendor's words.
+    /// The license type, in the vendor's terms.
     pub kind: String,
-    /// When it starts; null if that is unknown.
+    /// The time at which the license becomes valid; null if unknown.
     pub starts: Option<Timestamp>,
-    /// When it expires; null if never.
+    /// The time at which the license expires; null if it never does.
     pub expires: Option<Timestamp>,
-    /// The meter whose limit it gives.
+    /// The meter whose limit the license contributes to.
     pub meter: String,
-    /// How much it gives; null if that is unlimited or unknown.
+    /// The licensed amount; null if it is unlimited or unknown.
     pub amount: Option<u64>,
     /// The unit of `amount`, such as `bytes` or `nodes`.
     pub unit: String,
 }
 
-/// Something that a source counts.
+/// A quantity that a source measures.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 pub struct SourceMeter {
-    /// Its name, such as `pool web`.
+    /// The name of the meter, such as `pool web`.
     pub name: String,
-    /// Its unit, such as `bytes` or `nodes`.
+    /// The unit, such as `bytes` or `nodes`.
     pub unit: String,
-    /// Whether it begins at 0 each day. Otherwise it is a gauge.
+    /// True if the meter is reset to 0 every day, false if it is a gauge.
     pub daily: bool,
-    /// Its limit; null if there is none.
+    /// The limit; null if there is none.
     pub limit: Option<u64>,
-    /// Its last value; null if it was not read.
+    /// The latest value; null if it has not been read.
     pub used: Option<u64>,
-    /// When that value came. The cluster sets it.
+    /// The time at which the cluster received the latest value. Set by the cluster.
     pub read_at: Option<Timestamp>,
 }
 
-/// A source, as it was last read.
+/// The last known state of a source.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Source {
-    /// Its name.
+    /// The source name.
     pub name: String,
-    /// Its product.
+    /// The product that the source runs.
     pub kind: SourceKind,
-    /// Whether it is read.
+    /// The monitoring state.
     pub state: SourceState,
-    /// Why the last attempt failed; absent if it did not.
+    /// The reason why the last read failed; absent if it succeeded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<SourceProblem>,
-    /// When an agent last reported on it.
+    /// The time at which an agent last reported on the source.
     pub tried_at: Timestamp,
-    /// When it was last read whole; null if never.
+    /// The time of the last complete read; null if there was none.
     pub read_at: Option<Timestamp>,
-    /// The first expiry that lowers a limit; null if there is none.
+    /// The time of the next license expiry that lowers a limit; null if there is none.
     pub next_expiry: Option<Timestamp>,
-    /// Its licenses.
+    /// The licenses that are installed on the source.
     pub licenses: Vec<SourceLicense>,
-    /// Its meters.
+    /// The source's meters.
     pub meters: Vec<SourceMeter>,
 }
 
-/// A license of one or more sources, and its use.
+/// A license that is installed on one or more sources, with its usage.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
@@ -140,32 +141,32 @@ pub struct WatchedLicense {
     /// The license.
     #[serde(flatten)]
     pub license: SourceLicense,
-    /// The sources that have it.
+    /// The sources on which the license is installed.
     pub sources: Vec<String>,
-    /// The current values of its meter on all of them, added up; null if one is missing.
+    /// The sum of the meter's current values on all these sources; null if a value is missing.
     pub used: Option<u64>,
-    /// That meter's limit, to which other licenses may add.
+    /// The meter's limit, which other licenses may also contribute to.
     pub limit: Option<u64>,
 }
 
-/// A meter's value of one day. A day on which it was never read has none.
+/// The value of a meter on one day. Days on which the meter was not read have no entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct SourceDay {
     /// The source's license day.
     pub day: Date,
-    /// The meter.
+    /// The name of the meter.
     pub meter: String,
-    /// Its unit; empty if the source no longer has the meter.
+    /// The unit; empty if the source no longer has the meter.
     pub unit: String,
-    /// A gauge's highest value, or a daily meter's last: at least so much was used.
+    /// The highest value of a gauge, or the last value of a daily meter. Actual usage may have been higher.
     pub used: u64,
-    /// Its limit then.
+    /// The meter's limit on that day.
     pub limit: Option<u64>,
 }
 
-/// An amount in a meter's unit, for people.
+/// Formats an amount in a meter's unit for display.
 #[must_use]
 pub fn amount_text(amount: u64, unit: &str) -> String {
     if unit == "bytes" { crate::quantity::human(amount) } else { format!("{amount} {unit}").trim_end().to_owned() }

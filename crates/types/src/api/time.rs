@@ -1,4 +1,4 @@
-//! Times and dates as the API writes them.
+//! Timestamps and dates in the API's format.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,22 +7,22 @@ use chrono::{DateTime, NaiveDate, ParseError, SecondsFormat, Utc};
 #[cfg(feature = "server")]
 use utoipa::openapi::{KnownFormat, SchemaFormat};
 
-/// The last millisecond of the year 9999: RFC 3339 has four digits for a year.
+/// The last millisecond of the year 9999. RFC 3339 allows only four digits for the year.
 const LAST_MS: u64 = 253_402_300_799_999;
 const DAY_MS: u64 = 86_400_000;
 
-/// A moment. It is written in RFC 3339, in UTC and with milliseconds: `2026-11-22T09:30:00.250Z`.
+/// A point in time. It is serialized in RFC 3339 format, in UTC and with milliseconds: `2026-11-22T09:30:00.250Z`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Timestamp(pub DateTime<Utc>);
 
 impl Timestamp {
-    /// So many milliseconds after 1970 began, but no later than the year 9999.
+    /// Creates a timestamp from milliseconds since the Unix epoch, saturating at the end of the year 9999.
     #[must_use]
     pub fn from_millis(ms: u64) -> Timestamp {
         Timestamp(DateTime::from_timestamp_millis(ms.min(LAST_MS).cast_signed()).unwrap_or_default())
     }
 
-    /// Milliseconds since 1970 began; 0 for an earlier moment.
+    /// Returns the milliseconds since the Unix epoch, or 0 for an earlier time.
     #[must_use]
     pub fn millis(self) -> u64 {
         u64::try_from(self.0.timestamp_millis()).unwrap_or(0)
@@ -50,7 +50,7 @@ as_string!(Timestamp, |schema| schema.format(Some(SchemaFormat::KnownFormat(Know
 pub struct Date(pub NaiveDate);
 
 impl Date {
-    /// So many days after 1970-01-01, but no later than the year 9999.
+    /// Creates a date from days since 1970-01-01, saturating at the end of the year 9999.
     #[must_use]
     pub fn from_days(days: u32) -> Date {
         Date(Timestamp::from_millis(u64::from(days) * DAY_MS).0.date_naive())

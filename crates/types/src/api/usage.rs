@@ -11,149 +11,151 @@ use super::{Date, Timestamp};
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct UsageHistory {
-    /// The first day.
+    /// The first day of the range.
     pub from: Date,
-    /// The last day.
+    /// The last day of the range.
     pub to: Date,
-    /// The dimension.
+    /// The dimension that usage is grouped by.
     pub by: String,
-    /// From this day on, all days are kept by this dimension. Before it, a missing day or row does not mean 0.
-    /// Version 0.1 does not tell.
+    /// The first day from which the history for this dimension is complete. Before it, a missing day or row does not
+    /// imply zero usage. Not reported by version 0.1.
     #[cfg_attr(feature = "server", schema(value_type = Date, required = true))]
     pub kept_from: Option<Date>,
-    /// Day by day.
+    /// The usage of each day.
     pub days: Vec<UsageDay>,
 }
 
-/// One license day.
+/// The usage of one license day.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct UsageDay {
-    /// The day.
+    /// The license day.
     pub day: Date,
-    /// Whether it has ended.
+    /// True if the day has ended.
     pub closed: bool,
-    /// All bytes; with `pool`, all of that pool.
+    /// Total bytes used, or the total of one pool if the request specifies `pool`.
     pub bytes: u64,
-    /// Bytes of slaves that were in no pool.
+    /// Bytes used by slaves outside any pool.
     pub unpooled_bytes: u64,
-    /// Reports counted, in all pools.
+    /// Number of reports that were counted, across all pools.
     pub reports: u64,
-    /// By the dimension, the largest first.
+    /// The usage for each value of the dimension, largest first.
     pub rows: Vec<UsageRow>,
 }
 
-/// One value of the dimension.
+/// The usage for one value of the dimension.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct UsageRow {
-    /// The pool, stack, slave, sourcetype, host, source or index; the empty name for what had none.
+    /// The pool, stack, slave, sourcetype, host, source or index. The empty name stands for usage that had none.
     pub name: String,
-    /// Bytes.
+    /// Bytes used.
     pub used_bytes: u64,
-    /// What was allowed; for pools and stacks.
+    /// The quota, for pools and stacks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quota_bytes: Option<u64>,
-    /// Whether more was used than allowed; for pools and stacks.
+    /// For pools and stacks, true if the quota was exceeded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub over: Option<bool>,
-    /// A slave's label, if it has one.
+    /// The slave's label, if the row is for a slave that has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
 }
 
-/// Usage of the last 48 hours, by when it was reported.
+/// Usage of the last 48 hours, grouped by the hour in which it was reported.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct UsageHours {
-    /// The open hour comes last. Hours before the cluster adopted rules 6 are left out.
+    /// The hours in order, ending with the current one. Hours before the upgrade to 0.2 are omitted.
     pub hours: Vec<UsageHour>,
 }
 
-/// One hour.
+/// The usage of one hour.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct UsageHour {
-    /// When it began.
+    /// The start of the hour.
     pub start: Timestamp,
-    /// All bytes, also those of slaves in no pool.
+    /// Total bytes used, including those of slaves outside any pool.
     pub bytes: u64,
-    /// Bytes by stack, for those that have any.
+    /// Bytes used by each stack. Stacks without usage are omitted.
     pub stacks: BTreeMap<String, u64>,
 }
 
-/// How a day's usage differs from that of a week before.
+/// A comparison of a day's usage with that of one week earlier.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct UsageChanges {
-    /// The day.
+    /// The license day.
     pub day: Date,
-    /// The same weekday a week before.
+    /// The day one week earlier.
     pub against: Date,
-    /// From this day on, all days are kept by this dimension. If `against` is earlier, there are no rows.
+    /// The first day from which the history for this dimension is complete. If `against` is earlier, `rows` is empty.
     pub kept_from: Date,
-    /// The largest difference first, up or down.
+    /// The rows, ordered by absolute difference, largest first.
     pub rows: Vec<UsageChange>,
 }
 
-/// One value of the dimension on both days.
+/// The usage for one value of the dimension on both days.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct UsageChange {
     /// The pool, stack, slave, sourcetype, host, source or index.
     pub name: String,
-    /// Bytes on the day.
+    /// Bytes used on the day.
     pub used_bytes: u64,
-    /// Bytes a week before.
+    /// Bytes used one week earlier.
     pub before_bytes: u64,
-    /// A slave's label, if it has one.
+    /// The slave's label, if the row is for a slave that has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
 }
 
-/// The largest users of a license day.
+/// The top consumers of a license day.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct UsageTop {
-    /// The day.
+    /// The license day.
     pub day: Date,
-    /// The dimension.
+    /// The dimension that usage is grouped by.
     pub by: String,
-    /// All bytes of the day; with `pool`, all of that pool.
+    /// Total bytes used on the day, or the total of one pool if the request specifies `pool`.
     pub bytes: u64,
-    /// From this day on, all days are kept by this dimension.
+    /// The first day from which the history for this dimension is complete.
     pub kept_from: Date,
-    /// The largest first.
+    /// The top consumers, largest first.
     pub rows: Vec<UsageTopRow>,
 }
 
-/// One value of the dimension on a day, beside the 30 days before. Days on which it is not known are left out.
+/// The usage for one value of the dimension on a day, compared with the previous 30 days. Days without data are
+/// ignored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct UsageTopRow {
-    /// The pool, stack, slave, sourcetype, host, source or index; `(other)` for what is not kept by name.
+    /// The pool, stack, slave, sourcetype, host, source or index. `(other)` stands for usage that is not stored by
+    /// name.
     pub name: String,
-    /// A slave's label, if it has one.
+    /// The slave's label, if the row is for a slave that has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
-    /// Bytes on the day.
+    /// Bytes used on the day.
     pub used_bytes: u64,
-    /// Its share of the day's bytes, in thousandths.
+    /// The share of the day's total, in thousandths.
     pub share_permille: u64,
-    /// Its average a day; null if no earlier day is known.
+    /// Average bytes per day; null if there is no data for earlier days.
     pub average_bytes: Option<u64>,
-    /// Its most on one day; null if it has used nothing before.
+    /// Peak bytes on a single day; null if there was no earlier usage.
     pub peak_bytes: Option<u64>,
-    /// That day.
+    /// The day of the peak.
     pub peak_day: Option<Date>,
-    /// Bytes on the same weekday a week before; null if they are not known.
+    /// Bytes used one week earlier; null if unknown.
     pub before_bytes: Option<u64>,
 }
