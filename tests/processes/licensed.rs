@@ -166,7 +166,7 @@ fn the_example_runs_only_on_what_its_vendor_signed() {
     refused(command(&cluster).env("SOLVER_SERVERS", &replayed), "issued for a different request");
 
     cluster.install(&cluster.signed(&json!({"label": "own", "seats": [{"type": "solver", "count": 1_000}]})));
-    refused(&mut command(&cluster), "this program's vendor has not signed");
+    refused(&mut command(&cluster), "not a site license from this program's vendor");
     assert_eq!(cluster.get(0, "/api/v1/seats/solver")["used"], 0, "no refused start keeps its seat");
 }
 
