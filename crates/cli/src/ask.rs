@@ -1,4 +1,4 @@
-//! Prompts on the terminal: secrets without echo, and confirmations. Without a terminal a command fails instead.
+//! Terminal prompts for secrets and confirmations. Without a terminal, the command fails instead of prompting.
 
 use std::io::{IsTerminal as _, Write as _};
 use std::path::Path;
@@ -9,49 +9,49 @@ use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr
 
 use super::{Failure, files};
 
-/// Largest file that is read as a secret, in bytes, so that a wrong file name does not fill the memory.
-const SECRET_BYTES: usize = 16 << 10;
-/// Every token is longer than this.
-const TOKEN_CHARS: usize = 40;
+/// Maximum size of a file with a secret, so that naming the wrong file cannot exhaust memory.
+const MAX_SECRET_BYTES: usize = 16 << 10;
+/// A lower bound on the length of a token.
+const MIN_TOKEN_CHARS: usize = 40;
 
-/// The secret in a file, `-` for standard input.
+/// Reads a secret from a file, or from standard input for `-`.
 pub(super) fn read_secret(path: &Path, what: &str) -> Result<Secret, Failure> {
-    // The usual error would repeat the name.
-    if path.to_str().is_some_and(|name| name.starts_with(PREFIX) && name.len() > TOKEN_CHARS) && !path.exists() {
+    // The usual "file not found" error would print the token.
+    if path.to_str().is_some_and(|name| name.starts_with(PREFIX) && name.len() > MIN_TOKEN_CHARS) && !path.exists() {
         return Err(Failure::usage(format!("the name of the {what} file looks like a token"))
-            .hint("write it to a file, and name that"));
+            .hint("write the token to a file and pass that file's path"));
     }
-    let text = files::read_text(path, SECRET_BYTES)?;
+    let text = files::read_text(path, MAX_SECRET_BYTES)?;
     if text.trim().is_empty() {
-        return Err(Failure::usage(format!("no {what} from {}: it is empty", path.display())));
+        return Err(Failure::usage(format!("cannot read the {what}: {} is empty", path.display())));
     }
     Ok(Secret::new(&text))
 }
 
-/// A new secret from a file, or else from a prompt. The prompt asks twice, so that a typing error locks nobody out.
+/// Reads a new secret from a file, or prompts for it twice so that a typo cannot lock the user out.
 pub(super) fn new_secret(path: Option<&Path>, what: &str, flag: &str) -> Result<Secret, Failure> {
     if let Some(path) = path {
         let is_missing = path != Path::new("-") && !path.exists();
-        let hint = "this file is read, not created: write one first, such as by `openssl rand -hex 16`";
+        let hint = "create the file first, for example with `openssl rand -hex 16 > FILE`";
         return read_secret(path, what).map_err(|failure| if is_missing { failure.hint(hint) } else { failure });
     }
     let first = prompt_secret(&format!("new {what}: "), flag)?;
-    let second = prompt_secret(&format!("new {what} again: "), flag)?;
-    if first == second { Ok(first) } else { Err(Failure::usage("the two entries are not the same")) }
+    let second = prompt_secret(&format!("confirm new {what}: "), flag)?;
+    if first == second { Ok(first) } else { Err(Failure::usage("the entries do not match")) }
 }
 
-/// A random password that is shown to nobody.
+/// Returns a random password that is never shown.
 pub(super) fn unknown_password() -> Secret {
     Secret::new(&uuid::Uuid::new_v4().to_string())
 }
 
-/// Asks for a secret on the terminal. `flag` is the option to use instead when there is no terminal.
+/// Prompts for a secret. `flag` is the option to suggest if there is no terminal.
 pub(super) fn prompt_secret(prompt: &str, flag: &str) -> Result<Secret, Failure> {
     let stdin = std::io::stdin();
     if !stdin.is_terminal() {
-        return Err(Failure::usage("there is no terminal to ask for the password").hint(format!("give {flag}")));
+        return Err(Failure::usage("cannot prompt for the password without a terminal").hint(format!("use {flag}")));
     }
-    let failed = |error: std::io::Error| Failure::failed(format!("the terminal cannot be read: {error}"));
+    let failed = |error: std::io::Error| Failure::failed(format!("cannot read from the terminal: {error}"));
     write(prompt).map_err(failed)?;
     let echo_off = EchoOff::begin().map_err(failed)?;
     let mut line = String::new();
@@ -59,33 +59,34 @@ pub(super) fn prompt_secret(prompt: &str, flag: &str) -> Result<Secret, Failure>
     drop(echo_off);
     write("\n").map_err(failed)?;
     read.map_err(failed)?;
-    if line.trim().is_empty() { Err(Failure::usage("nothing was typed")) } else { Ok(Secret::new(&line)) }
+    if line.trim().is_empty() { Err(Failure::usage("no password entered")) } else { Ok(Secret::new(&line)) }
 }
 
-/// Asks for confirmation, unless `yes` is set.
+/// Prompts for confirmation, unless `yes` is set.
 pub(super) fn confirm(question: &str, yes: bool) -> Result<(), Failure> {
     if yes {
         return Ok(());
     }
-    let no_terminal = || Failure::usage(format!("not done: {question}")).hint("add --yes to skip the confirmation");
+    let no_terminal =
+        || Failure::usage(format!("confirmation required: {question}")).hint("add --yes to skip the confirmation");
     match line(&format!("{} [y/N] ", super::print::plain(question)))?.ok_or_else(no_terminal)?.to_lowercase().as_str() {
         "y" | "yes" => Ok(()),
-        _ => Err(Failure::usage("not done")),
+        _ => Err(Failure::usage("canceled")),
     }
 }
 
-/// Asks for a line; `None` without a terminal.
+/// Prompts for a line of input. Returns `None` if there is no terminal.
 pub(super) fn line(prompt: &str) -> Result<Option<String>, Failure> {
     let (stdin, mut line) = (std::io::stdin(), String::new());
     if !stdin.is_terminal() {
         return Ok(None);
     }
     let read = write(prompt).and_then(|()| stdin.read_line(&mut line));
-    read.map_err(|error| Failure::failed(format!("the terminal cannot be read: {error}")))?;
+    read.map_err(|error| Failure::failed(format!("cannot read from the terminal: {error}")))?;
     Ok(Some(line.trim().to_owned()))
 }
 
-/// Whether somebody would see a question, and can answer it.
+/// True if a user can see a prompt and respond to it.
 pub(super) fn is_terminal() -> bool {
     std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
 }
@@ -114,7 +115,7 @@ impl EchoOff {
 impl Drop for EchoOff {
     fn drop(&mut self) {
         if tcsetattr(std::io::stdin(), OptionalActions::Now, &self.original).is_err() {
-            super::print::say("the terminal's echo is still off: type `stty echo`");
+            super::print::say("cannot restore the terminal's echo; run `stty echo`");
         }
     }
 }

@@ -9,10 +9,10 @@ use serde_json::Value;
 
 use super::print::{Kind, cell, grid, plain, say, shown};
 
-/// How many of the slaves that leave or join a pool are named.
-const NAMED: usize = 2;
+/// Maximum number of added or removed names to show for a list.
+const MAX_NAMES: usize = 2;
 
-/// Prints the changes in a reply on standard error, if it has any. Standard output has what the real write would print.
+/// Prints the changes in a response on standard error. Standard output gets what the real command would print.
 pub(super) fn show(reply: &Reply) {
     let Some(response) = reply.read::<DryRunChanges>().ok().filter(|response| !response.changes.is_empty()) else {
         return;
@@ -25,9 +25,14 @@ pub(super) fn show(reply: &Reply) {
 fn row(change: &Change) -> Vec<String> {
     let [kind, name, field] = [&change.kind, &change.name, &change.field].map(|text| shown(text, Kind::Plain));
     let (before, after) = (&change.before, &change.after);
-    let unit = if field.ends_with("_bytes") { Kind::Bytes } else { Kind::Plain };
+    let unit = match field.as_str() {
+        name if name.ends_with("_bytes") => Kind::Bytes,
+        "label" | "description" => Kind::Plain,
+        // A value that is not a time is left unchanged.
+        _ => Kind::Time,
+    };
     let [before, after] = match (before.as_u64(), after.as_u64()) {
-        // rounded volumes may look alike
+        // Show the difference too, because the rounded sizes may look the same.
         (Some(old), Some(new)) if unit == Kind::Bytes => {
             let sign = if new < old { '-' } else { '+' };
             [human(old), format!("{} ({sign}{})", human(new), human(old.abs_diff(new)))]
@@ -36,20 +41,20 @@ fn row(change: &Change) -> Vec<String> {
         _ => [before, after].map(|value| cell(Some(value), unit)),
     };
     let after = match change.from {
-        Some(from) => format!("{after} from {from}"),
+        Some(from) => format!("{after} from {}", shown(from, Kind::Time)),
         None => after,
     };
     vec![kind, name, field, before, after]
 }
 
-/// A list of up to thousands of names: the first that the other list lacks, and the number of the rest.
+/// Summarizes a long list: the first names that are not in `other`, and the number of remaining names.
 fn only_in(list: &Value, other: &Value) -> String {
     let [list, other]: [BTreeSet<&str>; 2] =
         [list, other].map(|names| names.as_array().into_iter().flatten().filter_map(Value::as_str).collect());
-    let named: Vec<String> = list.difference(&other).take(NAMED).map(|name| plain(name)).collect();
+    let named: Vec<String> = list.difference(&other).take(MAX_NAMES).map(|name| plain(name)).collect();
     match (named.len(), list.len() - named.len()) {
         (0, 0) => "-".to_owned(),
-        (0, rest) => format!("{rest} in all"),
+        (0, rest) => format!("{rest} total"),
         (_, 0) => named.join(","),
         (_, rest) => format!("{} and {rest} more", named.join(",")),
     }

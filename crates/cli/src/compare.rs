@@ -1,4 +1,4 @@
-//! `journal verify` on a running cluster: compares the members' journals, and has each verify its files.
+//! `journal verify` on a running cluster: compares the members' journals and has each member verify its files.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use serde_json::json;
 use super::print::{self, Field, Kind};
 use super::{Context, Failure, csv};
 
-/// How long a member may take to respond if the cluster's last poll did not reach it.
+/// Timeout for a member that the cluster's last poll did not reach.
 const DOWN_TIMEOUT: Duration = Duration::from_secs(3);
 
 const NODES: [Field; 5] = [
@@ -23,7 +23,7 @@ const NODES: [Field; 5] = [
     ("DAMAGED", "/damaged_files", Kind::Plain),
 ];
 
-/// What was found on one node.
+/// The result for one node.
 #[derive(Default, Serialize)]
 struct Finding {
     node: u64,
@@ -35,7 +35,7 @@ struct Finding {
     damaged_files: Option<Vec<String>>,
 }
 
-/// Compares the digests at the newest position that all members which respond have.
+/// Compares the digests at the latest record that all reachable members have.
 pub(super) async fn run(context: &Context, client: &Client) -> Result<(), Failure> {
     let cluster = super::status::cluster(client).await?;
     let members = &cluster.members;
@@ -59,7 +59,7 @@ pub(super) async fn run(context: &Context, client: &Client) -> Result<(), Failur
     let summary = match digests.len() {
         _ if !same => "the nodes' journals differ".to_owned(),
         count if count == nodes.len() => "all nodes have the same journal".to_owned(),
-        count => format!("{count} of {} nodes were compared, and have the same journal", nodes.len()),
+        count => format!("{count} of {} nodes were compared and have the same journal", nodes.len()),
     };
     let nodes: Vec<_> = nodes.iter().map(|node| json!(node)).collect();
     context.out.either(&json!({ "seq": seq, "same": same, "nodes": nodes }), || {
@@ -76,7 +76,7 @@ pub(super) async fn run(context: &Context, client: &Client) -> Result<(), Failur
     }
 }
 
-/// Asks a member for the number of its newest record. The error says what is wrong with the member.
+/// Returns the sequence number of a member's latest record, or a description of its problem.
 async fn position(client: &Client, member: &Member) -> Result<u64, String> {
     let asked = async { client.only(&member.api)?.send(get("digest")).await?.read::<Digest>() };
     // The last poll may be out of date, so it only decides how long to wait.
@@ -92,13 +92,13 @@ fn get(what: &str) -> Request {
     Request::get(["journal", what]).query("consistency", "stale")
 }
 
-/// Adds to `node` what a member finds in its files, and its digest at `seq`.
+/// Has a member verify its files, and stores the result and its digest at `seq` in `node`.
 async fn examine(client: &Client, member: &Member, seq: u64, node: &mut Finding) -> Result<(), ClientError> {
     let client = client.only(&member.api)?;
     let mut request = Some(get("checksums"));
     while let Some(next) = request {
         let found: Checksums = match client.send(next).await {
-            // Versions 0.1 and 0.2 do not verify their files. They take the word for the number of a record.
+            // Versions 0.1 and 0.2 lack this route, and reject `checksums` as an invalid record number.
             Err(ClientError::Refused { status: 400 | 404, .. }) if node.checked_bytes.is_none() => break,
             response => response?.read()?,
         };

@@ -1,4 +1,4 @@
-//! Output as comma-separated values, for spreadsheets: a line for each item, under the names of the API's fields.
+//! CSV output: one row per item, with the API's field names as the header.
 
 use quartermaster_api::csv::{BOM, quoted};
 use serde_json::Value;
@@ -6,12 +6,12 @@ use serde_json::Value;
 use super::list::in_list;
 use super::print::{Field, Kind};
 
-/// The items under a line of names.
+/// Formats the header and a row for each item.
 pub(super) fn csv(items: &[Value], columns: &[Field]) -> String {
     items.iter().fold(head(columns), |text, item| text + &row(item, columns))
 }
 
-/// The names of the columns: the last words of their pointers.
+/// Formats the header. A column is named after the last segment of its JSON pointer.
 fn head(columns: &[Field]) -> String {
     let name = |(_, at, kind): &Field| {
         let name = at.rsplit('/').next().unwrap_or_default();
@@ -21,7 +21,7 @@ fn head(columns: &[Field]) -> String {
     format!("{BOM}{}\n", names.join(","))
 }
 
-/// One item. Text is always in quotation marks, so that no other separator splits it.
+/// Formats one item. Text is always quoted, so that spreadsheets with another separator do not split it.
 pub(super) fn row(item: &Value, columns: &[Field]) -> String {
     let cells: Vec<String> = columns.iter().map(|(_, at, kind)| cell(item.pointer(at), *kind)).collect();
     cells.join(",") + "\n"
@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_spreadsheet_gets_numbers_as_numbers_and_runs_nothing() {
+    fn numbers_are_unquoted_and_formulas_are_escaped() {
         let columns: [Field; 5] = [
             ("NAME", "/name", Kind::Plain),
             ("QUOTA", "/terms/0/quota_bytes", Kind::Quota),

@@ -1,4 +1,4 @@
-//! Saves a download as `NAME.part`, which gets its name when it is whole and is removed otherwise.
+//! Saves a download as `NAME.part`, which is renamed when it is complete and removed otherwise.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -11,18 +11,18 @@ use quartermaster_replica::durable;
 use super::files::cannot_write;
 use super::{Failure, files, print};
 
-/// A file that does not have its name yet.
+/// An incomplete download.
 pub(super) struct Part {
     pub(super) path: PathBuf,
     name: PathBuf,
-    /// Locked, so that another command does not take it for the remains of a killed one.
+    /// Locked, so that another command does not mistake it for the leftover of a killed one.
     file: File,
 }
 
 impl Part {
     pub(super) fn create(name: &Path, mode: u32) -> Result<Part, Failure> {
         if name.exists() {
-            return Err(Failure::usage(format!("{} exists already", name.display())).hint("name a new file"));
+            return Err(Failure::usage(format!("{} already exists", name.display())).hint("choose another file name"));
         }
         let path = name.with_added_extension("part");
         let create = || {
@@ -35,7 +35,7 @@ impl Part {
         Ok(Part { path, name: name.to_owned(), file })
     }
 
-    /// Writes a download of about `expected` bytes to it. Returns the size.
+    /// Writes a download of about `expected` bytes to the file, and returns its actual size.
     pub(super) async fn fill(&mut self, expected: Option<u64>, mut download: Download) -> Result<u64, Failure> {
         let (bar, mut bytes) = (print::bar(expected.unwrap_or(u64::MAX), "saving"), 0);
         let failed = |error| cannot_write(&self.name, &error);
@@ -48,7 +48,7 @@ impl Part {
         self.file.sync_all().map(|()| bytes).map_err(failed)
     }
 
-    /// Gives it its name.
+    /// Renames the file to its final name.
     pub(super) fn keep(self) -> Result<(), Failure> {
         durable::rename(&self.path, &self.name).map_err(|error| cannot_write(&self.name, &error))
     }
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_part_of_a_killed_command_is_replaced() {
+    fn a_partial_file_is_replaced_only_if_it_is_unlocked() {
         let dir = tempfile::tempdir().expect("a directory");
         let name = dir.path().join("eu.backup");
         fs::write(dir.path().join("eu.backup.part"), "left").expect("written");

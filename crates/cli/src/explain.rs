@@ -1,4 +1,4 @@
-//! `journal explain`: why a record came out as it did.
+//! `journal explain`: shows why a record had its outcome.
 
 use quartermaster_api::api::refusal_messages::for_people;
 use quartermaster_api::fields::{name, pointer};
@@ -7,29 +7,29 @@ use quartermaster_client::{Client, Request};
 use serde_json::Value;
 
 use super::print::{self, Field, Kind};
-use super::{Context, Failure};
+use super::{Context, Failure, times};
 
 const RECORD: [Field; 10] = [
     ("Record", pointer!(JournalRecord.seq), Kind::Plain),
-    ("Time", pointer!(JournalRecord.time), Kind::Plain),
+    ("Time", pointer!(JournalRecord.time), Kind::ExactTime),
     ("Actor", pointer!(JournalRecord.actor), Kind::Plain),
     ("Address", pointer!(JournalRecord.origin, Origin.address), Kind::Plain),
     ("Reason", pointer!(JournalRecord.origin, Origin.reason), Kind::Plain),
     ("Command", pointer!(JournalRecord.command), Kind::Plain),
     ("Outcome", pointer!(JournalRecord.outcome), Kind::Plain),
-    ("Refusal", pointer!(JournalRecord.refusal, RecordedRefusal.message), Kind::Plain),
+    ("Refusal", pointer!(JournalRecord.refusal, RecordedRefusal.message), Kind::Message),
     ("Rule", pointer!(JournalRecord.explanation, Explanation.rule), Kind::Plain),
-    ("Note", pointer!(JournalRecord.explanation, Explanation.note), Kind::Plain),
+    ("Note", pointer!(JournalRecord.explanation, Explanation.note), Kind::Message),
 ];
-/// The columns that name a row come first, in this order.
+/// The columns that identify a row. They come first, in this order.
 const NAMING: [&str; 10] = ["seat", "license", "slave", "pool", "stack", "user", "role", "type", "key", "node"];
 
 pub(super) async fn run(context: &Context, client: &Client, seq: u64) -> Result<(), Failure> {
     let reply = client.send(Request::get(["journal".to_owned(), seq.to_string()]).query("explain", true)).await?;
     let JournalRecord { explanation, refusal, .. } = reply.read()?;
     let Some(explanation) = explanation else {
-        let failure = Failure::failed(format!("the version of {} cannot explain records", reply.node));
-        return Err(failure.hint("upgrade it, or name another node in --addr"));
+        let failure = Failure::failed(format!("node {} is too old to explain records", reply.node));
+        return Err(failure.hint("upgrade the node, or select another one with --addr"));
     };
     let record = reply.json()?;
     let mut worded = record.clone();
@@ -43,13 +43,14 @@ pub(super) async fn run(context: &Context, client: &Client, seq: u64) -> Result<
 fn text(explanation: &Explanation) -> String {
     let width = explanation.numbers.keys().map(|name| words(name).len()).max().unwrap_or_default();
     let number = |(name, value): (&String, &u64)| format!("{:width$}  {}\n", words(name), cell(name, &(*value).into()));
-    let sentences = |all: &[String]| all.iter().map(|one| print::plain(one) + "\n").collect::<String>();
+    let sentences =
+        |all: &[String]| all.iter().map(|one| print::plain(&times::in_text(one)) + "\n").collect::<String>();
     let mut text = section("Numbers", &explanation.numbers.iter().map(number).collect::<String>());
     for (name, rows) in &explanation.then {
-        text += &section(&format!("Then: {}", words(name)), &table(rows));
+        text += &section(&format!("At that time: {}", words(name)), &table(rows));
     }
     text += &section("It would have passed if", &sentences(&explanation.would_pass_if));
-    text + &section("Since", &sentences(&explanation.since))
+    text + &section("Since then", &sentences(&explanation.since))
 }
 
 fn section(title: &str, body: &str) -> String {
@@ -69,7 +70,7 @@ fn fields(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
     object.as_object().into_iter().flatten()
 }
 
-/// A field's name for people. Its unit is shown with the value.
+/// Converts a field name to a heading. The unit is dropped, because it is shown with the value.
 fn words(name: &str) -> String {
     print::plain(name.trim_end_matches("_bytes").trim_end_matches("_ms")).replace('_', " ")
 }
@@ -79,7 +80,10 @@ fn cell(name: &str, value: &Value) -> String {
         Some("bytes") => Kind::Bytes,
         Some("ms") if *value != 0 => Kind::Span,
         Some("license") => Kind::Short,
-        _other => Kind::Plain,
+        Some("label" | "client" | "name") => Kind::Plain,
+        _ if NAMING.contains(&name) => Kind::Plain,
+        // A value that is not a time is left unchanged.
+        _other => Kind::ExactTime,
     };
     print::cell(Some(value), kind)
 }

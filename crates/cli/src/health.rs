@@ -1,4 +1,4 @@
-//! `health`: probes for containers and monitoring; no credentials, no other program needed.
+//! `health`: liveness and readiness probes that need neither credentials nor an HTTP client such as curl.
 
 use clap::Subcommand;
 use quartermaster_client::{ClientError, Request};
@@ -13,9 +13,9 @@ Examples:
 #[derive(Debug, Subcommand)]
 #[command(before_help = EXAMPLES)]
 pub(super) enum HealthCommand {
-    /// Check that the process is alive; exit code 0 if so
+    /// Check that the node's process is alive; exits with 0 if it is
     Livez,
-    /// Check that the node serves requests; exit code 0 if so, 5 if not
+    /// Check that the node is ready to serve requests; exits with 5 if it is not
     Readyz,
 }
 
@@ -33,7 +33,7 @@ impl HealthCommand {
             }
             Err(error @ ClientError::NotServed { .. }) => {
                 let failure = Failure::from(error);
-                Err(Failure { exit: Exit::Unhealthy, ..failure }.hint("the node says why in its log"))
+                Err(Failure { exit: Exit::Unhealthy, ..failure }.hint("see the node's log for the cause"))
             }
             Err(error) => Err(error.into()),
         }

@@ -1,4 +1,4 @@
-//! `journal`: shows all commands in order, and verifies that nobody changed them.
+//! `journal`: lists the recorded commands and verifies that they have not been altered.
 
 use std::path::{Path, PathBuf};
 
@@ -31,69 +31,69 @@ const PAGE: usize = 500;
 #[derive(Debug, Subcommand)]
 #[command(before_help = EXAMPLES)]
 pub(super) enum JournalCommand {
-    /// Show the newest records that fit, or all after a position; JSON is one record a line
+    /// List the latest records; JSON output has one record per line
     #[command(visible_alias = "ls", aliases = ["list"])]
     Tail {
-        /// All records after this position, the oldest first
+        /// List all records after this sequence number, oldest first
         #[arg(long, value_name = "SEQ")]
         after: Option<u64>,
-        /// The newest records before this position
+        /// List the latest records before this sequence number
         #[arg(long, value_name = "SEQ", conflicts_with_all = ["after", "follow"])]
         before: Option<u64>,
-        /// How many of the newest, without --after
+        /// Number of records to list; ignored with --after
         #[arg(short = 'n', long, default_value_t = 20)]
         lines: u64,
         /// Keep printing new records
         #[arg(short, long)]
         follow: bool,
-        /// Only from this date or time on, such as 2026-11-30T08:00, in the cluster's zone
+        /// Only list records from this date or time on, such as 2026-11-30T08:00 (cluster time zone)
         #[arg(long, value_name = "TIME")]
         from: Option<String>,
-        /// Only up to and including this date or time
+        /// Only list records up to and including this date or time
         #[arg(long, value_name = "TIME", conflicts_with = "follow")]
         to: Option<String>,
-        /// Only what is about the pool, license, slave, user or seat type with this name
+        /// Only list records about the pool, license, slave, user or seat type with this name
         #[arg(long, value_name = "NAME")]
         object: Option<String>,
-        /// Leave out usage reports, heartbeats and other bulk records
+        /// Omit usage reports, heartbeats and other high-volume records
         #[arg(long)]
         audit: bool,
-        /// Only this command, such as install_license
+        /// Only list records of this command, such as install_license
         #[arg(long)]
         kind: Option<String>,
-        /// Only what this user did; `system` for the cluster itself
+        /// Only list records of this user; use `system` for the cluster itself
         #[arg(long, value_name = "USER")]
         actor: Option<String>,
-        /// Only this outcome: done, refused or repeated
+        /// Only list records with this outcome: done, refused or repeated
         #[arg(long)]
         outcome: Option<String>,
     },
-    /// Say why a record came out as it did: the rule, its numbers, who held what, what would have made it pass
+    /// Explain a record's outcome: the rule that applied and the state at the time
     Explain {
-        /// Its position
+        /// Sequence number of the record
         seq: u64,
     },
-    /// Show one record
+    /// Show a record as JSON
     Show {
-        /// Its position
+        /// Sequence number of the record
         seq: u64,
     },
-    /// Check that all nodes have the same journal and no damaged file, or recompute the hash chains of a stopped node (offline)
+    /// Check that all nodes have the same journal and no damaged files
     Verify {
-        /// A stopped node's data directory
+        /// Recompute the hash chains in this data directory of a stopped node instead (offline)
         #[arg(long, value_name = "DIR")]
         data_dir: Option<PathBuf>,
-        /// A signed position: check that the records up to it are still the same; exit code 6 if not
+        /// Check that the records up to this signed checkpoint are unchanged; exits with 6 otherwise
         #[arg(long, value_name = "FILE")]
         checkpoint: Option<PathBuf>,
     },
-    /// Print a signed position; whoever keeps it can tell later whether history was rewritten
+    /// Print a signed checkpoint, which can later prove that history was not rewritten
     Checkpoint,
 }
 
 const COLUMNS: [Field; 7] = [
     ("SEQ", pointer!(JournalRecord.seq), Kind::Plain),
-    ("TIME", pointer!(JournalRecord.time), Kind::Plain),
+    ("TIME", pointer!(JournalRecord.time), Kind::ExactTime),
     ("ACTOR", pointer!(JournalRecord.actor), Kind::Plain),
     ("COMMAND", pointer!(JournalRecord.command), Kind::Plain),
     ("OUTCOME", pointer!(JournalRecord.outcome), Kind::Plain),
@@ -160,7 +160,7 @@ async fn applied(client: &Client) -> Result<u64, Failure> {
     Ok(client.cluster().await?.applied_seq)
 }
 
-/// Prints records as they arrive, under one header.
+/// Prints records as they arrive, with a single header.
 struct Printer<'a> {
     context: &'a Context,
     needs_header: bool,
@@ -179,7 +179,7 @@ impl Printer<'_> {
         })
     }
 
-    /// Prints what comes after the journal's position; with `follow`, also what will come.
+    /// Prints the records after the journal's position. With `follow`, keeps waiting for new ones.
     async fn tail(&mut self, mut journal: Journal, follow: bool) -> Result<(), Failure> {
         loop {
             let records = if follow { journal.next().await? } else { journal.page().await? };
@@ -190,26 +190,28 @@ impl Printer<'_> {
         }
     }
 
-    /// Prints the newest records before a position that fit, and says so if the search ended before it had them all.
+    /// Prints the latest matching records before `before`, and a note if the search stopped early.
     async fn newest(&mut self, journal: &mut Journal, before: u64, lines: u64) -> Result<(), Failure> {
         let count = usize::try_from(lines).unwrap_or(usize::MAX);
         let Newest { records, searched_to, .. } = journal.newest(before, count).await?;
         self.print(&records)?;
         if records.is_empty() {
-            self.context
-                .out
-                .say("no such record; `quartermaster journal tail` shows which kinds and outcomes there are");
+            self.context.out.say(
+                "no matching records found; run `quartermaster journal tail` to see examples of commands and outcomes",
+            );
         }
         if records.len() < count && searched_to > 1 {
-            self.context.out.say(&format!("searched back to record {searched_to}; go on with --before {searched_to}"));
+            self.context
+                .out
+                .say(&format!("searched back to record {searched_to}; continue with --before {searched_to}"));
         }
         Ok(())
     }
 }
 
-/// A record in columns of fixed width, because the width of later records is not known yet.
+/// Formats a record in fixed-width columns, because the widths of later records are not yet known.
 fn record_row(record: &Value, with_header: bool) -> String {
-    const WIDTHS: [usize; 6] = [8, 20, 12, 18, 8, 0];
+    const WIDTHS: [usize; 6] = [8, 24, 12, 18, 8, 0];
     let row = |cells: Vec<String>| {
         let cells = cells.iter().zip(WIDTHS).map(|(cell, width)| format!("{cell:width$}"));
         let line = cells.collect::<Vec<_>>().join("  ");
@@ -221,10 +223,7 @@ fn record_row(record: &Value, with_header: bool) -> String {
     let columns = COLUMNS.iter().filter(|(.., kind)| *kind != Kind::Short);
     let head =
         if with_header { row(columns.clone().map(|(head, ..)| (*head).to_owned()).collect()) } else { String::new() };
-    let mut cells: Vec<String> = columns.map(|(_, at, kind)| print::cell(record.pointer(at), *kind)).collect();
-    if let Some((whole_seconds, _)) = cells[1].split_once('.') {
-        cells[1] = format!("{whole_seconds}Z");
-    }
+    let cells: Vec<String> = columns.map(|(_, at, kind)| print::cell(record.pointer(at), *kind)).collect();
     head + &row(cells)
 }
 
@@ -251,6 +250,8 @@ fn recompute(context: &Context, data_dir: &Path) -> Result<(), Failure> {
     ];
     context.out.one(&output, &FIELDS)?;
     let seq = verified.seq;
-    context.out.say(&format!("both hash chains are valid; other nodes must have the same digest at record {seq}"));
+    context
+        .out
+        .say(&format!("both hash chains are valid; the other nodes should have the same digest at record {seq}"));
     Ok(())
 }

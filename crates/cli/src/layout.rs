@@ -1,64 +1,69 @@
-//! Lays out tables and labelled lines. On a terminal they fit its width; in a pipe nothing is wrapped or left out.
+//! Lays out tables and labeled lines. Output to a terminal fits its width; piped output is never wrapped or truncated.
 
 use comfy_table::{CellAlignment, ColumnConstraint, ContentArrangement, Table, Width, presets};
-use quartermaster_client::types::Timestamp;
+use quartermaster_client::types::Date;
 
-/// Blanks between two columns.
+/// Number of spaces between columns.
 const GAP: usize = 2;
-/// The longest word that is never broken: a GUID.
-const WORD: usize = 36;
-/// A column of sentences gets at least this width.
-const SENTENCE: usize = 16;
+/// Maximum length of a word that is never broken, which is that of a GUID.
+const MAX_WORD_CHARS: usize = 36;
+/// Minimum width of a column of wrapped text.
+const MIN_TEXT_WIDTH: usize = 16;
 
-/// The width of the terminal that standard output is.
+/// Returns the width of the terminal, or `None` if standard output is not a terminal.
 pub(super) fn terminal_width() -> Option<usize> {
     let size = rustix::termios::tcgetwinsize(std::io::stdout()).ok()?;
     Some(usize::from(size.ws_col)).filter(|columns| *columns > 0)
 }
 
-/// A table of `rows` under `heads`. The columns in `right` hold numbers and are aligned to the right.
+/// Formats a table, right-aligning the columns whose indexes are in `right`. Returns an empty string for no rows.
 pub(super) fn grid(heads: &[&str], rows: Vec<Vec<String>>, right: &[usize]) -> String {
-    grid_within(terminal_width(), heads, rows, right)
+    if rows.is_empty() { String::new() } else { grid_within(terminal_width(), heads, rows, right) }
 }
 
-/// A table that is too wide gets times without seconds, then wrapped cells, and at last loses columns from its end.
+/// Fits a table into `width` by wrapping cells and, if that is not enough, by dropping the last columns.
 fn grid_within(width: Option<usize>, heads: &[&str], mut rows: Vec<Vec<String>>, right: &[usize]) -> String {
     let whole = render(heads, &rows, right, &[]);
     let Some(width) = width.filter(|width| whole.lines().any(|line| line.chars().count() > *width)) else {
         return whole;
     };
-    for cell in rows.iter_mut().flatten().filter(|cell| cell.parse::<Timestamp>().is_ok() && cell.ends_with('Z')) {
-        *cell = cell.chars().take("2026-12-31T23:59".len()).chain(['Z']).collect();
-    }
+    // Allow comma-separated lists to wrap.
     for list in rows.iter_mut().flatten().filter(|cell| !cell.contains(' ')) {
         *list = list.replace(',', ", ");
     }
     let widths = fit(heads, &rows, width);
-    let (shown, hidden) = heads.split_at(widths.len());
-    rows.iter_mut().for_each(|row| row.truncate(shown.len()));
-    let table = render(shown, &rows, right, &widths);
+    let (visible, hidden) = heads.split_at(widths.len());
+    rows.iter_mut().for_each(|row| row.truncate(visible.len()));
+    let table = render(visible, &rows, right, &widths);
     if hidden.is_empty() {
         return table;
     }
-    table + &wrap(&format!("(no room for {}; | less -S shows all)", hidden.join(", ")), width).join("\n") + "\n"
+    table
+        + &wrap(&format!("(hidden columns: {}; pipe to less -S to see all)", hidden.join(", ")), width).join("\n")
+        + "\n"
 }
 
-/// The widths of the first columns, as many as fit.
+/// Returns the widths of as many leading columns as fit into `width`.
 fn fit(heads: &[&str], rows: &[Vec<String>], width: usize) -> Vec<usize> {
     let length = |text: &str| text.chars().count();
+    // A cell that starts with a date is a time, which must stay on one line.
+    let longest_word = |cell: &str| match cell.split(' ').next().map(str::parse::<Date>) {
+        Some(Ok(_)) => length(cell),
+        _ => cell.split(' ').map(length).max().unwrap_or_default(),
+    };
     let (mut columns, mut used) = (Vec::new(), 0);
     for (at, head) in heads.iter().enumerate() {
         let cells = || rows.iter().filter_map(|row| row.get(at)).map(String::as_str);
         let widest = cells().map(length).max().unwrap_or_default();
-        let word = cells().chain([*head]).flat_map(|cell| cell.split(' ')).map(length).max().unwrap_or_default();
-        let least = word.min(WORD).max(widest.min(SENTENCE)).min(width).max(1);
+        let word = cells().chain([*head]).map(longest_word).max().unwrap_or_default();
+        let least = word.min(MAX_WORD_CHARS).max(widest.min(MIN_TEXT_WIDTH)).min(width).max(1);
         if at > 0 && used + least > width {
             break;
         }
         used += least + GAP;
         columns.push((least, widest.max(length(head))));
     }
-    // the column that lacks least is served first
+    // Widen the columns that need the least extra space first, so that as few as possible wrap.
     let mut spare = (width + GAP).saturating_sub(used);
     let mut order: Vec<&mut (usize, usize)> = columns.iter_mut().collect();
     order.sort_by_key(|(least, wanted)| wanted.saturating_sub(*least));
@@ -85,10 +90,11 @@ fn render(heads: &[&str], rows: &[Vec<String>], right: &[usize], widths: &[usize
     table.lines().map(|line| format!("{}\n", line.trim_end())).collect()
 }
 
-/// A text behind a label of this width. A text of several lines, and a command, are there to be copied: they stay whole.
+/// Formats a label and its text. Commands and multi-line text are not wrapped, because users copy them.
 pub(super) fn labelled(label: &str, label_width: usize, text: &str) -> String {
     let room = terminal_width().filter(|_| !text.contains('\n') && !text.starts_with("quartermaster "));
-    let lines = wrap(text, room.map_or(usize::MAX, |width| width.saturating_sub(label_width + GAP).max(SENTENCE)));
+    let lines =
+        wrap(text, room.map_or(usize::MAX, |width| width.saturating_sub(label_width + GAP).max(MIN_TEXT_WIDTH)));
     let labels = std::iter::once(label).chain(std::iter::repeat(""));
     labels
         .zip(lines)
@@ -96,7 +102,7 @@ pub(super) fn labelled(label: &str, label_width: usize, text: &str) -> String {
         .collect()
 }
 
-/// Breaks a text after blanks and commas. A longer word gets a line of its own.
+/// Wraps text after spaces and commas. A word longer than `width` gets its own line.
 fn wrap(text: &str, width: usize) -> Vec<String> {
     let (mut lines, mut line, mut used) = (Vec::new(), String::new(), 0);
     for word in text.split_inclusive([' ', ',']) {
@@ -118,7 +124,7 @@ mod tests {
     const GUID: &str = "6a4d2a0c-1111-2222-3333-444455556666";
 
     fn table(width: Option<usize>) -> String {
-        let row = [GUID, "2026-12-26T02:31:23.123Z", "a sentence that is longer than its column may be", "19.5 GB"];
+        let row = [GUID, "2026-12-26 02:31 CET", "a sentence that is longer than its column may be", "19.5 GB"];
         grid_within(width, &["GUID", "LAST REPORT", "TEXT", "USED TODAY"], vec![row.map(str::to_owned).into()], &[3])
     }
 
@@ -127,9 +133,9 @@ mod tests {
         for width in 36..140 {
             let text = table(Some(width));
             assert!(text.lines().all(|line| line.chars().count() <= width) && text.contains(GUID), "{width}:\n{text}");
-            assert!(text.contains("19.5 GB") != text.contains("no room"), "{width}:\n{text}");
+            assert!(text.contains("19.5 GB") != text.contains("hidden columns"), "{width}:\n{text}");
         }
-        assert!(table(Some(100)).contains("  2026-12-26T02:31Z  "));
+        assert!(table(Some(100)).contains("  2026-12-26 02:31 CET  "));
     }
 
     #[test]
@@ -139,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_breaks_after_blanks_and_commas() {
+    fn text_wraps_after_spaces_and_commas() {
         assert_eq!(wrap("one two,three fourteen", 8), ["one two,", "three", "fourteen"]);
     }
 }

@@ -1,5 +1,5 @@
-//! The command line, with one file per command. Data goes to standard output, messages to standard error, and the exit
-//! code gives the result.
+//! The command-line interface, with one module per command. Data goes to standard output, messages go to standard
+//! error, and the exit code reports the result.
 
 mod agent;
 mod ask;
@@ -19,6 +19,7 @@ mod explain;
 mod files;
 mod group;
 mod health;
+mod help;
 mod hint;
 mod journal;
 mod key;
@@ -51,6 +52,7 @@ mod slave;
 mod source;
 mod stack;
 mod status;
+mod times;
 mod token;
 mod toml_file;
 mod usage;
@@ -63,6 +65,7 @@ mod tests;
 
 use std::process::ExitCode;
 
+use clap::error::ErrorKind;
 use clap::{CommandFactory as _, Parser, Subcommand};
 use connect::ClientOptions;
 pub use exit::{Exit, Failure};
@@ -71,23 +74,25 @@ use quartermaster_api::build_info;
 use quartermaster_server::config::Manual;
 use response::Response;
 
+/// Returns the end of the top-level help. Commands without examples of their own take theirs from here.
+fn after_help() -> String {
+    format!("{EXAMPLES}\n\n{}\n\nSee `quartermaster <COMMAND> --help` for more about a command.", exit::TABLE)
+}
+
 const EXAMPLES: &str = "\
 Examples:
   quartermaster serve --dev
-  quartermaster license keygen --out issuer.pem
-  quartermaster license sign --key issuer.pem --claims claims.toml --out acme.lic
   quartermaster login --addr https://n1:8089 --ca ca.pem --user admin
-  quartermaster key trust issuer.pem.pub --label 'our issuer'
   quartermaster license add acme.lic
   quartermaster status";
 
-/// A high-availability license master: any node answers.
+/// A high-availability license server for usage quotas and floating seats.
 #[derive(Debug, Parser)]
-#[command(name = "quartermaster", version, long_version = build_info::LONG_VERSION, before_help = EXAMPLES, after_help = exit::TABLE, propagate_version = true)]
+#[command(name = "quartermaster", version, long_version = build_info::LONG_VERSION, after_help = after_help(), propagate_version = true)]
 pub struct Cli {
     #[command(flatten)]
     client: ClientOptions,
-    /// Output format; JSON is stable and meant for programs
+    /// Output format; use json or csv in scripts
     #[arg(short, long, global = true, env = "QUARTERMASTER_OUTPUT", value_name = "FORMAT", default_value = "table")]
     output: Format,
     #[command(subcommand)]
@@ -98,95 +103,102 @@ pub struct Cli {
 enum Command {
     /// Run a node
     Serve(Box<serve::Serve>),
-    /// Measure what is appended to files, and watch other license servers
+    /// Measure and report the growth of log files, and monitor other license servers
     Agent(Box<agent::AgentCommand>),
-    /// Show what needs attention; exit code 0 if the cluster is healthy, 5 if not
+    /// Show the cluster's health and what needs attention
     Status(status::Status),
-    /// Create, join and change a cluster
+    /// Create a cluster and manage its nodes
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
-    /// Save everything that the cluster holds, and check what was saved
+    /// Save and verify backups
     #[command(subcommand)]
     Backup(backup::BackupCommand),
-    /// Licenses, and the issuer that signs them offline
+    /// Sign, install and manage licenses
     #[command(subcommand)]
     License(license::LicenseCommand),
-    /// Issuer keys that the cluster trusts to sign licenses
+    /// Manage the issuer keys that are trusted to sign licenses
     #[command(subcommand)]
     Key(key::KeyCommand),
-    /// License groups
+    /// List license groups and choose the active one
     #[command(subcommand)]
     Group(group::GroupCommand),
-    /// Stacks: the sum of all licenses of one kind
+    /// Show stacks, which add up the quotas of licenses of the same kind
     #[command(subcommand)]
     Stack(stack::StackCommand),
-    /// Pools: shares of a stack's volume
+    /// Manage pools, which divide a stack's daily quota
     #[command(subcommand)]
     Pool(pool::PoolCommand),
-    /// Slaves: the instances that report usage
+    /// Manage slaves, the instances that report usage
     #[command(subcommand)]
     Slave(slave::SlaveCommand),
-    /// Sources: other license servers that an agent watches
+    /// Show the other license servers that agents monitor
     #[command(subcommand)]
     Source(source::SourceCommand),
-    /// Floating seats: take, return, queue for, reserve and borrow them
+    /// Take, return, reserve and borrow floating seats
     #[command(subcommand)]
     Seat(seat::SeatCommand),
-    /// Report usage, and show its history
+    /// Report usage and show its history
     #[command(subcommand)]
     Usage(usage::UsageCommand),
-    /// Messages: current warnings and violations
+    /// List current warnings and violations
     #[command(subcommand)]
     Message(message::MessageCommand),
-    /// Users
+    /// Manage users
     #[command(subcommand)]
     User(user::UserCommand),
-    /// Groups of users
+    /// Manage groups of users
     #[command(subcommand)]
     UserGroup(user_group::UserGroupCommand),
-    /// Roles: named sets of rights
+    /// Manage roles, which are named sets of permissions
     #[command(subcommand)]
     Role(role::RoleCommand),
-    /// API tokens, for machines
+    /// Manage API tokens
     #[command(subcommand)]
     Token(token::TokenCommand),
-    /// Sign in, and store addresses, CA and token for the commands that follow
+    /// Sign in to a cluster and save the login for later commands
     Login(login::Login),
-    /// Sign out: revoke the stored token
+    /// Sign out and revoke the saved token
+    #[command(after_help = "Examples:\n  quartermaster logout")]
     Logout,
-    /// Switch between the clusters that you have signed in to
+    /// Show the current user and their permissions
+    #[command(after_help = "Examples:\n  quartermaster whoami")]
+    Whoami,
+    /// Switch between saved logins
     #[command(subcommand)]
     Context(login::ContextCommand),
-    /// Keep keys, licenses, settings, users, pools and seat rules in one file
+    /// Export the cluster's configuration to a file, or apply one
     #[command(subcommand)]
     Config(config::ConfigCommand),
-    /// Settings of the whole cluster
+    /// Show and change cluster-wide settings
     #[command(subcommand)]
     Settings(settings::SettingsCommand),
-    /// The tamper-evident journal of all commands
+    /// Read and verify the tamper-evident journal of all changes
     #[command(subcommand)]
     Journal(journal::JournalCommand),
-    /// True-up reports: what was owned and used, signed
+    /// Create and verify signed true-up reports of licenses and usage
     #[command(subcommand)]
     Report(report::ReportCommand),
-    /// Measure one node under load
+    /// Benchmark a node
+    #[command(hide = true)]
     Bench(bench::command::Bench),
-    /// Probes for containers and monitoring
+    /// Check whether a node is alive or ready
     #[command(subcommand)]
     Health(health::HealthCommand),
-    /// Print completions for a shell
+    /// Print a shell completion script
+    #[command(after_help = "Examples:\n  quartermaster completion bash > /etc/bash_completion.d/quartermaster")]
     Completion {
-        /// The shell
+        /// Shell to generate the script for
         shell: clap_complete::Shell,
     },
-    /// Write the manual pages
+    /// Generate man pages
     Man(man::ManPages),
-    /// Print the program's name and version, and what it was built from
+    /// Print version and build information
+    #[command(after_help = "Examples:\n  quartermaster version -o json")]
     Version,
 }
 
 impl Command {
-    /// Whether the API's dry run shows all that it would change.
+    /// True if the command supports `--dry-run`, which requires that all its effects go through the API.
     const fn can_preview(&self) -> bool {
         use cluster::ClusterCommand as Cluster;
         use license::LicenseCommand as License;
@@ -213,7 +225,7 @@ impl Command {
         )
     }
 
-    /// Whether a stored login applies. Services, probes and what works offline must not depend on who starts them.
+    /// True if the command uses a saved login. Services, probes and offline commands must not depend on who runs them.
     const fn takes_context(&self) -> bool {
         use backup::BackupCommand as Backup;
         use cluster::ClusterCommand as Cluster;
@@ -243,25 +255,34 @@ impl Command {
     }
 }
 
-/// What all commands share.
+/// The options that all commands share.
 struct Context {
     client: ClientOptions,
     out: Output,
 }
 
 impl Cli {
-    /// Runs the command that the program's arguments name. A node that it starts serves `manual`.
+    /// Parses the program's arguments and runs the command. `serve` makes `manual` available in the console.
     #[must_use]
     pub fn main(manual: Manual) -> ExitCode {
         let cli = match Cli::try_parse() {
             Ok(cli) => cli,
+            Err(error) if is_help(&error) => {
+                let help = help::for_terminal().try_get_matches().err().unwrap_or(error);
+                help.exit()
+            }
             Err(error) if error.use_stderr() && is_seat_run() => {
                 drop(error.print());
                 return ExitCode::from(seat::run::FAILED);
             }
             Err(error) => error.exit(),
         };
+        if cli.output == Format::Table && !matches!(cli.command, Command::Serve(_) | Command::Agent(_)) {
+            times::enable();
+        }
         if let Command::Seat(seat::SeatCommand::Run(run)) = &cli.command {
+            // Requesting the time zone would delay heartbeats and signals.
+            times::skip_lookup();
             return match cli.client.with_context(false) {
                 Ok(client) => run.run(&Context { client, out: Output::new(cli.output) }),
                 Err(failure) => {
@@ -272,6 +293,9 @@ impl Cli {
         }
         cli.run(manual).map_or_else(
             |failure| {
+                if matches!(failure.exit, Exit::NotAllowed | Exit::NoNode) {
+                    times::skip_lookup();
+                }
                 failure.print();
                 ExitCode::from(failure.exit)
             },
@@ -279,10 +303,7 @@ impl Cli {
         )
     }
 
-    /// Runs the command.
-    ///
-    /// # Errors
-    /// When the command fails. The failure has the exit code.
+    /// Runs the command. A failure carries the exit code.
     fn run(self, manual: Manual) -> Result<(), Failure> {
         let Cli { client, output, command } = self;
         if client.looks_back() {
@@ -290,9 +311,9 @@ impl Cli {
         }
         if client.is_dry_run() {
             if !command.can_preview() {
-                return Err(Failure::usage("this command has no --dry-run"));
+                return Err(Failure::usage("this command does not support --dry-run"));
             }
-            print::say("dry run: nothing is changed; this is what would happen");
+            print::say("dry run: showing what would happen, without changing anything");
         }
         if let Command::Serve(serve) = command {
             return serve.run(manual);
@@ -303,7 +324,7 @@ impl Cli {
         if let Command::Agent(agent) = command {
             return agent.run(&context);
         }
-        // It has to leave the queue first.
+        // `seat take` handles Ctrl-C itself, because it must leave the queue before it exits.
         let handles_signals = matches!(command, Command::Seat(seat::SeatCommand::Take(_)));
         let runtime = runtime()?;
         let ended = runtime.block_on(async {
@@ -311,17 +332,22 @@ impl Cli {
                 result = past::run(command, &context) => result,
                 interrupted = tokio::signal::ctrl_c(), if !handles_signals => Err(match interrupted {
                     Ok(()) => Failure::interrupted(),
-                    Err(error) => Failure::failed(format!("signals cannot be received: {error}")),
+                    Err(error) => Failure::failed(format!("cannot install a signal handler: {error}")),
                 }),
             }
         });
-        // an interrupted command does not wait for its work
+        // Do not wait for the blocking tasks of an interrupted command.
         runtime.shutdown_background();
         ended.map_err(|failure| if is_login { failure } else { context.client.explain(failure) })
     }
 }
 
-/// Whether the arguments, valid or not, are those of `seat run`, which has exit codes of its own.
+/// True if clap responds to the arguments with a help text.
+fn is_help(error: &clap::Error) -> bool {
+    matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand)
+}
+
+/// True if the arguments, valid or not, invoke `seat run`, which has its own exit codes.
 fn is_seat_run() -> bool {
     let arguments: Vec<_> = std::env::args_os().collect();
     arguments.windows(2).any(|pair| pair == ["seat", "run"])
@@ -332,10 +358,10 @@ fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
     runtime.map_err(|error| Failure::failed(format!("cannot start the async runtime: {error}")))
 }
 
-/// Runs long work on a thread of its own, so that the command can be interrupted.
+/// Runs blocking work on another thread, so that the command can still be interrupted.
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T, Failure> + Send + 'static) -> Result<T, Failure> {
     let done = tokio::task::spawn_blocking(work).await;
-    done.unwrap_or_else(|error| Err(Failure::failed(format!("the work ended early: {error}"))))
+    done.unwrap_or_else(|error| Err(Failure::failed(format!("background task failed: {error}"))))
 }
 
 async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
@@ -360,6 +386,7 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
         Command::Token(command) => command.run(context).await,
         Command::Login(login) => login.run(context).await,
         Command::Logout => login::logout(context).await,
+        Command::Whoami => user::UserCommand::Whoami.run(context).await,
         Command::Context(command) => command.run(context),
         Command::Config(command) => command.run(context).await,
         Command::Settings(command) => command.run(context).await,
@@ -385,7 +412,7 @@ async fn dispatch(command: Command, context: &Context) -> Result<(), Failure> {
     }
 }
 
-/// The wall clock, for signing and display only. Replicated state never depends on it.
+/// Returns the wall-clock time, for signing and display only. Replicated state never depends on it.
 #[expect(clippy::disallowed_methods, reason = "an issuer has no cluster to ask for the time")]
 fn now() -> quartermaster_core::domain::time::Moment {
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Warnings about licenses of one seat type that allow a vendor's program different things.
+//! Warns when licenses for the same seat type have conflicting terms for a vendor's program.
 
 use quartermaster_client::types::{License, LicenseState, Term, Timestamp};
 
@@ -28,21 +28,21 @@ fn warning(lesser: &License, better: &License) -> Option<String> {
     let remove = format!("`quartermaster license remove {}`", shown(&lesser.id, Kind::Short));
     let Some((releases, borrow_ms)) = program(lesser) else {
         return Some(plain(&format!(
-            "warning: license {name} is not bound to a site, so programs refuse all seats of {product}, including those \
-             of {better_name}. Remove it: {remove}"
+            "warning: license {name} is not bound to a site, so programs will reject all seats of {product}, including \
+                 those of {better_name}; remove it with {remove}"
         )));
     };
     let missing = features(better).filter(|feature| !features(lesser).any(|other| other == *feature));
     let mut lacks: Vec<String> = missing.map(|feature| format!("the feature {feature}")).collect();
     let releases = releases.filter(|until| better_releases.is_none_or(|better| better > *until));
-    // Releases that are still to come make no difference yet.
+    // A cutoff date in the future does not exclude any release yet.
     let releases = releases.filter(|until| *until < better.starts.max(lesser.starts).max(better.created));
     lacks.extend(releases.map(|until| format!("releases after {}", until.0.date_naive())));
     lacks.extend((borrow_ms == 0 && better_borrow_ms > 0).then(|| "borrowing".to_owned()));
     (!lacks.is_empty()).then(|| {
         plain(&format!(
-            "warning: unlike {better_name}, license {name} does not cover {}. That limits each program that gets one of \
-             its seats of {product}. To avoid it, ask the vendor for equal terms, or run {remove}",
+            "warning: unlike {better_name}, license {name} does not cover {}. This restricts any program that is given \
+                 one of its seats of {product}. Ask the vendor for matching terms, or run {remove}",
             lacks.join(" or ")
         ))
     })

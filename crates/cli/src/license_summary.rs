@@ -1,15 +1,21 @@
-//! What a license grants, in a few words.
+//! Short descriptions of what a license grants.
 
 use quartermaster_client::types::{License, LicenseState, Term};
+use quartermaster_core::domain::license::Format;
+use quartermaster_core::signing::format_name;
 use quartermaster_types::duration;
 use quartermaster_types::quantity::{counted, human};
 
 use super::print::{Kind, grid, plain, say, shown};
+use super::times;
 
-/// What a license grants, and from when if it is not valid yet.
+/// Describes what a license grants, and when it starts if it is not yet valid.
 pub(super) fn summary(license: &License) -> String {
     let mut parts = grants(license);
-    parts.extend((license.state == LicenseState::NotYetValid).then(|| format!("valid only from {}", license.starts)));
+    parts.extend(
+        (license.state == LicenseState::NotYetValid)
+            .then(|| format!("valid only from {}", times::minutes(license.starts))),
+    );
     plain(&parts.join(", "))
 }
 
@@ -22,24 +28,26 @@ fn grants(license: &License) -> Vec<String> {
     }
 }
 
-/// Licenses for people.
+/// Formats a table of licenses.
 pub(super) fn table<'a>(licenses: impl Iterator<Item = &'a License>) -> String {
     let row = |license: &License| {
         let state = match license.state {
-            LicenseState::NotYetValid => format!("from {}", &license.starts.to_string()[.."2026-12-31".len()]),
+            LicenseState::NotYetValid => format!("from {}", times::minutes(license.starts)),
+            // `status` warns that no license is installed while there are only built-in ones.
+            LicenseState::Valid if license.format == format_name(Format::Builtin) => "built-in".to_owned(),
             _ => license.state.to_string(),
         };
         let (id, label) = (shown(&license.id, Kind::Short), shown(&license.label, Kind::Plain));
-        vec![id, label, state, shown(license.expires, Kind::Plain), plain(&grants(license).join(", "))]
+        vec![id, label, state, shown(license.expires, Kind::Time), plain(&grants(license).join(", "))]
     };
     grid(&["ID", "LABEL", "STATE", "EXPIRES", "GRANTS"], licenses.map(row).collect(), &[])
 }
 
-/// Says what terms grant, unless that is one volume, which the license's fields show.
+/// Prints what `terms` grant, unless they are only volumes, which the license's fields already show.
 pub(super) fn say_other_terms(terms: &[Term]) {
     let grants: Vec<String> = terms.iter().filter_map(grant).collect();
     if !grants.is_empty() && terms.iter().any(|term| !matches!(term, Term::Volume { .. })) {
-        say(&format!("it grants {}", plain(&grants.join(", "))));
+        say(&format!("this license grants {}", plain(&grants.join(", "))));
     }
 }
 
@@ -56,7 +64,7 @@ fn grant(term: &Term) -> Option<String> {
             let mut parts = vec![format!("at site {}", sites.join(" or "))];
             parts.extend(releases_until.map(|until| format!("releases until {}", until.0.date_naive())));
             parts.extend((*grace_ms > 0).then(|| format!("grace {}", duration::format(*grace_ms))));
-            parts.extend((*borrow_ms > 0).then(|| format!("borrows of {}", duration::format(*borrow_ms))));
+            parts.extend((*borrow_ms > 0).then(|| format!("borrowing for up to {}", duration::format(*borrow_ms))));
             parts.join(", ")
         }
         _ => return None,

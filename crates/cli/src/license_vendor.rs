@@ -1,4 +1,4 @@
-//! What `license inspect` and `license sign` make of a vendor's own license file.
+//! Handles third-party vendors' license files in `license inspect` and `license sign`.
 
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::time::Moment;
@@ -8,16 +8,17 @@ use quartermaster_core::signing::{LicenseError, format_name};
 use serde_json::{Value, json};
 
 use super::print::{self, Kind, grid, plain};
-use super::{Context, Failure};
+use super::{Context, Failure, times};
 
-/// Shows what it says. It ends as a refusal, because no cluster would take it.
+/// Prints the license's fields, then fails, because a cluster would not accept the license.
 pub(super) fn inspect(context: &Context, source: &str, license: &VendorLicense) -> Result<(), Failure> {
     let verdict = format!("unverified: a vendor's own license for {}", product(license.format));
     let output = json!({ "source": source, "format": format_name(license.format), "verdict": verdict, "fields": license.fields });
     context.out.either(&output, || {
-        let rows: Vec<_> = license.fields.iter().map(|(name, value)| vec![plain(name), shown(name, value)]).collect();
+        let rows: Vec<_> =
+            license.fields.iter().map(|(name, value)| vec![plain(name), format_field(name, value)]).collect();
         let terms = if rows.is_empty() {
-            "only its server can read its terms\n".to_owned()
+            "only the vendor's server can read this license's terms\n".to_owned()
         } else {
             grid(&["FIELD", "VALUE"], rows, &[])
         };
@@ -26,23 +27,23 @@ pub(super) fn inspect(context: &Context, source: &str, license: &VendorLicense) 
     Err(LicenseError::Vendor(license.format).into())
 }
 
-fn shown(name: &str, value: &Value) -> String {
+fn format_field(name: &str, value: &Value) -> String {
     match value.as_u64() {
-        Some(seconds) if name.ends_with("_time") => print::moment(Moment(seconds.saturating_mul(1_000))),
-        Some(ms) if name.ends_with("_in_millis") => print::moment(Moment(ms)),
+        Some(seconds) if name.ends_with("_time") => times::minutes(Moment(seconds.saturating_mul(1_000)).into()),
+        Some(ms) if name.ends_with("_in_millis") => times::minutes(Moment(ms).into()),
         _ => print::cell(Some(value), if name == "quota" { Kind::Bytes } else { Kind::Plain }),
     }
 }
 
-/// The claims in a file of claims, or in a vendor's license of this format.
+/// Parses a claims file, or extracts the claims from a vendor's license in the given format.
 pub(super) fn claims(text: &str, format: Format) -> Result<ClaimsFile, Failure> {
     let Some(license) = VendorLicense::recognize(text) else {
         return ClaimsFile::parse(text).map_err(|problem| Failure::usage(problem.to_string()));
     };
     let what = format!("this is a vendor's own license for {}", product(license.format));
     if license.fields.is_empty() {
-        let hint = "`quartermaster source check` shows them: write them into a file of claims";
-        return Err(Failure::usage(format!("{what}, and only its server can read its terms")).hint(hint));
+        let hint = "run `quartermaster source check` to see the terms, then write them to a claims file";
+        return Err(Failure::usage(format!("{what}, and only the vendor's server can read its terms")).hint(hint));
     }
     if license.format != format {
         return Err(
@@ -51,10 +52,7 @@ pub(super) fn claims(text: &str, format: Format) -> Result<ClaimsFile, Failure> 
     }
     let (claims, others) = license.claims();
     if !others.is_empty() {
-        print::say(&plain(&format!(
-            "warning: these fields mean nothing here, and are left out: {}",
-            others.join(", ")
-        )));
+        print::say(&plain(&format!("warning: ignoring unsupported fields: {}", others.join(", "))));
     }
     Ok(claims)
 }

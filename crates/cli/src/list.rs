@@ -1,10 +1,10 @@
-//! Lists of names in one argument: `a,b` are two, and `a\,b` is one with a comma.
+//! Parses comma-separated names in an argument: `a,b` is two names, and `a\,b` is one name that contains a comma.
 
-/// The names of one argument. An option that may be given several times has several of them.
+/// The names in one argument. A repeatable option has one such value per occurrence.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Names(Vec<String>);
 
-/// Splits an argument at its commas, except those behind a backslash.
+/// Splits an argument at unescaped commas.
 pub(super) fn names(text: &str) -> Result<Names, String> {
     let (mut names, mut name) = (Vec::new(), String::new());
     let mut letters = text.chars().peekable();
@@ -16,20 +16,20 @@ pub(super) fn names(text: &str) -> Result<Names, String> {
         }
     }
     names.push(name);
-    // blanks belong to a single name: an old one may have them
+    // A single name is not trimmed, because older versions allowed names with surrounding spaces.
     if names.len() > 1 {
         names.iter_mut().for_each(|name| *name = name.trim().to_owned());
     }
     names.retain(|name| !name.trim().is_empty());
-    if names.is_empty() { Err("a name is missing".to_owned()) } else { Ok(Names(names)) }
+    if names.is_empty() { Err("expected at least one name".to_owned()) } else { Ok(Names(names)) }
 }
 
-/// The names of all arguments.
+/// Returns the names in all arguments.
 pub(super) fn all(arguments: Vec<Names>) -> Vec<String> {
     arguments.into_iter().flat_map(|Names(names)| names).collect()
 }
 
-/// A name as a list has it.
+/// Escapes the commas in a name.
 pub(super) fn in_list(name: &str) -> String {
     name.replace(',', "\\,")
 }
@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_comma_separates_unless_a_backslash_is_before_it() {
+    fn names_are_split_at_unescaped_commas() {
         for (text, expected) in [
             ("a", &["a"][..]),
             ("a,b", &["a", "b"]),

@@ -1,18 +1,19 @@
-//! `man`: the manual pages, made of what `--help` shows.
+//! `man`: generates man pages from the help texts.
 
 use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use clap::{Args, CommandFactory as _};
+use clap::Args;
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, bold, roman};
 
-use super::{Cli, Context, Failure, files};
+use super::{Context, Failure, files, help};
 
 #[derive(Debug, Args)]
+#[command(after_help = "Examples:\n  quartermaster man --out-dir /usr/local/share/man/man1")]
 pub(super) struct ManPages {
-    /// Directory for the pages, one for each command; older ones are replaced
+    /// Output directory; existing pages are overwritten
     #[arg(long, value_name = "DIR")]
     out_dir: PathBuf,
 }
@@ -21,17 +22,15 @@ impl ManPages {
     pub(super) fn run(self, context: &Context) -> Result<(), Failure> {
         let dir = &self.out_dir;
         fs::create_dir_all(dir).map_err(|error| Failure::usage(format!("cannot create {}: {error}", dir.display())))?;
-        let mut program = Cli::command().disable_help_subcommand(true);
-        program.build();
-        let pages = write_pages(&program, dir)?;
-        context.out.say(&format!("{pages} pages are in {}", dir.display()));
+        let pages = write_pages(&help::for_man_pages(), dir)?;
+        context.out.say(&format!("wrote {pages} pages to {}", dir.display()));
         Ok(())
     }
 }
 
-/// Writes the pages of a command and of those below it; returns how many.
+/// Writes the pages of a command and its subcommands, and returns their number.
 fn write_pages(command: &clap::Command, dir: &Path) -> Result<usize, Failure> {
-    // without a date, which would change with each build
+    // The date is left blank to keep builds reproducible.
     let source = concat!("quartermaster ", env!("CARGO_PKG_VERSION"));
     let man = Man::new(command.clone()).date(" ").source(source).manual("Quartermaster");
     let mut page = Vec::new();
@@ -51,16 +50,14 @@ fn render(command: &clap::Command, man: &Man, page: &mut dyn Write) -> io::Resul
     }
     man.render_options_section(page)?;
     let mut more = Roff::new();
-    for help in [command.get_after_help(), command.get_before_help()].into_iter().flatten() {
-        add_text(&mut more, &help.to_string());
-    }
+    add_text(&mut more, &help::help_text(command));
     if command.get_name() != "quartermaster" {
-        more.control("SH", ["SEE ALSO"]).text([bold("quartermaster"), roman("(1), for the exit codes")]);
+        more.control("SH", ["SEE ALSO"]).text([bold("quartermaster"), roman("(1), for client options and exit codes")]);
     }
     more.to_writer(page)
 }
 
-/// Adds text as `--help` has it: a line that ends with a colon is a heading, and indented lines stay as they are.
+/// Converts help text to roff. A line that ends with a colon becomes a heading, and indented lines are kept verbatim.
 fn add_text(page: &mut Roff, text: &str) {
     let mut is_verbatim = false;
     for line in text.lines() {
@@ -83,6 +80,8 @@ fn add_text(page: &mut Roff, text: &str) {
 #[cfg(test)]
 mod tests {
     use clap::Parser as _;
+
+    use crate::Cli;
 
     use super::*;
 

@@ -1,22 +1,28 @@
-//! `message`: lists the cluster's current warnings.
+//! `message`: lists the cluster's current warnings and violations.
 
 use clap::Subcommand;
 use quartermaster_api::fields::pointer;
 use quartermaster_client::Request;
 use quartermaster_client::types::{Message, Page, Severity};
 
-use super::print::{Field, Kind, grid, plain};
+use super::print::{Field, Kind, grid, plain, shown};
 use super::{Context, Failure, Response};
 
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster message list
+  quartermaster message list --severity ERROR";
+
 #[derive(Debug, Subcommand)]
+#[command(after_help = EXAMPLES)]
 pub(super) enum MessageCommand {
     /// List current messages
     #[command(visible_alias = "ls")]
     List {
-        /// Only those of this severity: INFO (act today), WARN or ERROR
+        /// Only list messages of this severity: INFO (act today), WARN or ERROR
         #[arg(long)]
         severity: Option<String>,
-        /// Only those of this category
+        /// Only list messages of this category
         #[arg(long)]
         category: Option<String>,
     },
@@ -42,7 +48,8 @@ impl MessageCommand {
         if !context.out.is_table() {
             return context.out.list(&messages.json, &COLUMNS);
         }
-        context.out.text(&grid(&["URGENCY", "CATEGORY", "TEXT"], messages.items.iter().map(row).collect(), &[]))
+        let table = || grid(&["URGENCY", "CATEGORY", "TEXT"], messages.items.iter().map(row).collect(), &[]);
+        context.out.if_empty("no messages found").either(&messages.json, table)
     }
 }
 
@@ -52,5 +59,5 @@ fn row(message: &Message) -> Vec<String> {
         Severity::Info => "act today",
         _ => "warning",
     };
-    vec![urgency.to_owned(), plain(&message.category), plain(&message.text)]
+    vec![urgency.to_owned(), plain(&message.category), shown(&message.text, Kind::Message)]
 }

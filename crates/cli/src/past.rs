@@ -1,4 +1,4 @@
-//! `--at`: which commands can look back, and the status of a cluster as it was.
+//! `--at`: the commands that support as-of queries, and the cluster's status at an earlier time.
 
 use quartermaster_api::fields::pointer;
 use quartermaster_client::{Request, types};
@@ -28,7 +28,7 @@ const CLUSTER: [Field; 7] = [
     ("Id", pointer!(Cluster.cluster_id), Kind::Plain),
     ("Record", pointer!(Cluster.applied_seq), Kind::Plain),
     ("Digest", pointer!(Cluster.digest), Kind::Plain),
-    ("Time", pointer!(Cluster.time), Kind::Plain),
+    ("Time", pointer!(Cluster.time), Kind::ExactTime),
     ("Day", pointer!(Cluster.day), Kind::Plain),
     ("Active group", pointer!(Cluster.active_group), Kind::Plain),
 ];
@@ -44,10 +44,11 @@ const STACKS: [Field; 3] = [
     ("QUOTA", pointer!(Stack.quota_bytes), Kind::Bytes),
 ];
 
-/// Refuses a command that would change something, or ignore `--at`.
+/// Rejects a command that would make a change or ignore `--at`.
 pub(super) fn check(command: &Command) -> Result<(), Failure> {
     match command {
         Command::Status(_)
+        | Command::Whoami
         | Command::Stack(_)
         | Command::Message(_)
         | Command::Cluster(Cluster::Status | Cluster::Members)
@@ -70,11 +71,12 @@ pub(super) fn check(command: &Command) -> Result<(), Failure> {
         | Command::Journal(Journal::Tail { follow: false, .. } | Journal::Show { .. } | Journal::Explain { .. }) => {
             Ok(())
         }
-        _other => Err(Failure::usage("this command has no --at").hint("it goes with list, show, status and history")),
+        _other => Err(Failure::usage("this command does not support --at")
+            .hint("use --at with list, show, status and history commands")),
     }
 }
 
-/// Runs a command. With `--at`, says afterwards which moment its answer is of.
+/// Runs a command. With `--at`, also prints the record and time that the output refers to.
 pub(super) async fn run(command: Command, context: &Context) -> Result<(), Failure> {
     let done = match command {
         Command::Status(_) if context.client.looks_back() => status(context).await,
@@ -87,7 +89,7 @@ pub(super) async fn run(command: Command, context: &Context) -> Result<(), Failu
     done
 }
 
-/// The journal does not say whether the cluster was healthy, so neither does the exit code.
+/// Shows an earlier status. The journal does not record the cluster's health, so the exit code does not reflect it.
 async fn status(context: &Context) -> Result<(), Failure> {
     let client = context.client.connect()?;
     let cluster = client.send(stale("cluster")).await?.json()?;
@@ -107,7 +109,7 @@ async fn cluster(context: &Context) -> Result<(), Failure> {
     context.out.either(&cluster.json, || head + &members)
 }
 
-/// Like today's status, that of the past needs no quorum.
+/// Returns a stale read, which works without a quorum.
 fn stale(path: &str) -> Request {
     Request::get([path]).query("consistency", "stale")
 }

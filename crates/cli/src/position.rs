@@ -1,4 +1,4 @@
-//! Signed positions: `journal checkpoint` gets one, and `journal verify --checkpoint` holds a journal against it.
+//! Signed checkpoints: `journal checkpoint` prints one, and `journal verify --checkpoint` checks a journal against it.
 
 use std::path::Path;
 
@@ -14,13 +14,13 @@ use super::print::{self, Field, Kind};
 use super::report::TIMEOUT;
 use super::{Context, Failure, Response, blocking, files};
 
-/// Largest file that is read, in bytes: a certificate and a few lines.
-const POSITION_BYTES: usize = 64 << 10;
+/// Maximum size of a checkpoint file, which contains a certificate and a few lines.
+const MAX_POSITION_BYTES: usize = 64 << 10;
 
 const FIELDS: [Field; 5] = [
     ("Verdict", "/verdict", Kind::Plain),
     ("Cluster", "/cluster_id", Kind::Plain),
-    ("Signed", "/time", Kind::Plain),
+    ("Signed", "/time", Kind::ExactTime),
     ("Digest", "/digest", Kind::Plain),
     ("Checked", "/checked", Kind::Plain),
 ];
@@ -30,20 +30,20 @@ pub(super) async fn print(context: &Context, client: &Client) -> Result<(), Fail
     context.out.either(&signed.json, || signed.text.clone())
 }
 
-/// Reads a signed position, as text or as the JSON around it, and checks its signature.
+/// Reads a checkpoint in text or JSON form and verifies its signature.
 pub(super) fn read(file: &Path, authority: &str) -> Result<Position, Failure> {
-    let text = files::read_text(file, POSITION_BYTES)?;
+    let text = files::read_text(file, MAX_POSITION_BYTES)?;
     let json: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
     Position::verify(json[name!(SignedPosition.text)].as_str().unwrap_or(&text), authority)
         .map_err(|why| refused(file, why))
 }
 
-/// The failure for a file that proves nothing. The reason may quote from it.
+/// Returns the failure for a file that does not verify. The reason is sanitized, because it may quote the file.
 pub(super) fn refused(file: &Path, why: impl ToString) -> Failure {
     Failure::refused(format!("{}: {}", file.display(), print::plain(&why.to_string())))
 }
 
-/// Holds the journal of the cluster, or of a stopped node, against a signed position.
+/// Checks the journal of the cluster, or of a stopped node, against a checkpoint.
 pub(super) async fn verify(context: &Context, file: &Path, data_dir: Option<&Path>) -> Result<(), Failure> {
     let position = read(file, &context.client.authority()?)?;
     let seq = position.seq;
@@ -52,7 +52,8 @@ pub(super) async fn verify(context: &Context, file: &Path, data_dir: Option<&Pat
         None => in_cluster(context, &position).await?,
     };
     position.compare(found).map_err(|why| {
-        refused(file, why).hint("history was rewritten, a restore lost records, or this is another or an older journal")
+        refused(file, why)
+            .hint("either history was rewritten, a restore lost records, or this is a different or older journal")
     })?;
     let checked = match (data_dir, found.and_then(|found| found.digest)) {
         (Some(_), Some(_)) => "all records that are kept, from their bytes",
@@ -85,9 +86,11 @@ async fn in_cluster(context: &Context, position: &Position) -> Result<Option<Fou
     let chain: JournalChain = context.client.connect()?.send(request).await?.read()?;
     if chain.cluster_id != *position.cluster {
         let id = print::plain(&chain.cluster_id);
-        context.out.say(&format!("this is cluster {id}: it was restored since, or another cluster signed"));
+        context.out.say(&format!(
+            "note: this is cluster {id}; the checkpoint was signed before a restore, or by another cluster"
+        ));
     }
-    let audit =
-        from_hex(&chain.audit).ok_or_else(|| Failure::failed("the node's response has no head of the audit chain"))?;
+    let audit = from_hex(&chain.audit)
+        .ok_or_else(|| Failure::failed("invalid response: the head of the audit chain is missing"))?;
     Ok((chain.seq == position.seq).then(|| Found { audit, digest: chain.digest.as_deref().and_then(from_hex) }))
 }

@@ -1,4 +1,4 @@
-//! Output of data: tables without borders for people, and the API's JSON for programs.
+//! Writes command output as borderless tables, as the API's JSON, or as CSV.
 
 use std::io::{ErrorKind, IsTerminal as _, Write as _};
 use std::time::Duration;
@@ -12,72 +12,82 @@ use quartermaster_types::quantity;
 use quartermaster_types::text::{controls_terminal, escape_controls};
 use serde_json::Value;
 
-use super::Failure;
 use super::csv::csv;
 pub(super) use super::layout::grid;
 use super::layout::labelled;
 use super::list::in_list;
+use super::{Failure, times};
 
-/// How data is written.
+/// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(super) enum Format {
-    /// For people
     Table,
-    /// For programs: snake_case, bytes as numbers, times in RFC 3339
     Json,
-    /// For spreadsheets: JSON's fields in columns
     Csv,
 }
 
-/// The type of a field, which decides how a table shows it.
+/// The type of a field, which determines how a table formats it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// As it is.
+    /// A value that needs no formatting.
     Plain,
-    /// An amount of bytes.
+    /// A number of bytes.
     Bytes,
-    /// A quota: bytes, or null for MAX.
+    /// A quota in bytes, where null means MAX.
     Quota,
-    /// A time span in milliseconds, shown as the commands read it.
+    /// A duration in milliseconds, formatted in the syntax that flags accept.
     Span,
-    /// A time span in milliseconds, rounded.
+    /// A duration in milliseconds, rounded to its largest unit.
     Wait,
-    /// A short time in microseconds, shown in milliseconds.
+    /// A duration in microseconds, formatted as milliseconds.
     Micros,
-    /// A content hash, of which only the beginning is shown.
+    /// A time, formatted to the minute in the cluster's time zone.
+    Time,
+    /// A time, formatted to the second in the cluster's time zone.
+    ExactTime,
+    /// A message from a node, which may contain times.
+    Message,
+    /// A hash, truncated to its first digits.
     Short,
-    /// A list or an object, of which only the number of entries is shown.
+    /// A list or an object, formatted as the number of its entries.
     Count,
-    /// A list, of which only the number of entries is shown unless it is short.
+    /// A list, formatted in full if it is short and as the number of its entries otherwise.
     InlineVec,
-    /// A text of several lines, such as a key in PEM, that people copy.
+    /// Multi-line text that users copy, such as a PEM key.
     Lines,
 }
 
-/// A column or a line: its title, the JSON pointer of its value, and its type.
+/// A column or a labeled line: its heading, the JSON pointer to its value, and its type.
 pub(super) type Field = (&'static str, &'static str, Kind);
 
-/// Where a page has its items.
+/// The JSON pointer to the items of a page.
 pub(super) const ITEMS: &str = {
     const _: usize = std::mem::offset_of!(Page<()>, items);
     "/items"
 };
 
-/// How many hex digits of a hash are shown.
+/// Number of hex digits that a truncated hash keeps.
 const HASH_DIGITS: usize = 12;
 
-/// The longest list that a column of [`Kind::InlineVec`] shows.
-const FEW_BYTES: usize = 40;
+/// Maximum length of a list that [`Kind::InlineVec`] formats in full.
+const MAX_INLINE_BYTES: usize = 40;
 
 /// Writes data to standard output in the chosen format.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Output {
     format: Format,
+    /// The message to print instead of an empty table.
+    if_empty: Option<&'static str>,
 }
 
 impl Output {
     pub(super) const fn new(format: Format) -> Output {
-        Output { format }
+        Output { format, if_empty: None }
+    }
+
+    /// Returns an output that prints `message` on standard error instead of an empty table.
+    pub(super) const fn if_empty(self, message: &'static str) -> Output {
+        Output { if_empty: Some(message), ..self }
     }
 
     /// Writes text. Control characters are escaped, because names come from other users.
@@ -85,7 +95,7 @@ impl Output {
         self.write(&escape_controls(text))
     }
 
-    /// Writes a file's content. It stays as it is, unless it goes to a terminal.
+    /// Writes the contents of a file. Control characters are escaped only on a terminal.
     pub(super) fn document(self, text: &str) -> Result<(), Failure> {
         if std::io::stdout().is_terminal() { self.text(&text.replace("\r\n", "\n")) } else { self.write(text) }
     }
@@ -95,34 +105,35 @@ impl Output {
         match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
             Ok(()) => Ok(()),
             Err(error) if error.kind() == ErrorKind::BrokenPipe => Err(Failure::broken_pipe()),
-            Err(error) => Err(Failure::failed(format!("standard output: {error}"))),
+            Err(error) => Err(Failure::failed(format!("cannot write to standard output: {error}"))),
         }
     }
 
-    /// Whether data is written as comma-separated values.
     pub(super) fn is_csv(self) -> bool {
         self.format == Format::Csv
     }
 
-    /// Whether data is written for people.
     pub(super) fn is_table(self) -> bool {
         self.format == Format::Table
     }
 
-    /// Whether data is written for programs.
     pub(super) fn is_json(self) -> bool {
         self.format == Format::Json
     }
 
     /// Writes `value` as JSON, or `text` in the other formats.
     pub(super) fn either(self, value: &Value, text: impl FnOnce() -> String) -> Result<(), Failure> {
-        match self.format {
-            Format::Json => self.text(&format!("{value:#}\n")),
-            Format::Table | Format::Csv => self.text(&text()),
+        if self.is_json() {
+            return self.text(&format!("{value:#}\n"));
         }
+        let text = text();
+        if let Some(message) = self.if_empty.filter(|_| text.is_empty() && self.is_table()) {
+            say(message);
+        }
+        self.text(&text)
     }
 
-    /// Writes `value` as one line of JSON, or `text` in the other formats. For output that has no end.
+    /// Writes one item of a stream: `value` as a line of JSON, or `text` in the other formats.
     pub(super) fn stream(self, value: &Value, text: impl FnOnce() -> String) -> Result<(), Failure> {
         match self.format {
             Format::Json => self.text(&format!("{value}\n")),
@@ -130,7 +141,7 @@ impl Output {
         }
     }
 
-    /// A line for each item: as comma-separated values if they are asked for, otherwise as a table for people.
+    /// Formats `items` as CSV if that is the output format, and as a table otherwise.
     pub(super) fn table(self, items: &[Value], columns: &[Field]) -> String {
         if self.is_csv() { csv(items, columns) } else { table(items, columns) }
     }
@@ -138,7 +149,7 @@ impl Output {
     /// Writes a list: the whole response as JSON, or its `items` as a table.
     pub(super) fn list(self, response: &Value, columns: &[Field]) -> Result<(), Failure> {
         let items = response.pointer(ITEMS).and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
-        self.either(response, || self.table(items, columns))
+        self.if_empty(self.if_empty.unwrap_or("nothing found")).either(response, || self.table(items, columns))
     }
 
     /// Writes one object: as JSON, or with a line for each field.
@@ -149,19 +160,19 @@ impl Output {
         )
     }
 
-    /// Prints a message for people on standard error.
+    /// Prints a message on standard error.
     pub(super) fn say(self, message: &str) {
         say(message);
     }
 }
 
-/// Prints a message on standard error. A closed standard error is ignored: it does not undo what the command did.
+/// Prints a message on standard error. Write errors are ignored, because the command has already taken effect.
 pub(super) fn say(message: &str) {
-    let lines: Vec<String> = message.split('\n').map(plain).collect();
+    let lines: Vec<String> = times::in_text(message).split('\n').map(plain).collect();
     drop(writeln!(std::io::stderr().lock(), "{}", lines.join("\n")));
 }
 
-/// A table without borders.
+/// Formats `items` as a borderless table.
 pub(super) fn table(items: &[Value], columns: &[Field]) -> String {
     let rows = items.iter().map(|item| columns.iter().map(|(_, at, kind)| cell(item.pointer(at), *kind)).collect());
     let heads: Vec<&str> = columns.iter().map(|(head, ..)| *head).collect();
@@ -170,7 +181,7 @@ pub(super) fn table(items: &[Value], columns: &[Field]) -> String {
     grid(&heads, rows.collect(), &right)
 }
 
-/// One object with a line for each field. Absent fields are left out.
+/// Formats an object with one line per field, omitting absent fields.
 pub(super) fn lines(value: &Value, fields: &[Field]) -> String {
     let present =
         fields.iter().filter(|(_, at, kind)| value.pointer(at).is_some_and(|v| !v.is_null() || *kind == Kind::Quota));
@@ -178,7 +189,7 @@ pub(super) fn lines(value: &Value, fields: &[Field]) -> String {
     present.map(|(head, at, kind)| labelled(head, width, &cell(value.pointer(at), *kind))).collect()
 }
 
-/// A value in a table's cell.
+/// Formats a value for a table cell.
 pub(super) fn cell(value: Option<&Value>, kind: Kind) -> String {
     let Some(value) = value else { return "-".to_owned() };
     match (kind, value) {
@@ -191,9 +202,16 @@ pub(super) fn cell(value: Option<&Value>, kind: Kind) -> String {
         (Kind::Span, Value::Number(number)) => number.as_u64().map_or_else(|| number.to_string(), duration::format),
         (Kind::Wait, Value::Number(number)) => duration::rough(number.as_u64().unwrap_or_default() / 1_000),
         (Kind::InlineVec, Value::Array(items)) => Some(cell(Some(value), Kind::Plain))
-            .filter(|text| items.len() == 1 || text.len() <= FEW_BYTES)
-            .unwrap_or_else(|| format!("{} in all", items.len())),
+            .filter(|text| items.len() == 1 || text.len() <= MAX_INLINE_BYTES)
+            .unwrap_or_else(|| format!("{} total", items.len())),
         (Kind::Micros, Value::Number(number)) => format!("{:.1} ms", number.as_f64().unwrap_or_default() / 1_000.0),
+        (Kind::Time, Value::String(text)) => {
+            text.parse().map_or_else(|_| cell(Some(value), Kind::Plain), times::minutes)
+        }
+        (Kind::ExactTime, Value::String(text)) => {
+            text.parse().map_or_else(|_| cell(Some(value), Kind::Plain), times::seconds)
+        }
+        (Kind::Message, Value::String(text)) if !text.is_empty() => plain(&times::in_text(text)),
         (Kind::Short, Value::String(text)) => text.chars().take(HASH_DIGITS).collect(),
         (_, Value::Null) => "-".to_owned(),
         (_, Value::String(text)) if text.is_empty() => "-".to_owned(),
@@ -215,17 +233,17 @@ pub(super) fn cell(value: Option<&Value>, kind: Kind) -> String {
     }
 }
 
-/// A typed value in a table's cell.
+/// Formats any serializable value for a table cell.
 pub(super) fn shown(value: impl serde::Serialize, kind: Kind) -> String {
     cell(Some(&serde_json::json!(value)), kind)
 }
 
-/// A text without control characters: names come from other users and must not control the terminal.
+/// Replaces control characters, so that names chosen by other users cannot control the terminal.
 pub(super) fn plain(text: &str) -> String {
     text.replace(controls_terminal, "\u{fffd}")
 }
 
-/// Formats a moment, for tables and JSON.
+/// Formats a moment in RFC 3339.
 pub(super) fn moment(moment: Moment) -> String {
     rfc3339(moment)
 }
@@ -235,7 +253,7 @@ pub(super) fn duration_text(from: Moment, to: Moment) -> String {
     duration::rough(to.seconds().saturating_sub(from.seconds()))
 }
 
-/// A progress bar on standard error. Hidden when that is no terminal, and for fewer than two steps.
+/// Returns a progress bar on standard error. It is hidden without a terminal, and for fewer than two steps.
 pub(super) fn bar(count: u64, what: &'static str) -> ProgressBar {
     if count < 2 || !is_interactive() {
         return ProgressBar::hidden();
@@ -245,7 +263,7 @@ pub(super) fn bar(count: u64, what: &'static str) -> ProgressBar {
     bar.with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar())).with_prefix(what)
 }
 
-/// A spinner on standard error for long operations. Hidden when that is no terminal.
+/// Returns a spinner on standard error. It is hidden without a terminal.
 pub(super) fn spinner(what: impl Into<String>) -> ProgressBar {
     if !is_interactive() {
         return ProgressBar::hidden();
@@ -266,7 +284,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_table_has_heads_and_no_borders() {
+    fn tables_have_headings_and_no_borders() {
         let items = [json!({"name": "prod", "quota_bytes": null, "used_bytes": 1536}), json!({"name": "dev\u{1b}[2J"})];
         let columns: [Field; 3] = [
             ("NAME", "/name", Kind::Plain),
@@ -282,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_cannot_turn_the_line_around() {
+    fn bidi_control_characters_are_replaced() {
         assert_eq!(plain("a\u{202e}b\u{2067}\u{5d0}"), "a\u{fffd}b\u{fffd}\u{5d0}");
     }
 
@@ -302,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn distances_are_short() {
+    fn durations_are_rounded_to_one_unit() {
         assert_eq!(duration_text(Moment(0), Moment(59_000)), "59s");
         assert_eq!(duration_text(Moment(0), Moment(7_200_000)), "2h");
         assert_eq!(duration_text(Moment(0), Moment(86_400_000 * 9)), "9d");

@@ -1,4 +1,4 @@
-//! `report`: true-up reports, made by the cluster and verified without it.
+//! `report`: downloads true-up reports from the cluster and verifies them offline.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _};
@@ -18,7 +18,7 @@ use super::position::{self, refused};
 use super::print::{self, Field, Kind};
 use super::{Context, Failure, blocking, files};
 
-/// How long a node may take to read all audit records, or to prepare a backup.
+/// Timeout for a node to read all audit records or to prepare a backup.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(600);
 
 const EXAMPLES: &str = "\
@@ -31,13 +31,14 @@ Examples:
 #[derive(Debug, Subcommand)]
 #[command(before_help = EXAMPLES)]
 pub(super) enum ReportCommand {
-    /// Save what was owned and used in a period: a signed tar archive of CSV files and a printable page
+    /// Save a period's licenses and usage as a signed tar archive of CSV files and a printable page
+    #[command(visible_alias = "create")]
     Make(Make),
-    /// Check a report with the cluster's CA certificate alone (offline); exit code 6 when it is not valid
+    /// Verify a report against the CA certificate in --ca (offline); exits with 6 if it is invalid
     Verify {
-        /// The report; --ca names the certificate
+        /// Report file, or - for standard input
         file: PathBuf,
-        /// A signed position that the report's records must agree with; may be given several times
+        /// Signed checkpoint that the report's records must match (repeatable)
         #[arg(long, value_name = "FILE")]
         checkpoint: Vec<PathBuf>,
     },
@@ -45,22 +46,22 @@ pub(super) enum ReportCommand {
 
 #[derive(Debug, Args)]
 pub(super) struct Make {
-    /// The first license day, such as 2026-01-01 [default: so that the report has 365 days]
+    /// First license day, such as 2026-01-01 [default: 364 days before the last]
     #[arg(long, value_name = "DATE")]
     from: Option<String>,
-    /// The last license day [default: today]
+    /// Last license day [default: today]
     #[arg(long, value_name = "DATE")]
     to: Option<String>,
-    /// File for the report; must not exist yet
+    /// Output file; must not exist
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
-    /// List only this user's refusals, and leave out the records of others; may be given several times
+    /// Only list this user's refusals, and omit other users' records (repeatable)
     #[arg(long, value_name = "USER")]
     person: Vec<String>,
-    /// Count refusals, and name nobody
+    /// Count refusals without naming any users
     #[arg(long, conflicts_with = "person")]
     anonymous: bool,
-    /// End the excerpt of the journal when the last day is final: smaller, but later positions cannot be checked
+    /// End the journal excerpt after the last day; the report is smaller, but later checkpoints cannot be verified
     #[arg(long)]
     short_excerpt: bool,
 }
@@ -74,14 +75,14 @@ const VERIFIED: [Field; 13] = [
     ("Cluster", "/cluster_id", Kind::Plain),
     ("From", "/from", Kind::Plain),
     ("To", "/to", Kind::Plain),
-    ("Made", "/time", Kind::Plain),
+    ("Created", "/time", Kind::ExactTime),
     ("At record", "/seq", Kind::Plain),
     ("Signed by node", "/node", Kind::Plain),
-    ("Records shown", "/records_shown", Kind::Plain),
-    ("Records left out", "/records_left_out", Kind::Plain),
-    ("Rows with their record", "/rows_proved", Kind::Plain),
-    ("Rows without", "/rows_signed", Kind::Plain),
-    ("Agrees with positions", "/positions", Kind::Plain),
+    ("Records included", "/records_shown", Kind::Plain),
+    ("Records omitted", "/records_left_out", Kind::Plain),
+    ("Rows with a record", "/rows_proved", Kind::Plain),
+    ("Rows without a record", "/rows_signed", Kind::Plain),
+    ("Matches checkpoints", "/positions", Kind::Plain),
 ];
 
 impl ReportCommand {
@@ -115,17 +116,17 @@ impl Make {
         })
         .await?;
         context.out.one(&json!({"file": out.display().to_string(), "bytes": bytes, "sha256": hex(&hash)}), &SAVED)?;
-        // Clients may reach the nodes with another CA than the one that signs.
+        // This is only a warning, because the CA for the nodes' TLS certificates may differ from the signing CA.
         match verified {
             Some(Ok(verified)) => say_notes(context, &verified),
-            Some(Err(why)) => context.out.say(&format!("warning: it does not verify with this --ca: {why}")),
-            None => context.out.say("check it with: quartermaster report verify FILE --ca ca.pem"),
+            Some(Err(why)) => context.out.say(&format!("warning: cannot verify the report with the given CA: {why}")),
+            None => context.out.say("to verify the report, run: quartermaster report verify FILE --ca ca.pem"),
         }
         Ok(())
     }
 }
 
-/// Opens a report, `-` for standard input. One that comes through a pipe is copied to a temporary file: it is read twice.
+/// Opens a report, or standard input for `-`. Piped input is copied to a temporary file, because it is read twice.
 fn open(path: &Path) -> Result<File, Failure> {
     let mut pipe: Box<dyn io::Read> = match path {
         path if path == Path::new("-") => Box::new(io::stdin()),
@@ -145,7 +146,7 @@ fn open(path: &Path) -> Result<File, Failure> {
     };
     copy().map_err(|error| {
         Failure::usage(format!("cannot copy the report to {}: {error}", temporary.display()))
-            .hint("name a file, or set TMPDIR to a directory with room")
+            .hint("pass a regular file, or set TMPDIR to a directory with enough free space")
     })
 }
 

@@ -1,4 +1,4 @@
-//! Reads a file of usage reports: one report, a list, `{"reports":[…]}`, or several of these in a row.
+//! Parses a file of usage reports: a single report, a list, `{"reports":[…]}`, or a sequence of these.
 
 use std::fmt;
 
@@ -13,17 +13,17 @@ use serde_json::value::RawValue;
 const MAX_REPORTS: usize = 500_000;
 /// The maximum number of rows and levels in all reports together.
 const MAX_ROWS: usize = 2_000_000;
-/// The maximum size of one report: several times what a node takes, to leave room for indentation.
+/// The maximum size of one report. It is several times a node's limit, to leave room for indentation.
 const MAX_REPORT_BYTES: usize = 8 << 20;
 
-/// Tells an object with a list of reports from a report.
+/// Distinguishes an object that wraps a list of reports from a single report.
 #[derive(Deserialize)]
 struct Envelope<'a> {
     #[serde(borrow)]
     reports: Option<&'a RawValue>,
 }
 
-/// Splits a list into the texts of its items. A tree of JSON values would take a hundred times the size of the file.
+/// Splits a list into raw items. Parsing it into JSON values could take a hundred times the size of the file.
 struct Items;
 
 impl<'a> Visitor<'a> for Items {
@@ -49,9 +49,9 @@ fn too_many() -> String {
     format!("more than {MAX_REPORTS} reports")
 }
 
-/// The position in an error is left out where it refers to a part of the file.
+/// Formats an error without its position, which would be relative to an item rather than to the file.
 fn message(error: &serde_json::Error) -> String {
-    let text = without_values(&error.to_string()).replace("expected u64", "and a whole number is needed");
+    let text = without_values(&error.to_string()).replace("expected u64", "expected a non-negative integer");
     text.rsplit_once(" at line ").map_or(&*text, |(what, _)| what).to_owned()
 }
 
@@ -84,7 +84,7 @@ pub(super) fn parse(text: &str) -> Result<Vec<Report>, String> {
             reports.push(report);
         }
     }
-    if reports.is_empty() { Err("no reports".to_owned()) } else { Ok(reports) }
+    if reports.is_empty() { Err("no reports found".to_owned()) } else { Ok(reports) }
 }
 
 #[cfg(test)]

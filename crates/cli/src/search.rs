@@ -1,4 +1,4 @@
-//! `--search` of the long lists.
+//! The `--search` option of list commands.
 
 use clap::Args;
 use quartermaster_client::types::Page;
@@ -11,14 +11,13 @@ use super::{Failure, Response};
 
 #[derive(Debug, Args)]
 pub(super) struct Search {
-    /// Only those that have this in their name or label, in any case
+    /// Only list items whose name or label contains this text (case-insensitive)
     #[arg(long, value_name = "PART")]
     search: Option<String>,
 }
 
 impl Search {
-    /// Requests a list. `names` gives what is searched of an item: a node of the first release ignores the search, which
-    /// shows there.
+    /// Requests a list. Version 0.1 ignores the search, which is detected by checking the `names` of each item.
     pub(super) async fn list<T: DeserializeOwned>(
         self,
         client: &Client,
@@ -30,7 +29,8 @@ impl Search {
         if list.items.iter().all(|item| names(item).into_iter().any(|name| part.is_in(name))) {
             Ok(list.json)
         } else {
-            Err(Failure::refused("this node's version cannot search").hint("ask a newer node, or leave out --search"))
+            Err(Failure::refused("this node's version does not support --search")
+                .hint("use a newer node, or omit --search"))
         }
     }
 }

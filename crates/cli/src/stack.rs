@@ -1,4 +1,4 @@
-//! `stack`: the sum of all licenses of one kind.
+//! `stack`: shows stacks, which add up the quotas of licenses of the same kind.
 
 use clap::Subcommand;
 use quartermaster_api::fields::pointer;
@@ -7,14 +7,20 @@ use quartermaster_client::Request;
 use super::print::{Field, Kind};
 use super::{Context, Failure};
 
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster stack list
+  quartermaster stack show enterprise";
+
 #[derive(Debug, Subcommand)]
+#[command(after_help = EXAMPLES)]
 pub(super) enum StackCommand {
     /// List stacks
     #[command(visible_alias = "ls")]
     List,
     /// Show a stack
     Show {
-        /// Its id, such as enterprise
+        /// Stack ID, such as enterprise
         id: String,
     },
 }
@@ -34,7 +40,7 @@ const FIELDS: [Field; 13] = [
     ("Kind", pointer!(Stack.kind), Kind::Plain),
     ("Group", pointer!(Stack.group), Kind::Plain),
     ("Active", pointer!(Stack.active), Kind::Plain),
-    ("Quota a day", pointer!(Stack.quota_bytes), Kind::Bytes),
+    ("Daily quota", pointer!(Stack.quota_bytes), Kind::Bytes),
     ("Used today", pointer!(Stack.used_bytes), Kind::Bytes),
     ("Max violations", pointer!(Stack.max_violations), Kind::Plain),
     ("Window in days", pointer!(Stack.window_days), Kind::Plain),
@@ -48,9 +54,10 @@ impl StackCommand {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let client = context.client.connect()?;
         match self {
-            StackCommand::List => {
-                context.out.list(&client.send(Request::get(["stacks"]).query("all", true)).await?.json()?, &COLUMNS)
-            }
+            StackCommand::List => context
+                .out
+                .if_empty("no stacks found")
+                .list(&client.send(Request::get(["stacks"]).query("all", true)).await?.json()?, &COLUMNS),
             StackCommand::Show { id } => {
                 context.out.one(&client.send(Request::get(["stacks", &id])).await?.json()?, &FIELDS)
             }

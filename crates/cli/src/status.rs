@@ -1,4 +1,4 @@
-//! `status`: shows the cluster's health, on one screen and in the exit code.
+//! `status`: summarizes the cluster's health on one screen and in the exit code.
 
 use clap::Args;
 use quartermaster_api::fields::pointer;
@@ -13,17 +13,25 @@ use serde_json::json;
 
 use super::cluster::time;
 use super::print::{ITEMS, plain};
-use super::{Context, Failure, Response, layout};
+use super::{Context, Failure, Response, layout, times};
+
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster status
+  quartermaster status -o json
+
+Exits with 0 if the cluster is healthy, and with 5 otherwise.";
 
 #[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
 pub(super) struct Status {}
 
-/// How many items of the forecast fit on the screen.
-const FORECASTS: usize = 8;
-/// How many of the worst messages are requested.
-const MESSAGES: usize = 6;
+/// Maximum number of forecast lines.
+const MAX_FORECASTS: usize = 8;
+/// Maximum number of messages to request, most severe first.
+const MAX_MESSAGES: usize = 6;
 
-/// All that `status` shows. A part is `None` if the node refuses it, or is too old to know it.
+/// The responses that `status` shows. One is `None` if the node rejects the request or is too old to support it.
 struct Overview {
     cluster: Response<Cluster>,
     stacks: Option<Response<Page<Stack>>>,
@@ -36,17 +44,18 @@ struct Overview {
 impl Status {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let (client, cluster) = best_informed(&context.client.connect()?).await?;
-        let worst = Request::get(["messages"]).query("sort", "severity").query("limit", MESSAGES);
+        let worst = Request::get(["messages"]).query("sort", "severity").query("limit", MAX_MESSAGES);
         let all = Overview {
             stacks: part(&client, Request::get(["stacks"]).query("all", true)).await?,
             identity: part(&client, Request::get(["whoami"])).await?,
             messages: part(&client, worst.query("plain", !context.out.is_json())).await?,
-            // without a leader no report arrives, which says nothing of the pace
+            // No reports arrive without a leader, so a forecast would be misleading.
             forecast: if has_leader(&cluster) { part(&client, Request::get(["forecast"])).await? } else { None },
             attention: part(&client, Request::get(["attention"])).await?,
             cluster,
         };
-        let (problems, attention) = (problems(&all.cluster, |time| time.to_string()), all.attention());
+        let problems = problems(&all.cluster, |time| time.to_string());
+        let attention = all.attention();
         let status = json!({
             "healthy": problems.is_empty(), "troubles": problems, "cluster": all.cluster.json,
             "stacks": all.stacks.as_ref().map(|stacks| stacks.part(ITEMS)),
@@ -71,18 +80,18 @@ async fn part<T: DeserializeOwned>(client: &Client, request: Request) -> Result<
     }
 }
 
-/// The cluster's state. Without a quorum, it may be stale.
+/// Returns the cluster's state, which may be stale if there is no quorum.
 pub(super) async fn cluster(client: &Client) -> Result<Response<Cluster>, Failure> {
     Ok(best_informed(client).await?.1)
 }
 
-/// Any node that responds, and its view; if it is cut off from the others, one that knows a leader.
+/// Returns a client and the cluster's state, preferring a node that knows a leader to one that is partitioned.
 async fn best_informed(client: &Client) -> Result<(Client, Response<Cluster>), Failure> {
-    let first = ask(client).await?;
+    let first = get_cluster(client).await?;
     if !has_leader(&first) && client.answered_as_of().is_none() {
         for node in client.nodes() {
             let node = client.only(&node)?;
-            if let Ok(other) = ask(&node).await
+            if let Ok(other) = get_cluster(&node).await
                 && has_leader(&other)
             {
                 return Ok((node, other));
@@ -92,12 +101,12 @@ async fn best_informed(client: &Client) -> Result<(Client, Response<Cluster>), F
     Ok((client.clone(), first))
 }
 
-async fn ask(client: &Client) -> Result<Response<Cluster>, ClientError> {
+async fn get_cluster(client: &Client) -> Result<Response<Cluster>, ClientError> {
     Response::to(Request::get(["cluster"]).query("consistency", "stale"), client).await
 }
 
 impl Overview {
-    /// The node's list; for an older node, what its other responses tell.
+    /// Returns what needs attention. For a node without that route, the list is derived from its other responses.
     fn attention(&self) -> Vec<AttentionItem> {
         if let Some(attention) = &self.attention {
             return attention.items.clone();
@@ -129,15 +138,15 @@ impl Overview {
         };
         let forecast = self.forecast.iter().flat_map(|forecast| &forecast.items);
         let mut forecast = forecast.filter(|item| !is_listed(item)).map(|item| item.text.clone());
-        lines.extend(forecast.by_ref().take(FORECASTS).map(|text| ("Forecast", text)));
-        lines.extend(forecast.next().map(|_| ("Forecast", "-o json shows what runs out later".to_owned())));
+        lines.extend(forecast.by_ref().take(MAX_FORECASTS).map(|text| ("Forecast", times::in_text(&text))));
+        lines.extend(forecast.next().map(|_| ("Forecast", "use -o json to see the full forecast".to_owned())));
         for item in attention {
             let head = match item.severity {
                 Severity::Error => "Problem",
                 Severity::Warn => "Warning",
                 _ => "Note",
             };
-            lines.extend([("", String::new()), (head, item.text.clone())]);
+            lines.extend([("", String::new()), (head, times::in_text(&item.text))]);
             lines.extend((!item.next_step.is_empty()).then(|| ("  next", item.next_step.clone())));
             lines.extend(item.command.clone().map(|command| ("", command)));
         }
@@ -156,22 +165,23 @@ fn summary(cluster: &Cluster, is_healthy: bool) -> Vec<(&'static str, String)> {
         ("Voters", format!("{} of {} up, can lose {}", voters.up, voters.all, voters.can_lose())),
         ("Applied", cluster.applied_seq.to_string()),
         ("Digest", cluster.digest.clone()),
-        ("Time", format!("{}, {}", cluster.time, time::difference(cluster))),
-        ("Day", format!("{}, ends {}", cluster.day, cluster.day_ends)),
+        ("Time", format!("{}, {}", times::seconds(cluster.time), time::difference(cluster))),
+        ("Day", format!("{}, ends {}", cluster.day, times::minutes(cluster.day_ends))),
         ("Active group", cluster.active_group.clone()),
     ];
+    lines.extend(times::zone_name().map(|zone| ("Time zone", zone.to_owned())));
     lines.extend(backup(cluster).map(|line| ("Backup", line)));
     lines
 }
 
-/// The last verified backup, and why the last one failed, if it did.
+/// Describes the last verified backup, and the error if the latest attempt failed.
 fn backup(cluster: &Cluster) -> Option<String> {
     let good = match &cluster.backups.as_ref()?.last_good {
-        Some(good) => format!("up to record {}, of {}", good.seq, good.ended),
+        Some(good) => format!("{}, up to record {}", times::minutes(good.ended), good.seq),
         None => "none".to_owned(),
     };
     Some(match backup_error(cluster) {
-        Some(error) => format!("{good}; the last one failed: {error}"),
+        Some(error) => format!("{good}; the latest attempt failed: {error}"),
         None => good,
     })
 }
@@ -183,15 +193,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_good_backup_is_shown_and_why_the_last_one_failed() {
+    fn the_backup_line_shows_the_last_success_and_the_latest_error() {
         let line = |last, last_good| {
             backup(&Cluster { backups: Some(Backups { last, last_good, ..Backups::default() }), ..Cluster::default() })
         };
-        assert_eq!(backup(&Cluster::default()), None, "the first release does not tell");
+        assert_eq!(backup(&Cluster::default()), None, "version 0.1 does not report backups");
         assert_eq!(line(None, None).unwrap(), "none");
         let good = Some(Backup { seq: 7, ended: "2026-12-21T22:15:10.218Z".parse().unwrap(), ..Backup::default() });
-        assert_eq!(line(good.clone(), good.clone()).unwrap(), "up to record 7, of 2026-12-21T22:15:10.218Z");
+        assert_eq!(line(good.clone(), good.clone()).unwrap(), "2026-12-21T22:15:10.218Z, up to record 7");
         let failed = line(Some(Backup { error: Some("disk full".into()), ..Backup::default() }), good).unwrap();
-        assert!(failed.starts_with("up to record 7") && failed.ends_with("failed: disk full"), "{failed}");
+        assert!(failed.contains("up to record 7") && failed.ends_with("failed: disk full"), "{failed}");
     }
 }

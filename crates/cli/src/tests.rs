@@ -1,4 +1,4 @@
-//! Tests of the whole command line: accepted and refused arguments, and exit codes.
+//! Tests of the whole command line: parsing, help and exit codes.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -18,12 +18,12 @@ fn exit_of(result: Result<(), Failure>) -> u8 {
 }
 
 #[test]
-fn the_tree_of_commands_is_sound() {
+fn the_command_definitions_are_consistent() {
     Cli::command().debug_assert();
 }
 
 #[test]
-fn every_command_has_a_line_of_help_and_takes_the_client_options() {
+fn every_command_and_argument_has_help() {
     fn walk(command: &clap::Command, path: &str) {
         for sub in command.get_subcommands().filter(|sub| sub.get_name() != "help") {
             let path = format!("{path} {}", sub.get_name());
@@ -35,6 +35,61 @@ fn every_command_has_a_line_of_help_and_takes_the_client_options() {
         }
     }
     walk(&Cli::command(), "quartermaster");
+}
+
+/// Returns every command below `command`, with its path.
+fn subcommands<'a>(command: &'a clap::Command, path: &str) -> Vec<(String, &'a clap::Command)> {
+    let direct = command.get_subcommands().filter(|sub| sub.get_name() != "help");
+    let with_descendants = |sub: &'a clap::Command| {
+        let path = format!("{path} {}", sub.get_name());
+        let descendants = subcommands(sub, &path);
+        std::iter::once((path, sub)).chain(descendants)
+    };
+    direct.flat_map(with_descendants).collect()
+}
+
+#[test]
+fn every_command_has_an_example_and_every_example_parses() {
+    let root = help::for_terminal();
+    let mut problems = Vec::new();
+    for (path, command) in subcommands(&root, "quartermaster").into_iter().chain([("quartermaster".to_owned(), &root)])
+    {
+        let examples = help::examples(&command.get_after_help().expect("examples").to_string());
+        if !examples.iter().any(|example| help::invokes(example, &path)) {
+            problems.push(format!("{path} has no example"));
+        }
+        for example in examples {
+            // clap would wrap a longer line, which could then not be copied.
+            if example.lines().any(|line| line.chars().count() > 100) {
+                problems.push(format!("longer than 100 columns: {example}"));
+            }
+            let Some(start) = example.find("quartermaster ") else { continue };
+            let words = commands_of(&example[start..]).concat();
+            if let Err(error) = Cli::try_parse_from(["quartermaster".to_owned()].into_iter().chain(words)) {
+                problems.push(format!("{example}: {error}"));
+            }
+        }
+    }
+    assert!(problems.is_empty(), "{}", problems.join("\n"));
+}
+
+#[test]
+fn every_visible_command_is_in_exactly_one_group() {
+    let mut root = Cli::command();
+    root.build();
+    let mut visible: Vec<&str> =
+        root.get_subcommands().filter(|sub| !sub.is_hide_set()).map(clap::Command::get_name).collect();
+    let mut grouped = help::GROUPS.map(|(_, names)| names).concat();
+    visible.sort_unstable();
+    grouped.sort_unstable();
+    assert_eq!(grouped, visible);
+}
+
+#[test]
+fn every_put_command_is_also_called_create() {
+    for (path, command) in subcommands(&Cli::command(), "quartermaster") {
+        assert!(command.get_name() != "put" || command.get_visible_aliases().any(|alias| alias == "create"), "{path}");
+    }
 }
 
 #[test]
@@ -96,7 +151,7 @@ fn the_documented_commands_are_accepted() {
 }
 
 #[test]
-fn wrong_usage_is_refused_by_the_parser() {
+fn the_parser_rejects_invalid_arguments() {
     for line in [
         "",
         "nonsense",
@@ -131,7 +186,7 @@ fn help_shows_every_exit_code_and_there_are_no_others() {
 }
 
 #[test]
-fn an_error_of_the_cluster_has_its_exit_code() {
+fn client_errors_map_to_exit_codes() {
     let tried = vec![Attempt { node: "http://n1".to_owned(), why: "connection refused".to_owned() }];
     let refused = |status| ClientError::Refused {
         node: "http://n1".to_owned(),
@@ -163,7 +218,7 @@ fn an_error_of_the_cluster_has_its_exit_code() {
 }
 
 #[test]
-fn a_failure_says_what_was_tried_and_what_helps() {
+fn a_failure_lists_the_attempts_and_a_hint() {
     let tried = vec![Attempt { node: "http://10.0.0.99:8089".to_owned(), why: "connection refused".to_owned() }];
     let text = Failure::from(ClientError::NoNode { tried }).to_string();
     let lines: Vec<&str> = text.lines().collect();
@@ -173,7 +228,7 @@ fn a_failure_says_what_was_tried_and_what_helps() {
 }
 
 #[test]
-fn no_node_ends_with_3_and_a_missing_password_with_2() {
+fn an_unreachable_node_exits_with_3_and_a_missing_password_with_2() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let addr = format!("http://{}", listener.local_addr().expect("an address"));
     drop(listener);
@@ -183,7 +238,7 @@ fn no_node_ends_with_3_and_a_missing_password_with_2() {
 }
 
 #[test]
-fn the_issuer_works_offline_from_key_to_verdict() {
+fn keygen_sign_and_inspect_work_offline() {
     let dir = tempfile::tempdir().expect("a directory");
     let file = |name: &str| dir.path().join(name).to_string_lossy().into_owned();
     let write = |name: &str, text: &str| std::fs::write(Path::new(&file(name)), text).expect("written");
@@ -221,7 +276,7 @@ fn the_issuer_works_offline_from_key_to_verdict() {
 }
 
 #[test]
-fn a_cluster_is_founded_in_two_directories() {
+fn cluster_init_creates_a_data_and_an_operator_directory() {
     let dir = tempfile::tempdir().expect("a directory");
     let path = |name: &str| dir.path().join(name).to_string_lossy().into_owned();
     std::fs::write(path("password"), "correct horse\n").expect("written");
@@ -246,7 +301,7 @@ fn a_cluster_is_founded_in_two_directories() {
 }
 
 #[test]
-fn every_certificate_is_also_valid_on_the_node_s_own_machine() {
+fn every_certificate_is_valid_for_localhost() {
     let dir = tempfile::tempdir().expect("a directory");
     let path = |name: &str| dir.path().join(name).to_string_lossy().into_owned();
     std::fs::write(path("password"), "correct horse\n").expect("written");
@@ -272,7 +327,7 @@ fn every_certificate_is_also_valid_on_the_node_s_own_machine() {
 fn commands_of(page: &str) -> Vec<Vec<String>> {
     let joined = page.replace("\\\n", " ");
     let lines = joined.split("```").flat_map(|block| {
-        // in a transcript, lines without a prompt are answers
+        // In a transcript, lines without a prompt are output.
         let start = if block.starts_with("console") { "$ quartermaster " } else { "quartermaster " };
         block.lines().filter_map(move |line| line.trim().strip_prefix(start))
     });

@@ -8,13 +8,13 @@ use toml_parser::lexer::TokenKind;
 
 use super::{Failure, files};
 
-/// The maximum number of keys, values, punctuation marks and runs of blanks. A million slaves in pools take four
-/// million.
+/// The maximum number of keys, values, punctuation marks and runs of whitespace. Pools with a million slaves need
+/// four million.
 const MAX_TOKENS: usize = 4_500_000;
 /// The maximum number of tables and lists. The parser needs about a kilobyte for a table.
 const MAX_TABLES: usize = 200_000;
 
-/// Returns the text of a file, `-` for standard input.
+/// Reads a file, or standard input for `-`, and checks it against the limits.
 pub(super) fn read(path: &Path) -> Result<String, Failure> {
     let text = files::read_text(path, files::FILE_BYTES)?;
     check(&text).map_err(|why| Failure::usage(format!("{}: {why}", path.display())))?;
@@ -24,7 +24,7 @@ pub(super) fn read(path: &Path) -> Result<String, Failure> {
 fn check(text: &str) -> Result<(), String> {
     let mut tables = 0;
     for (index, token) in Source::new(text).lex().filter(|token| token.kind() != TokenKind::Eof).enumerate() {
-        // a dot in a key opens a table, too
+        // A dot in a key also opens a table.
         let opens = matches!(token.kind(), TokenKind::LeftSquareBracket | TokenKind::LeftCurlyBracket | TokenKind::Dot);
         tables += usize::from(opens);
         if tables > MAX_TABLES {

@@ -1,4 +1,4 @@
-//! `usage history` and `usage changes`: who used how much, and when.
+//! `usage history` and `usage changes`: daily usage, top consumers and week-over-week changes.
 
 use clap::builder::ArgPredicate;
 use clap::{Args, ValueEnum};
@@ -13,56 +13,49 @@ use super::{Context, Failure, Response, csv};
 
 #[derive(Debug, Args)]
 pub(super) struct History {
-    /// The first day, such as 2026-11-01
+    /// First day, such as 2026-11-01
     #[arg(long, value_name = "DAY", conflicts_with = "top")]
     from: Option<String>,
-    /// The last day; with --top, the day [default: today]
+    /// Last day, or with --top the day to show [default: today]
     #[arg(long, visible_alias = "day", value_name = "DAY")]
     to: Option<String>,
     #[command(flatten)]
     grouping: Grouping,
-    /// The N largest of one day, with share, average, peak and the change against a week ago [default: 10]
+    /// Show the N largest consumers of one day, with their share, average and peak [default: 10]
     #[arg(long, value_name = "N", num_args = 0..=1, default_missing_value = "10")]
     top: Option<u64>,
 }
 
 #[derive(Debug, Args)]
 pub(super) struct Changes {
-    /// The day, such as 2026-11-22 [default: yesterday]
+    /// Day to compare, such as 2026-11-22 [default: yesterday]
     #[arg(long)]
     day: Option<String>,
     #[command(flatten)]
     grouping: Grouping,
-    /// How many
+    /// Maximum number of changes to show
     #[arg(long, default_value_t = 10)]
     limit: u64,
 }
 
 #[derive(Debug, Args)]
 struct Grouping {
-    /// What to group the usage by
+    /// Dimension to group the usage by
     #[arg(long, default_value = "pool", default_value_if("pool", ArgPredicate::IsPresent, "slave"))]
     by: Dimension,
-    /// Only the usage of this pool, by slave unless you say --by sourcetype
+    /// Only show this pool's usage, grouped by slave (default) or by sourcetype
     #[arg(long)]
     pool: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum Dimension {
-    /// Pools
     Pool,
-    /// Stacks
     Stack,
-    /// Slaves
     Slave,
-    /// Sourcetypes
     Sourcetype,
-    /// Hosts
     Host,
-    /// Sources
     Source,
-    /// Indexes
     Index,
 }
 
@@ -86,9 +79,10 @@ const TOP: [Field; 8] = [
 
 impl Grouping {
     async fn request(self, client: &Client, path: &str) -> Result<Request, Failure> {
-        // an older node would ignore the pool
+        // An older node would ignore the pool and return the usage of all pools.
         if self.pool.is_some() && client.cluster().await?.rules < RULES_7 {
-            return Err(Failure::refused("usage within a pool needs rules 7").hint("see quartermaster cluster upgrade"));
+            return Err(Failure::refused("--pool requires a cluster upgraded to rules 7")
+                .hint("see quartermaster cluster upgrade"));
         }
         let by = self.by.to_possible_value();
         Ok(Request::get(["usage", path]).maybe("by", by.as_ref().map(|by| by.get_name())).maybe("pool", self.pool))
@@ -97,11 +91,11 @@ impl Grouping {
 
 impl History {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
-        let (client, out) = (context.client.connect()?, context.out);
+        let (client, out) = (context.client.connect()?, context.out.if_empty("no usage found"));
         if let Some(limit) = self.top {
             let request = self.grouping.request(&client, "top").await?.maybe("day", self.to).query("limit", limit);
             let top = Response::<UsageTop>::to(request, &client).await?;
-            out.say(&format!("{}: {} in all", top.day, shown(top.bytes, Kind::Bytes)));
+            out.say(&format!("{}: {} total", top.day, shown(top.bytes, Kind::Bytes)));
             say_if_not_kept(top.day, Some(top.kept_from));
             let rows = top.rows(pointer!(UsageTop.rows));
             return out.either(&top.json, || if out.is_csv() { csv::csv(rows, &TOP) } else { top_table(&top) });
@@ -117,10 +111,10 @@ impl History {
 
 impl Changes {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
-        let (client, out) = (context.client.connect()?, context.out);
+        let (client, out) = (context.client.connect()?, context.out.if_empty("no usage found"));
         let request = self.grouping.request(&client, "changes").await?.maybe("day", self.day);
         let changes = Response::<UsageChanges>::to(request.query("limit", self.limit), &client).await?;
-        out.say(&format!("{} against {}", changes.day, changes.against));
+        out.say(&format!("{} compared with {}", changes.day, changes.against));
         say_if_not_kept(changes.against, Some(changes.kept_from));
         let row = |row: &UsageChange| {
             let name = shown(row.label.as_ref().unwrap_or(&row.name), Kind::Plain);
@@ -135,10 +129,10 @@ impl Changes {
     }
 }
 
-/// Says so if a day is earlier than what the cluster keeps.
+/// Prints a note if `day` is before the first day that the cluster has data for.
 fn say_if_not_kept(day: Date, kept_from: Option<Date>) {
     if let Some(first) = kept_from.filter(|first| day < *first) {
-        print::say(&format!("this usage is known from {first} on"));
+        print::say(&format!("note: no usage data is available before {first}"));
     }
 }
 
@@ -172,7 +166,7 @@ const DAY: [Field; 7] = [
     ("LABEL", pointer!(UsageRow.label), Kind::Plain),
 ];
 
-/// The rows of all days, each with its day. Totals are left out, so that a spreadsheet does not count bytes twice.
+/// Flattens the rows of all days. Totals are omitted, so that a spreadsheet does not count bytes twice.
 fn day_rows(days: &[UsageDay]) -> Vec<Value> {
     let rows = days.iter().flat_map(|day| {
         day.rows.iter().map(|row| {
@@ -185,7 +179,7 @@ fn day_rows(days: &[UsageDay]) -> Vec<Value> {
     rows.collect()
 }
 
-/// A table with a line for each day and name.
+/// Formats a table with one row per day and name.
 fn history_table(history: &UsageHistory) -> String {
     let mut rows = Vec::new();
     for day in &history.days {

@@ -13,6 +13,10 @@ from released.compare import ABSENT, Difference, same
 
 ENTRY = re.compile(r" {2,6}(-|<|\[)")
 CLIENT = "Client options"
+SEE_CLIENT = "`quartermaster --help` for client options"
+"""The line by which a command refers to the options that all commands accept."""
+HIDDEN = ["bench"]
+"""Top-level commands that the help does not list."""
 OPEN_LABELS = {"license", "stack", "pool", "owner", "product", "node", "cluster", "cluster_id"}
 """Labels whose values are names of things; the others have a fixed set."""
 PROSE = {"description", "summary", "title", "example", "examples", "version"}
@@ -27,7 +31,7 @@ def sections(text: str) -> dict[str, list[list[str]]]:
         if line and not line.startswith(" "):
             part = found.setdefault(line.removesuffix(":"), []) if line.endswith(":") else []
         elif ENTRY.match(line):
-            part.append([line.strip()])
+            part.append(re.split(r" {2,}", line.strip(), maxsplit=1))
         elif part and line.strip():
             part[-1].append(line.strip())
     return found
@@ -69,10 +73,11 @@ def commands(binary: Path) -> dict[str, Any]:
             following = []
             for words, text in zip(level, texts, strict=True):
                 about = found[" ".join(("quartermaster", *words))] = command(text)
-                if words and about.get(CLIENT) == found["quartermaster"][CLIENT]:
+                if words and (SEE_CLIENT in text or about.get(CLIENT) == found["quartermaster"][CLIENT]):
                     about[CLIENT] = "as at quartermaster"
-                listed = re.search(r"^Commands:\n((?:  .*\n)+)", text, re.MULTILINE)
-                names = re.findall(r"^  (\w[\w-]*)", listed[1], re.MULTILINE) if listed else []
+                listed = "".join(re.findall(r"^(?:\w+ c|C)ommands:\n((?:  .*\n)+)", text, re.MULTILINE))
+                names = re.findall(r"^  (\w[\w-]*)", listed, re.MULTILINE)
+                names += [name for name in HIDDEN if not words and name not in names]
                 following += [(*words, name) for name in names if name != "help"]
             level = following
     return found

@@ -1,4 +1,4 @@
-//! `bench`: measures one node of this system or of etcd under load. scripts/bench compares the two with it.
+//! `bench`: benchmarks a Quartermaster or etcd node. scripts/bench uses it to compare the two.
 
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
@@ -13,44 +13,43 @@ use crate::{Context, Failure};
 const EXAMPLES: &str = "\
 Examples:
   quartermaster bench report --url http://127.0.0.1:8089 --token-file token --connections 64
-  quartermaster bench native-put --url http://127.0.0.1:2379 --connections 64 --multiplex 8 -o json
+  quartermaster bench native-put --url http://127.0.0.1:2379 --multiplex 8 -o json
 
-It writes real reports of slaves that it makes up: never point it at a cluster whose numbers matter. scripts/bench
-starts clusters of its own and compares them.";
+This command records real usage for made-up slaves. Never run it against a production cluster.";
 
 #[derive(Debug, Args)]
 #[command(before_help = EXAMPLES)]
 pub(crate) struct Bench {
-    /// The request to repeat
+    /// Kind of request to send
     work: Work,
-    /// The node to measure
+    /// Node to benchmark
     #[arg(long, value_name = "URL")]
     url: String,
     /// Number of connections, each with one request at a time
     #[arg(long, value_name = "N", default_value_t = 64)]
     connections: usize,
-    /// For etcd's own protocol: so many of these requests share one connection
+    /// Number of concurrent gRPC requests that share a connection (etcd only)
     #[arg(long, value_name = "N", default_value = "1")]
     multiplex: NonZeroUsize,
-    /// How long to run before the measurement starts
+    /// Warm-up time before the measurement starts
     #[arg(long, value_name = "TIME", value_parser = duration::parse, default_value = "500ms")]
     warm_up: Duration,
-    /// How long to measure
+    /// Duration of the measurement
     #[arg(long, value_name = "TIME", value_parser = duration::parse, default_value = "3s")]
     measure: Duration,
-    /// Slaves, or keys, that the requests are spread over
+    /// Number of slaves or keys to spread the requests over
     #[arg(long, value_name = "N", default_value_t = 1_000)]
     slaves: u64,
-    /// A number that distinguishes the slaves of this run from those of others
+    /// Run number, which keeps this run's slaves apart from those of other runs
     #[arg(long, value_name = "N", default_value_t = 1)]
     run: u32,
-    /// Write each slave, or key, once before anything is measured
+    /// Write each slave or key once before the measurement starts
     #[arg(long)]
     fill: bool,
-    /// A process whose CPU time is measured; may be given several times
+    /// Process whose CPU time to measure (repeatable)
     #[arg(long, value_name = "PID")]
     watch: Vec<u32>,
-    /// File for the start and end of each request, in microseconds of the wall clock
+    /// Write each request's start and end to this file, in wall-clock microseconds
     #[arg(long, value_name = "FILE")]
     trace: Option<PathBuf>,
 }
@@ -77,7 +76,7 @@ impl Bench {
         context.out.stream(&value, || summary(&outcome))?;
         match &outcome.first_odd {
             None => Ok(()),
-            Some(odd) => Err(Failure::failed(format!("{} requests failed, the first: {odd}", outcome.odd))),
+            Some(odd) => Err(Failure::failed(format!("{} requests failed; first error: {odd}", outcome.odd))),
         }
     }
 }
@@ -86,8 +85,8 @@ fn summary(outcome: &Outcome) -> String {
     let latency = &outcome.latency_us;
     let cpu: String = outcome.cpu_us.iter().map(|cpu| format!("{cpu:.1} ")).collect();
     format!(
-        "{:.0} requests a second on {} connections; p50 {:.0} µs, p99 {:.0} µs, longest {:.0} µs\n\
-         CPU µs for each request: {cpu}(generator {:.1})\n{} acknowledged\n",
+        "{:.0} requests per second on {} connections; p50 {:.0} µs, p99 {:.0} µs, longest {:.0} µs\n\
+         CPU µs per request: {cpu}(generator {:.1})\n{} acknowledged\n",
         outcome.per_second,
         outcome.connections,
         latency.p50,

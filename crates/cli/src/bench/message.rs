@@ -24,19 +24,19 @@ pub(crate) enum Work {
     Batch,
     /// A pool edit: each connection has its own pool, bench-0, bench-1 and so on
     Edit,
-    /// One slave, linearizable
+    /// A linearizable read of one slave
     Read,
-    /// A login and its logout: takes a seat of type bench, and returns it with the token from the login
+    /// Take a seat of type bench, then return it with the seat's token
     Seat,
-    /// etcd: one key, whose value is a usage report
+    /// etcd JSON gateway: put one usage report
     Put,
-    /// etcd: one key, linearizable
+    /// etcd JSON gateway: a linearizable read of one key
     Range,
-    /// etcd's own protocol: one key, whose value is a usage report
+    /// etcd gRPC: put one usage report
     NativePut,
-    /// etcd's own protocol: one key, linearizable
+    /// etcd gRPC: a linearizable read of one key
     NativeRange,
-    /// etcd's own protocol: a transaction of a hundred puts
+    /// etcd gRPC: a transaction of a hundred puts
     NativeTxn,
 }
 

@@ -1,9 +1,8 @@
 //! The load generator: keeps a number of connections busy for a time, and measures throughput, latency and CPU time.
 //!
-//! It can send the same load to Quartermaster and to etcd, with the same loop, sockets and clock, so that the
-//! generator's own cost is the same for both. Requests are prepared bytes on keep-alive connections, with one request
-//! at a time on each; calls of gRPC can share them. Nothing is retried, and every request's response is awaited, so that the number of acknowledged
-//! writes is exact.
+//! It sends the same load to Quartermaster and to etcd with the same loop, sockets and clock, so that its own overhead
+//! is equal for both. Each keep-alive connection carries one prebuilt request at a time; gRPC calls may share a
+//! connection. Every response is awaited and nothing is retried, so the number of acknowledged writes is exact.
 
 pub(crate) mod command;
 mod message;
@@ -36,7 +35,7 @@ pub(crate) struct Plan {
     pub work: Work,
     /// Number of connections, each with one request at a time.
     pub connections: usize,
-    /// How many of them share a connection instead, if they are calls of gRPC.
+    /// Number of concurrent gRPC calls that share a connection.
     pub multiplex: usize,
     /// How long to send requests before the measurement starts.
     pub warm_up: Duration,
@@ -77,9 +76,9 @@ pub(crate) struct Outcome {
     pub seconds: f64,
     /// Requests that started and ended within the measurement.
     pub requests: u64,
-    /// These requests per second.
+    /// Measured requests per second.
     pub per_second: f64,
-    /// The latencies of these requests.
+    /// Latencies of the measured requests.
     pub latency_us: Latency,
     /// Number of unsuccessful responses; `first_odd` has the text of the first one.
     pub odd: u64,
@@ -116,16 +115,16 @@ pub(crate) struct Latency {
 /// If a connection cannot be established, or breaks.
 pub(crate) async fn run(plan: Plan) -> Result<Outcome, BenchError> {
     if plan.connections == 0 || plan.slaves < plan.connections as u64 {
-        return Err(BenchError("at least one connection, and a slave for each".to_owned()));
+        return Err(BenchError("at least one connection and one slave per connection are required".to_owned()));
     }
     if plan.work == Work::NativeTxn && plan.slaves / message::BATCH < plan.connections as u64 {
-        return Err(BenchError(format!("a transaction needs {} slaves for each connection", message::BATCH)));
+        return Err(BenchError(format!("a transaction requires {} slaves per connection", message::BATCH)));
     }
     let plan = Arc::new(plan);
     let mut workers = connect(&plan).await?;
     if plan.fill {
         workers = all(workers, |mut worker| async move { worker.fill().await.map(|()| worker) }).await?;
-        // a node closes idle connections, and writing a million slaves takes longer than its timeout
+        // Reconnect, because writing a million slaves takes longer than a node's idle timeout.
         workers = all(workers, |mut worker| async move { worker.connect_again().await.map(|()| worker) }).await?;
     }
     let (start, cpu) = (Instant::now() + plan.warm_up, plan.watch.clone());

@@ -1,5 +1,4 @@
-//! The part of etcd's own protocol that the comparison needs: gRPC calls that share HTTP/2 connections, as those of
-//! etcd's client do.
+//! A minimal gRPC client for etcd. Calls share HTTP/2 connections, as they do in etcd's own client.
 
 use bytes::Bytes;
 use h2::client::SendRequest;
@@ -8,9 +7,9 @@ use hyper::{Request, Uri};
 use super::message::{report, write_guid};
 use super::{BenchError, Plan, Work, wire};
 
-/// The bytes that may be under way to this side, so that flow control never slows etcd.
+/// The receive window, large enough that flow control never slows etcd down.
 const WINDOW_BYTES: u32 = 4 << 20;
-/// gRPC's prefix of a message: a flag, and its length.
+/// Size of gRPC's message prefix: a flag and the message's length.
 const PREFIX_BYTES: usize = 5;
 
 /// A connection. Clones share it.
@@ -43,7 +42,7 @@ impl Caller {
         while let Some(data) = body.data().await {
             body.flow_control().release_capacity(data?.len())?;
         }
-        // A call that fails at once has its status in the head.
+        // A call that fails immediately has its status in the headers instead of the trailers.
         let end = body.trailers().await?.unwrap_or(head.headers);
         Ok(match end.get("grpc-status") {
             Some(status) if status == "0" => (200, Vec::new()),

@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 use super::{BenchError, Plan};
 
 /// Maximum size of a response, in bytes.
-const ANSWER_BYTES: usize = 16 << 20;
+const MAX_RESPONSE_BYTES: usize = 16 << 20;
 
 /// The header with the body's length.
 const LENGTH: &[u8] = b"content-length:";
@@ -26,7 +26,7 @@ pub(super) struct Connection {
     body: Vec<u8>,
 }
 
-/// Whether an address uses TLS, and its host and port.
+/// Returns whether a URL uses TLS, and its host and port.
 pub(super) fn authority(url: &str) -> Result<(bool, &str), BenchError> {
     let (tls, rest) = match url.split_once("://") {
         Some(("http", rest)) => (false, rest),
@@ -36,7 +36,7 @@ pub(super) fn authority(url: &str) -> Result<(bool, &str), BenchError> {
     Ok((tls, rest.trim_end_matches('/')))
 }
 
-/// Connects, with TLS if the address says so; `protocol` is the one to agree on then.
+/// Connects to the node. For an https URL, negotiates `protocol` with ALPN.
 pub(super) async fn connect(plan: &Plan, protocol: &[u8]) -> Result<Box<dyn Channel>, BenchError> {
     let (tls, address) = authority(&plan.url)?;
     let broken = |error: std::io::Error| BenchError::new(address, error);
@@ -83,7 +83,7 @@ impl Connection {
     }
 
     async fn read_more(&mut self) -> std::io::Result<()> {
-        if self.buffer.len() > ANSWER_BYTES {
+        if self.buffer.len() > MAX_RESPONSE_BYTES {
             return Err(std::io::Error::other("the response is too long"));
         }
         match self.channel.read_buf(&mut self.buffer).await? {
@@ -102,7 +102,7 @@ impl Connection {
             };
             let size = std::str::from_utf8(&self.buffer[at..at + line]).ok();
             let size = size.and_then(|size| usize::from_str_radix(size.trim(), 16).ok());
-            let size = size.ok_or_else(|| std::io::Error::other("a chunk without a size"))?;
+            let size = size.ok_or_else(|| std::io::Error::other("missing chunk size"))?;
             let begin = at + line + 2;
             while self.buffer.len() < begin + size + 2 {
                 self.read_more().await?;
@@ -140,7 +140,7 @@ fn head_of(head: &[u8]) -> std::io::Result<(u16, Option<usize>)> {
 
 fn connector(plan: &Plan, protocol: &[u8]) -> Result<tokio_rustls::TlsConnector, BenchError> {
     let mut roots = rustls::RootCertStore::empty();
-    let pem = plan.ca_pem.as_deref().ok_or_else(|| BenchError("an https:// address needs --ca".to_owned()))?;
+    let pem = plan.ca_pem.as_deref().ok_or_else(|| BenchError("an https:// address requires --ca".to_owned()))?;
     for certificate in CertificateDer::pem_slice_iter(pem) {
         let certificate = certificate.map_err(|_quotes| BenchError("the CA file is not valid PEM".to_owned()))?;
         roots.add(certificate).map_err(|error| BenchError::new("the CA file", error))?;
@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_head_says_status_and_length() {
+    fn status_and_length_are_parsed() {
         let (status, length) = head_of(b"HTTP/1.1 200 OK\r\ncontent-Length: 12\r\n\r\n").expect("a head");
         assert_eq!((status, length), (200, Some(12)));
         let (status, length) = head_of(b"HTTP/1.1 503 No\r\nTransfer-Encoding: chunked\r\n\r\n").expect("a head");

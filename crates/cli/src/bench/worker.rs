@@ -11,9 +11,9 @@ use super::wire::{Connection, authority};
 use super::{BenchError, Plan, Work, message, native};
 
 /// How many characters of an unsuccessful response are kept.
-const ODD_CHARS: usize = 300;
+const MAX_ERROR_CHARS: usize = 300;
 /// How often a request is sent while slaves are written before the measurement, if the node responds with 503.
-const FILL_TRIES: u32 = 60;
+const MAX_FILL_ATTEMPTS: u32 = 60;
 /// Delay between these attempts, in milliseconds.
 const FILL_PAUSE_MS: u64 = 250;
 /// What a response contains for each accepted report.
@@ -56,7 +56,7 @@ impl Tally {
             self.odd += 1;
             let text = String::from_utf8_lossy(body);
             self.first_odd
-                .get_or_insert_with(|| format!("{status} {}", text.chars().take(ODD_CHARS).collect::<String>()));
+                .get_or_insert_with(|| format!("{status} {}", text.chars().take(MAX_ERROR_CHARS).collect::<String>()));
         }
         if status == work.success() {
             self.acknowledged += accepted;
@@ -151,7 +151,7 @@ impl Worker {
             let (mut status, mut body) =
                 exchange(self.connection.as_mut(), self.caller.as_ref(), &self.request).await?;
             // a node cannot accept a million new slaves at once, so wait and try again, as any client would
-            for _ in 1..FILL_TRIES {
+            for _ in 1..MAX_FILL_ATTEMPTS {
                 if status != 503 {
                     break;
                 }
