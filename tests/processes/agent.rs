@@ -1,4 +1,4 @@
-//! Real agents: killed while nodes are killed and files rotate, they end with exactly the bytes of their files counted.
+//! Agents count every byte exactly once, even when agents and nodes are killed and files rotate.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write as _;
@@ -159,7 +159,7 @@ fn an_agent_killed_while_nodes_die_counts_every_byte_once() {
 }
 
 #[test]
-fn an_agent_measures_once_and_says_whether_it_was_counted() {
+fn agent_once_reports_whether_its_usage_was_counted() {
     let mut cluster = Cluster::licensed(1);
     let mut agent = Agent::new(&cluster);
     agent.append("a.log", 500);
@@ -205,7 +205,7 @@ impl Agent {
 }
 
 #[test]
-fn copies_of_an_agent_s_state_report_what_is_new() {
+fn copied_agent_state_reports_only_new_bytes() {
     let cluster = Cluster::licensed(1);
     let mut agent = Agent::new(&cluster);
     let snapshot = cluster.path("snapshot");
@@ -251,7 +251,7 @@ fn an_agent_with_a_wrong_password_does_not_lock_itself_out() {
 }
 
 #[test]
-fn an_agent_goes_on_when_its_configured_node_is_gone() {
+fn an_agent_fails_over_when_its_configured_node_is_gone() {
     let mut cluster = Cluster::licensed(3);
     let mut agent = Agent::new(&cluster);
     let [first, second, third] = [0, 1, 2].map(|index| cluster.nodes[index].url());

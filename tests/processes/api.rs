@@ -1,4 +1,4 @@
-//! Hostile and broken input over a socket: a 4xx in the API's format or a close in time, never a 5xx, hang or panic.
+//! Hostile and malformed input over a socket gets a 4xx API error or a timely close, never a 5xx, hang or panic.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -51,7 +51,7 @@ fn bodies() -> Vec<(&'static str, Vec<u8>)> {
 }
 
 #[test]
-fn broken_bodies_get_a_4xx_in_our_shape_on_every_write() {
+fn malformed_bodies_get_a_4xx_api_error_on_every_write() {
     let cluster = Cluster::start(1);
     let paths = routes(&cluster).into_iter().filter(|(method, path)| {
         matches!(method.as_str(), "POST" | "PUT" | "PATCH")
@@ -127,7 +127,7 @@ fn without_credentials_every_route_but_the_public_ones_answers_401() {
 }
 
 #[test]
-fn odd_requests_get_a_4xx_or_a_close_in_time() {
+fn malformed_requests_get_a_4xx_or_a_timely_close() {
     let cluster = Cluster::start(1);
     let to = cluster.nodes[0].api;
     let auth = format!("Authorization: Bearer {}\r\n", cluster.token);
@@ -235,7 +235,7 @@ fn half_request(to: SocketAddr, beginning: &'static [u8]) -> thread::JoinHandle<
 }
 
 #[test]
-fn slow_clients_are_cut_off_and_hold_nobody_up() {
+fn slow_clients_are_disconnected_without_blocking_others() {
     let cluster = Cluster::start(1);
     let to = cluster.nodes[0].api;
     let beginnings: [&'static [u8]; 3] = [
@@ -258,7 +258,7 @@ fn slow_clients_are_cut_off_and_hold_nobody_up() {
 }
 
 #[test]
-fn an_encrypted_node_is_reached_with_its_ca_and_by_nobody_else() {
+fn a_tls_node_is_reachable_only_with_its_ca() {
     let cluster = Cluster::encrypted();
     let ca = cluster.path("operator").join("ca.pem").to_string_lossy().into_owned();
     let good = cluster.cli(&["cluster", "status", "--ca", &ca]);

@@ -1,4 +1,4 @@
-//! Backups of real clusters, and clusters that go on from a backup or from one surviving disk.
+//! Backups, and recovering a cluster from a backup or from one surviving disk.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -208,7 +208,7 @@ fn kill_until(done: impl Fn() -> bool, step_ms: u64, make: impl Fn() -> Command)
 }
 
 #[test]
-fn what_is_killed_leaves_the_old_or_the_new() {
+fn killed_backup_and_recovery_commands_are_atomic() {
     let mut cluster = Cluster::licensed(1);
     report(&cluster, 1..=20);
     let file = cluster.path("eu.backup");
@@ -244,7 +244,7 @@ fn what_is_killed_leaves_the_old_or_the_new() {
 }
 
 #[test]
-fn a_backup_needs_every_right_that_its_content_needs() {
+fn a_backup_requires_the_permissions_for_all_its_content() {
     let cluster = Cluster::licensed(1);
     let rights = ["manage_cluster", "manage_users", "read_license_text", "view"];
     for missing in 0..3 {
@@ -291,7 +291,7 @@ fn a_missing_backup_folder_fails_the_backup_and_not_the_node() {
 }
 
 #[test]
-fn scheduled_backups_are_made_and_failures_are_known() {
+fn scheduled_backups_run_and_failures_are_reported() {
     let mut cluster = Cluster::licensed(1);
     let folder = cluster.path("backups");
     fs::create_dir(&folder).expect("made");
@@ -328,7 +328,7 @@ fn wait_until_counted(cluster: &Cluster, agent: &Agent) {
 }
 
 #[test]
-fn agents_make_good_what_a_restored_cluster_has_forgotten() {
+fn agents_resend_usage_that_a_restore_lost() {
     let mut cluster = Cluster::licensed(1);
     let mut agent = Agent::new(&cluster);
     let file = cluster.path("eu.backup");

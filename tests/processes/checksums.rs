@@ -1,4 +1,4 @@
-//! A flipped bit in the journal of a node that runs: `journal verify` finds it, and `status` and the metrics show it.
+//! A flipped bit in a running node's journal is found by `journal verify` and shown by `status` and the metrics.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! A wrong clock, ending certificates and new addresses: what an operator types, from the fault to a working cluster.
+//! Operator procedures for recovering from a wrong clock, expiring certificates and changed addresses.
 
 use std::fs;
 use std::path::Path;
@@ -30,7 +30,7 @@ pub(super) fn restart(cluster: &mut Cluster, days_ahead: u32) {
 }
 
 #[test]
-fn cluster_time_does_not_follow_a_wrong_clock_for_good() {
+fn cluster_time_recovers_from_a_wrong_clock() {
     let mut cluster = Cluster::start(1);
     let claims = json!({"label": "year", "stack": "enterprise", "quota": "1TB", "expires": "2099-01-01T00:00:00Z"});
     cluster.install(&cluster.signed(&claims));
@@ -91,7 +91,7 @@ fn reload(cluster: &Cluster, index: usize, from: &Path) {
 }
 
 #[test]
-fn a_cluster_moves_to_a_new_ca_while_it_works() {
+fn a_cluster_changes_its_ca_without_downtime() {
     let mut cluster = Cluster::start(3);
     let path = |name: &str| cluster.path(name).to_string_lossy().into_owned();
     let (old, new, outdated) = (path("operator"), path("operator-2"), path("certs-old"));

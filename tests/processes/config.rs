@@ -159,7 +159,7 @@ fn exported(cluster: &Cluster) -> Value {
 }
 
 #[test]
-fn one_configuration_after_another_exports_as_the_last_even_if_killed_at_every_step() {
+fn apply_converges_even_if_killed_at_every_step() {
     let (cluster, mut runner) = (licensed(), TestRunner::deterministic());
     for round in 0..16 {
         let wanted = configuration(prop::collection::vec(0..1_000_u64, 97).new_tree(&mut runner).unwrap().current());

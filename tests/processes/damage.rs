@@ -247,7 +247,7 @@ fn two_processes_do_not_share_a_directory() {
 }
 
 #[test]
-fn an_empty_certificate_is_named() {
+fn the_error_for_an_empty_certificate_names_the_file() {
     let mut cluster = Cluster::start(1);
     let node = &mut cluster.nodes[0];
     node.kill();

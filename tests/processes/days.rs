@@ -1,4 +1,4 @@
-//! Real nodes and the model of the manual go through the same days, and must give the same true-up report.
+//! A cluster and the documented model must produce the same true-up report for the same sequence of days.
 
 #[expect(dead_code, reason = "the histories in memory use the rest")]
 #[path = "../pure/model/reference.rs"]
@@ -130,7 +130,7 @@ impl Pair {
 }
 
 #[test]
-fn a_renewal_an_outage_and_a_backlog_give_the_report_of_the_model() {
+fn the_true_up_report_matches_the_model_after_a_renewal_an_outage_and_a_backlog() {
     let (mut pair, stack) = (Pair::new(), true_up::STACKS[0]);
     // Day 1 is the last of the old licenses. The nodes are down from day 2 to day 5, and day 3 has a license of its own.
     for (stack, amount, first, last) in

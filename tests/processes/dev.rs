@@ -7,7 +7,7 @@ use super::node::Node;
 use super::trio::logs;
 
 #[test]
-fn a_throw_away_node_has_a_license_and_leaves_nothing() {
+fn a_dev_node_has_a_license_and_leaves_no_files() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let mut node = Node::new(folder.path(), "dev");
     fs::create_dir(&node.data).expect("a directory");

@@ -1,4 +1,4 @@
-//! Nodes that die under load: nothing acknowledged is lost, nothing counts twice, and all nodes give the same answers.
+//! Nodes killed under load: no acknowledged write is lost or counted twice, and all nodes return the same state.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -13,7 +13,7 @@ use super::wire::exchange;
 const POOL: &str = "auto_generated_pool_enterprise";
 
 #[test]
-fn three_nodes_take_writes_anywhere_and_answer_alike() {
+fn every_node_accepts_writes_and_returns_the_same_state() {
     let cluster = Cluster::licensed(3);
     let mut sum = 0;
     for index in 0..3 {
@@ -116,7 +116,7 @@ fn expect_counted(cluster: &Cluster, sums: &[u64]) {
 }
 
 #[test]
-fn a_leader_killed_under_load_loses_and_doubles_nothing() {
+fn killing_the_leader_under_load_loses_and_duplicates_nothing() {
     let mut cluster = Cluster::licensed(3);
     let load = Load::start(&cluster, 4);
     for _ in 0..3 {
@@ -203,7 +203,7 @@ fn without_a_quorum_nothing_is_acknowledged_and_only_stale_reads_work() {
 }
 
 #[test]
-fn one_node_and_five_nodes_serve() {
+fn clusters_of_one_and_of_five_nodes_work() {
     let mut one = Cluster::licensed(1);
     one.report("ALONE", 42);
     one.nodes[0].kill();
@@ -230,7 +230,7 @@ fn one_node_and_five_nodes_serve() {
 }
 
 #[test]
-fn a_node_told_to_stop_hands_over_and_ends_well() {
+fn a_stopping_node_transfers_leadership_and_exits_cleanly() {
     let mut cluster = Cluster::licensed(3);
     let load = Load::start(&cluster, 2);
     load.wait_for_progress();

@@ -1,4 +1,4 @@
-//! Copies, lists and damages the files of nodes that do not run.
+//! Helpers that copy, list and damage the files of stopped nodes.
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::FileExt;

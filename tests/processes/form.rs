@@ -1,4 +1,4 @@
-//! `serve --form`: nodes that start alike become one cluster, whatever is killed or lost on the way.
+//! `serve --form`: identically started nodes form one cluster, despite crashes and lost disks.
 
 use std::fs;
 use std::net::TcpListener;
@@ -52,7 +52,7 @@ fn a_cluster_forms_once_and_a_lost_disk_returns_only_after_its_removal() {
 }
 
 #[test]
-fn forming_goes_on_after_kills() {
+fn cluster_formation_resumes_after_kills() {
     let mut trio = Trio::new();
     for index in 0..HOSTS.len() {
         let data = trio.nodes[index].data.clone();
@@ -67,7 +67,7 @@ fn forming_goes_on_after_kills() {
 }
 
 #[test]
-fn two_nodes_that_each_come_first_found_one_cluster() {
+fn two_nodes_that_race_to_bootstrap_create_one_cluster() {
     let mut trio = Trio::new();
     trio.nodes[1].arguments[5] = [HOSTS[1], HOSTS[0], HOSTS[2]].join(",");
     trio.start();
@@ -75,7 +75,7 @@ fn two_nodes_that_each_come_first_found_one_cluster() {
 }
 
 #[test]
-fn nothing_is_founded_while_another_node_answers_and_a_waiting_node_stops_cleanly() {
+fn no_bootstrap_happens_while_another_node_responds_and_a_waiting_node_stops_cleanly() {
     let mut trio = Trio::new();
     let _peer = TcpListener::bind(trio.nodes[2].peer).expect("a free port");
     trio.start();
@@ -107,7 +107,7 @@ fn wrong_flags_and_foreign_files_are_refused() {
 }
 
 #[test]
-fn a_lost_disk_returns_to_nodes_with_certificates_of_another_ca() {
+fn a_node_with_a_lost_disk_rejoins_peers_that_use_another_ca() {
     let mut trio = Trio::new();
     trio.start();
     let (cluster, _) = trio.formed();

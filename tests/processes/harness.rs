@@ -1,5 +1,5 @@
-//! Clusters of real nodes, made by the commands that an operator types. Their nodes and files are gone when they are
-//! dropped.
+//! Creates test clusters with the same commands that an operator runs. Dropping one stops its nodes and removes its
+//! files.
 
 use std::fs;
 use std::path::{Path, PathBuf};

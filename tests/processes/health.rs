@@ -1,4 +1,4 @@
-//! What nodes say about themselves while others are killed, cut off or removed, and with many clients.
+//! Health reporting while nodes are killed, partitioned or removed, and under many clients.
 
 use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
@@ -155,7 +155,7 @@ fn readiness_matches_the_result_of_a_write_under_every_fault() {
 }
 
 #[test]
-fn a_node_that_waits_for_the_others_at_its_start_is_alive_and_not_ready() {
+fn a_node_waiting_for_its_peers_is_alive_but_not_ready() {
     let mut cluster = Cluster::start(3);
     cluster.nodes.iter_mut().for_each(Node::kill);
     cluster.nodes[0].start();
@@ -174,7 +174,7 @@ fn a_removed_node_is_not_ready_and_says_that_it_was_removed() {
 }
 
 #[test]
-fn a_node_that_nobody_reaches_does_not_keep_the_others_from_serving() {
+fn an_unreachable_node_does_not_disrupt_the_others() {
     let mut cluster = Cluster::start(3);
     let hidden = cluster.leader();
     cluster.nodes.iter_mut().for_each(Node::kill);
@@ -190,7 +190,7 @@ fn a_node_that_nobody_reaches_does_not_keep_the_others_from_serving() {
 }
 
 #[test]
-fn more_clients_than_the_usual_limit_of_open_files_end_no_node() {
+fn a_node_survives_more_clients_than_the_default_open_file_limit() {
     let limit = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }).expect("the soft limit can be raised");
     let mut cluster = Cluster::licensed(1);
@@ -204,7 +204,7 @@ fn more_clients_than_the_usual_limit_of_open_files_end_no_node() {
 }
 
 #[test]
-fn each_version_of_http_gets_its_answer_and_plain_http_on_a_tls_port_a_hint() {
+fn every_http_version_is_served_and_plain_http_on_a_tls_port_gets_a_hint() {
     let cluster = Cluster::encrypted();
     let (ca, url) = (cluster.path("operator").join("ca.pem"), cluster.nodes[0].url());
     let curl = |arguments: &[&str]| {

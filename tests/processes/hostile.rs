@@ -1,5 +1,5 @@
-//! Huge and hostile license texts at a real node, through every API that takes one: refused with a 4xx, and the node
-//! takes no more memory for one than a fixed multiple of the longest text that it reads.
+//! Every API rejects huge and hostile license documents with a 4xx, using at most a fixed multiple of the size limit in
+//! memory.
 
 use std::fs;
 
@@ -79,7 +79,7 @@ fn requests(text: &str) -> Vec<(&'static str, &'static str, &'static str, Vec<u8
 }
 
 #[test]
-fn no_license_text_takes_more_memory_than_a_multiple_of_the_longest() {
+fn hostile_licenses_use_bounded_memory() {
     let cluster = Cluster::start(1);
     let before = cluster.get(0, "/api/v1/licenses");
     let mut worst = (0, String::new());

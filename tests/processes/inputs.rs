@@ -1,4 +1,5 @@
-//! Wrong and huge files and responses: memory is bounded, no error repeats a secret, and no name controls the terminal.
+//! Invalid and huge files and responses: memory is bounded, errors reveal no secrets, and names cannot control the
+//! terminal.
 
 use std::fs;
 use std::process::{Command, Output, Stdio};
@@ -81,7 +82,7 @@ fn no_error_repeats_a_secret() {
 }
 
 #[test]
-fn what_is_too_much_for_a_cluster_or_for_memory_is_refused_before_any_change() {
+fn oversized_input_is_rejected_before_any_change() {
     let cluster = Cluster::start(1);
     let many =
         |count: usize, table: &str| (0..count).map(|n| table.replace('N', &n.to_string())).collect::<Vec<_>>().concat();

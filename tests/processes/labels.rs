@@ -1,4 +1,4 @@
-//! Labels in the place of ids.
+//! Referring to objects by label instead of by ID.
 
 use serde_json::{Value, json};
 
@@ -13,7 +13,7 @@ fn json(cluster: &Cluster, arguments: &[&str]) -> Value {
 }
 
 #[test]
-fn a_source_is_never_taken_for_a_label_by_commands_or_config_files() {
+fn a_source_name_is_never_resolved_as_a_label() {
     let mut cluster = Cluster::licensed(1);
     cluster.report(GUID, 1);
     json(&cluster, &["slave", "edit", GUID, "--label", "lm1"]);
@@ -33,7 +33,7 @@ fn a_source_is_never_taken_for_a_label_by_commands_or_config_files() {
 }
 
 #[test]
-fn commands_take_a_label_unless_it_is_ambiguous_or_another_s_id() {
+fn commands_accept_a_label_unless_it_is_ambiguous_or_matches_an_id() {
     let mut cluster = Cluster::licensed(1);
     for (slave, label) in [(GUID, "web-1"), ("b", "twin"), ("c", "twin"), ("d", "b")] {
         cluster.report(slave, 5 << 20);

@@ -1,5 +1,4 @@
-//! Signed licenses on real nodes: Elasticsearch's own clients, an issuer that shares no code with ours, and the same
-//! answers from every node.
+//! Signed licenses on real nodes, tested with Elasticsearch's own clients and an independently written issuer.
 
 use std::fs;
 use std::path::Path;
@@ -71,7 +70,7 @@ fn elasticsearchs_javascript_clients_find_all_nodes_and_compress() {
 }
 
 #[test]
-fn another_issuers_license_is_taken_and_one_changed_byte_is_not() {
+fn a_license_from_an_independent_issuer_is_accepted_unless_modified() {
     let cluster = Cluster::start(1);
     let key = issuer(&cluster, "rsa");
     let path = cluster.path("independent.json");
@@ -204,7 +203,7 @@ fn redis_licenses_are_the_same_on_every_node() {
 }
 
 #[test]
-fn status_and_metrics_say_what_drops_and_what_is_exceeded() {
+fn status_and_metrics_report_expiring_and_exceeded_limits() {
     let cluster = Cluster::start(1);
     for claims in [
         json!({"quota": 100, "expires": "2090-12-31"}),

@@ -1,5 +1,5 @@
-//! Ten thousand logins, of one account and of many, through three nodes: every one with the right password succeeds,
-//! requests with a token are still answered, and memory does not grow with their number.
+//! Ten thousand logins on three nodes: all valid ones succeed, token requests are still served, and memory stays
+//! bounded.
 
 use std::fs;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -81,7 +81,7 @@ fn wave(cluster: &Cluster, what: &str, accounts: usize) -> (Vec<Duration>, Vec<u
 }
 
 #[test]
-fn ten_thousand_logins_of_one_account_or_of_many_are_let_in_and_leave_no_trace() {
+fn ten_thousand_logins_succeed_in_bounded_memory() {
     let cluster = Cluster::start(3);
     for number in 0..ACCOUNTS {
         let user = json!({"name": format!("user-{number}"), "password": PASSWORD, "roles": ["viewer"]});

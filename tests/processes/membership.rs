@@ -1,4 +1,4 @@
-//! Joining, promoting, removing, handing over, by the commands that an operator types.
+//! Joining, promoting and removing nodes and transferring leadership, using the operator's commands.
 
 use std::fs;
 use std::path::Path;
@@ -122,7 +122,7 @@ fn a_ticket_works_once_under_a_leader_that_it_does_not_name() {
 }
 
 #[test]
-fn a_join_into_a_directory_that_holds_something_is_refused() {
+fn join_rejects_a_non_empty_directory() {
     let cluster = Cluster::start(1);
     let ticket = cluster.path("n2.ticket");
     cluster.ticket(&ticket);

@@ -96,7 +96,7 @@ fn a_cluster_restarts_and_serves_while_lookups_are_slow_or_fail() {
 }
 
 #[test]
-fn a_command_waits_for_a_slow_lookup_and_names_one_that_fails() {
+fn a_command_waits_for_a_slow_lookup_and_reports_a_failed_one() {
     let cluster = Cluster::start(1);
     let environment = name_servers(&cluster);
     let address = format!("http://node.test:{}", cluster.nodes[0].metrics.port());

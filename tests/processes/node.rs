@@ -1,4 +1,4 @@
-//! One real node: started from the binary under test, on ports of its own, and killed when it is dropped.
+//! A node process that runs the binary under test on its own ports, and is killed when dropped.
 
 use std::fs::{self, OpenOptions};
 use std::net::{SocketAddr, TcpListener};

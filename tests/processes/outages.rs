@@ -1,4 +1,4 @@
-//! After an outage, the very first responses go by the right time.
+//! The first responses after an outage already use the correct time.
 
 use std::{fs, thread};
 
@@ -81,7 +81,7 @@ fn expect_step(cluster: &mut Cluster, hours: i64, outage: impl FnOnce(&mut Clust
 }
 
 #[test]
-fn time_is_settled_after_a_restart_whoever_has_a_wrong_clock() {
+fn time_is_synchronized_after_a_restart_whichever_clock_is_wrong() {
     let mut cluster = cluster(3);
     expect_step(&mut cluster, 48, |cluster| restart(cluster, &[2, 2, 2]));
     expect_step(&mut cluster, 48, |cluster| restart(cluster, &[2, 4, 4]));
@@ -96,7 +96,7 @@ fn time_is_settled_after_a_restart_whoever_has_a_wrong_clock() {
 }
 
 #[test]
-fn time_is_settled_after_a_pause_and_after_a_lost_majority() {
+fn time_is_synchronized_after_a_pause_and_after_a_lost_majority() {
     let mut cluster = cluster(3);
     let (file, next) = (cluster.path("offset"), cluster.path("offset.next"));
     let set = |offset: &str| fs::write(&next, offset).and_then(|()| fs::rename(&next, &file)).expect("written");
@@ -144,7 +144,7 @@ fn expect_wait(cluster: &Cluster, expired: &str) {
 }
 
 #[test]
-fn a_large_step_holds_back_reports_and_seats_but_not_the_administrator() {
+fn a_large_time_step_blocks_reports_and_seats_but_not_the_administrator() {
     let mut cluster = cluster(2);
     let expired = token(&cluster, DAY_MS);
     expect_step(&mut cluster, 50 * 24, |cluster| {
@@ -157,7 +157,7 @@ fn a_large_step_holds_back_reports_and_seats_but_not_the_administrator() {
 }
 
 #[test]
-fn time_is_settled_after_a_restore() {
+fn time_is_synchronized_after_a_restore() {
     let mut cluster = cluster(1);
     for (days_ahead, step) in [(7, 7), (57, 50)] {
         let expired = token(&cluster, DAY_MS);

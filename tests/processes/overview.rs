@@ -1,4 +1,4 @@
-//! What an operator's overview is made of, from real nodes: hours, members, audit records, previews.
+//! The data behind the operator's overview: hourly usage, members, audit records and previews.
 
 use serde_json::Value;
 
@@ -10,7 +10,7 @@ fn list(value: &Value) -> Vec<Value> {
 }
 
 #[test]
-fn every_node_has_the_hours_the_audit_records_and_all_disks_also_after_a_restart() {
+fn every_node_serves_hourly_usage_audit_records_and_disk_status_after_a_restart() {
     let mut cluster = Cluster::licensed(2);
     cluster.report("A", 5);
     cluster.nodes[1].stop();

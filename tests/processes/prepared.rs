@@ -124,7 +124,7 @@ fn a_file_that_is_over_a_week_old_founds_nothing() {
 }
 
 #[test]
-fn forming_goes_on_after_kills() {
+fn cluster_formation_resumes_after_kills() {
     let mut trio = prepared();
     for index in 0..HOSTS.len() {
         let data = trio.nodes[index].data.clone();

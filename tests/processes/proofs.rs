@@ -1,5 +1,4 @@
-//! Proofs of a real node, changed as a customer with its keys could. The client crate and the example in Python have to
-//! give the verdicts of docs/vendors.md.
+//! Seat proofs, tampered with as a customer could. The client crate and the Python example must follow docs/vendors.md.
 
 use std::fs;
 use std::path::Path;
@@ -128,7 +127,7 @@ fn both_verifiers_follow_the_manual() {
 }
 
 #[test]
-fn a_holder_alone_gets_a_proof_of_the_present_with_no_other_license_text() {
+fn only_the_holder_gets_a_current_proof_without_unrelated_licenses() {
     let (cluster, proof, _) = proved();
     assert_eq!(proof["licenses"].as_array().map(Vec::len), Some(2), "none of another type");
     let ca = cluster.path("operator/ca.pem").display().to_string();

@@ -1,4 +1,4 @@
-//! Backup, restore and rescue when something else has happened, too: a wrong clock, a new CA, new addresses, no room.
+//! Backup, restore and rescue combined with a second fault: a wrong clock, a new CA, new addresses or a full disk.
 
 use std::fs;
 use std::process::{Command, Output};
@@ -47,7 +47,7 @@ fn next_scheduled(cluster: &Cluster, before: &Value) -> Value {
 }
 
 #[test]
-fn scheduled_backups_go_on_after_a_wrong_clock() {
+fn scheduled_backups_continue_after_a_wrong_clock() {
     let mut cluster = with_folder();
     let token = cluster.write("POST", "/api/v1/tokens", &json!({"label": "long", "ttl_ms": 99 * 86_400_000_u64}));
     cluster.token = token["token"].as_str().expect("a token").to_owned();
@@ -69,7 +69,7 @@ fn scheduled_backups_go_on_after_a_wrong_clock() {
 }
 
 #[test]
-fn a_scheduled_backup_that_fails_has_made_room_and_leaves_nothing() {
+fn a_failed_scheduled_backup_frees_space_and_leaves_no_files() {
     let mut cluster = with_folder();
     restart(&mut cluster, 0);
     let id = cluster.view(0)["cluster_id"].as_str().expect("an id").to_owned();
@@ -81,7 +81,7 @@ fn a_scheduled_backup_that_fails_has_made_room_and_leaves_nothing() {
 }
 
 #[test]
-fn a_backup_is_checked_with_little_room_and_not_called_damaged_without_any() {
+fn backup_verify_needs_little_space_and_does_not_mistake_a_full_disk_for_damage() {
     let cluster = with_folder();
     let file = save(&cluster, "eu");
     let limited = |limit: &str| {

@@ -1,4 +1,4 @@
-//! Programs written against a release go on working.
+//! Programs written against earlier releases keep working.
 
 #[path = "../released/f014c14/client.rs"]
 mod first;

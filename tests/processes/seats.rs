@@ -220,7 +220,7 @@ fn no_seat_is_claimed_for_a_client_that_went_away() {
 /// The seat of a dead client becomes free when its lease ends. A waiting client gets it in the same long poll, although
 /// the leader was killed meanwhile.
 #[test]
-fn a_dead_client_s_seat_is_granted_in_a_long_poll_that_outlives_the_leader() {
+fn an_expired_seat_is_granted_to_a_long_poll_across_a_failover() {
     let mut cluster = with_seats(1);
     cluster.write("PATCH", "/api/v1/seats/review", &json!({"lease_ms": LEAST_LEASE_MS}));
     let (leader, token) = (cluster.leader(), cluster.token.clone());

@@ -1,4 +1,4 @@
-//! No secret is in logs, data files, journal answers, metrics or error messages.
+//! Secrets never appear in logs, data files, journal responses, metrics or error messages.
 
 use std::fs;
 
@@ -87,7 +87,7 @@ fn no_secret_is_in_logs_files_journal_or_metrics() {
 }
 
 #[test]
-fn a_license_is_shown_only_to_those_with_the_right() {
+fn reading_a_license_requires_permission() {
     let cluster = Cluster::licensed(1);
     let all = cluster.get(0, "/api/v1/licenses");
     let signed = all["items"].as_array().and_then(|items| items.iter().find(|item| item["format"] == "native"));
@@ -107,7 +107,7 @@ fn a_license_is_shown_only_to_those_with_the_right() {
 }
 
 #[test]
-fn keys_and_directories_are_for_their_owner_alone() {
+fn keys_and_directories_are_private_to_their_owner() {
     use std::os::unix::fs::PermissionsExt;
     let cluster = Cluster::start(1);
     let mut private = files_under(&cluster.path("operator"));

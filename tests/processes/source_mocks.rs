@@ -1,4 +1,4 @@
-//! License servers as their vendors' documentation describes them, and broken ones. The first segment of a path says which.
+//! Mock license servers, both as their vendors document them and broken. The first path segment selects one.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{SocketAddr, TcpListener};

@@ -42,7 +42,7 @@ fn summary(cluster: &Cluster) -> Vec<String> {
 }
 
 #[test]
-fn servers_of_many_versions_are_read_by_get_alone_and_broken_ones_are_named() {
+fn many_server_versions_are_read_with_get_only_and_broken_ones_are_reported() {
     let (cluster, mocks) = (Cluster::start(1), Mocks::start());
     let expected = [
         "cut unreadable null",

@@ -39,7 +39,7 @@ fn listed(cluster: &Cluster, node: usize, field: &str) -> Vec<Value> {
 }
 
 #[test]
-fn a_login_revokes_the_token_before_it_unless_that_was_handed_out() {
+fn login_revokes_the_previous_token_unless_it_was_exported() {
     let cluster = Cluster::start(1);
     let login = |flags: &str| as_admin(&cluster, &format!("login{flags}"));
     for _ in 0..3 {
@@ -103,7 +103,7 @@ fn every_node_shows_the_same_last_use_also_after_a_restart() {
 }
 
 #[test]
-fn a_token_in_use_has_a_metric_before_it_expires_and_says_so_afterwards() {
+fn an_expiring_token_has_a_metric_and_an_expired_one_a_clear_error() {
     let mut cluster = Cluster::start(1);
     on_terminal(&cluster, &as_admin(&cluster, "login --ttl 31d"));
     assert!(run(&cluster, "user whoami").status.success());
@@ -125,7 +125,7 @@ fn a_token_in_use_has_a_metric_before_it_expires_and_says_so_afterwards() {
 }
 
 #[test]
-fn a_stored_login_knows_its_own_expiry() {
+fn an_expired_stored_login_is_reported_as_expired() {
     let cluster = Cluster::start(1);
     let context = format!(
         "addr = ['{}']\nuser = 'ann'\ntoken = 'qm_x'\nexpires = '2020-01-01T00:00:00Z'",

@@ -1,4 +1,4 @@
-//! Types the commands of docs/tutorial.md, and looks for the lines that it shows.
+//! Runs the commands in docs/tutorial.md and checks that they print the output shown there.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Two histories under one identity: a cluster that is founded twice, and disks that are emptied, rolled back or cloned.
+//! Two histories with one identity: a cluster bootstrapped twice, and disks that are wiped, rolled back or cloned.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! A blocking HTTP client of a few lines: what it sends is what a test wrote, and it never waits without a deadline.
+//! A minimal blocking HTTP client that sends exactly what a test wrote and always waits with a deadline.
 
 use std::fmt;
 use std::io::{self, Read, Write};
