@@ -1,4 +1,4 @@
-//! `agent`: measures files and reports what is appended to them, until it is stopped.
+//! `agent`: reports the growth of log files and the state of other license servers until it is stopped.
 
 use std::path::{Path, PathBuf};
 
@@ -14,13 +14,13 @@ use super::{Context, Failure};
 const EXAMPLES: &str = "\
 Examples:
   quartermaster agent --config /etc/quartermaster/agent.toml
-  quartermaster agent --state-dir S --watch /var/log --sourcetype log --addr https://n1:8089,https://n2:8089 \\
-      --ca ca.pem --user idx7 --password-file idx7.password
-  quartermaster agent --config agent.toml --once        # measure, report, and end when all is counted
-  quartermaster agent status --state-dir S
+  quartermaster agent --state-dir state --watch /var/log --sourcetype log \\
+      --addr https://n1:8089,https://n2:8089 --ca ca.pem --token-file agent.token
+  quartermaster agent --config agent.toml --once
+  quartermaster agent status --state-dir state
 
-Bytes appended to a file count once, through rotation, truncation, outages of the cluster and kill -9 of the agent.
-SIGTERM and SIGINT stop it: what is measured is reported, or stays in the state directory.";
+Appended bytes are counted exactly once, even across log rotation, truncation, cluster outages and
+crashes. On SIGTERM or SIGINT, the agent reports what it has measured or saves it for the next run.";
 
 #[derive(Debug, Args)]
 #[command(before_help = EXAMPLES, args_conflicts_with_subcommands = true)]
@@ -33,9 +33,9 @@ pub(super) struct AgentCommand {
 
 #[derive(Debug, Subcommand)]
 enum AgentSubcommand {
-    /// Show an agent's state: what is counted and what is waiting
+    /// Show how much an agent has reported and how much is pending
     Status {
-        /// Where the agent keeps its spool
+        /// The agent's state directory
         #[arg(long, env = "QUARTERMASTER_AGENT_STATE_DIR", value_name = "DIR")]
         state_dir: PathBuf,
     },
@@ -43,16 +43,16 @@ enum AgentSubcommand {
 
 #[derive(Debug, Args)]
 struct Run {
-    /// Settings in TOML, under the flags' names with _ for -, and `[[watch]]` and `[[source]]` tables
+    /// TOML configuration file; keys are named like the flags, with _ instead of -
     #[arg(long, env = "QUARTERMASTER_AGENT_CONFIG", value_name = "FILE")]
     config: Option<PathBuf>,
-    /// A file, a directory, or a pattern in quotes to measure; may be given several times
+    /// File, directory or quoted glob pattern to measure (repeatable)
     #[arg(long, value_name = "PATH")]
     watch: Vec<PathBuf>,
-    /// The sourcetype of what --watch names
+    /// Sourcetype of the files in --watch
     #[arg(long, value_name = "NAME", requires = "watch")]
     sourcetype: Option<String>,
-    /// Measure once, and exit when the cluster has counted all of it
+    /// Measure once, and exit when the cluster has counted everything
     #[arg(long)]
     once: bool,
     #[command(flatten)]
@@ -93,7 +93,7 @@ impl Run {
         config.credential_files = options.credential_files();
         node::start_logging(&config.log, config.log_format).map_err(|error| Failure::usage(error.to_string()))?;
         self.config.as_deref().into_iter().for_each(quartermaster_replica::durable::sync_foreign);
-        // files are read again after a refused login, so that a credential can be replaced while the agent runs
+        // Credential files are reread after a failed login, so that they can be replaced while the agent runs.
         let connect = move || -> Result<Client, ClientError> {
             options.ca.as_deref().into_iter().for_each(quartermaster_replica::durable::sync_foreign);
             options.connect().map_err(|failure| ClientError::Config(failure.to_string().trim().to_owned()))
@@ -102,7 +102,7 @@ impl Run {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| Failure::failed(format!("cannot start the async runtime: {error}")))?;
         runtime.block_on(async {
-            let failed = |error: std::io::Error| Failure::failed(format!("signals cannot be received: {error}"));
+            let failed = |error: std::io::Error| Failure::failed(format!("cannot install a signal handler: {error}"));
             let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
             let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
             let stop = async {
@@ -124,9 +124,9 @@ impl Run {
     }
 }
 
-/// The settings for a `--watch` path, which is relative to the current directory.
+/// Returns the settings for a `--watch` path, which may be relative to the current directory.
 fn watch(path: &Path, sourcetype: Option<&String>) -> Result<WatchSettings, Failure> {
     let path = std::path::absolute(path).map_err(|error| Failure::usage(format!("{}: {error}", path.display())))?;
-    let text = path.to_str().ok_or_else(|| Failure::usage(format!("{}: not UTF-8 text", path.display())))?;
+    let text = path.to_str().ok_or_else(|| Failure::usage(format!("{}: path is not valid UTF-8", path.display())))?;
     Ok(WatchSettings { path: text.to_owned(), sourcetype: sourcetype.cloned(), ..WatchSettings::default() })
 }

@@ -1,4 +1,4 @@
-//! `backup`: saves everything that the cluster holds in one file, and checks such files.
+//! `backup`: saves the cluster's entire state in one file, and verifies such files.
 
 use std::fs;
 use std::io::{self, BufReader};
@@ -20,31 +20,32 @@ use super::{Context, Failure, blocking, files};
 const EXAMPLES: &str = "\
 Examples:
   quartermaster backup save eu-1.backup
+  quartermaster backup inspect eu-1.backup
   quartermaster backup verify eu-1.backup --ca operator/ca.pem
   quartermaster settings set --backup-every 6h --backup-keep 14";
 
 #[derive(Debug, Subcommand)]
 #[command(before_help = EXAMPLES)]
 pub(super) enum BackupCommand {
-    /// Save a backup of the whole cluster from any node, and load it on trial
+    /// Save a backup of the cluster, and verify that it can be loaded
     Save(Save),
-    /// Show of what a backup is (offline)
+    /// Show a backup's cluster, time and contents (offline)
     Inspect {
-        /// The backup
+        /// Backup file
         file: PathBuf,
     },
-    /// Check every byte and the signature of a backup, and load it on trial (offline)
+    /// Verify a backup's checksums and signature, and that it can be loaded (offline)
     Verify {
-        /// The backup
+        /// Backup file
         file: PathBuf,
     },
 }
 
 #[derive(Debug, Args)]
 pub(super) struct Save {
-    /// The new file; it holds password hashes and license texts, and only you can read it
+    /// Output file; it contains password hashes and licenses, and is readable only by you
     file: PathBuf,
-    /// Take what a node has, even if it is behind the others or has no majority
+    /// Back up the node's own state, even if the node is behind or the cluster has no quorum
     #[arg(long)]
     stale: bool,
 }
@@ -53,7 +54,7 @@ const HEAD: [Field; 12] = [
     ("Cluster", "/cluster", Kind::Plain),
     ("Id", "/cluster_id", Kind::Plain),
     ("Last record", "/seq", Kind::Plain),
-    ("Time", "/time", Kind::Plain),
+    ("Time", "/time", Kind::ExactTime),
     ("Digest", "/digest", Kind::Plain),
     ("Rules", "/rules", Kind::Plain),
     ("Created by", "/made_by", Kind::Plain),
@@ -70,17 +71,17 @@ impl BackupCommand {
             BackupCommand::Save(save) => save.run(context).await,
             BackupCommand::Inspect { file } => {
                 let head = backup::head(BufReader::new(files::open(&file)?)).map_err(|error| invalid(&file, error))?;
-                context.out.one(&shown(&head), &HEAD)
+                context.out.one(&head_json(&head), &HEAD)
             }
             BackupCommand::Verify { file } => {
                 let authority = context.client.ca_text()?;
                 let is_signed = authority.is_some();
                 let head = verify(&file, &file, authority).await?;
-                context.out.one(&shown(&head), &HEAD)?;
+                context.out.one(&head_json(&head), &HEAD)?;
                 context.out.say(if is_signed {
-                    "the backup is whole, loads, and was signed by a node of this CA"
+                    "the backup is intact, can be loaded, and was signed by a node of this CA"
                 } else {
-                    "the backup is whole and loads; add --ca FILE to check who signed it"
+                    "the backup is intact and can be loaded; add --ca FILE to verify its signature"
                 });
                 Ok(())
             }
@@ -101,11 +102,11 @@ impl Save {
         let saved = SavedBackup { node: head.node, began: head.time.clone(), seq: head.seq, bytes };
         match client.record_backup(&saved).await {
             Ok(()) => {}
-            Err(error) => {
-                context.out.say(&format!("the backup is valid, but the cluster does not know of it: {error}"))
-            }
+            Err(error) => context
+                .out
+                .say(&format!("warning: the backup is valid, but could not be recorded in the cluster: {error}")),
         }
-        let output = json!({ "file": file, "bytes": bytes, "backup": shown(&head) });
+        let output = json!({ "file": file, "bytes": bytes, "backup": head_json(&head) });
         context.out.either(&output, || {
             let size = print::cell(output.pointer("/bytes"), Kind::Bytes);
             format!("saved and verified: record {} of {}, {size}\n", head.seq, head.cluster)
@@ -113,31 +114,31 @@ impl Save {
     }
 }
 
-fn shown(head: &Head) -> Value {
-    let mut shown = json!(head);
-    shown["made_by"] = json!(format!("node {}, version {}", head.node, head.version));
-    shown
+fn head_json(head: &Head) -> Value {
+    let mut value = json!(head);
+    value["made_by"] = json!(format!("node {}, version {}", head.node, head.version));
+    value
 }
 
-/// What is said of a backup that differs only in bytes that a restore does not need.
-pub(super) const NOT_EXACT: &str = "the archive around its files was changed; they are whole, so it can be restored";
+/// The message for a backup that differs only in bytes that a restore does not need.
+pub(super) const NOT_EXACT: &str = "the archive was modified, but the files in it are intact and can be restored";
 
 pub(super) fn invalid(file: &Path, error: BackupError) -> Failure {
     let (file, why) = (file.display(), print::plain(&error.to_string()));
     match error {
-        BackupError::Write(_) => Failure::usage(format!("{file} cannot be unpacked: {why}")),
+        BackupError::Write(_) => Failure::usage(format!("cannot unpack {file}: {why}")),
         BackupError::Read(_) | BackupError::Changed(_) => Failure::refused(format!("{file}: {why}")),
         BackupError::OtherAuthority(_) => Failure::refused(format!("{file}: {why}")).hint(
-            "--ca must have the CA that the cluster had when it created the backup: after a new CA, that is ca.pem of the \
-             old operator directory; behind a proxy, append the cluster's ca.pem to the proxy's",
+            "--ca must contain the cluster's CA at the time of the backup: if the CA was replaced, use ca.pem from the \
+                 old operator directory; behind a proxy, append the cluster's ca.pem to the proxy's CA file",
         ),
     }
 }
 
-/// A directory for the time of a check. What a killed check left is removed by the next one of the same file.
+/// A temporary directory for verifying a backup. One left by a killed process is removed by the next verification.
 struct WorkDir {
     path: PathBuf,
-    /// Keeps other checks out.
+    /// Prevents concurrent verifications from using the directory.
     _lock: fs::File,
 }
 
@@ -160,8 +161,8 @@ impl Drop for WorkDir {
     }
 }
 
-/// Checks a backup that the user knows as `name`. It is unpacked next to the file, where it is most likely to fit, or else in
-/// the directory for temporary files, and loaded on trial.
+/// Verifies a backup by unpacking and loading it; errors refer to it as `name`. It is unpacked next to `file`, where it
+/// is most likely to fit, or in the system's temporary directory if that fails.
 async fn verify(file: &Path, name: &Path, authority: Option<String>) -> Result<Head, Failure> {
     let (file, name) = (file.to_owned(), name.to_owned());
     blocking(move || {
@@ -178,7 +179,7 @@ async fn verify(file: &Path, name: &Path, authority: Option<String>) -> Result<H
         };
         checked.map_err(|error| match error {
             BackupError::Write(_) => {
-                invalid(&name, error).hint("set TMPDIR to a directory with room that you may write to")
+                invalid(&name, error).hint("set TMPDIR to a writable directory with enough free space")
             }
             error => invalid(&name, error),
         })
@@ -186,9 +187,9 @@ async fn verify(file: &Path, name: &Path, authority: Option<String>) -> Result<H
     .await
 }
 
-/// Loads an unpacked backup on trial, with a progress bar.
+/// Loads an unpacked backup to verify it, with a progress bar.
 pub(super) fn load(dir: &Path, head: &Head) -> Result<State, BackupError> {
-    let bar = print::bar(u64::MAX, "loading it on trial");
+    let bar = print::bar(u64::MAX, "loading");
     let loaded = backup::check(dir, head, |done, all| {
         bar.set_length(all);
         bar.set_position(done);
@@ -199,7 +200,7 @@ pub(super) fn load(dir: &Path, head: &Head) -> Result<State, BackupError> {
 
 /// Unpacks a backup with a progress bar.
 pub(super) fn unpack(file: fs::File, to: &Path, authority: Option<&str>) -> Result<Contents, BackupError> {
-    let bar = print::bar(u64::MAX, "reading it back");
+    let bar = print::bar(u64::MAX, "unpacking");
     let contents = backup::unpack(BufReader::new(file), to, authority, |done, all| {
         bar.set_length(all);
         bar.set_position(done);

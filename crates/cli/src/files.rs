@@ -1,4 +1,4 @@
-//! Reads and writes the files of commands: with a size limit, and private when they hold a secret.
+//! File access for commands: reads have a size limit, and files with secrets are readable only by their owner.
 
 use std::borrow::Cow;
 use std::fs::{self, DirBuilder, File, TryLockError};
@@ -11,32 +11,32 @@ use quartermaster_types::text;
 
 use super::Failure;
 
-/// Largest file that a command reads, in bytes, unless the command sets a lower limit.
+/// Maximum size of an input file, unless the command sets a lower limit.
 pub(super) const FILE_BYTES: usize = 64 << 20;
 
-/// What a fresh file system has in it. It belongs to root, and is left alone.
+/// The only entry of a new file system. It belongs to root and is ignored.
 pub(super) const LOST_AND_FOUND: &str = "lost+found";
 
-/// Opens a file to read it.
+/// Opens a file for reading.
 pub(super) fn open(path: &Path) -> Result<File, Failure> {
     let file = if path.is_dir() { Err(std::io::ErrorKind::IsADirectory.into()) } else { File::open(path) };
     file.map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))
 }
 
-/// Locks a file or directory until it is closed. On a file system without locks, it goes without.
+/// Locks a file or directory until it is closed. Succeeds without a lock if the file system does not support locking.
 pub(super) fn lock(file: File) -> std::io::Result<File> {
     match file.try_lock() {
-        Err(TryLockError::WouldBlock) => Err(std::io::Error::other("another command is working on it")),
+        Err(TryLockError::WouldBlock) => Err(std::io::Error::other("in use by another command")),
         Ok(()) | Err(TryLockError::Error(_)) => Ok(file),
     }
 }
 
-/// The directory that a file is in.
+/// Returns the directory that contains `file`.
 pub(super) fn parent(file: &Path) -> &Path {
     file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// The bytes of a file, `-` for standard input.
+/// Reads a file, or standard input for `-`.
 pub(super) fn read(path: &Path, max_bytes: usize) -> Result<Vec<u8>, Failure> {
     let failed = |why: String| Failure::usage(format!("{}: {why}", path.display()));
     let mut bytes = Vec::new();
@@ -50,23 +50,23 @@ pub(super) fn read(path: &Path, max_bytes: usize) -> Result<Vec<u8>, Failure> {
     if bytes.len() > max_bytes { Err(failed(format!("larger than {max_bytes} bytes"))) } else { Ok(bytes) }
 }
 
-/// The text of a file, `-` for standard input.
+/// Reads a text file, or standard input for `-`.
 pub(super) fn read_text(path: &Path, max_bytes: usize) -> Result<String, Failure> {
     let text = text::decode(&read(path, max_bytes)?).map(Cow::into_owned);
     text.map_err(|error| Failure::usage(format!("{}: {error}", path.display())))
 }
 
-/// Writes a file that must not exist yet. If `private`, only its owner can read it, from the first byte on.
+/// Creates a new file. If `private`, it is never readable by anyone but its owner.
 pub(super) fn write_new(path: &Path, bytes: &[u8], private: bool) -> Result<(), Failure> {
     durable::create(path, bytes, if private { PRIVATE } else { PUBLIC }).map_err(|error| cannot_write(path, &error))
 }
 
-/// Writes a private file that gets its name when it is whole.
+/// Atomically replaces a file with one that only its owner can read.
 pub(super) fn write_whole(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
     durable::replace(path, bytes, PRIVATE).map_err(|error| cannot_write(path, &error))
 }
 
-/// Writes a file, and replaces an older one.
+/// Writes a file, overwriting any existing one.
 pub(super) fn write(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
     fs::write(path, bytes).map_err(|error| cannot_write(path, &error))
 }
@@ -84,7 +84,9 @@ pub(super) fn make_empty_dir(path: &Path) -> Result<(), Failure> {
         .find(|entry| !entry.as_ref().is_ok_and(|entry| entry.file_name() == LOST_AND_FOUND))
     {
         None => Ok(()),
-        Some(_) => Err(Failure::usage(format!("{} is not empty", path.display())).hint("name a new directory")),
+        Some(_) => {
+            Err(Failure::usage(format!("{} is not empty", path.display())).hint("choose a new or empty directory"))
+        }
     }
 }
 
@@ -93,8 +95,8 @@ pub(super) fn sync_dir(path: &Path) -> Result<(), Failure> {
     durable::sync_dir(path).map_err(|error| Failure::failed(format!("cannot sync {}: {error}", path.display())))
 }
 
-/// Gives a file, or a directory with all below it, to the owner of the data directory: root may have written there, and
-/// the service's user has to.
+/// Recursively changes the owner of `path` to that of the data directory. The command may run as root, but the
+/// service's user must be able to write there.
 pub(super) fn give_to_owner_of(data_dir: &Path, path: &Path) -> Result<(), Failure> {
     fn give(path: &Path, owner: (u32, u32)) -> std::io::Result<()> {
         if path.ends_with(LOST_AND_FOUND) {
@@ -113,7 +115,7 @@ pub(super) fn give_to_owner_of(data_dir: &Path, path: &Path) -> Result<(), Failu
     }
     let given = fs::metadata(data_dir).and_then(|dir| give(path, (dir.uid(), dir.gid())));
     given.map_err(|error| {
-        Failure::failed(format!("cannot give {} to the node's user: {error}", path.display()))
+        Failure::failed(format!("cannot change the owner of {}: {error}", path.display()))
             .hint("chown it to the owner of the data directory")
     })
 }

@@ -1,4 +1,4 @@
-//! `group`: license groups, of which one is active.
+//! `group`: lists license groups and chooses the active one.
 
 use clap::Subcommand;
 use quartermaster_api::fields::pointer;
@@ -7,14 +7,20 @@ use quartermaster_client::Request;
 use super::print::{Field, Kind};
 use super::{Context, Failure};
 
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster group list
+  quartermaster group activate Enterprise";
+
 #[derive(Debug, Subcommand)]
+#[command(after_help = EXAMPLES)]
 pub(super) enum GroupCommand {
     /// List license groups
     #[command(visible_alias = "ls")]
     List,
-    /// Make a group the active one
+    /// Activate a license group
     Activate {
-        /// Its name, such as Enterprise, Free or Trial
+        /// Group name, such as Enterprise, Free or Trial
         name: String,
     },
 }

@@ -1,4 +1,4 @@
-//! `key`: issuer keys that the cluster trusts.
+//! `key`: manages the issuer keys that the cluster trusts.
 
 use std::path::{Path, PathBuf};
 
@@ -17,6 +17,7 @@ const EXAMPLES: &str = "\
 Examples:
   quartermaster key trust issuer.pem.pub --label 'our issuer'
   quartermaster key list
+  quartermaster key show 'our issuer'
   quartermaster key distrust ed25519:0123456789abcdef --yes";
 
 #[derive(Debug, Subcommand)]
@@ -27,24 +28,24 @@ pub(super) enum KeyCommand {
     List,
     /// Show an issuer key
     Show {
-        /// Its label or id
+        /// Key ID or label
         id: String,
     },
-    /// Trust an issuer's public key: licenses that it signed may be installed
+    /// Trust an issuer's public key, so that licenses signed with it can be installed
     #[command(visible_alias = "add")]
     Trust {
-        /// The public key in PEM, - for standard input
+        /// Public key in PEM format, or - for standard input
         file: PathBuf,
-        /// Its label [default: the file's name]
+        /// Label for the key [default: the file name]
         #[arg(long)]
         label: Option<String>,
     },
-    /// Stop trusting a key: licenses that it signed are no longer valid
+    /// Stop trusting a key, which invalidates all licenses signed with it
     #[command(visible_alias = "rm", aliases = ["delete", "remove"])]
     Distrust {
-        /// Its label or id
+        /// Key ID or label
         id: String,
-        /// Do not ask for confirmation
+        /// Skip the confirmation prompt
         #[arg(short, long)]
         yes: bool,
     },
@@ -54,16 +55,16 @@ const COLUMNS: [Field; 5] = [
     ("ID", pointer!(Key.id), Kind::Plain),
     ("ALGORITHM", pointer!(Key.algorithm), Kind::Plain),
     ("LABEL", pointer!(Key.label), Kind::Plain),
-    ("TRUSTED SINCE", pointer!(Key.trusted_since), Kind::Plain),
-    ("DISTRUSTED SINCE", pointer!(Key.distrusted_since), Kind::Plain),
+    ("TRUSTED SINCE", pointer!(Key.trusted_since), Kind::Time),
+    ("DISTRUSTED SINCE", pointer!(Key.distrusted_since), Kind::Time),
 ];
 
 const FIELDS: [Field; 6] = [
     ("Id", pointer!(Key.id), Kind::Plain),
     ("Algorithm", pointer!(Key.algorithm), Kind::Plain),
     ("Label", pointer!(Key.label), Kind::Plain),
-    ("Trusted since", pointer!(Key.trusted_since), Kind::Plain),
-    ("Distrusted since", pointer!(Key.distrusted_since), Kind::Plain),
+    ("Trusted since", pointer!(Key.trusted_since), Kind::Time),
+    ("Distrusted since", pointer!(Key.distrusted_since), Kind::Time),
     ("Public key", pointer!(Key.public_key), Kind::Lines),
 ];
 
@@ -72,7 +73,7 @@ impl KeyCommand {
         match self {
             KeyCommand::List => {
                 let reply = context.client.connect()?.send(Request::get(["keys"]).query("all", true)).await?;
-                context.out.list(&reply.json()?, &COLUMNS)
+                context.out.if_empty("no issuer keys found").list(&reply.json()?, &COLUMNS)
             }
             KeyCommand::Show { id } => {
                 let client = context.client.connect()?;
@@ -85,9 +86,7 @@ impl KeyCommand {
                 context.out.one(&reply.json()?, &FIELDS)
             }
             KeyCommand::Distrust { id, yes } => {
-                context
-                    .client
-                    .confirm(&format!("distrust {id}, so that every license it signed stops counting?"), yes)?;
+                context.client.confirm(&format!("distrust {id} and invalidate all licenses signed with it?"), yes)?;
                 let client = context.client.connect()?;
                 let id = labels::key(&client, id).await?;
                 client.distrust_key(&id).await?;
@@ -98,7 +97,7 @@ impl KeyCommand {
     }
 }
 
-/// The public key in a file, under `label` or the file's name.
+/// Reads a public key. Its label defaults to the file name.
 pub(super) fn read_public(file: &Path, label: Option<String>) -> Result<TrustedKey, Failure> {
     let key = PublicKey::parse(&files::read_text(file, MAX_KEY_BYTES)?)
         .map_err(|problem| Failure::usage(format!("{}: {problem}", file.display())))?;

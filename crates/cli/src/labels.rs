@@ -1,5 +1,5 @@
-//! Labels in the place of ids. An exact id wins, a label that several have is refused, and what is neither goes to the
-//! cluster as it is.
+//! Resolves labels to IDs. An exact ID takes precedence, an ambiguous label is rejected, and any other name is sent to
+//! the cluster unchanged.
 
 use std::collections::BTreeMap;
 
@@ -9,28 +9,28 @@ use quartermaster_core::domain::slave::spelling::{canonical, is_uuid};
 
 use super::Failure;
 
-/// For more names than these, all slaves are read: they would not fit a URL.
-const NAMES_IN_URL: usize = 20;
-/// How many ids a refusal names.
-const NAMED: usize = 5;
-/// How many hex digits a license's id has.
+/// Maximum number of names in a URL. For more, all slaves are requested instead.
+const MAX_NAMES_IN_URL: usize = 20;
+/// Maximum number of IDs to suggest for an ambiguous label.
+const MAX_SUGGESTIONS: usize = 5;
+/// Number of hex digits in a license ID.
 const LICENSE_DIGITS: usize = 64;
 
-/// The ids of slaves by what people may call them.
+/// Maps the names and labels of slaves to their IDs.
 #[derive(Debug, Default)]
 pub(super) struct Slaves {
-    /// By their canonical spelling.
+    /// Keyed by canonical spelling.
     ids: BTreeMap<String, String>,
     labels: BTreeMap<String, Vec<String>>,
 }
 
 impl Slaves {
-    /// Reads the slaves that these names may mean.
+    /// Requests the slaves that `names` may refer to.
     pub(super) async fn read(client: &Client, names: &[String]) -> Result<Slaves, Failure> {
         let names: Vec<&String> = names.iter().filter(|name| *name != "*" && !is_uuid(name)).collect();
         let found = match names.len() {
             0 => Vec::new(),
-            1..=NAMES_IN_URL => {
+            1..=MAX_NAMES_IN_URL => {
                 let all = Request::get(["slaves"]).query("all", true);
                 let named = client.send(names.iter().fold(all, |request, name| request.query("name", name))).await;
                 if_allowed(named.and_then(|reply| reply.read::<Page<Slave>>()).map(|page| page.items))?
@@ -51,7 +51,7 @@ impl Slaves {
 
     pub(super) fn id(&self, name: &str) -> Result<String, Failure> {
         match self.ids.get(&canonical(name)) {
-            // a slave of the first release may have blanks around its id
+            // Version 0.1 allowed whitespace around a slave's ID.
             Some(id) if is_uuid(name) => Ok(id.clone()),
             Some(_) => Ok(name.to_owned()),
             None if name == "*" => Ok(name.to_owned()),
@@ -69,7 +69,7 @@ pub(super) async fn slave(client: &Client, name: String) -> Result<String, Failu
     Ok(slaves(client, vec![name]).await?.concat())
 }
 
-/// The id of the installed license that has this label, or whose id begins so.
+/// Returns the ID of the installed license with this label or ID prefix.
 pub(super) async fn license(client: &Client, name: String) -> Result<String, Failure> {
     let digits = name.to_lowercase();
     if digits.len() == LICENSE_DIGITS && digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
@@ -91,7 +91,7 @@ pub(super) async fn key(client: &Client, name: String) -> Result<String, Failure
     only("key", &name, all.into_iter().filter(|key| key.label == name).map(|key| key.id).collect())
 }
 
-/// The id of the API token with this label.
+/// Returns the ID of the API token with this label.
 pub(super) async fn token(client: &Client, name: String) -> Result<u64, Failure> {
     if let Ok(id) = name.parse() {
         return Ok(id);
@@ -101,7 +101,7 @@ pub(super) async fn token(client: &Client, name: String) -> Result<u64, Failure>
     numbered("token", &name, labelled.map(|token| token.id), "token list")
 }
 
-/// The id of the session or queue entry of this user or client.
+/// Returns the ID of the session or queue entry of this user or client.
 pub(super) async fn seat(client: &Client, name: String) -> Result<u64, Failure> {
     if let Ok(id) = name.parse() {
         return Ok(id);
@@ -113,20 +113,22 @@ pub(super) async fn seat(client: &Client, name: String) -> Result<u64, Failure> 
 fn numbered(what: &str, name: &str, ids: impl Iterator<Item = u64>, list: &str) -> Result<u64, Failure> {
     let ids: Vec<u64> = ids.collect();
     if ids.is_empty() || name.is_empty() {
-        return Err(Failure::not_found(format!("no such {what}: {name}")).hint(format!("see quartermaster {list}")));
+        return Err(Failure::not_found(format!("{what} not found: {name}")).hint(format!("see quartermaster {list}")));
     }
     only(what, name, ids.iter().map(u64::to_string).collect()).map(|_| ids[0])
 }
 
 fn only(what: &str, name: &str, mut ids: Vec<String>) -> Result<String, Failure> {
     if ids.len() > 1 {
-        let named = ids[..ids.len().min(NAMED)].join(", ") + if ids.len() > NAMED { ", …" } else { "" };
-        return Err(Failure::usage(format!("{name} fits {} {what}s", ids.len())).hint(format!("give its id: {named}")));
+        let named =
+            ids[..ids.len().min(MAX_SUGGESTIONS)].join(", ") + if ids.len() > MAX_SUGGESTIONS { ", …" } else { "" };
+        let failure = Failure::usage(format!("{name} is ambiguous: it matches {} {what}s", ids.len()));
+        return Err(failure.hint(format!("use one of these IDs: {named}")));
     }
     Ok(ids.pop().unwrap_or_else(|| name.to_owned()))
 }
 
-/// Who may change something without the right to view it can still name it by its id.
+/// Treats a 403 as an empty list, so that a user who may change an object but not view it can still name it by ID.
 fn if_allowed<T>(list: Result<Vec<T>, ClientError>) -> Result<Vec<T>, Failure> {
     match list {
         Err(ClientError::Refused { status: 403, .. }) => Ok(Vec::new()),
@@ -139,13 +141,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_wins_over_a_label_and_a_shared_label_is_refused() {
+    fn ids_take_precedence_and_ambiguous_labels_are_rejected() {
         let mut slaves = Slaves::default();
         for (id, label) in [("a", "web"), ("b", "a"), ("c", "twin"), ("d", "twin")] {
             slaves.add_id(id);
             slaves.labels.entry(label.into()).or_default().push(id.into());
         }
         assert_eq!(["web", "a", "new"].map(|name| slaves.id(name).unwrap()), ["a", "a", "new"]);
-        assert_eq!(slaves.id("twin").unwrap_err().hint.as_deref(), Some("give its id: c, d"));
+        assert_eq!(slaves.id("twin").unwrap_err().hint.as_deref(), Some("use one of these IDs: c, d"));
     }
 }

@@ -1,4 +1,4 @@
-//! `license`: the issuer, offline, and the licenses of a cluster.
+//! `license`: signs and inspects licenses offline, and manages those of a cluster.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -16,7 +16,7 @@ use quartermaster_core::signing::vendor::VendorLicense;
 use quartermaster_core::signing::{self, FORMATS, MAX_DOCUMENT_BYTES, Signature, Verdict};
 use serde_json::{Value, json};
 
-use super::license_help::{ADD_EXAMPLES, REVOKE_EXAMPLES, SIGN_EXAMPLES};
+use super::license_help::{EXAMPLES, SIGN_EXAMPLES};
 use super::license_summary::{say_other_terms, summary, table};
 use super::print::{self, Field, Kind};
 use super::replay::Replay;
@@ -24,65 +24,63 @@ use super::{Context, Exit, Failure, Response, files, key, labels, license_mix, l
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(super) enum KeyKind {
-    /// For our own formats
     Ed25519,
-    /// RSA-2048, for Elasticsearch's layout
     Rsa,
 }
 
 #[derive(Debug, Subcommand)]
+#[command(after_help = EXAMPLES)]
 pub(super) enum LicenseCommand {
     /// Create an issuer's key pair (offline)
     Keygen {
-        /// What kind of key
+        /// Key algorithm; only the elastic format needs rsa
         #[arg(long, default_value = "ed25519")]
         algorithm: KeyKind,
-        /// File for the private key; must not exist yet
+        /// Output file for the private key; must not exist
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
-        /// File for the public key [default: the private key's file name with .pub added]
+        /// Output file for the public key [default: the private key's path plus .pub]
         #[arg(long, value_name = "FILE")]
         public: Option<PathBuf>,
     },
     /// Sign a license (offline)
     #[command(before_help = SIGN_EXAMPLES)]
     Sign {
-        /// The document's format
+        /// License format: native, splunk, elastic, redis, immuta or nuix
         #[arg(long, default_value = "native", value_name = "FORMAT", value_parser = format)]
         format: Format,
-        /// The issuer's private key in PKCS#8 PEM
+        /// The issuer's private key, in PKCS#8 PEM format
         #[arg(long, value_name = "FILE")]
         key: PathBuf,
-        /// The license's claims in TOML or JSON, - for standard input
+        /// TOML or JSON file with the license's claims, or - for standard input
         #[arg(long, value_name = "FILE")]
         claims: PathBuf,
-        /// File for the document [default: standard output]
+        /// Output file [default: standard output]
         #[arg(long, value_name = "FILE")]
         out: Option<PathBuf>,
     },
-    /// Inspect a license file (offline); exit code 6 when it is not valid
+    /// Inspect a license file (offline); exits with 6 if it is invalid
     Inspect {
-        /// The document, - for standard input
+        /// License file, or - for standard input
         file: PathBuf,
-        /// Issuer's public key to check the signature with; may be given several times
+        /// Issuer's public key to verify the signature with (repeatable)
         #[arg(long, value_name = "FILE")]
         key: Vec<PathBuf>,
     },
     /// Install licenses
-    #[command(before_help = ADD_EXAMPLES)]
     Add {
-        /// The documents, - for standard input
+        /// License files, or - for standard input
         #[arg(required = true)]
         files: Vec<PathBuf>,
         #[command(flatten)]
         replay: Replay,
-        /// Replay as if it took the place of this installed license
+        /// Replay as if the new license replaced this installed one
         #[arg(long, value_name = "ID", requires = "replay")]
         instead_of: Option<String>,
     },
     /// Create a built-in license, which needs no issuer
     Grant {
-        /// splunk_free, splunk_forwarder, splunk_trial, elastic_basic or elastic_trial
+        /// One of splunk_free, splunk_forwarder, splunk_trial, elastic_basic or elastic_trial
         grant: String,
     },
     /// List licenses
@@ -90,42 +88,41 @@ pub(super) enum LicenseCommand {
     List,
     /// Show a license
     Show {
-        /// Its label, its id, or the beginning of that
+        /// License label, ID or ID prefix
         id: String,
     },
     /// Remove a license
     #[command(visible_alias = "rm", aliases = ["delete"])]
     Remove {
-        /// Its label, its id, or the beginning of that
+        /// License label, ID or ID prefix
         id: String,
-        /// Do not ask for confirmation
+        /// Skip the confirmation prompt
         #[arg(short, long)]
         yes: bool,
         #[command(flatten)]
         replay: Replay,
     },
-    /// Revoke a license permanently: it is removed, and cannot be installed again
-    #[command(before_help = REVOKE_EXAMPLES)]
+    /// Remove a license and prevent it from ever being installed again
     Revoke {
-        /// Its label or id; the whole id if it is not installed
+        /// License label or ID; the full ID if the license is not installed
         id: String,
-        /// Also revoke every other issue of it: the licenses with the same id from the issuer
+        /// Also revoke all other issues in the license's series
         #[arg(long)]
         series: bool,
-        /// Do not ask for confirmation
+        /// Skip the confirmation prompt
         #[arg(short, long)]
         yes: bool,
         #[command(flatten)]
         replay: Replay,
     },
-    /// Print a license's document, byte for byte
+    /// Print a license file exactly as it was installed
     Text {
-        /// Its label, its id, or the beginning of that
+        /// License label, ID or ID prefix
         id: String,
     },
 }
 
-/// The pointer to a field of a license's first term, if that is a volume.
+/// Returns the JSON pointer to a field of a license's first term, assuming that it is a volume.
 macro_rules! volume {
     ($field:ident) => {{
         const _: fn(&types::Term) -> bool = |term| matches!(term, types::Term::Volume { $field: _, .. });
@@ -152,11 +149,11 @@ const FIELDS: [Field; 19] = [
     ("Kind", pointer!(License.kind), Kind::Plain),
     ("State", pointer!(License.state), Kind::Plain),
     ("Key", pointer!(License.key), Kind::Plain),
-    ("Issue", pointer!(License.issue), Kind::Plain),
-    ("Created", pointer!(License.created), Kind::Plain),
-    ("Starts", pointer!(License.starts), Kind::Plain),
-    ("Expires", pointer!(License.expires), Kind::Plain),
-    ("Installed", pointer!(License.installed), Kind::Plain),
+    ("Series", pointer!(License.issue), Kind::Plain),
+    ("Created", pointer!(License.created), Kind::Time),
+    ("Starts", pointer!(License.starts), Kind::Time),
+    ("Expires", pointer!(License.expires), Kind::Time),
+    ("Installed", pointer!(License.installed), Kind::Time),
     ("Group", volume!(group), Kind::Plain),
     ("Stack", volume!(stack), Kind::Plain),
     ("Quota", volume!(quota_bytes), Kind::Bytes),
@@ -182,7 +179,7 @@ impl LicenseCommand {
             }
             LicenseCommand::Inspect { file, key } => inspect(context, file, key),
             LicenseCommand::Add { files, replay, instead_of } if replay.is_asked() => {
-                try_out(context, &files, replay, instead_of).await
+                replay_with(context, &files, replay, instead_of).await
             }
             LicenseCommand::Add { files, .. } => add(context, files).await,
             LicenseCommand::Grant { grant } => {
@@ -193,7 +190,7 @@ impl LicenseCommand {
                 let request = Request::get(["licenses"]).query("all", true);
                 let all = Response::<types::Page<types::License>>::to(request, &context.client.connect()?).await?;
                 if context.out.is_table() {
-                    context.out.text(&table(all.items.iter()))
+                    context.out.if_empty("no licenses found").either(&all.json, || table(all.items.iter()))
                 } else {
                     context.out.list(&all.json, &COLUMNS)
                 }
@@ -202,7 +199,7 @@ impl LicenseCommand {
                 let client = context.client.connect()?;
                 let id = labels::license(&client, id).await?;
                 let license = Response::<types::License>::to(Request::get(["licenses", &id]), &client).await?;
-                context.out.one(&license.json, &FIELDS).map(|()| say_other_terms(&license.terms))
+                print_license(context, license.json.clone(), FIELDS.to_vec(), &license.terms)
             }
             LicenseCommand::Remove { id, yes, replay } => {
                 context.client.confirm_if_signed_in(&format!("remove license {id}?"), yes || replay.is_asked())?;
@@ -228,10 +225,29 @@ impl LicenseCommand {
     }
 }
 
+/// Prints a license's fields and terms. The issue number is a term, but tables show it next to the series.
+fn print_license(
+    context: &Context,
+    mut license: Value,
+    mut fields: Vec<Field>,
+    terms: &[types::Term],
+) -> Result<(), Failure> {
+    for term in terms.iter().filter(|_| context.out.is_table()) {
+        if let types::Term::Issue { number, .. } = term {
+            license["issue_number"] = json!(number);
+            let series = fields.iter().position(|(_, at, _)| *at == pointer!(License.issue));
+            fields.insert(series.map_or(0, |index| index + 1), ("Issue", "/issue_number", Kind::Plain));
+        }
+    }
+    context.out.one(&license, &fields)?;
+    say_other_terms(terms);
+    Ok(())
+}
+
 fn format(text: &str) -> Result<Format, String> {
     let known = FORMATS.iter().find(|(name, _)| *name == text).map(|(_, format)| *format);
     let names = FORMATS.map(|(name, _)| name).join(", ");
-    known.ok_or_else(|| format!("no such format; there are {names}"))
+    known.ok_or_else(|| format!("unknown format; expected one of: {names}"))
 }
 
 fn keygen(context: &Context, kind: KeyKind, out: PathBuf, public: Option<PathBuf>) -> Result<(), Failure> {
@@ -255,7 +271,7 @@ fn keygen(context: &Context, kind: KeyKind, out: PathBuf, public: Option<PathBuf
         ("Public key", "/public_key_file", Kind::Plain),
     ];
     context.out.one(&output, &fields)?;
-    context.out.say("keep the private key offline; trust the public one: quartermaster key trust FILE");
+    context.out.say("keep the private key offline; to trust the public key, run: quartermaster key trust FILE");
     Ok(())
 }
 
@@ -288,11 +304,10 @@ fn inspect(context: &Context, file: PathBuf, key_files: Vec<PathBuf>) -> Result<
     let mut fields: Vec<Field> = HEAD.to_vec();
     fields.extend(FIELDS.iter().filter(|(head, ..)| !matches!(*head, "Key" | "Format")));
     fields.push(("Verdict", "/verdict", Kind::Plain));
-    context.out.one(&output, &fields)?;
-    verdict.license.iter().for_each(|license| say_other_terms(&terms(license)));
+    print_license(context, output, fields, &verdict.license.as_ref().map(terms).unwrap_or_default())?;
     match verdict.signature {
         Signature::Valid { .. } | Signature::NotChecked if verdict.license.is_ok() => Ok(()),
-        _ => Err(Failure::refused("this license would not be accepted")),
+        _ => Err(Failure::refused("a cluster would reject this license")),
     }
 }
 
@@ -331,7 +346,7 @@ fn validity(license: &License, now: Moment) -> String {
     }
 }
 
-/// A license that is not installed, with the API's field names.
+/// Converts a license that is not installed to JSON, with the API's field names.
 fn license_json(license: &License) -> Value {
     json!({
         "id": hex(&license.id),
@@ -359,7 +374,7 @@ async fn add(context: &Context, files: Vec<PathBuf>) -> Result<(), Failure> {
     for file in files {
         match add_one(&client, &file, dry_run).await {
             Ok(license) => added.push(license),
-            // the other files may still be valid; any other failure would affect them too
+            // The other files may still be valid. Any other kind of failure would affect them too.
             Err(failure) if matches!(failure.exit, Exit::Refused | Exit::Usage) => failed.push((file, failure)),
             Err(failure) => return Err(failure),
         }
@@ -382,7 +397,7 @@ async fn add(context: &Context, files: Vec<PathBuf>) -> Result<(), Failure> {
         context.out.say(&format!("{verb} {}", summary(license)));
     }
     if added.iter().flat_map(|license| &license.terms).any(|term| matches!(term, types::Term::Seats { .. })) {
-        // The licenses are added, also if this user may not list the others.
+        // The licenses are already installed, so do not fail if this user may not list the others.
         let installed = client.licenses().await.unwrap_or_default();
         let warnings: BTreeSet<String> = added.iter().flat_map(|new| license_mix::warnings(new, &installed)).collect();
         warnings.iter().for_each(|warning| print::say(warning));
@@ -395,19 +410,19 @@ async fn add(context: &Context, files: Vec<PathBuf>) -> Result<(), Failure> {
             for (file, failure) in failed.into_iter().chain([(file, last.clone())]) {
                 context.out.say(&format!("{}: {}", file.display(), failure.to_string().trim_end()));
             }
-            Err(Failure { exit: last.exit, ..Failure::refused("not all licenses were added") })
+            Err(Failure { exit: last.exit, ..Failure::refused("some licenses could not be added") })
         }
     }
 }
 
-/// Replays the past with one more license, or with one in the place of another.
-async fn try_out(
+/// Replays past usage with an additional license, or with one that replaces another.
+async fn replay_with(
     context: &Context,
     files: &[PathBuf],
     replay: Replay,
     instead_of: Option<String>,
 ) -> Result<(), Failure> {
-    let [file] = files else { return Err(Failure::usage("--replay takes one license at a time")) };
+    let [file] = files else { return Err(Failure::usage("--replay accepts only one license file")) };
     let client = context.client.connect()?;
     let mut request = Request::install_license(files::read(file, MAX_DOCUMENT_BYTES)?);
     if let Some(id) = instead_of {
@@ -419,7 +434,7 @@ async fn try_out(
 async fn add_one(client: &Client, file: &std::path::Path, dry_run: bool) -> Result<Response<types::License>, Failure> {
     let document = files::read(file, MAX_DOCUMENT_BYTES)?;
     let mut request = Request::install_license(document);
-    // the first release knows this one preview
+    // Version 0.1 supports a dry run only through this parameter.
     if dry_run {
         request = request.query("dry_run", true);
     }

@@ -1,4 +1,4 @@
-//! Makes sure that a command that fails leaves no token or ticket behind.
+//! Ensures that a failed command leaves no token or ticket behind.
 
 use std::path::Path;
 
@@ -12,8 +12,8 @@ pub(super) fn check_writable(path: &Path) -> Result<(), Failure> {
     std::fs::remove_file(path).map_err(|error| files::cannot_write(path, &error))
 }
 
-/// Returns the result of printing what was written to `path`. If that failed, the file is removed again. A closed pipe
-/// is no failure: its reader has what it wanted.
+/// Removes the credential at `path` if printing its details failed. A closed pipe does not count as a failure, because
+/// the reader chose to stop.
 pub(super) fn keep_if_shown(path: &Path, shown: Result<(), Failure>) -> Result<(), Failure> {
     match shown {
         Err(failure) if failure != Failure::broken_pipe() => {
@@ -24,13 +24,13 @@ pub(super) fn keep_if_shown(path: &Path, shown: Result<(), Failure>) -> Result<(
     }
 }
 
-/// Revokes a token that could not be handed over, and returns the failure.
+/// Revokes a token that could not be delivered, and returns `failure`.
 pub(super) async fn revoke_token(client: &Client, id: u64, failure: Failure) -> Failure {
     revoke(client, Request::revoke_token(id), &format!("token {id}")).await;
     failure
 }
 
-/// Revokes a ticket that could not be handed over, and returns the failure.
+/// Revokes a ticket that could not be delivered, and returns `failure`.
 pub(super) async fn revoke_ticket(client: &Client, node: u64, failure: Failure) -> Failure {
     revoke(client, Request::revoke_ticket(node), &format!("the ticket for node {node}")).await;
     failure
@@ -38,7 +38,7 @@ pub(super) async fn revoke_ticket(client: &Client, node: u64, failure: Failure) 
 
 async fn revoke(client: &Client, request: Request, what: &str) {
     match client.send(request).await {
-        Ok(_) => print::say(&format!("{what} was revoked again")),
-        Err(error) => print::say(&format!("warning: {what} could not be revoked: {error}")),
+        Ok(_) => print::say(&format!("revoked {what}")),
+        Err(error) => print::say(&format!("warning: cannot revoke {what}: {error}")),
     }
 }

@@ -1,4 +1,4 @@
-//! `pool`: shares of a stack's volume, each for some of the slaves.
+//! `pool`: manages pools, which divide a stack's daily quota among slaves.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -18,11 +18,13 @@ use super::{Context, Failure, Response, labels};
 
 const EXAMPLES: &str = "\
 Examples:
+  quartermaster pool list
   quartermaster pool create web --stack enterprise --quota 500GB --slave web-1,web-2
   quartermaster pool create rest --stack enterprise --quota MAX --slave '*'
   quartermaster pool edit web --quota 600GB
   quartermaster pool edit web --quota 400GB --replay 30d
-  quartermaster pool show web -o json";
+  quartermaster pool show web -o json
+  quartermaster pool delete web";
 
 #[derive(Debug, Subcommand)]
 #[command(before_help = EXAMPLES)]
@@ -30,54 +32,54 @@ pub(super) enum PoolCommand {
     /// List pools
     #[command(visible_alias = "ls")]
     List {
-        /// Only those of this stack
+        /// Only list the pools of this stack
         #[arg(long)]
         stack: Option<String>,
         #[command(flatten)]
         search: Search,
     },
-    /// Show a pool, and what each slave used of it today
+    /// Show a pool and today's usage of each of its slaves
     Show {
-        /// Its name
+        /// Pool name
         name: String,
     },
     /// Create a pool
     #[command(visible_alias = "add")]
     Create {
-        /// Its name
+        /// Pool name
         name: String,
-        /// The stack whose volume it shares
+        /// Stack that the pool takes its quota from
         #[arg(long, default_value = "enterprise")]
         stack: String,
-        /// Bytes a day, such as 50MB or 1TB (powers of 1024), or MAX
+        /// Daily quota, such as 50MB or 1TB (powers of 1024), or MAX
         #[arg(long, value_parser = quota)]
         quota: QuotaWord,
-        /// A slave's GUID or label, or * for all slaves that no pool names; may be given several times
+        /// Slave GUID or label, or * for all slaves that are not assigned to a pool (repeatable)
         #[arg(long = "slave", value_name = "GUID", value_parser = list::names)]
         slaves: Vec<Names>,
-        /// What it is for
+        /// Description of the pool
         #[arg(long)]
         description: Option<String>,
         #[command(flatten)]
         replay: Replay,
     },
-    /// Change a pool; options that are not given stay unchanged
+    /// Change a pool; omitted options are left unchanged
     Edit {
-        /// Its name
+        /// Pool name
         name: String,
-        /// Bytes a day, such as 50MB or 1TB (powers of 1024), or MAX
+        /// Daily quota, such as 50MB or 1TB (powers of 1024), or MAX
         #[arg(long, value_parser = quota)]
         quota: Option<QuotaWord>,
-        /// A slave's GUID or label, or *; may be given several times; replaces the present ones
+        /// Slave GUID or label, or *, replacing the current slaves (repeatable)
         #[arg(long = "slave", value_name = "GUID", value_parser = list::names)]
         slaves: Vec<Names>,
-        /// Add the slaves to the present ones
+        /// Add the slaves instead of replacing the current ones
         #[arg(long, requires = "slaves")]
         append: bool,
         /// Remove all slaves
         #[arg(long, conflicts_with = "slaves")]
         no_slaves: bool,
-        /// What it is for
+        /// Description of the pool
         #[arg(long)]
         description: Option<String>,
         #[command(flatten)]
@@ -86,9 +88,9 @@ pub(super) enum PoolCommand {
     /// Delete a pool
     #[command(visible_alias = "rm", aliases = ["remove"])]
     Delete {
-        /// Its name
+        /// Pool name
         name: String,
-        /// Do not ask for confirmation
+        /// Skip the confirmation prompt
         #[arg(short, long)]
         yes: bool,
         #[command(flatten)]
@@ -110,15 +112,15 @@ pub(super) const FIELDS: [Field; 12] = [
     ("Name", pointer!(Pool.name), Kind::Plain),
     ("Stack", pointer!(Pool.stack), Kind::Plain),
     ("Description", pointer!(Pool.description), Kind::Plain),
-    ("Quota a day", pointer!(Pool.quota_bytes), Kind::Quota),
+    ("Daily quota", pointer!(Pool.quota_bytes), Kind::Quota),
     ("Effective quota", pointer!(Pool.effective_quota_bytes), Kind::Bytes),
     ("Used today", pointer!(Pool.used_bytes), Kind::Bytes),
     ("Warnings", pointer!(Pool.warning_count), Kind::Plain),
     ("In violation", pointer!(Pool.in_violation), Kind::Plain),
     ("Slaves", pointer!(Pool.slaves), Kind::InlineVec),
-    ("Slaves that used it", pointer!(Pool.slaves_used_bytes), Kind::Count),
+    ("Slaves with usage", pointer!(Pool.slaves_used_bytes), Kind::Count),
     ("Read-only", pointer!(Pool.fixed), Kind::Plain),
-    ("Created", pointer!(Pool.created), Kind::Plain),
+    ("Created", pointer!(Pool.created), Kind::Time),
 ];
 
 impl PoolCommand {
@@ -127,7 +129,10 @@ impl PoolCommand {
         match self {
             PoolCommand::List { stack, search } => {
                 let request = Request::get(["pools"]).query("all", true).maybe("stack", stack);
-                context.out.list(&search.list(&client, request, |pool: &Pool| vec![&pool.name]).await?, &COLUMNS)
+                context
+                    .out
+                    .if_empty("no pools found")
+                    .list(&search.list(&client, request, |pool: &Pool| vec![&pool.name]).await?, &COLUMNS)
             }
             PoolCommand::Show { name } => show(context, &client, &name).await,
             PoolCommand::Create { name, stack, quota, slaves, description, replay } => {
@@ -155,7 +160,7 @@ impl PoolCommand {
     }
 }
 
-/// Shows a pool; for people, with its slaves, the largest first.
+/// Shows a pool. Table output also lists its slaves, ordered by usage.
 async fn show(context: &Context, client: &Client, name: &str) -> Result<(), Failure> {
     let pool = Response::<Pool>::to(Request::get(["pools", name]), client).await?;
     context.out.one(&pool.json, &FIELDS)?;
@@ -186,15 +191,18 @@ async fn show(context: &Context, client: &Client, name: &str) -> Result<(), Fail
         context.out.text(&format!("\n{table}"))?;
     }
     if pool.slaves_next.as_ref().is_some_and(Option::is_some) {
-        context.out.say(&format!("more slaves used it: quartermaster usage history --top {}", option("--pool", name)));
+        context.out.say(&format!(
+            "to see the remaining slaves, run: quartermaster usage history --top {}",
+            option("--pool", name)
+        ));
     }
     Ok(())
 }
 
-/// A quota as the API takes it: a number, or `MAX`.
+/// Parses a quota: a number of bytes, or `MAX`.
 fn quota(text: &str) -> Result<QuotaWord, String> {
     if text.trim().eq_ignore_ascii_case("max") {
         return Ok(QuotaWord::max());
     }
-    quantity::bytes(text).map(QuotaWord::Bytes).map_err(|_reason| "a number of bytes, 50MB or MAX is needed".to_owned())
+    quantity::bytes(text).map(QuotaWord::Bytes).map_err(|_reason| "expected a size such as 50MB, or MAX".to_owned())
 }

@@ -1,4 +1,4 @@
-//! `--replay 30d`: what a change of a pool or a license would have meant in the last days.
+//! `--replay 30d`: shows what effect a change to a pool or license would have had on recent days.
 
 use clap::Args;
 use quartermaster_api::fields::pointer;
@@ -24,7 +24,7 @@ const DAYS: [Field; 7] = [
 ];
 
 const SEATS: [Field; 5] = [
-    ("TIME", pointer!(ReplayedSeat.time), Kind::Plain),
+    ("TIME", pointer!(ReplayedSeat.time), Kind::ExactTime),
     ("TYPE", pointer!(ReplayedSeat.product), Kind::Plain),
     ("USER", pointer!(ReplayedSeat.user), Kind::Plain),
     ("LACKING", pointer!(ReplayedSeat.lacking), Kind::Plain),
@@ -33,7 +33,7 @@ const SEATS: [Field; 5] = [
 
 #[derive(Debug, Clone, Copy, Args)]
 pub(super) struct Replay {
-    /// Change nothing; show which of the last days (such as 30d) would have been over, and which seats refused
+    /// Instead of making the change, show its effect on past usage and seats, such as over 30d
     #[arg(long, value_name = "DAYS", value_parser = days)]
     replay: Option<u64>,
 }
@@ -43,7 +43,7 @@ impl Replay {
         self.replay.is_some()
     }
 
-    /// Makes a change and gives its answer to `done`, or only shows its replay.
+    /// Makes a change and passes the response to `done`. With `--replay`, only shows the replay.
     pub(super) async fn send(
         self,
         context: &Context,
@@ -52,17 +52,18 @@ impl Replay {
         done: impl FnOnce(Value) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
         let Some(days) = self.replay else { return done(client.send(change).await?.json()?) };
-        // A dry run has a path of its own, which a node that knows no replay cannot take for the change.
+        // Dry runs use a separate path, so a node without replay support cannot mistake this for the real change.
         let request = change.query("replay", format!("{days}d")).waiting(TIMEOUT);
         match Response::to(request, &client.with_dry_run()).await {
             Err(ClientError::Strange { .. }) => {
-                Err(Failure::failed("this node cannot replay; nothing was changed").hint("upgrade it"))
+                Err(Failure::failed("this node does not support --replay; nothing was changed")
+                    .hint("upgrade the node"))
             }
             response => show(context, &response?),
         }
     }
 
-    /// The same for a change that has no answer to show.
+    /// Like [`Replay::send`], but prints the message `done` instead of the response.
     pub(super) async fn send_and_say(
         self,
         context: &Context,
@@ -94,9 +95,9 @@ fn show(context: &Context, response: &Response<DryRunReplay>) -> Result<(), Fail
     Ok(())
 }
 
-/// Whole days: `30d`, `4 weeks`, or a bare number.
+/// Parses a number of days: `30d`, `4 weeks`, or a bare number.
 fn days(text: &str) -> Result<u64, String> {
     let span = || duration::parse(text).ok().map(duration::millis).filter(|ms| ms.is_multiple_of(DAY_MS));
     let days = text.trim().parse().ok().or_else(|| span().map(|ms| ms / DAY_MS));
-    days.ok_or_else(|| "whole days are needed, such as 30d".to_owned())
+    days.ok_or_else(|| "expected a whole number of days, such as 30d".to_owned())
 }

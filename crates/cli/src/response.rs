@@ -1,4 +1,4 @@
-//! A response in both of its forms: as its type for the command, and as the node wrote it for tables and `-o json`.
+//! A response that is kept both typed, for the command's logic, and as raw JSON, for tables and `-o json`.
 
 use std::ops::Deref;
 
@@ -8,7 +8,7 @@ use serde_json::Value;
 
 pub(super) struct Response<T> {
     body: T,
-    /// With the fields that only a newer node knows.
+    /// Includes the fields that only a newer node knows.
     pub(super) json: Value,
 }
 
@@ -20,17 +20,17 @@ impl<T: DeserializeOwned> Response<T> {
 }
 
 impl<T> Response<T> {
-    /// A part of the JSON; null if it is absent.
+    /// Returns the value at `pointer`, or null if it is absent.
     pub(super) fn part(&self, pointer: &str) -> &Value {
         self.json.pointer(pointer).unwrap_or(&Value::Null)
     }
 
-    /// A list in the JSON.
+    /// Returns the array at `pointer`, or an empty one.
     pub(super) fn rows(&self, pointer: &str) -> &[Value] {
         self.part(pointer).as_array().map_or(&[], Vec::as_slice)
     }
 
-    /// The JSON without a field that was written to a file.
+    /// Returns the JSON without `field`, such as a secret that was written to a file instead.
     pub(super) fn without(mut self, field: &str) -> Value {
         self.json.as_object_mut().and_then(|fields| fields.remove(field));
         self.json

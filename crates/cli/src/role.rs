@@ -1,4 +1,4 @@
-//! `role`: named sets of rights.
+//! `role`: manages roles, which are named sets of permissions.
 
 use clap::Subcommand;
 use quartermaster_api::fields::pointer;
@@ -9,30 +9,39 @@ use quartermaster_core::domain::account::user::Right;
 use super::print::{Field, Kind};
 use super::{Context, Failure};
 
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster role list
+  quartermaster role show operator
+  quartermaster role put pool-admin --right view,edit_pools
+  quartermaster role delete pool-admin";
+
 #[derive(Debug, Subcommand)]
+#[command(after_help = EXAMPLES)]
 pub(super) enum RoleCommand {
-    /// List roles and what they allow
+    /// List roles and their permissions
     #[command(visible_alias = "ls")]
     List,
     /// Show a role
     Show {
-        /// Its name
+        /// Role name
         name: String,
     },
     /// Create or replace a role
+    #[command(visible_alias = "create")]
     Put {
-        /// Its name
+        /// Role name
         name: String,
-        /// A right; may be given several times
+        /// Permission to grant (repeatable); `user rights` lists them all
         #[arg(long = "right", value_name = "RIGHT", required = true, value_delimiter = ',', value_parser = right)]
         rights: Vec<String>,
     },
-    /// Delete a role that nobody has
+    /// Delete a role that is not in use
     #[command(visible_alias = "rm", aliases = ["remove"])]
     Delete {
-        /// Its name
+        /// Role name
         name: String,
-        /// Do not ask for confirmation
+        /// Skip the confirmation prompt
         #[arg(short, long)]
         yes: bool,
     },
@@ -72,5 +81,5 @@ pub(super) fn right(text: &str) -> Result<String, String> {
     let known = Right::ALL.iter().map(|right| right.name()).find(|name| *name == text);
     known
         .map(str::to_owned)
-        .ok_or_else(|| format!("no such right; there are {}", Right::ALL.map(Right::name).join(", ")))
+        .ok_or_else(|| format!("unknown permission; expected one of: {}", Right::ALL.map(Right::name).join(", ")))
 }

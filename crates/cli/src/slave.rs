@@ -1,4 +1,4 @@
-//! `slave`: the instances that report usage.
+//! `slave`: manages the instances that report usage.
 
 use std::time::Duration;
 
@@ -13,56 +13,65 @@ use super::print::{Field, Kind};
 use super::search::Search;
 use super::{Context, Exit, Failure, labels, now};
 
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster slave list --pool web --state silent
+  quartermaster slave show web-1
+  quartermaster slave edit web-1 --label frontend-1
+  quartermaster slave move web-1 web-2 --to web
+  quartermaster slave forget --silent-for 30d";
+
 #[derive(Debug, Subcommand)]
+#[command(after_help = EXAMPLES)]
 pub(super) enum SlaveCommand {
     /// List slaves
     #[command(visible_alias = "ls")]
     List {
-        /// Only those of this pool
+        /// Only list the slaves of this pool
         #[arg(long)]
         pool: Option<String>,
-        /// Only those in this state
+        /// Only list slaves in this state
         #[arg(long, value_parser = ["active", "silent", "orphan", "violating"])]
         state: Option<String>,
         #[command(flatten)]
         search: Search,
-        /// Most slaves to list [default: all]
+        /// Maximum number of slaves to list [default: all]
         #[arg(long)]
         limit: Option<u64>,
     },
     /// Show a slave
     Show {
-        /// Its GUID or label
+        /// Slave GUID or label
         guid: String,
     },
     /// Change a slave's label
     Edit {
-        /// Its GUID or label
+        /// Slave GUID or label
         guid: String,
-        /// Its label
+        /// New label
         #[arg(long)]
         label: String,
     },
-    /// Move slaves into a pool, and out of those that name them
+    /// Move slaves from their current pools to another
     #[command(visible_alias = "mv")]
     Move {
-        /// Their GUIDs or labels
+        /// Slave GUIDs or labels
         #[arg(required = true, value_name = "SLAVE", value_parser = list::names)]
         slaves: Vec<Names>,
-        /// The pool
+        /// Destination pool
         #[arg(long, value_name = "POOL")]
         to: String,
     },
-    /// Forget slaves that will not come back; their bytes stay in the totals
+    /// Remove retired slaves; their usage remains in the totals
     #[command(visible_alias = "rm", aliases = ["delete", "remove"])]
     Forget {
-        /// Its GUID or label
+        /// Slave GUID or label
         #[arg(required_unless_present = "silent_for")]
         guid: Option<String>,
-        /// All slaves that have not reported for this long, such as 7d
+        /// Forget all slaves that have not reported for this long, such as 7d
         #[arg(long, value_name = "TIME", value_parser = duration::parse, conflicts_with = "guid")]
         silent_for: Option<Duration>,
-        /// Do not ask for confirmation
+        /// Skip the confirmation prompt
         #[arg(short, long, requires = "silent_for")]
         yes: bool,
     },
@@ -75,11 +84,11 @@ const COLUMNS: [Field; 7] = [
     ("USED TODAY", pointer!(Slave.used_bytes), Kind::Bytes),
     ("WARNINGS", pointer!(Slave.warning_count), Kind::Plain),
     ("SILENT", pointer!(Slave.silent), Kind::Plain),
-    ("LAST REPORT", pointer!(Slave.last_report), Kind::Plain),
+    ("LAST REPORT", pointer!(Slave.last_report), Kind::Time),
 ];
 
-/// What tells people most comes first: a narrow terminal loses the last columns.
-const FOR_PEOPLE: [Field; 7] = [
+/// The columns of table output, most useful first, because a narrow terminal drops the last ones.
+const TABLE_COLUMNS: [Field; 7] = [
     COLUMNS[1],
     COLUMNS[2],
     COLUMNS[3],
@@ -99,8 +108,8 @@ const FIELDS: [Field; 12] = [
     ("Warnings", pointer!(Slave.warning_count), Kind::Plain),
     ("In violation", pointer!(Slave.in_violation), Kind::Plain),
     ("Silent", pointer!(Slave.silent), Kind::Plain),
-    ("First report", pointer!(Slave.first_report), Kind::Plain),
-    ("Last report", pointer!(Slave.last_report), Kind::Plain),
+    ("First report", pointer!(Slave.first_report), Kind::Time),
+    ("Last report", pointer!(Slave.last_report), Kind::Time),
     ("Levels", pointer!(Slave.levels), Kind::Plain),
 ];
 
@@ -115,7 +124,10 @@ impl SlaveCommand {
                     None => request.query("all", true),
                 };
                 let slaves = search.list(&client, request, |slave: &Slave| vec![&slave.slave, &slave.label]).await?;
-                context.out.list(&slaves, if context.out.is_table() { &FOR_PEOPLE } else { &COLUMNS })
+                context
+                    .out
+                    .if_empty("no slaves found")
+                    .list(&slaves, if context.out.is_table() { &TABLE_COLUMNS } else { &COLUMNS })
             }
             SlaveCommand::Show { guid } => {
                 let guid = labels::slave(&client, guid).await?;
@@ -153,7 +165,7 @@ async fn forget_silent(context: &Context, client: &Client, span: Duration, yes: 
     let mut silent = client.slaves().await?;
     silent.retain(|slave| slave.last_report.millis() < since_ms);
     if silent.is_empty() {
-        context.out.say("no slave has been silent for so long");
+        context.out.say("no slaves have been silent for that long");
         return Ok(());
     }
     let question = format!(
@@ -165,7 +177,7 @@ async fn forget_silent(context: &Context, client: &Client, span: Duration, yes: 
     let mut refused = None;
     for slave in &silent {
         match forget(context, client, &slave.slave).await {
-            // it reported today, so that it stays; the others may still go
+            // A slave that reported today cannot be forgotten. Continue with the others.
             Err(failure) if matches!(failure.exit, Exit::Refused | Exit::NotFound) => refused = Some(failure),
             other => other?,
         }

@@ -1,4 +1,4 @@
-//! `source`: other license servers that an agent watches.
+//! `source`: shows the other license servers that agents monitor.
 
 use std::path::PathBuf;
 
@@ -14,9 +14,19 @@ use serde_json::json;
 
 use super::print::{self, Field, Kind, grid, plain, shown};
 use super::search::Search;
-use super::{Context, Exit, Failure, Response};
+use super::{Context, Exit, Failure, Response, times};
+
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster source list
+  quartermaster source licenses
+  quartermaster source show splunk-eu
+  quartermaster source history splunk-eu --from 2026-11-01
+  quartermaster source check --config agent.toml
+  quartermaster source forget splunk-eu";
 
 #[derive(Debug, Subcommand)]
+#[command(after_help = EXAMPLES)]
 pub(super) enum SourceCommand {
     /// List sources
     #[command(visible_alias = "ls")]
@@ -24,32 +34,32 @@ pub(super) enum SourceCommand {
         #[command(flatten)]
         search: Search,
     },
-    /// List the licenses of all sources, with their use and expiry
+    /// List the licenses of all sources, with their usage and expiry
     Licenses,
     /// Show a source's licenses and meters
     Show {
-        /// Its name
+        /// Source name
         name: String,
     },
-    /// Show a source's meters by day: a gauge's highest value, or what was used at least
+    /// Show a source's meters by day: the peak of a gauge, or a lower bound on usage
     History {
-        /// Its name
+        /// Source name
         name: String,
-        /// Only this meter
+        /// Only show this meter
         #[arg(long)]
         meter: Option<String>,
-        /// The first day, such as 2026-11-01 [default: 29 days ago]
+        /// First day, such as 2026-11-01 [default: 29 days ago]
         #[arg(long, value_name = "DATE")]
         from: Option<String>,
-        /// The last day
+        /// Last day [default: today]
         #[arg(long, value_name = "DATE")]
         to: Option<String>,
     },
-    /// Read sources as the agent would, and print what it would report; needs no cluster
+    /// Read sources as the agent would and print the result, without contacting a cluster
     Check {
-        /// Only this one
+        /// Only check the source with this name
         name: Option<String>,
-        /// The agent's settings
+        /// The agent's configuration file
         #[arg(
             long,
             env = "QUARTERMASTER_AGENT_CONFIG",
@@ -58,12 +68,12 @@ pub(super) enum SourceCommand {
         )]
         config: PathBuf,
     },
-    /// Forget a source and its history; take it out of its agent's settings first
+    /// Remove a source and its history; remove it from the agent's configuration first
     #[command(visible_alias = "rm", aliases = ["delete", "remove"])]
     Forget {
-        /// Its name
+        /// Source name
         name: String,
-        /// Do not ask for confirmation
+        /// Skip the confirmation prompt
         #[arg(short, long)]
         yes: bool,
     },
@@ -74,8 +84,8 @@ const COLUMNS: [Field; 6] = [
     ("KIND", pointer!(Source.kind), Kind::Plain),
     ("STATE", pointer!(Source.state), Kind::Plain),
     ("PROBLEM", pointer!(Source.problem), Kind::Plain),
-    ("NEXT EXPIRY", pointer!(Source.next_expiry), Kind::Plain),
-    ("LAST READ", pointer!(Source.read_at), Kind::Plain),
+    ("NEXT EXPIRY", pointer!(Source.next_expiry), Kind::Time),
+    ("LAST READ", pointer!(Source.read_at), Kind::Time),
 ];
 
 const FIELDS: [Field; 5] = [
@@ -83,7 +93,7 @@ const FIELDS: [Field; 5] = [
     ("Kind", pointer!(Source.kind), Kind::Plain),
     ("State", pointer!(Source.state), Kind::Plain),
     ("Problem", pointer!(Source.problem), Kind::Plain),
-    ("Last read", pointer!(Source.read_at), Kind::Plain),
+    ("Last read", pointer!(Source.read_at), Kind::Time),
 ];
 
 const LICENSES: [Field; 9] = [
@@ -112,13 +122,16 @@ impl SourceCommand {
         match self {
             SourceCommand::List { search } => {
                 let request = Request::get(["sources"]).query("all", true);
-                context.out.list(&search.list(&client()?, request, |one: &Source| vec![&one.name]).await?, &COLUMNS)
+                context
+                    .out
+                    .if_empty("no sources found")
+                    .list(&search.list(&client()?, request, |one: &Source| vec![&one.name]).await?, &COLUMNS)
             }
             SourceCommand::Licenses => {
                 let request = Request::get(["source-licenses"]).query("all", true);
                 let all = Response::<Page<WatchedLicense>>::to(request, &client()?).await?;
                 if context.out.is_table() {
-                    context.out.text(&watched(&all.items))
+                    context.out.if_empty("no source licenses found").either(&all.json, || watched(&all.items))
                 } else {
                     context.out.list(&all.json, &LICENSES)
                 }
@@ -136,7 +149,8 @@ impl SourceCommand {
                 let row = |one: &SourceDay| {
                     vec![one.day.to_string(), plain(&one.meter), usage(Some(one.used), one.limit, &one.unit)]
                 };
-                context.out.text(&grid(&["DAY", "METER", "USED"], days.items.iter().map(row).collect(), &[]))
+                let table = || grid(&["DAY", "METER", "USED"], days.items.iter().map(row).collect(), &[]);
+                context.out.if_empty("no usage found").either(&days.json, table)
             }
             SourceCommand::Check { name, config } => check(context, AgentSettings::read(&config)?, name).await,
             SourceCommand::Forget { name, yes } => {
@@ -152,8 +166,8 @@ impl SourceCommand {
 async fn check(context: &Context, mut settings: AgentSettings, name: Option<String>) -> Result<(), Failure> {
     settings.source.retain(|source| name.as_ref().is_none_or(|name| source.name == *name));
     if settings.source.is_empty() {
-        let named = name.map(|name| format!(" with the name {name}")).unwrap_or_default();
-        return Err(Failure::usage(format!("the settings have no [[source]]{named}")).hint("see docs/sources.md"));
+        let named = name.map(|name| format!(" named {name}")).unwrap_or_default();
+        return Err(Failure::usage(format!("the configuration has no [[source]]{named}")).hint("see docs/sources.md"));
     }
     let checked = quartermaster_agent::check_sources(settings.source).await?;
     let items: Vec<_> =
@@ -175,38 +189,38 @@ async fn check(context: &Context, mut settings: AgentSettings, name: Option<Stri
 }
 
 fn tables(licenses: &[SourceLicense], meters: &[SourceMeter]) -> String {
-    let license = |one: &SourceLicense| vec![plain(&one.label), plain(&one.kind), gives(one), expiry(one.expires)];
+    let license = |one: &SourceLicense| vec![plain(&one.label), plain(&one.kind), grants(one), expiry(one.expires)];
     let meter = |one: &SourceMeter| vec![plain(&one.name), usage(one.used, one.limit, &one.unit)];
     let table = |heads: &[&str], rows: Vec<_>| {
         if rows.is_empty() { String::new() } else { format!("\n{}", grid(heads, rows, &[])) }
     };
-    table(&["LICENSE", "KIND", "GIVES", "EXPIRES"], licenses.iter().map(license).collect())
+    table(&["LICENSE", "KIND", "GRANTS", "EXPIRES"], licenses.iter().map(license).collect())
         + &table(&["METER", "IN USE"], meters.iter().map(meter).collect())
 }
 
-/// What expires first comes first.
+/// Formats the licenses of all sources, ordered by expiry.
 fn watched(all: &[WatchedLicense]) -> String {
     let mut all: Vec<_> = all.iter().collect();
     all.sort_by_key(|one| (one.license.expires.is_none(), one.license.expires));
     let row = |WatchedLicense { license, sources, used, limit }: &WatchedLicense| {
         let used = usage(*used, *limit, &license.unit);
-        vec![plain(&license.label), shown(sources, Kind::InlineVec), gives(license), used, expiry(license.expires)]
+        vec![plain(&license.label), shown(sources, Kind::InlineVec), grants(license), used, expiry(license.expires)]
     };
-    grid(&["LICENSE", "SOURCES", "GIVES", "IN USE", "EXPIRES"], all.into_iter().map(row).collect(), &[])
+    grid(&["LICENSE", "SOURCES", "GRANTS", "IN USE", "EXPIRES"], all.into_iter().map(row).collect(), &[])
 }
 
-fn gives(license: &SourceLicense) -> String {
+fn grants(license: &SourceLicense) -> String {
     license.amount.map_or("-".to_owned(), |amount| plain(&amount_text(amount, &license.unit)))
 }
 
 fn usage(used: Option<u64>, limit: Option<u64>, unit: &str) -> String {
-    let used = used.map_or("not known".to_owned(), |used| amount_text(used, unit));
+    let used = used.map_or("unknown".to_owned(), |used| amount_text(used, unit));
     plain(&limit.map_or_else(|| used.clone(), |limit| format!("{used} of {}", amount_text(limit, unit))))
 }
 
 fn expiry(time: Option<Timestamp>) -> String {
     time.map_or("never".to_owned(), |time| {
-        let (day, now, then) = (time.0.format("%F"), super::now(), Moment(time.millis()));
+        let (day, now, then) = (times::minutes(time), super::now(), Moment(time.millis()));
         if then > now { format!("{day}, in {}", print::duration_text(now, then)) } else { format!("{day}, expired") }
     })
 }

@@ -1,4 +1,4 @@
-//! `token`: API tokens, for machines.
+//! `token`: manages API tokens.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -22,39 +22,39 @@ Examples:
 #[derive(Debug, Subcommand)]
 #[command(before_help = EXAMPLES)]
 pub(super) enum TokenCommand {
-    /// List your tokens; with the right manage_users, everybody's
+    /// List your tokens, or all tokens with the `manage_users` permission
     #[command(visible_alias = "ls")]
     List {
-        /// Only this user's
+        /// Only list this user's tokens
         #[arg(long = "of", value_name = "NAME")]
         owner: Option<String>,
     },
-    /// Create a token; it is shown once
+    /// Create a token, which is shown only once
     #[command(visible_alias = "add")]
     Create(Create),
     /// Revoke a token
     #[command(visible_alias = "rm", aliases = ["delete", "remove"])]
     Revoke {
-        /// Its id or label
+        /// Token ID or label
         id: String,
     },
 }
 
 #[derive(Debug, Args)]
 pub(super) struct Create {
-    /// What it is for
+    /// Label that describes the token's purpose
     #[arg(long, default_value = "")]
     pub(super) label: String,
-    /// How long it is valid, such as 12h or 90d
+    /// Lifetime of the token, such as 12h or 90d
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     ttl: Option<Duration>,
-    /// Make it unable to create tokens, passwords, users and tickets; it can still take seats
+    /// Prevent the token from creating tokens, passwords, users and tickets; it can still take seats
     #[arg(long)]
     restricted: bool,
-    /// Whose it is [default: yours]
+    /// User who owns the token [default: you]
     #[arg(long = "of", value_name = "NAME")]
     pub(super) owner: Option<String>,
-    /// File for the token, which only you can read [default: standard output]
+    /// Write the token to this file, readable only by you [default: standard output]
     #[arg(long, value_name = "FILE")]
     pub(super) out: Option<PathBuf>,
 }
@@ -64,9 +64,9 @@ const COLUMNS: [Field; 8] = [
     ("USER", pointer!(Token.user), Kind::Plain),
     ("KIND", pointer!(Token.kind), Kind::Plain),
     ("LABEL", pointer!(Token.label), Kind::Plain),
-    ("CREATED", pointer!(Token.created), Kind::Plain),
-    ("EXPIRES", pointer!(Token.expires), Kind::Plain),
-    ("LAST USED", pointer!(Token.last_used), Kind::Plain),
+    ("CREATED", pointer!(Token.created), Kind::Time),
+    ("EXPIRES", pointer!(Token.expires), Kind::Time),
+    ("LAST USED", pointer!(Token.last_used), Kind::Time),
     ("RESTRICTED", pointer!(Token.restricted), Kind::Plain),
 ];
 
@@ -76,7 +76,7 @@ impl TokenCommand {
         match self {
             TokenCommand::List { owner } => {
                 let request = Request::get(["tokens"]).query("all", true).maybe("user", owner);
-                context.out.list(&client.send(request).await?.json()?, &COLUMNS)
+                context.out.if_empty("no tokens found").list(&client.send(request).await?.json()?, &COLUMNS)
             }
             TokenCommand::Create(create) => {
                 create.hand_over(context, &client, create.request(context, &client).await?).await
@@ -84,7 +84,7 @@ impl TokenCommand {
             TokenCommand::Revoke { id } => {
                 let id = labels::token(&client, id).await?;
                 client.revoke_token(id).await?;
-                context.out.say(&format!("token {id} is revoked"));
+                context.out.say(&format!("revoked token {id}"));
                 Ok(())
             }
         }
@@ -103,11 +103,11 @@ impl Create {
         Response::to(Request::create_token(&token), client).await.map_err(|error| {
             let failure = Failure::from(error);
             let is_too_old = failure.message.contains("unknown field `restricted`");
-            if is_too_old { failure.hint("restricted tokens need version 0.4 on every node") } else { failure }
+            if is_too_old { failure.hint("restricted tokens require version 0.4 on every node") } else { failure }
         })
     }
 
-    /// Shows the token, and revokes it if that fails.
+    /// Outputs the token, and revokes it if that fails.
     pub(super) async fn hand_over(
         &self,
         context: &Context,
@@ -128,7 +128,7 @@ impl Create {
     /// Prints the token, or writes it to its file.
     pub(super) fn show(&self, context: &Context, made: Response<TokenAnswer>) -> Result<(), Failure> {
         let line = format!("{}\n", made.token);
-        context.out.say(&format!("token {}; it is shown only once", made.facts.id));
+        context.out.say(&format!("created token {}; it is shown only once", made.facts.id));
         let Some(path) = &self.out else { return context.out.either(&made.json, || line) };
         let facts = made.without(name!(TokenAnswer.token));
         if context.client.is_dry_run() {

@@ -1,4 +1,4 @@
-//! `usage`: reports usage.
+//! `usage`: reports usage and shows its history.
 
 use std::path::PathBuf;
 
@@ -16,69 +16,68 @@ use super::{Context, Failure, Response, files, report_file};
 
 const EXAMPLES: &str = "\
 Examples:
-  quartermaster usage report --slave 4F2C… --sequence 17 --bytes 120MB --sourcetype syslog
+  quartermaster usage report --slave web-1 --sequence 17 --bytes 120MB --sourcetype syslog
   quartermaster usage report --file reports.ndjson
   quartermaster usage history --from 2026-11-01 --to 2026-11-22 --by sourcetype
   quartermaster usage history --top --pool web
   quartermaster usage history --top --pool web --by sourcetype
+  quartermaster usage hours
+  quartermaster usage changes --by sourcetype";
 
-A file holds one report, {\"reports\":[…]}, a list of reports, or one report a line. Each report is counted once,
-however often it is sent: the slave's sequence, or the report_id, identifies it.";
-
-/// Most reports that are sent in one request.
-const REPORTS_PER_REQUEST: usize = 1_000;
-/// How many results are laid out at a time. A row of a table takes two kilobytes until it is printed.
-const ROWS_AT_ONCE: usize = 20_000;
+/// Maximum number of reports per request.
+const MAX_REPORTS_PER_REQUEST: usize = 1_000;
+/// Maximum number of results that are formatted at once. Each table row takes two kilobytes until it is printed.
+const MAX_ROWS_AT_ONCE: usize = 20_000;
 
 #[derive(Debug, Subcommand)]
 #[command(before_help = EXAMPLES)]
 pub(super) enum UsageCommand {
-    /// Report usage
+    /// Report usage; a report that is sent again with the same sequence or ID counts only once
     Report(Box<ReportArgs>),
-    /// Show usage by license day, or with --top who used most
+    /// Show usage by license day, or the largest consumers with --top
     History(History),
-    /// Show usage of the last 48 hours
+    /// Show hourly usage for the last 48 hours
     Hours,
-    /// Show the largest changes against the same weekday a week before
+    /// Show the largest changes compared with the same day a week earlier
     Changes(Changes),
 }
 
 #[derive(Debug, Args)]
 pub(super) struct ReportArgs {
-    /// File with reports in JSON, - for standard input
+    /// JSON file with a report, a list of reports or one report per line; - for standard input
     #[arg(long, value_name = "FILE", conflicts_with_all = ["slave", "bytes"], required_unless_present = "slave")]
     file: Option<PathBuf>,
-    /// The slave's GUID
+    /// GUID of the reporting slave
     #[arg(long, value_name = "GUID", requires = "bytes")]
     slave: Option<String>,
-    /// The report's sequence number, which counts up within the epoch
+    /// Sequence number of the report, which increases within an epoch
     #[arg(long, required_unless_present_any = ["report_id", "file"])]
     sequence: Option<u64>,
-    /// The slave's epoch
+    /// Epoch of the sequence numbers; use a new one when they restart
     #[arg(long)]
     epoch: Option<String>,
-    /// The slave's own id for the report
+    /// Unique ID of the report, as an alternative to --sequence
     #[arg(long)]
     report_id: Option<String>,
-    /// The requested pool
+    /// Pool to count the usage in
     #[arg(long)]
     pool: Option<String>,
-    /// When the bytes were indexed, in RFC 3339 [default: now]
+    /// Time of the usage, in RFC 3339 [default: now]
     #[arg(long)]
     time: Option<String>,
-    /// How many bytes, such as 120MB
+    /// Amount of data, such as 120MB
     #[arg(long, value_parser = quantity::bytes)]
     bytes: Option<u64>,
-    /// Of which sourcetype
+    /// Sourcetype of the data
     #[arg(long)]
     sourcetype: Option<String>,
-    /// From which host
+    /// Host that the data came from
     #[arg(long)]
     host: Option<String>,
-    /// From which source
+    /// Source of the data, such as a file name
     #[arg(long)]
     source: Option<String>,
-    /// Into which index
+    /// Index that the data was written to
     #[arg(long)]
     index: Option<String>,
 }
@@ -92,7 +91,7 @@ const RESULT: [Field; 5] = [
 ];
 
 const HOUR: [Field; 2] =
-    [("START", pointer!(UsageHour.start), Kind::Plain), ("USED", pointer!(UsageHour.bytes), Kind::Bytes)];
+    [("START", pointer!(UsageHour.start), Kind::Time), ("USED", pointer!(UsageHour.bytes), Kind::Bytes)];
 
 impl UsageCommand {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
@@ -102,7 +101,10 @@ impl UsageCommand {
             UsageCommand::Hours => {
                 let hours =
                     Response::<UsageHours>::to(Request::get(["usage", "hours"]), &context.client.connect()?).await?;
-                context.out.either(&hours.json, || context.out.table(hours.rows(pointer!(UsageHours.hours)), &HOUR))
+                context
+                    .out
+                    .if_empty("no usage found")
+                    .either(&hours.json, || context.out.table(hours.rows(pointer!(UsageHours.hours)), &HOUR))
             }
             UsageCommand::Changes(changes) => changes.run(context).await,
         }
@@ -117,9 +119,9 @@ impl ReportArgs {
             None => vec![self.report()],
         };
         let client = context.client.connect()?;
-        let bar = print::bar(reports.len().div_ceil(REPORTS_PER_REQUEST) as u64, "reporting");
+        let bar = print::bar(reports.len().div_ceil(MAX_REPORTS_PER_REQUEST) as u64, "reporting");
         let (mut results, mut next) = (Vec::with_capacity(reports.len()), 0);
-        for reports in reports.chunks(REPORTS_PER_REQUEST) {
+        for reports in reports.chunks(MAX_REPORTS_PER_REQUEST) {
             let response = client.report(reports).await?;
             results.extend(response.results);
             next = response.next_report_in_ms;
@@ -169,7 +171,7 @@ fn show(out: Output, all: &Results) -> Result<(), Failure> {
         let text = serde_json::to_string_pretty(all).map_err(|error| Failure::failed(error.to_string()))?;
         return out.text(&(text + "\n"));
     }
-    for (index, results) in all.results.chunks(ROWS_AT_ONCE).enumerate() {
+    for (index, results) in all.results.chunks(MAX_ROWS_AT_ONCE).enumerate() {
         let table = out.table(&results.iter().map(|result| json!(result)).collect::<Vec<Value>>(), &RESULT);
         let rows = table.split_once('\n').map_or("", |(_head, rows)| rows);
         out.text(if index == 0 { &table } else { rows })?;

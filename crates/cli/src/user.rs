@@ -1,4 +1,4 @@
-//! `user`: users and their rights.
+//! `user`: manages users and shows their permissions.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -15,14 +15,18 @@ use super::{Context, Failure, Response, ask, labels};
 
 const EXAMPLES: &str = "\
 Examples:
+  quartermaster user list
+  quartermaster user show jane
   quartermaster user create jane --role operator
-  quartermaster user create idx7 --role reporter --slave 4F2C… --new-password-file idx7.password
-  quartermaster user create watcher --role reporter --source splunk-eu --new-password-file watcher.password
+  quartermaster user create idx7 --role reporter --slave web-1 --new-password-file idx7.password
+  quartermaster user create watcher --role reporter --source splunk-eu --no-password
   quartermaster user create batch --role seat_holder --no-password
   quartermaster user password jane
   quartermaster user unlock jane
   quartermaster user edit jane --disable
-  quartermaster user rights jane";
+  quartermaster user delete jane
+  quartermaster user rights jane
+  quartermaster user whoami";
 
 #[derive(Debug, Subcommand)]
 #[command(before_help = EXAMPLES)]
@@ -35,84 +39,84 @@ pub(super) enum UserCommand {
     },
     /// Show a user
     Show {
-        /// Its name
+        /// User name
         name: String,
     },
     /// Create a user
     #[command(visible_alias = "add")]
     Create {
-        /// Its name
+        /// User name
         name: String,
-        /// A role; may be given several times
+        /// Role to assign (repeatable)
         #[arg(long = "role", value_name = "ROLE", value_parser = list::names)]
         roles: Vec<Names>,
-        /// The one slave that it may report for, by GUID, name or label
+        /// Only allow usage reports for this slave (GUID or label)
         #[arg(long, value_name = "GUID")]
         slave: Option<String>,
-        /// The one source that it may report on; without --slave it may then report no usage
+        /// Only allow reports for this source; usage reports then require --slave
         #[arg(long, value_name = "NAME")]
         source: Option<String>,
-        /// File with its password, - for standard input; without it you are prompted
+        /// File with the password, or - for standard input [default: prompt]
         #[arg(long, value_name = "FILE")]
         new_password_file: Option<PathBuf>,
-        /// For a program that uses API tokens: set a password that nobody knows
+        /// Set a random, undisclosed password; for programs that use API tokens
         #[arg(long, conflicts_with = "new_password_file")]
         no_password: bool,
     },
-    /// Change a user; options that are not given stay unchanged
+    /// Change a user; omitted options are left unchanged
     Edit {
-        /// Its name
+        /// User name
         name: String,
-        /// A role; may be given several times; replaces the present ones
+        /// Role to assign, replacing the current roles (repeatable)
         #[arg(long = "role", value_name = "ROLE", value_parser = list::names)]
         roles: Vec<Names>,
-        /// Disable the user and its tokens
+        /// Disable the user and their tokens
         #[arg(long, conflicts_with = "enable")]
         disable: bool,
-        /// Enable the user again
+        /// Re-enable the user
         #[arg(long)]
         enable: bool,
-        /// The one slave that it may report for, by GUID or label
+        /// Only allow usage reports for this slave (GUID or label)
         #[arg(long, value_name = "GUID", conflicts_with = "any_slave")]
         slave: Option<String>,
-        /// Let it report for any slave
+        /// Allow usage reports for any slave
         #[arg(long)]
         any_slave: bool,
-        /// The one source that it may report on; unless it has a slave, it may then report no usage
+        /// Only allow reports for this source; usage reports then require --slave
         #[arg(long, value_name = "NAME", conflicts_with = "no_source")]
         source: Option<String>,
-        /// Lift its binding to a source
+        /// Remove the restriction to one source
         #[arg(long)]
         no_source: bool,
     },
-    /// Set a password: your own, or anybody's with the right manage_users
+    /// Change your password, or another user's with the `manage_users` permission
     Password {
-        /// The user's name
+        /// User name
         name: String,
-        /// File with the new password, - for standard input; without it you are prompted
+        /// File with the new password, or - for standard input [default: prompt]
         #[arg(long, value_name = "FILE")]
         new_password_file: Option<PathBuf>,
     },
-    /// Lift a user's lock-outs after wrong passwords, from all addresses, and reset its daily limits
+    /// Clear a user's lockouts after failed logins, and reset their daily limits
     Unlock {
-        /// Its name
+        /// User name
         name: String,
     },
-    /// Delete a user and its tokens
+    /// Delete a user and their tokens
     #[command(visible_alias = "rm", aliases = ["remove"])]
     Delete {
-        /// Its name
+        /// User name
         name: String,
-        /// Do not ask for confirmation
+        /// Skip the confirmation prompt
         #[arg(short, long)]
         yes: bool,
     },
-    /// Show a user's rights, with each product's names for them; without a name, show all rights
+    /// Show a user's permissions, or all permissions, with their names in each vendor's API
     Rights {
-        /// Its name
+        /// User name
         name: Option<String>,
     },
-    /// Show who you are, and what you may do
+    /// Show the current user and their permissions
     Whoami,
 }
 
@@ -122,13 +126,13 @@ const COLUMNS: [Field; 7] = [
     ("GROUPS", pointer!(User.groups), Kind::Plain),
     ("DISABLED", pointer!(User.disabled), Kind::Plain),
     ("SLAVE", pointer!(User.slave), Kind::Plain),
-    ("CREATED", pointer!(User.created), Kind::Plain),
+    ("CREATED", pointer!(User.created), Kind::Time),
     ("SOURCE", pointer!(User.source), Kind::Plain),
 ];
 
 const WHOAMI: [Field; 8] = [
     ("Name", pointer!(Identity.username), Kind::Plain),
-    ("Signed in by", pointer!(Identity.credential), Kind::Plain),
+    ("Signed in with", pointer!(Identity.credential), Kind::Plain),
     ("Roles", pointer!(Identity.roles), Kind::Plain),
     ("Groups", pointer!(Identity.groups), Kind::Plain),
     ("Rights", pointer!(Identity.rights), Kind::Plain),
@@ -142,7 +146,7 @@ impl UserCommand {
         let client = context.client.connect()?;
         let out = context.out;
         match self {
-            UserCommand::List { search } => out.list(
+            UserCommand::List { search } => out.if_empty("no users found").list(
                 &search
                     .list(&client, Request::get(["users"]).query("all", true), |user: &User| vec![&user.name])
                     .await?,
@@ -171,16 +175,16 @@ impl UserCommand {
             UserCommand::Password { name, new_password_file } => {
                 let password = ask::new_secret(new_password_file.as_deref(), "password", "--new-password-file FILE")?;
                 client.set_password(&name, &NewPassword::new(password.expose())).await?;
-                out.say(&format!("{name} has a new password"));
+                out.say(&format!("changed the password of {name}"));
                 Ok(())
             }
             UserCommand::Unlock { name } => {
                 client.send(Request::unlock_user(&name)).await?;
-                out.say(&format!("{name} can log in again from every address"));
+                out.say(&format!("unlocked user {name}"));
                 Ok(())
             }
             UserCommand::Delete { name, yes } => {
-                context.client.confirm_if_signed_in(&format!("delete user {name} and its tokens?"), yes)?;
+                context.client.confirm_if_signed_in(&format!("delete user {name} and their tokens?"), yes)?;
                 client.delete_user(&name).await?;
                 out.say(&format!("deleted user {name}"));
                 Ok(())
@@ -217,11 +221,12 @@ async fn slave_id(client: &Client, slave: Option<String>) -> Result<Option<Strin
 }
 
 fn lock_out(lock: &LockOut) -> String {
-    let (address, since) = (shown(&lock.address, Kind::Plain), shown(lock.since, Kind::Plain));
-    format!("locked out from {address} since {since} until {}\n", lock.until)
+    let address = shown(&lock.address, Kind::Plain);
+    let [since, until] = [lock.since, lock.until].map(super::times::seconds);
+    format!("locked out from {address} since {since} until {until}\n")
 }
 
-/// A user's rights, one per line, followed by each product's names for them.
+/// Formats a user's permissions, one per line, followed by their names in each vendor's API.
 fn rights(all: &Rights) -> String {
     let ours: String = all.rights.iter().map(|right| format!("{right}\n")).collect();
     let products = all.dialects.iter().map(|(product, its)| {
@@ -232,7 +237,7 @@ fn rights(all: &Rights) -> String {
     format!("{ours}\n{}", products.collect::<String>())
 }
 
-/// All rights, with a column for each product's names.
+/// Formats all permissions, with a column for each vendor's names.
 fn rights_table(rights: &[KnownRight]) -> String {
     let products: BTreeSet<&String> = rights.iter().flat_map(|right| right.dialects.keys()).collect();
     let heads: Vec<String> = products.iter().map(|product| product.to_uppercase()).collect();

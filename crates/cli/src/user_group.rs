@@ -1,4 +1,4 @@
-//! `user-group`: groups of users. `group` is about license groups.
+//! `user-group`: manages groups of users. For license groups, see `group`.
 
 use clap::Subcommand;
 use quartermaster_api::fields::pointer;
@@ -11,48 +11,52 @@ use super::{Context, Failure};
 
 const EXAMPLES: &str = "\
 Examples:
+  quartermaster user-group list
+  quartermaster user-group show reviewers
   quartermaster user-group put reviewers --role viewer --member ann,bob
-  quartermaster user-group edit reviewers --add cid --remove ann";
+  quartermaster user-group edit reviewers --add cid --remove ann
+  quartermaster user-group delete reviewers";
 
 #[derive(Debug, Subcommand)]
 #[command(before_help = EXAMPLES)]
 pub(super) enum UserGroupCommand {
-    /// List groups
+    /// List user groups
     #[command(visible_alias = "ls")]
     List,
-    /// Show a group and who is in it
+    /// Show a user group and its members
     Show {
-        /// Its name
+        /// Group name
         name: String,
     },
-    /// Create or replace a group
+    /// Create or replace a user group
+    #[command(visible_alias = "create")]
     Put {
-        /// Its name
+        /// Group name
         name: String,
-        /// A role that its members have besides their own; may be given several times
+        /// Role that the members get in addition to their own (repeatable)
         #[arg(long = "role", value_name = "ROLE", value_parser = list::names)]
         roles: Vec<Names>,
-        /// A user in it; may be given several times
+        /// User who belongs to the group (repeatable)
         #[arg(long = "member", value_name = "USER", value_parser = list::names)]
         members: Vec<Names>,
     },
-    /// Add and remove users
+    /// Add or remove members
     Edit {
-        /// Its name
+        /// Group name
         name: String,
-        /// A user to add; may be given several times
+        /// User to add (repeatable)
         #[arg(long, value_name = "USER", value_parser = list::names, required_unless_present = "remove")]
         add: Vec<Names>,
-        /// A user to remove; may be given several times
+        /// User to remove (repeatable)
         #[arg(long, value_name = "USER", value_parser = list::names)]
         remove: Vec<Names>,
     },
-    /// Delete a group; its members stay
+    /// Delete a user group, but not its members
     #[command(visible_alias = "rm", aliases = ["remove"])]
     Delete {
-        /// Its name
+        /// Group name
         name: String,
-        /// Do not ask for confirmation
+        /// Skip the confirmation prompt
         #[arg(short, long)]
         yes: bool,
     },
@@ -75,9 +79,9 @@ impl UserGroupCommand {
         let client = context.client.connect()?;
         let out = context.out;
         match self {
-            UserGroupCommand::List => {
-                out.list(&client.send(Request::get(["user-groups"]).query("all", true)).await?.json()?, &COLUMNS)
-            }
+            UserGroupCommand::List => out
+                .if_empty("no user groups found")
+                .list(&client.send(Request::get(["user-groups"]).query("all", true)).await?.json()?, &COLUMNS),
             UserGroupCommand::Show { name } => {
                 out.one(&client.send(Request::get(["user-groups", &name])).await?.json()?, &FIELDS)
             }
