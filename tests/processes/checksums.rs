@@ -43,7 +43,7 @@ fn journal_verify_finds_a_damaged_table_and_compares_the_nodes_that_respond() {
     says(
         &cluster.cli(&["journal", "verify", "--timeout", "5s"]),
         5,
-        "2 of 3 nodes were compared, and have the same journal",
+        "2 of 3 nodes were compared and have the same journal",
     );
 }
 

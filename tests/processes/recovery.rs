@@ -89,10 +89,10 @@ fn backup_verify_needs_little_space_and_does_not_mistake_a_full_disk_for_damage(
         run(Command::new("sh").args(["-c", &script, binary(), &file]).env("TMPDIR", cluster.folder.path()))
     };
     says(&limited("-f 1"), 2, "set TMPDIR");
-    says(&limited("-v 1500000"), 0, "the backup is whole");
+    says(&limited("-v 1500000"), 0, "the backup is intact");
     assert_eq!(backups(&cluster), [&*file]);
     fs::write(cluster.path("backups/.eu.check"), "in the way").expect("written");
-    says(&limited("-c 0"), 0, "the backup is whole");
+    says(&limited("-c 0"), 0, "the backup is intact");
 }
 
 #[test]
@@ -109,15 +109,15 @@ fn an_old_backup_of_an_earlier_ca_is_restored_onto_a_fresh_file_system() {
 
     cluster.nodes[0].kill();
     fs::write(&file, [fs::read(&file).expect("there"), vec![0; 512]].concat()).expect("padded, as on a tape");
-    says(&offline(&["backup", "verify", &file]), 6, "it can be restored");
+    says(&offline(&["backup", "verify", &file]), 6, "intact and can be restored");
     let node = cluster.new_node("r1");
     fs::create_dir_all(node.data.join("lost+found")).expect("made");
     let mut command = restore(&cluster, file.as_ref(), &node);
-    says(&run(&mut command), 6, "ca.pem of the old operator directory");
+    says(&run(&mut command), 6, "ca.pem from the old operator directory");
     command.envs([("LD_PRELOAD", &*faketime()), ("FAKETIME", "+7d"), ("FAKETIME_DONT_FAKE_MONOTONIC", "1")]);
     let restored = run(command.args(["--ca", &old_ca]));
     says(&restored, 0, "warning: the data is 7 days old");
-    says(&restored, 0, "the archive around its files was changed");
+    says(&restored, 0, "the archive was modified");
     assert!(node.data.join("lost+found").exists());
 }
 
