@@ -222,7 +222,8 @@ async fn slave_id(client: &Client, slave: Option<String>) -> Result<Option<Strin
 
 fn lock_out(lock: &LockOut) -> String {
     let address = shown(&lock.address, Kind::Plain);
-    let [since, until] = [lock.since, lock.until].map(super::times::seconds);
+    let since = shown(lock.since, Kind::ExactTime);
+    let until = shown(lock.until, Kind::ExactTime);
     format!("locked out from {address} since {since} until {until}\n")
 }
 
