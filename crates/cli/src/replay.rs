@@ -33,7 +33,7 @@ const SEATS: [Field; 5] = [
 
 #[derive(Debug, Clone, Copy, Args)]
 pub(super) struct Replay {
-    /// Instead of making the change, show its effect on past usage and seats, such as over 30d
+    /// Only show how the change would have affected this many past days, such as 30d
     #[arg(long, value_name = "DAYS", value_parser = days)]
     replay: Option<u64>,
 }
