@@ -79,21 +79,3 @@ pub fn text_hash(text: &str) -> u64 {
     let last = last.unwrap_or_else(|| text.iter().fold(0, |last, byte| last << 8 | u64::from(*byte)));
     mix(sum, last).wrapping_mul(SPREAD)
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn equal_texts_share_and_different_ones_do_not() {
-        let (one, other) = (interned("/var/log/nginx/access.log"), interned("/var/log/nginx/access.log"));
-        assert!(std::ptr::eq(&*one, &*other));
-        assert!(!interned(&"x".repeat(INLINE)).is_heap_allocated());
-        for number in 0..3 * SLOTS {
-            let text = format!("source {number}");
-            assert_eq!(*interned(&text), *text);
-        }
-        assert_eq!(&*interned(""), "");
-        assert_eq!(interned(&"x".repeat(1_000)).len(), 1_000);
-    }
-}

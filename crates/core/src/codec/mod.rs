@@ -113,25 +113,3 @@ pub fn decode_front<T: DeserializeOwned>(known: u8, bytes: &[u8]) -> Result<(T, 
         bincode::serde::borrow_decode_from_slice(value, CONFIG).map_err(|error| Malformed::Value(error.to_string()))?;
     Ok((decoded, &value[read..]))
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_value_comes_back_and_anything_else_is_refused() {
-        let bytes = encode(3, &(7_u64, "seven".to_owned()));
-        assert_eq!(decode::<(u64, String)>(3, &bytes), Ok((7, "seven".to_owned())));
-        assert_eq!(decode::<(u64, String)>(4, &bytes), Err(Malformed::Format { found: 3, known: 4 }));
-        assert_eq!(decode::<(u64, String)>(3, &[]), Err(Malformed::Empty));
-        assert!(matches!(decode::<(u64, String)>(3, &bytes[..4]), Err(Malformed::Value(_))));
-        let longer = [bytes.as_slice(), &[0]].concat();
-        assert_eq!(decode::<(u64, String)>(3, &longer), Err(Malformed::Rest(1)));
-    }
-
-    #[test]
-    fn a_hostile_length_is_refused_without_taking_memory() {
-        let hostile = [1, 253, 255, 255, 255, 255, 255, 255, 255, 127];
-        assert!(matches!(decode::<Vec<u8>>(1, &hostile), Err(Malformed::Value(_))));
-    }
-}

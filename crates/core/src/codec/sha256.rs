@@ -69,21 +69,3 @@ impl<R: Read> Read for Hashing<R> {
         Ok(count)
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn pieces_and_parts_are_hashed_as_one() {
-        // The example of FIPS 180-2.
-        let abc = [
-            0xba, 0x78, 0x16, 0xbf, 0x8f, 0x01, 0xcf, 0xea, 0x41, 0x41, 0x40, 0xde, 0x5d, 0xae, 0x22, 0x23, 0xb0, 0x03,
-            0x61, 0xa3, 0x96, 0x17, 0x7a, 0x9c, 0xb4, 0x10, 0xff, 0x61, 0xf2, 0x00, 0x15, 0xad,
-        ];
-        let mut hasher = Hasher::default();
-        hasher.update(b"a");
-        hasher.update(b"bc");
-        assert_eq!((sha256(&[b"abc"]), sha256(&[b"ab", b"", b"c"]), hasher.finish()), (abc, abc, abc));
-    }
-}

@@ -107,17 +107,3 @@ pub fn hex(bytes: &[u8]) -> String {
     text.extend(digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])));
     text
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn hexadecimal_is_read_in_any_case_and_in_full_length_only() {
-        assert_eq!(from_hex("00fF7a"), Some([0, 255, 0x7a]));
-        for wrong in ["00ff7", "00ff7a00", "00ff+a", "00ff7g", "00f\u{e4}7"] {
-            assert_eq!(from_hex::<3>(wrong), None, "{wrong}");
-        }
-        assert_eq!(from_hex(&hex(&[7; 32])), Some([7; 32]));
-    }
-}

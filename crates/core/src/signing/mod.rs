@@ -273,10 +273,3 @@ pub fn inspect(text: &str, keys: &Map<Name, TrustedKey>) -> Result<Verdict, Lice
     let license = document.license(&key);
     Ok(Verdict { format: document.format(), key, signature, license })
 }
-
-#[cfg(test)]
-mod formats_test;
-#[cfg(test)]
-mod tests;
-#[cfg(test)]
-mod unwrap_test;

@@ -43,31 +43,3 @@ pub(super) fn decode(text: &str) -> Option<(&str, Vec<u8>)> {
     }
     Some((label, STANDARD.decode(squeezed(body)).ok()?))
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_block_comes_back_and_lines_are_of_one_length() {
-        let text = encode("THING", &[7; 200]);
-        assert!(text.lines().all(|line| line.len() <= LINE_CHARS));
-        assert_eq!(decode(&text), Some(("THING", vec![7; 200])));
-        for changed in [
-            text.replace('\n', "\r\n"),
-            text.replace('\n', "\n> "),
-            text.replace('\n', " "),
-            format!("Subject: your key\n\n{text}\n-- \nthe issuer"),
-        ] {
-            assert_eq!(decode(&changed), Some(("THING", vec![7; 200])), "{changed}");
-        }
-    }
-
-    #[test]
-    fn two_blocks_or_another_end_are_no_block() {
-        let text = encode("THING", &[7; 20]);
-        assert_eq!(decode(&format!("{text}{text}")), None);
-        assert_eq!(decode(&text.replace("END THING", "END OTHER")), None);
-        assert_eq!(decode("no armor"), None);
-    }
-}

@@ -385,7 +385,3 @@ fn escaped(text: &str) -> String {
 fn unreadable(why: impl Into<String>) -> LicenseError {
     LicenseError::Unreadable(why.into())
 }
-
-#[cfg(test)]
-#[path = "splunk_test.rs"]
-mod tests;

@@ -1,4 +1,4 @@
-//! The rules: as scripts, as properties of any history, and as bytes that stay readable.
+//! All tests of the core crate. The library has no unit tests, because they would need a second optimized build of it.
 
 mod accounts;
 mod admin_reset;
@@ -9,7 +9,10 @@ mod event_names;
 mod fair_use;
 mod golden;
 mod issues;
-mod projection_properties;
+mod codec;
+mod domain;
+mod projection;
+mod signing;
 mod properties;
 mod restored;
 mod script;

@@ -14,7 +14,7 @@ const TAG_BITS: u32 = 32;
 /// A table from names to slots. When a bucket is full, a new entry replaces an old one. A clone is empty, so that a
 /// frozen view costs nothing: only the table of slaves that is changed needs the cache.
 #[derive(Default)]
-pub(in crate::domain) struct LookupCache {
+pub struct LookupCache {
     buckets: Vec<[Entry; BUCKET]>,
 }
 
@@ -36,7 +36,7 @@ impl LookupCache {
     }
 
     /// The slots where this name may be.
-    pub(in crate::domain) fn get(&self, name: &str) -> impl Iterator<Item = usize> {
+    pub fn get(&self, name: &str) -> impl Iterator<Item = usize> {
         let (tag, bucket) = if self.buckets.is_empty() {
             (0, &[][..])
         } else {
@@ -48,7 +48,7 @@ impl LookupCache {
     }
 
     /// Remembers a name's slot. `names` is the number of all names, by which the table grows.
-    pub(in crate::domain) fn put(&mut self, name: &str, slot: usize, names: usize) {
+    pub fn put(&mut self, name: &str, slot: usize, names: usize) {
         let Some(slot) = u32::try_from(slot).ok().and_then(|slot| slot.checked_add(1)) else { return };
         // Three quarters full at most, so that few buckets overflow.
         while names * 4 > self.buckets.len() * BUCKET * 3 {
@@ -77,26 +77,5 @@ impl LookupCache {
 impl Clone for LookupCache {
     fn clone(&self) -> LookupCache {
         LookupCache::default()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn nearly_all_are_found_and_a_clone_has_none() {
-        let mut cache = LookupCache::default();
-        let name = |number: usize| format!("slave-{number}");
-        let is_found = |cache: &LookupCache, number: usize| cache.get(&name(number)).any(|slot| slot == number);
-        assert!(!is_found(&cache, 0));
-        for number in 0..10_000 {
-            cache.put(&name(number), number, number + 1);
-            assert!(is_found(&cache, number));
-        }
-        // A bucket that overflows loses entries.
-        let found = (0..10_000).filter(|number| is_found(&cache, *number)).count();
-        assert!(found > 9_000, "{found}");
-        assert!(!is_found(&cache.clone(), 9_999));
     }
 }

@@ -1,6 +1,6 @@
 //! Slaves, and the usage reports that they send. How a report is counted: see [`super::usage`].
 
-mod lookup_cache;
+pub mod lookup_cache;
 pub(super) mod pending;
 mod slot_array;
 pub mod spelling;

@@ -49,7 +49,7 @@ pub fn canonical(id: &str) -> String {
 }
 
 /// Whether two GUIDs mean the same slave.
-pub(in crate::domain) fn is_same(one: &str, other: &str) -> bool {
+pub fn is_same(one: &str, other: &str) -> bool {
     one == other || uuid(one).is_some_and(|one| uuid(other) == Some(one))
 }
 
@@ -106,30 +106,4 @@ pub(in crate::domain) fn respelled(
         all[at].slave = name;
     }
     Some(all.into())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const LOWER: &str = "4f2cab19-0d3e-4a51-8f0e-1d4a753fc5a0";
-
-    #[test]
-    fn a_uuid_has_many_spellings() {
-        for id in [
-            LOWER.to_owned(),
-            LOWER.to_uppercase(),
-            LOWER.replace('-', ""),
-            format!("{{{}}}", LOWER.to_uppercase()),
-            format!("urn:uuid:{LOWER}"),
-            format!(" {LOWER} "),
-        ] {
-            assert_eq!(uuid(&id).as_deref(), Some(LOWER), "{id}");
-            assert!(is_same(&id, LOWER));
-        }
-        for id in ["", "web-1", &LOWER[1..], &LOWER.replace('4', "g"), "4f2cab190d3e-4a51-8f0e-1d4a753fc5a0"] {
-            assert_eq!(uuid(id), None, "{id}");
-        }
-        assert!(is_same("web-1", "web-1") && !is_same("web-1", "WEB-1"));
-    }
 }

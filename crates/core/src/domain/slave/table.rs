@@ -90,7 +90,7 @@ impl Comparable<SlaveKey> for LookupKey<'_> {
 /// Where a slave was found. The next lookup tries this slot first, which saves a search in the index. The slave there
 /// is always checked. A slot is neither stored nor compared.
 #[derive(Debug, Clone, Copy, Default)]
-pub(in crate::domain) struct Slot {
+pub struct Slot {
     number: Option<usize>,
     /// Whether the lookup cache had it.
     cached: bool,
@@ -98,7 +98,7 @@ pub(in crate::domain) struct Slot {
 
 impl Slot {
     /// The slot's number, which no other slave has in the same state; `None` if the slave was not found.
-    pub(super) fn number(self) -> Option<usize> {
+    pub fn number(self) -> Option<usize> {
         self.number
     }
 }
@@ -113,9 +113,9 @@ impl Eq for Slot {}
 
 /// What a lookup found: the slave, if it is known, and its slot.
 #[derive(Clone, Copy)]
-pub(in crate::domain) struct SlaveLookup<'a> {
-    pub(in crate::domain) slave: Option<&'a Arc<Slave>>,
-    pub(in crate::domain) slot: Slot,
+pub struct SlaveLookup<'a> {
+    pub slave: Option<&'a Arc<Slave>>,
+    pub slot: Slot,
 }
 
 /// Slaves, ordered by GUID. A clone is a frozen view.
@@ -176,7 +176,7 @@ impl Slaves {
     }
 
     /// The slave with this GUID, and its slot. Tries the given slot first.
-    pub(in crate::domain) fn find(&self, slot: Slot, id: &str) -> SlaveLookup<'_> {
+    pub fn find(&self, slot: Slot, id: &str) -> SlaveLookup<'_> {
         let slave = slot.number.and_then(|number| self.get_if(number, id));
         if slave.is_some() {
             return SlaveLookup { slave, slot };
@@ -188,7 +188,7 @@ impl Slaves {
     /// Reads the memory that reports of these slaves will read. It takes each step for all slaves before the next step,
     /// so that the CPU waits for many cache misses at the same time instead of one after the other. Returns the slots
     /// where the slaves may be.
-    pub(in crate::domain) fn prefetch<'a>(&self, ids: impl Iterator<Item = &'a str>) -> SmallVec<[Slot; PREFETCHED]> {
+    pub fn prefetch<'a>(&self, ids: impl Iterator<Item = &'a str>) -> SmallVec<[Slot; PREFETCHED]> {
         let slots: SmallVec<[Slot; PREFETCHED]> =
             ids.map(|id| Slot { number: self.lookup_cache.get(id).next(), cached: true }).collect();
         self.prefetch_found(slots.iter().copied());
@@ -234,7 +234,7 @@ impl Slaves {
 
     /// The slave with this GUID, to be changed. Tries the given slot first. The lookup cache remembers the slot,
     /// because a slave that reports will report again.
-    fn get_mut_from(&mut self, slot: Slot, id: &str) -> Option<&mut Arc<Slave>> {
+    pub fn get_mut_from(&mut self, slot: Slot, id: &str) -> Option<&mut Arc<Slave>> {
         let Slot { number, cached } = self.find(slot, id).slot;
         let number = number?;
         if !cached {
@@ -323,127 +323,5 @@ impl<'de> Deserialize<'de> for Slaves {
             slaves.insert(id, slave);
         }
         Ok(slaves)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeMap;
-
-    use super::*;
-    use crate::domain::time::Moment;
-
-    fn slave(id: &str, at: u64) -> Arc<Slave> {
-        Arc::new(Slave::new(&id.into(), Moment(at)))
-    }
-
-    /// Names that begin with the same bytes, some shorter and some longer than [`HEAD`].
-    fn name(number: u64) -> String {
-        match number % 4 {
-            0 => format!("{:X}", number.wrapping_mul(0x9E37_79B9_7F4A_7C15)),
-            1 => format!("slave-{number}"),
-            2 => format!("{number}"),
-            _ => format!("12345678{number}"),
-        }
-    }
-
-    fn same(slaves: &Slaves, model: &BTreeMap<String, Arc<Slave>>) {
-        assert_eq!(slaves.len(), model.len());
-        assert!(slaves.values().eq(model.values()));
-        for (id, slave) in model {
-            assert_eq!(slaves.get(id), Some(slave));
-        }
-    }
-
-    #[test]
-    fn it_is_an_ordered_map_and_clones_are_frozen() {
-        let (mut slaves, mut model, mut frozen) = (Slaves::new(), BTreeMap::new(), Vec::new());
-        let mut random = 1_u64;
-        for turn in 0..6_000 {
-            random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            let id = name((random >> 33) % 1_500);
-            match random >> 61 {
-                0 => assert_eq!(slaves.remove(&id), model.remove(&id)),
-                1..3 => {
-                    let (ours, theirs) = (slaves.get_mut(&id), model.get_mut(&id));
-                    assert_eq!(ours.is_some(), theirs.is_some());
-                    for one in ours.into_iter().chain(theirs) {
-                        Arc::make_mut(one).last_report = Moment(turn);
-                    }
-                }
-                _ => {
-                    let new = slave(&id, turn);
-                    assert_eq!(slaves.insert(id.as_str().into(), Arc::clone(&new)), model.insert(id, new));
-                }
-            }
-            if turn % 1_000 == 0 {
-                frozen.push((slaves.clone(), model.clone()));
-            }
-        }
-        same(&slaves, &model);
-        for (slaves, model) in &frozen {
-            same(slaves, model);
-        }
-    }
-
-    #[test]
-    fn a_slot_is_only_a_hint() {
-        let mut slaves = Slaves::new();
-        for id in ["a", "b"] {
-            slaves.insert(id.into(), slave(id, 0));
-        }
-        let SlaveLookup { slave: found, slot } = slaves.find(Slot::default(), "a");
-        assert_eq!(found.map(|slave| slave.id.to_string()).as_deref(), Some("a"));
-        slaves.remove("a");
-        assert_eq!(slaves.find(slot, "a").slave, None);
-        slaves.insert("c".into(), slave("c", 0));
-        assert_eq!(slaves.find(slot, "c").slot.number, slot.number, "another slave lies there now");
-        for (id, from) in
-            [("b", slot), ("c", slot), ("b", Slot { number: Some(1_000), cached: true }), ("c", Slot::default())]
-        {
-            assert_eq!(slaves.find(from, id).slave.map(|slave| slave.id.to_string()).as_deref(), Some(id));
-            assert_eq!(slaves.get_mut_from(from, id).map(|slave| slave.id.to_string()).as_deref(), Some(id));
-        }
-        assert_eq!(slaves.find(slot, "a").slave, None);
-    }
-
-    #[test]
-    fn prefetched_slaves_may_be_unknown_or_removed() {
-        const LAST: u64 = 1_000;
-        let mut slaves = Slaves::new();
-        for number in 0..=LAST {
-            let id = name(number);
-            slaves.insert(id.as_str().into(), slave(&id, number));
-        }
-        let (last, before) = (name(LAST), slaves.clone());
-        slaves.remove(&last);
-        slaves.prefetch(["0", last.as_str(), "nobody"].into_iter());
-        slaves.insert(last.as_str().into(), slave(&last, LAST));
-        assert!(slaves == before);
-    }
-
-    #[test]
-    fn a_range_has_both_ends_as_asked() {
-        let mut slaves = Slaves::new();
-        for id in ["a", "b", "b\0", "b-and-much-longer", "c"] {
-            slaves.insert(id.into(), slave(id, 0));
-        }
-        let ids = |from, to| slaves.range(from, to).map(|slave| slave.id.to_string()).collect::<Vec<_>>();
-        assert_eq!(ids(Bound::Excluded("b"), Bound::Unbounded), ["b\0", "b-and-much-longer", "c"]);
-        assert_eq!(ids(Bound::Included("b"), Bound::Excluded("c")), ["b", "b\0", "b-and-much-longer"]);
-        assert_eq!(ids(Bound::Unbounded, Bound::Included("b")), ["a", "b"]);
-    }
-
-    #[test]
-    fn it_is_written_as_any_map() {
-        let (mut slaves, mut map) = (Slaves::new(), Map::new());
-        for number in 0..100 {
-            let id = name(number);
-            slaves.insert(id.as_str().into(), slave(&id, number));
-            map.insert(SlaveId::from(id.as_str()), slave(&id, number));
-        }
-        let bytes = crate::codec::encode(1, &slaves);
-        assert_eq!(bytes, crate::codec::encode(1, &map));
-        assert_eq!(crate::codec::decode::<Slaves>(1, &bytes), Ok(slaves));
     }
 }

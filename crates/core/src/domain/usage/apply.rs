@@ -72,7 +72,8 @@ fn apply_report<'a>(state: &mut State, counted: &'a CountedReport<'_>, usage: &m
 }
 
 impl Slave {
-    pub(in crate::domain) fn new(id: &SlaveId, now: Moment) -> Slave {
+    /// Creates a slave whose first report arrives at `now`.
+    pub fn new(id: &SlaveId, now: Moment) -> Slave {
         Slave {
             id: id.clone(),
             label: id.clone(),

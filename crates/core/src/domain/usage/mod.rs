@@ -16,7 +16,7 @@ pub mod late;
 pub mod placement;
 pub mod report;
 pub mod report_ids;
-pub(super) mod sequence;
+pub mod sequence;
 pub(super) mod shape;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -9,7 +9,7 @@ use crate::domain::time::Moment;
 
 /// Whether a sequence was counted.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::domain) enum SequenceStatus {
+pub enum SequenceStatus {
     /// Not counted yet.
     New,
     /// Counted before.
@@ -20,7 +20,7 @@ pub(in crate::domain) enum SequenceStatus {
 
 /// A gap or an epoch that must close, because there are too many.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::domain) enum Surplus {
+pub enum Surplus {
     /// The oldest range of missing sequences.
     Gap(Range),
     /// The epoch that was silent for longest.
@@ -41,7 +41,7 @@ impl Epoch {
 }
 
 /// Whether a sequence was counted already.
-pub(in crate::domain) fn status(epochs: &[Epoch], closed: &[u64], name: &str, sequence: u64) -> SequenceStatus {
+pub fn status(epochs: &[Epoch], closed: &[u64], name: &str, sequence: u64) -> SequenceStatus {
     let Some(epoch) = epochs.iter().find(|epoch| epoch.is(name)) else {
         let gone = !closed.is_empty() && closed.contains(&epoch_hash(name));
         return if gone { SequenceStatus::Refused(ReportRefusal::EpochClosed) } else { SequenceStatus::New };
@@ -57,7 +57,7 @@ pub(in crate::domain) fn status(epochs: &[Epoch], closed: &[u64], name: &str, se
 }
 
 /// Marks a sequence as counted.
-pub(in crate::domain) fn mark_counted(epochs: &mut Epochs, name: &str, sequence: u64, now: Moment) {
+pub fn mark_counted(epochs: &mut Epochs, name: &str, sequence: u64, now: Moment) {
     let Some(index) = epochs.iter().position(|epoch| epoch.is(name)) else {
         let mut missing = Vec::new();
         if let Some(last) = sequence.checked_sub(1) {
@@ -100,7 +100,7 @@ fn remove_missing(missing: &mut Vec<Range>, sequence: u64) {
 }
 
 /// The gap or epoch that must close, if there are too many.
-pub(in crate::domain) fn surplus(epochs: &[Epoch]) -> Option<Surplus> {
+pub fn surplus(epochs: &[Epoch]) -> Option<Surplus> {
     if epochs.len() > MAX_OPEN_EPOCHS {
         return epochs.first().map(|epoch| Surplus::Epoch(epoch.name.clone()));
     }
@@ -110,7 +110,7 @@ pub(in crate::domain) fn surplus(epochs: &[Epoch]) -> Option<Surplus> {
 }
 
 /// Closes a range of missing sequences.
-pub(in crate::domain) fn close_gap(epochs: &mut [Epoch], name: &str, range: Range) {
+pub fn close_gap(epochs: &mut [Epoch], name: &str, range: Range) {
     if let Some(epoch) = epochs.iter_mut().find(|epoch| epoch.is(name)) {
         epoch.missing.retain(|missing| missing.last > range.last);
         epoch.closed.push(range);
@@ -128,49 +128,4 @@ pub(in crate::domain) fn close_epoch(epochs: &mut Epochs, closed: &mut Vec<u64>,
         closed.remove(0);
     }
     closed.push(epoch_hash(name));
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn sequences_may_come_in_any_order_and_count_once() {
-        let mut epochs = Epochs::new();
-        let name = "e";
-        for sequence in [5, 2, 9, 0, 4, 1, 3, 8, 6, 7] {
-            assert_eq!(status(&epochs, &[], name, sequence), SequenceStatus::New, "{sequence}");
-            mark_counted(&mut epochs, name, sequence, Moment(1));
-            assert_eq!(status(&epochs, &[], name, sequence), SequenceStatus::Counted, "{sequence}");
-        }
-        assert_eq!(epochs[0].missing, []);
-        assert_eq!(epochs[0].highest, 9);
-    }
-
-    #[test]
-    fn a_closed_gap_is_refused_and_never_counted() {
-        let mut epochs = Epochs::new();
-        let name = "";
-        for step in 1..=MAX_MISSING_RANGES as u64 + 1 {
-            mark_counted(&mut epochs, name, step * 10, Moment(step));
-        }
-        let Some(Surplus::Gap(range)) = surplus(&epochs) else { panic!("33 ranges are one too many") };
-        assert_eq!(range, Range { first: 0, last: 9 });
-        close_gap(&mut epochs, name, range);
-        assert_eq!(surplus(&epochs), None);
-        assert_eq!(status(&epochs, &[], name, 7), SequenceStatus::Refused(ReportRefusal::GapClosed));
-        assert_eq!(status(&epochs, &[], name, 11), SequenceStatus::New);
-        assert_eq!(status(&epochs, &[], name, 10), SequenceStatus::Counted);
-        close_gap(&mut epochs, name, Range { first: 11, last: 19 });
-        assert_eq!(status(&epochs, &[], name, 10), SequenceStatus::Counted);
-    }
-
-    #[test]
-    fn the_greatest_sequence_there_is_does_not_overflow() {
-        let mut epochs = Epochs::new();
-        mark_counted(&mut epochs, "", 3, Moment(1));
-        mark_counted(&mut epochs, "", u64::MAX, Moment(1));
-        assert_eq!(status(&epochs, &[], "", u64::MAX), SequenceStatus::Counted);
-        assert_eq!(status(&epochs, &[], "", u64::MAX - 1), SequenceStatus::New);
-    }
 }

@@ -33,15 +33,15 @@ pub type HoldKey = (Name, u64, LicenseId);
 /// What the proofs of one session take from one license.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hold {
-    pub(super) amount: Amount,
+    pub amount: Amount,
     /// The license's series. A higher issue of it inherits the hold.
-    pub(super) series: Name,
+    pub series: Name,
     /// The longest grace of any of these proofs.
-    pub(super) grace_ms: u64,
+    pub grace_ms: u64,
     /// When the last live proof ends; `NEVER` while the session still gets proofs from this license.
-    pub(super) live_until: Moment,
+    pub live_until: Moment,
     /// When the last saved proof ends; zero if the seat was never borrowed.
-    pub(super) saved_until: Moment,
+    pub saved_until: Moment,
 }
 
 impl Hold {
@@ -52,7 +52,7 @@ impl Hold {
 
 /// All holds, with their indexes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Holds {
+pub struct Holds {
     pub(super) active: Map<HoldKey, Hold>,
     /// Holds of saved proofs that have ended by cluster time, in the order of their ends.
     pub(super) ended: Map<(Moment, HoldKey), Hold>,
@@ -64,18 +64,18 @@ pub(super) struct Holds {
 
 impl Holds {
     /// Returns how much of a license is held.
-    pub(super) fn used(&self, seat_type: &Name, license: LicenseId) -> Amount {
+    pub fn used(&self, seat_type: &Name, license: LicenseId) -> Amount {
         self.used.get(&(seat_type.clone(), license)).copied().unwrap_or_default()
     }
 
     /// Returns the active holds of a session.
-    pub(super) fn of_session(&self, seat_type: &Name, id: u64) -> Vec<(HoldKey, Hold)> {
+    pub fn of_session(&self, seat_type: &Name, id: u64) -> Vec<(HoldKey, Hold)> {
         let own = self.active.range((seat_type.clone(), id, [0; 32])..=(seat_type.clone(), id, [u8::MAX; 32]));
         own.map(|(key, hold)| (key.clone(), hold.clone())).collect()
     }
 
     /// Adds a hold, or widens the one that has this key so that it covers both.
-    pub(super) fn add(&mut self, key: HoldKey, hold: Hold) {
+    pub fn add(&mut self, key: HoldKey, hold: Hold) {
         let old = self.active.get(&key).cloned().unwrap_or_default();
         let (seats, workers) = (old.amount.seats.max(hold.amount.seats), old.amount.workers.max(hold.amount.workers));
         let hold = Hold {
@@ -114,7 +114,7 @@ impl Holds {
     }
 
     /// Frees the holds whose proofs have all ended.
-    pub(super) fn expire(&mut self, now: Moment) {
+    pub fn expire(&mut self, now: Moment) {
         while let Some((_, key)) = self.deadlines.get_min().filter(|(until, _)| *until <= now).cloned() {
             if let Some(hold) = self.remove(&key).filter(|hold| hold.saved_until > Moment(0)) {
                 self.ended.insert((hold.saved_until, key), Hold { live_until: Moment(0), ..hold });
@@ -126,29 +126,10 @@ impl Holds {
     }
 
     /// Makes the holds active again whose saved proofs have not ended at `now`, after time was set back.
-    pub(super) fn revive(&mut self, now: Moment) {
+    pub fn revive(&mut self, now: Moment) {
         while let Some((key, hold)) = self.ended.get_max().filter(|((until, _), _)| *until > now).cloned() {
             self.ended.remove(&key);
             self.add(key.1, hold);
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_latest_ended_holds_are_remembered() {
-        let (mut holds, seat_type, limit) = (Holds::default(), Name::from("solver"), MAX_ENDED_HOLDS as u64);
-        for id in 1..=limit + 1 {
-            let hold = Hold { amount: Amount { seats: 1, workers: 2 }, saved_until: Moment(id), ..Hold::default() };
-            holds.add((seat_type.clone(), id, [1; 32]), hold);
-            holds.expire(Moment(id));
-        }
-        assert_eq!(holds.used(&seat_type, [1; 32]), Amount::default());
-        holds.revive(Moment(0));
-        assert_eq!(holds.used(&seat_type, [1; 32]), Amount { seats: limit, workers: 2 * limit });
-        assert!(holds.of_session(&seat_type, 1).is_empty());
     }
 }

@@ -15,8 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub use basis::{Basis, basis};
-use holds::Holds;
-pub use holds::{Amount, Hold, HoldKey, MAX_ENDED_HOLDS};
+pub use holds::{Amount, Hold, HoldKey, Holds, MAX_ENDED_HOLDS};
 use plan::{Offers, Planner, Stage};
 use serde::{Deserialize, Serialize};
 

@@ -1,10 +1,12 @@
-//! Tests of the whole module: a document gives one license or an error.
+//! The native license format: signing, parsing and tampering.
 
-use super::keys::{PublicKey, SigningKey};
-use super::*;
-use crate::domain::license::Term;
-use crate::domain::license::issuer_key::Algorithm;
-use crate::domain::time::NEVER;
+use quartermaster_core::domain::license::issuer_key::{Algorithm, TrustedKey};
+use quartermaster_core::domain::license::{Format, License, Meter, Term};
+use quartermaster_core::domain::name::{Map, Name};
+use quartermaster_core::signing::claims::ClaimsFile;
+use quartermaster_core::domain::time::{Moment, NEVER};
+use quartermaster_core::signing::keys::{PublicKey, SigningKey};
+use quartermaster_core::signing::{LicenseError, MAX_DOCUMENT_BYTES, SignError, Signature, inspect, read_license, sign};
 
 const CLAIMS: &str = r#"
 id = "7b1f0e1c-9e0a-4c39-8f11-1d2e3f405162"
@@ -32,7 +34,7 @@ fn signed(key: &SigningKey, claims: &str) -> Result<String, SignError> {
     sign(Format::Native, key, ClaimsFile::parse(claims)?, NOW)
 }
 
-fn meter(license: &License) -> &crate::domain::license::Meter {
+fn meter(license: &License) -> &Meter {
     let [Term::Meter(meter)] = license.terms.as_slice() else { panic!("no single meter: {license:?}") };
     meter
 }

@@ -1,19 +1,22 @@
-//! Tests of Splunk's license file: signing and parsing, changed bytes, and hostile XML.
+//! Splunk's license format: signing, parsing, tampering and hostile XML.
 
-use super::*;
-use crate::domain::license::issuer_key::TrustedKey;
-use crate::domain::name::Map as Keys;
-use crate::signing::{read_license, sign};
+use quartermaster_core::domain::license::issuer_key::TrustedKey;
+use quartermaster_core::domain::license::Format;
+use quartermaster_core::domain::name::{Map, Name};
+use quartermaster_core::signing::claims::ClaimsFile;
+use quartermaster_core::domain::time::{Moment, NEVER};
+use quartermaster_core::signing::keys::SigningKey;
+use quartermaster_core::signing::{read_license, sign};
 
 const NOW: Moment = Moment(1_795_341_600_000);
 
 fn key() -> SigningKey {
-    SigningKey::from_pem(include_str!("../../../../tests/pure/api/transcripts/issuer.pem")).expect("is a key")
+    SigningKey::from_pem(include_str!("../../../../../tests/pure/api/transcripts/issuer.pem")).expect("is a key")
 }
 
-fn trusted() -> Keys<Name, TrustedKey> {
+fn trusted() -> Map<Name, TrustedKey> {
     let key = key().public().expect("has a public half").trusted("issuer".into());
-    Keys::unit(key.id.clone(), key)
+    Map::unit(key.id.clone(), key)
 }
 
 fn signed(claims: &str) -> String {

@@ -1,14 +1,17 @@
-//! Tests of the vendors' formats: a signed document gives one license, and no signed byte of it may change.
+//! The vendors' license formats: signing, parsing, tampering and arbitrary input.
+
+use std::sync::LazyLock;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use proptest::prelude::*;
-
-use super::keys::SigningKey;
-use super::*;
-use crate::domain::license::Term;
-use crate::domain::license::issuer_key::Algorithm;
-use crate::domain::time::NEVER;
+use quartermaster_core::domain::license::issuer_key::{Algorithm, TrustedKey};
+use quartermaster_core::domain::license::{Format, License, Term};
+use quartermaster_core::domain::name::{Map, Name};
+use quartermaster_core::signing::claims::ClaimsFile;
+use quartermaster_core::domain::time::{Moment, NEVER};
+use quartermaster_core::signing::keys::SigningKey;
+use quartermaster_core::signing::{LicenseError, SignError, Signature, elastic, inspect, read_license, sign};
 
 const NOW: Moment = Moment(1_790_000_000_000);
 
@@ -279,6 +282,9 @@ fn an_elastic_license_without_an_end_is_basic() {
     assert_eq!((license.expires, license.created), (NEVER, Moment(1_789_999_980_000)));
 }
 
+/// Generating an RSA key is too slow to repeat for every case of a property.
+static RSA_KEY: LazyLock<SigningKey> = LazyLock::new(|| key(Algorithm::Rsa2048));
+
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
@@ -315,7 +321,7 @@ proptest! {
         let text = format!("{{\"{}\":{value},\"other\":1}}", names[field]);
         let claims = ClaimsFile::parse(&text);
         if let Ok(claims) = claims {
-            prop_assert!(elastic_spec::Spec::from_claims(claims, NOW).is_err());
+            prop_assert!(matches!(sign(Format::Elastic, &RSA_KEY, claims, NOW), Err(SignError::Claims(_))));
         }
     }
 }

@@ -1,12 +1,15 @@
-//! Tests of documents that mail, forms and editors changed: each gives the license that was signed, or a named problem.
+//! Recovery of licenses that were altered by mail, web forms or editors.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quartermaster_core::domain::license::issuer_key::{Algorithm, TrustedKey};
+use quartermaster_core::domain::license::Format;
+use quartermaster_core::domain::name::{Map, Name};
+use quartermaster_core::signing::claims::ClaimsFile;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_core::signing::keys::SigningKey;
+use quartermaster_core::signing::{LicenseError, inspect, read_license, sign};
 use serde_json::{Value, json};
-
-use super::keys::SigningKey;
-use super::*;
-use crate::domain::license::issuer_key::Algorithm;
 
 const NOW: Moment = Moment(1_790_000_000_000);
 

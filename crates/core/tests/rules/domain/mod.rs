@@ -1,0 +1,9 @@
+//! Tests of the data structures that the rules are built on.
+
+mod holds;
+mod name;
+mod sequence;
+mod slave_cache;
+mod slave_spelling;
+mod slave_table;
+mod time;

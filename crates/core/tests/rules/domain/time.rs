@@ -1,0 +1,30 @@
+//! Formatting of moments and days, and the calendar.
+
+use quartermaster_core::domain::time::{Calendar, Day, Moment, NEVER};
+
+#[test]
+fn a_day_prints_as_its_calendar_date() {
+    assert_eq!(Day(0).to_string(), "1970-01-01");
+    assert_eq!(Day(11_016).to_string(), "2000-02-29");
+    assert_eq!(Day(20_779).to_string(), "2026-11-22");
+}
+
+#[test]
+fn what_comes_after_the_year_9999_is_written_as_its_end() {
+    assert_eq!(Moment(253_402_300_800_000).to_string(), "9999-12-31T23:59:59.999Z");
+    assert_eq!(NEVER.to_string(), "9999-12-31T23:59:59.999Z");
+    assert_eq!(
+        (NEVER.unless_never(), Moment(0).unless_never().map(|time| time.to_string())),
+        (None, Some("1970-01-01T00:00:00.000Z".into()))
+    );
+}
+
+#[test]
+fn a_moment_falls_into_one_of_the_last_days_or_none() {
+    let calendar =
+        Calendar { today: Day(9), starts: [Moment(90), Moment(80), Moment(70), Moment(60)], ends: Moment(100) };
+    assert_eq!(calendar.day_of(Moment(95)), Some(Day(9)));
+    assert_eq!(calendar.day_of(Moment(170)), Some(Day(9)));
+    assert_eq!(calendar.day_of(Moment(60)), Some(Day(6)));
+    assert_eq!(calendar.day_of(Moment(59)), None);
+}

@@ -1,0 +1,4 @@
+//! Tests of the read models.
+
+mod properties;
+mod sources;

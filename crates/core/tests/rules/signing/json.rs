@@ -1,0 +1,17 @@
+//! The strict JSON parser.
+
+use quartermaster_core::signing::json::parse;
+
+#[test]
+fn a_doubled_key_is_refused_at_any_depth() {
+    assert!(parse(br#"{"a":1,"b":[{"c":1}]}"#).is_ok());
+    let doubled = parse(br#"{"a":1,"b":[{"c":1,"c":2}]}"#).expect_err("c stands twice");
+    assert!(doubled.to_string().contains("`c` stands twice"));
+    assert!(parse(br#"{"a":1,"\u0061":2}"#).is_err());
+}
+
+#[test]
+fn what_is_deep_or_left_over_is_refused() {
+    assert!(parse(b"{} x").is_err());
+    assert!(parse("[".repeat(100_000).as_bytes()).is_err());
+}

@@ -1,0 +1,32 @@
+//! PEM armor, as used for keys.
+
+use quartermaster_core::domain::license::issuer_key::Algorithm;
+use quartermaster_core::signing::keys::{PublicKey, SigningKey};
+
+fn public_key(algorithm: Algorithm) -> PublicKey {
+SigningKey::generate(algorithm).and_then(|key| key.public()).expect("a key")
+}
+
+#[test]
+fn a_block_comes_back_and_lines_are_of_one_length() {
+    let key = public_key(Algorithm::Rsa2048);
+let text = key.to_pem();
+    assert!(text.lines().all(|line| line.len() <= 64));
+    assert_eq!(PublicKey::parse(&text).as_ref(), Ok(&key));
+    for changed in [
+        text.replace('\n', "\r\n"),
+        text.replace('\n', "\n> "),
+        text.replace('\n', " "),
+        format!("Subject: your key\n\n{text}\n-- \nthe issuer"),
+    ] {
+        assert_eq!(PublicKey::parse(&changed).as_ref(), Ok(&key), "{changed}");
+    }
+}
+
+#[test]
+fn two_blocks_or_another_end_are_no_block() {
+    let text = public_key(Algorithm::Ed25519).to_pem();
+    assert!(PublicKey::parse(&format!("{text}{text}")).is_err());
+    assert!(PublicKey::parse(&text.replace("END PUBLIC KEY", "END OTHER")).is_err());
+    assert!(PublicKey::parse("no armor").is_err());
+}
