@@ -36,7 +36,7 @@ use super::seat::{QueueEntry, Session, cover};
 use super::slave::Slave;
 use super::slave::table::Slaves;
 use super::source::Source;
-use super::state::RULES_6;
+use super::rules::Rules;
 use super::state::State;
 use super::time::{Day, Moment};
 use super::usage::late::DayQuotas;
@@ -46,7 +46,7 @@ use crate::codec::{self, Malformed};
 
 /// The format number of a chunk.
 const CHUNK_FORMAT: u8 = 1;
-/// The format number of a chunk since [`RULES_6`]. The content is encoded as before. The first release does not check
+/// The format number of a chunk since rules 6. The content is encoded as before. The first release does not check
 /// the rules when it loads a checkpoint or a snapshot; the new number stops it from going on with its own rules.
 const UPGRADED_FORMAT: u8 = 2;
 /// Most entries in one chunk: about a megabyte of slaves.
@@ -203,7 +203,7 @@ pub fn encode_chunks(state: &State) -> impl Iterator<Item = Vec<u8>> + '_ {
     let sources = state.sources.iter().map(|(name, source)| Chunk::Source(name.clone(), Arc::clone(source)));
     let chunks = chunks.chain(lease_chunks(&state.seats)).chain(sources).chain(token_chunks(&state.accounts));
     let chunks = chunks.chain(limit_chunks(state)).chain(end);
-    let format = if state.rules >= RULES_6 { UPGRADED_FORMAT } else { CHUNK_FORMAT };
+    let format = if state.rules.has_upgraded_checkpoints() { UPGRADED_FORMAT } else { CHUNK_FORMAT };
     chunks.map(move |chunk| codec::encode(format, &chunk))
 }
 

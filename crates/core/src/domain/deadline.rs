@@ -9,7 +9,8 @@ use super::fair_use::repeats;
 use super::job::JobEvent;
 use super::seat::event::SeatEvent;
 use super::seat::outage;
-use super::state::{RULES_7, State};
+use super::rules::Rules;
+use super::state::State;
 use super::time::{Moment, NEVER, Stamp};
 use super::usage::day;
 use super::{job, license, seat};
@@ -46,7 +47,7 @@ pub(super) fn next(state: &State, stamp: &Stamp, budget: usize) -> Option<(Comma
     if budget >= LICENSE_COST
         && let Some(events) = license::due(state, licenses_to, stamp.at)
     {
-        let starts = state.rules >= RULES_7 && matches!(events[..], [Event::LicenseStarted { .. }, ..]);
+        let starts = state.rules.records_license_starts() && matches!(events[..], [Event::LicenseStarted { .. }, ..]);
         return Some((if starts { CommandKind::StartLicense } else { CommandKind::ExpireLicense }, events));
     }
     if day_has_ended {

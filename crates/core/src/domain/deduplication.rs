@@ -11,7 +11,8 @@ use super::record::{Outcome, Record};
 use super::refusal::Refusal;
 use super::seat::SeatCommand;
 use super::seat::event::SeatEvent;
-use super::state::{RULES_8, State};
+use super::rules::Rules;
+use super::state::State;
 
 /// How long an intent's id is remembered: longer than any node keeps proposing it.
 pub const INTENT_MEMORY_MS: u64 = 10 * 60_000;
@@ -91,7 +92,7 @@ pub(super) fn remember(state: &mut State, record: &Record) {
     };
     let answer = KeyAnswer { seq: record.seq, body: key.body, token };
     state.answered.keys.insert((record.actor.user.clone(), key.key.clone()), answer, state.now);
-    if state.rules >= RULES_8 {
+    if state.rules.has_account_limits() {
         state.answered.keys.trim_user(&record.actor.user, MAX_KEYS_PER_ACCOUNT);
     }
     debug_assert!(state.answered.keys.is_consistent(), "each key has one answer");
@@ -127,7 +128,7 @@ fn answers_key(refusal: &Refusal) -> bool {
 /// a whole night.
 pub(super) fn trim(state: &mut State) {
     let now = state.now;
-    let (most_recent, most_keys) = if state.rules >= RULES_8 {
+    let (most_recent, most_keys) = if state.rules.has_account_limits() {
         (MAX_RECENT_INTENTS, MAX_KEYS)
     } else {
         (MAX_INTENTS_BEFORE_RULES_8, MAX_KEYS_PER_ACCOUNT)

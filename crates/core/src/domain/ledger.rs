@@ -16,7 +16,8 @@ use super::origin::Details;
 use super::record::{Decided, Outcome, Record, Stored};
 use super::refusal::Refusal;
 use super::slave::table::PREFETCHED;
-use super::state::{NEWEST_RULES, RULES_7, State};
+use super::rules::Rules;
+use super::state::{NEWEST_RULES, State};
 use super::time::{Moment, Stamp};
 use super::usage::report::CountedReport;
 use super::usage::{apply, batch};
@@ -139,7 +140,7 @@ impl Ledger {
         }
         let at = stamp.at.max(now);
         let calendar =
-            if self.state.rules >= RULES_7 { calendar.continued(at, &stamp.calendar) } else { stamp.calendar };
+            if self.state.rules.defers_zone_changes() { calendar.continued(at, &stamp.calendar) } else { stamp.calendar };
         Stamp { at, calendar, ..*stamp }
     }
 

@@ -28,6 +28,7 @@ pub mod pool;
 pub mod proposal;
 pub mod record;
 pub mod refusal;
+pub mod rules;
 pub mod seat;
 pub mod slave;
 pub mod source;

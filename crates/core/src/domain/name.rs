@@ -4,7 +4,7 @@
 //! node iterates in the same order.
 
 use super::refusal::Refusal;
-use super::state::RULES_6;
+use super::rules::Rules;
 pub use crate::codec::blake3::blake3;
 pub use crate::codec::intern::text_hash;
 pub use crate::codec::sha256::{Hash, sha256};
@@ -44,14 +44,14 @@ pub fn check_name(what: &str, name: &str) -> Result<(), Refusal> {
     if is_name(name) { Ok(()) } else { Err(Refusal::BadName { what: what.into(), name: shortened(name) }) }
 }
 
-/// Refuses an invalid name for something new. Since [`RULES_6`] this includes names with blanks around them, `.` and
+/// Refuses an invalid name for something new. Since rules 6 this includes names with blanks around them, `.` and
 /// `..`, which a URL cannot carry, and users with a colon, who could not sign in.
 ///
 /// # Errors
 /// [`Refusal::BadName`] with `what`, the kind of thing that the name is for.
 pub fn check_new_name(rules: u32, what: &str, name: &str) -> Result<(), Refusal> {
     check_name(what, name)?;
-    if rules < RULES_6 || (is_tidy(name) && !(what == "user" && name.contains(':'))) {
+    if !rules.has_strict_names() || (is_tidy(name) && !(what == "user" && name.contains(':'))) {
         return Ok(());
     }
     Err(Refusal::BadName { what: what.into(), name: shortened(name) })

@@ -16,7 +16,7 @@ use super::name::{Name, hex, shortened};
 use super::pool::Quota;
 use super::record::Outcome;
 use super::seat::SeatCommand;
-use super::state::RULES_6;
+use super::rules::Rules;
 
 /// Longest reason that a person may give, in characters.
 pub const MAX_REASON_CHARS: usize = 500;
@@ -25,7 +25,7 @@ pub const MAX_REASON_CHARS: usize = 500;
 /// `::ffff:10.0.0.5`, which is 10.0.0.5. Nodes of the first release do not know that, and all nodes must count alike.
 #[must_use]
 pub fn client_address(rules: u32, address: IpAddr) -> Name {
-    let address = if rules >= RULES_6 { address.to_canonical() } else { address };
+    let address = if rules.normalizes_addresses() { address.to_canonical() } else { address };
     address.to_string().into()
 }
 
@@ -65,7 +65,7 @@ impl Details {
     /// older rules.
     pub(super) fn for_intent(rules: u32, intent: &Intent, outcome: &Outcome) -> Option<Box<Details>> {
         let origin = intent.origin.as_deref()?;
-        if rules < RULES_6 || intent.command.kind().class() != Class::Audit {
+        if !rules.has_record_details() || intent.command.kind().class() != Class::Audit {
             return None;
         }
         let asked = matches!(outcome, Outcome::Refused(_)).then(|| RefusedRequest::from_command(&intent.command));

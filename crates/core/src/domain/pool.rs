@@ -9,7 +9,8 @@ use super::license::stack::{DayCounter, POOLABLE_GROUP, group_of_stack};
 use super::name::{Map, Name, Set, SlaveId, check_name, check_new_name, check_range, check_text, shortened};
 use super::refusal::Refusal;
 use super::slave::spelling;
-use super::state::{RULES_7, State};
+use super::rules::Rules;
+use super::state::State;
 use super::time::{Day, Moment};
 use super::usage::placement;
 
@@ -414,7 +415,7 @@ pub(super) fn deleted(state: &mut State, name: &Name) {
     if used_bytes > 0 {
         state.usage.today.pools.insert(pool.uid, DayUse { used_bytes, quota_bytes });
     }
-    if state.rules >= RULES_7 {
+    if state.rules.keeps_deleted_pools() {
         state.pools.deleted_on.insert(pool.uid, state.calendar.today);
     }
     state.pools.names.remove(&pool.uid);

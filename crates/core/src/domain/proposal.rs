@@ -7,7 +7,7 @@ use super::account::user::Actor;
 use super::command::{Class, Command, IdempotencyKey, Intent, IntentId};
 use super::ledger::known_rules;
 use super::origin::Origin;
-use super::state::RULES_6;
+use super::rules::Rules;
 use super::usage::batch::{BATCH_FORMAT, ReportBatch};
 use crate::codec;
 
@@ -50,7 +50,7 @@ impl Intent {
             return codec::with_written(write, Bytes::copy_from_slice);
         }
         let parts = Parts { id, actor, key, command };
-        let origin = origin.filter(|_| rules >= RULES_6 && command.kind().class() == Class::Audit);
+        let origin = origin.filter(|_| rules.has_record_details() && command.kind().class() == Class::Audit);
         Bytes::from(match origin {
             Some(origin) => codec::encode(ORIGIN_FORMAT, &(parts, origin)),
             None => codec::encode(INTENT_FORMAT, &parts),

@@ -12,7 +12,7 @@ use super::event::Event;
 use super::name::{Hash, blake3};
 use super::origin::Details;
 use super::refusal::Refusal;
-use super::state::RULES_6;
+use super::rules::Rules;
 use super::state::{Heads, State};
 use super::time::Moment;
 use super::usage::batch::{BATCH_FORMAT, CountedBatch, UNIFORM_FORMAT};
@@ -201,14 +201,14 @@ impl Record {
 }
 
 impl Heads {
-    /// The heads after one more record with these bytes, under the rules in force after that record. Since [`RULES_6`]
+    /// The heads after one more record with these bytes, under the rules in force after that record. Since rules 6
     /// the audit chain covers each record's hash instead of its bytes. An export can therefore leave a record out, give
     /// its hash, and still be verified.
     #[must_use]
     pub fn after(&self, rules: u32, class: Class, bytes: &[u8]) -> Heads {
         let mut heads = Heads { seq: self.seq + 1, ..*self };
         match class {
-            Class::Audit if rules >= RULES_6 => heads.audit = blake3(&[&self.audit, &blake3(&[bytes])]),
+            Class::Audit if rules.chains_record_hashes() => heads.audit = blake3(&[&self.audit, &blake3(&[bytes])]),
             Class::Audit => heads.audit = blake3(&[&self.audit, bytes]),
             Class::Bulk => heads.bulk = blake3(&[&self.bulk, bytes]),
         }

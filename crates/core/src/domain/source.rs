@@ -12,7 +12,8 @@ use super::command::CommandKind;
 use super::event::Event;
 use super::name::{MAX_NAME_CHARS, Name, check_name, check_new_name, check_range, check_text, shortened};
 use super::refusal::Refusal;
-use super::state::{RULES_8, State};
+use super::rules::Rules;
+use super::state::State;
 use super::time::{Day, Moment};
 
 /// Most sources.
@@ -186,7 +187,7 @@ pub(super) fn decide(state: &State, actor: &Actor, command: &SourceCommand) -> R
         return Err(Refusal::NotAllowed { needs: Right::ReportUsage });
     }
     check_new_name(state.rules, "source", &source)?;
-    let factor = if state.rules >= RULES_8 && is_bound(state, &actor.user) { BOUND_FACTOR } else { 1 };
+    let factor = if state.rules.has_account_limits() && is_bound(state, &actor.user) { BOUND_FACTOR } else { 1 };
     if !exists {
         check_count("sources", state.sources.len() + 1, factor * MAX_SOURCES)?;
     }
@@ -221,7 +222,7 @@ fn check_description(state: &State, name: &Name, description: &Description, most
     let size = |one: &Description| one.licenses.len() + one.meters.len();
     // Bound accounts may have gone beyond `most`: that must not hold back a renewal on another source.
     let grows = state.sources.get(name).is_none_or(|known| size(description) > size(&known.description));
-    if grows || state.rules < RULES_8 {
+    if grows || !state.rules.has_account_limits() {
         check_count("meters and licenses of sources", others.chain([description]).map(size).sum(), most)?;
     }
     let mut seen = BTreeSet::new();

@@ -11,7 +11,8 @@ use super::refusal::Refusal;
 use super::seat::SeatCommand;
 use super::slave::Slave;
 use super::slave::spelling::known_as;
-use super::state::{RULES_7, State};
+use super::rules::Rules;
+use super::state::State;
 use crate::codec;
 
 /// The format number of what a version is the hash of, and of the command inside a [`Conditional`].
@@ -87,7 +88,7 @@ impl<'a> Object<'a> {
     /// Its version; `None` if it does not exist, and before rules 7.
     #[must_use]
     pub fn version(self, state: &State) -> Option<Version> {
-        if state.rules < RULES_7 {
+        if !state.rules.has_etags() {
             return None;
         }
         let accounts = &state.accounts;
@@ -133,7 +134,7 @@ impl Slave {
     /// The version of [`Object::Slave`], for a caller that has found the slave already.
     #[must_use]
     pub fn version(&self, state: &State) -> Option<Version> {
-        (state.rules >= RULES_7).then(|| hash(&self.label))
+        state.rules.has_etags().then(|| hash(&self.label))
     }
 }
 

@@ -10,7 +10,7 @@ use crate::domain::event::{DayTotals, Event};
 use crate::domain::name::{Map, Name};
 use crate::domain::record::{Outcome, Record};
 use crate::domain::slave::ReportStatus;
-use crate::domain::state::RULES_6;
+use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::{Day, Moment};
 
@@ -67,7 +67,7 @@ impl Volume {
     }
 }
 
-/// Usage of the last hours. It is counted since [`RULES_6`]: older checkpoints cannot hold it, so a node that restarted
+/// Usage of the last hours. It is counted since rules 6: older checkpoints cannot hold it, so a node that restarted
 /// would know less than the others.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hours(Option<Arc<Counted>>);
@@ -92,7 +92,7 @@ impl Hours {
     /// Takes note of a record. `state` is the one after it.
     pub(super) fn follow(&mut self, record: &Record, state: &State) {
         let open = (start_of_hour(state.now), state.calendar.today);
-        if self.0.as_ref().map_or(state.rules >= RULES_6, |counted| counted.open != open) {
+        if self.0.as_ref().map_or(state.rules.counts_usage_by_hour(), |counted| counted.open != open) {
             self.begin(open, record, state);
         }
     }

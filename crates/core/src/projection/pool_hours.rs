@@ -10,7 +10,8 @@ use super::hours::{HOUR_MS, closed_day, start_of_hour};
 use crate::domain::pool::{Pool, PoolUid};
 use crate::domain::record::Record;
 use crate::domain::slave::ReportStatus;
-use crate::domain::state::{RULES_7, State};
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
 use crate::domain::time::{Day, Moment};
 
 type Bytes = BTreeMap<PoolUid, u64>;
@@ -41,7 +42,7 @@ impl PoolHours {
     /// Takes note of a record. `state` is the one after it.
     pub(super) fn follow(&mut self, record: &Record, state: &State) {
         let open = (start_of_hour(state.now), state.calendar.today);
-        if self.0.as_ref().map_or(state.rules >= RULES_7, |counted| counted.open != open) {
+        if self.0.as_ref().map_or(state.rules.counts_usage_by_pool(), |counted| counted.open != open) {
             self.begin(open, record, state);
         }
     }

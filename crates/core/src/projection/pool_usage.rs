@@ -12,7 +12,8 @@ use super::usage::MAX_NAMES_PER_DAY;
 use crate::domain::event::Event;
 use crate::domain::name::{MAX_NAME_CHARS, Map, Name};
 use crate::domain::pool::PoolUid;
-use crate::domain::state::{RULES_7, State};
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
 use crate::domain::time::Day;
 
 /// How many closed days are kept.
@@ -124,7 +125,7 @@ impl PoolUsage {
         let today = state.calendar.today;
         for event in events {
             match event {
-                Event::RulesAdopted { .. } if state.rules >= RULES_7 && self.since.is_none() => {
+                Event::RulesAdopted { .. } if state.rules.counts_usage_by_pool() && self.since.is_none() => {
                     self.since = Some(Day(today.0 + u32::from(state.usage.today.bytes > 0)));
                 }
                 Event::DayClosed(closed) if self.is_counted() => self.close(closed.day, state),

@@ -7,7 +7,8 @@ use crate::domain::seat::rules::Principal;
 use crate::domain::seat::state::{Reservation, Tally};
 use crate::domain::seat::types::SeatType;
 use crate::domain::seat::{QueueEntry, Session, queue};
-use crate::domain::state::{RULES_7, State};
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
 use crate::domain::time::Day;
 
 /// A seat type and how much of it is in use.
@@ -96,7 +97,7 @@ pub fn days<'a>(state: &'a State, seat_type: &Name, from: Day, to: Day) -> impl 
     let all = state.seats.days.range((from, Name::default())..).take_while(move |((day, _), _)| *day <= to);
     all.filter(move |((_, name), _)| *name == seat_type).map(move |((day, name), statistics)| {
         let mut statistics = *statistics;
-        if *day == state.calendar.today && state.rules >= RULES_7 {
+        if *day == state.calendar.today && state.rules.covers_last_day() {
             statistics.count = Entitlement::today(state).seats().remove(name).unwrap_or(0);
         }
         (*day, statistics)

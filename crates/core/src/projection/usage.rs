@@ -14,7 +14,8 @@ use crate::domain::name::{Map, Name, text_hash};
 use crate::domain::pool::PoolUid;
 use crate::domain::record::{Outcome, Record};
 use crate::domain::slave::ReportStatus;
-use crate::domain::state::{RULES_7, State};
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
 use crate::domain::time::{Day, WrongDays};
 use crate::domain::usage::report::{CodedText, CountedReport, RowRef};
 use crate::domain::usage::{self, day};
@@ -171,10 +172,10 @@ impl UsageHistory {
         let Outcome::Done(events) = &record.outcome else { return };
         self.pools.follow(events, state);
         if let [Event::DayClosed(closed)] | [Event::DayClosed(closed), Event::DaySettled { .. }, ..] = &events[..] {
-            let most = if state.rules >= RULES_7 { usize::MAX } else { self.retention_days as usize };
+            let most = if state.rules.keeps_slave_usage_with_totals() { usize::MAX } else { self.retention_days as usize };
             self.slaves.close(closed.day, state, most);
         }
-        if state.rules >= RULES_7 && matches!(events[..], [Event::DayClosed(_) | Event::RulesAdopted { .. }, ..]) {
+        if state.rules.keeps_slave_usage_with_totals() && matches!(events[..], [Event::DayClosed(_) | Event::RulesAdopted { .. }, ..]) {
             self.slaves.keep_days_of(state);
         }
     }

@@ -25,7 +25,8 @@ use super::event::Event;
 use super::name::{Hash, MAX_NAME_CHARS, Name, Set, SlaveId, check_new_name, check_range, check_text, is_name};
 use super::refusal::Refusal;
 use super::slave::spelling::known_as;
-use super::state::{FIRST_RULES, RULES_6, RULES_7, RULES_8, State};
+use super::rules::Rules;
+use super::state::{FIRST_RULES, State};
 use super::time::Moment;
 use super::{evolve, seat};
 
@@ -215,7 +216,7 @@ fn edit_user(
         user.password_version += 1;
     }
     // Enabling ends them, too: the user may have been disabled under earlier rules.
-    let ends_logins = state.rules >= RULES_7 && user.disabled != before.disabled;
+    let ends_logins = state.rules.ends_logins_of_disabled_users() && user.disabled != before.disabled;
     let mut events = vec![Event::UserPut { name: name.clone(), user }];
     events.extend(end_logins(state, name, None).filter(|_| ends_logins));
     check_managed_after(state, &events, name)?;
@@ -344,7 +345,7 @@ fn create_token(state: &State, intent: &Intent, request: &TokenRequest<'_>) -> R
     // Seat tokens are not counted here: they end with their seat, and seats have a limit of their own.
     if state.accounts.tokens.count_of(request.user) >= MAX_TOKENS_PER_USER {
         let oldest = state.accounts.tokens.of_user(request.user).find(|token| token.kind == TokenKind::Session);
-        let oldest = oldest.filter(|_| request.kind == TokenKind::Session || state.rules >= RULES_7);
+        let oldest = oldest.filter(|_| request.kind == TokenKind::Session || state.rules.evicts_logins_for_api_tokens());
         let Some(oldest) = oldest else {
             return Err(Refusal::TooMany { what: "tokens of one user".into(), limit: MAX_TOKENS_PER_USER as u64 });
         };
@@ -377,7 +378,7 @@ fn lock_out(state: &State, user: &Name, address: &Name, for_ms: u64) -> Result<V
     check_range("for_ms", for_ms, 1, LOCK_MS)?;
     let known = state.accounts.locks.get(user, address).is_some();
     // Anybody can make up names: they must leave room for the lock-outs that protect accounts.
-    let most = if state.rules >= RULES_8 && !state.accounts.users.contains_key(user) {
+    let most = if state.rules.has_account_limits() && !state.accounts.users.contains_key(user) {
         MAX_LOCKOUTS / 2
     } else {
         MAX_LOCKOUTS
@@ -397,7 +398,7 @@ pub fn locked_until(state: &State, user: &Name, address: &Name) -> Option<Moment
 pub(super) fn user_put(state: &mut State, name: &Name, user: &User) {
     // Lock-outs are about guesses at a password: since these rules they end with it, also for an account that is new.
     let has_new_password = state.accounts.users.get(name).is_none_or(|before| before.password != user.password);
-    if state.rules >= RULES_6 && has_new_password {
+    if state.rules.can_unlock_users() && has_new_password {
         state.accounts.locks.unlock(name, state.heads.seq);
     }
     license::recount(state, std::slice::from_ref(name), |state| {
@@ -425,7 +426,7 @@ pub(super) fn token_put(state: &mut State, token: Token) {
 pub(super) fn tokens_ended(state: &mut State, ids: &[u64]) {
     for id in ids {
         let token = state.accounts.tokens.remove(*id);
-        if let Some(token) = token.filter(|token| state.rules >= RULES_8 && token.expires <= state.now) {
+        if let Some(token) = token.filter(|token| state.rules.remembers_expired_tokens() && token.expires <= state.now) {
             state.accounts.remember_expired(&token);
         }
     }
@@ -443,7 +444,7 @@ pub(super) fn role_put(state: &mut State, name: &Name, rights: &Set<Right>, buil
 pub(super) fn locked_out(state: &mut State, user: &Name, address: &Name, until: Moment) {
     let holds = locked_until(state, user, address).is_some();
     state.accounts.locks.insert(user, address, until);
-    if state.rules >= RULES_6 && !holds {
+    if state.rules.can_unlock_users() && !holds {
         state.accounts.locks.begin(user, address, Begun { at: state.now, after: state.heads.seq });
     }
     debug_assert!(state.accounts.locks.is_consistent(), "each lock-out has one deadline");

@@ -9,7 +9,8 @@ use crate::domain::name::{Name, Set};
 use crate::domain::refusal::Refusal;
 use crate::domain::seat::SeatCommand;
 use crate::domain::source::SourceCommand;
-use crate::domain::state::{RULES_7, State};
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
 
 /// What a command needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,7 +33,7 @@ fn needs(state: &State, command: &Command) -> Needs {
         | Command::UpgradeRules { .. }
         | Command::Backup(_) => Needs::RightOrSystem(Right::ManageCluster),
         // The founder of a prepared cluster lets the other nodes in.
-        Command::Ticket(_) if state.rules >= RULES_7 => Needs::RightOrSystem(Right::ManageCluster),
+        Command::Ticket(_) if state.rules.founder_creates_tickets() => Needs::RightOrSystem(Right::ManageCluster),
         Command::ChangeSettings(_)
         | Command::AdoptRules { .. }
         | Command::Ticket(_)

@@ -6,7 +6,8 @@ use crate::domain::command::{Command, Intent};
 use crate::domain::job::{JobCommand, session_of};
 use crate::domain::refusal::Refusal;
 use crate::domain::seat::{SeatCommand, Session};
-use crate::domain::state::{RULES_7, State};
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
 
 /// The rights that it never has.
 pub const WITHHELD: [Right; 4] = [Right::ManageUsers, Right::ManageTrust, Right::ManageCluster, Right::ManageSeats];
@@ -14,7 +15,7 @@ pub const WITHHELD: [Right; 4] = [Right::ManageUsers, Right::ManageTrust, Right:
 /// The seat to which a credential is limited. Before rules 7, none is.
 #[must_use]
 pub fn seat_of(state: &State, credential: Credential) -> Option<&Session> {
-    let id = session_of(state, credential).filter(|_| state.rules >= RULES_7)?;
+    let id = session_of(state, credential).filter(|_| state.rules.limits_seat_tokens())?;
     state.seats.sessions.get(&id).map(AsRef::as_ref)
 }
 

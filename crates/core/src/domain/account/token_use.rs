@@ -4,7 +4,8 @@ use super::user::Token;
 use crate::domain::event::Event;
 use crate::domain::name::check_range;
 use crate::domain::refusal::Refusal;
-use crate::domain::state::{RULES_8, State};
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
 use crate::domain::time::Moment;
 
 const DAY_MS: u64 = 24 * 3_600_000;
@@ -20,14 +21,14 @@ const IN_USE_MS: u64 = 35 * DAY_MS;
 /// Returns when a token was last used. A login or a seat is the first use of its own token.
 #[must_use]
 pub fn last_used(state: &State, token: &Token) -> Option<Moment> {
-    let first = (state.rules >= RULES_8 && !token.kind.is_api()).then_some(token.created);
+    let first = (state.rules.records_token_use() && !token.kind.is_api()).then_some(token.created);
     state.accounts.tokens.last_used().get(&token.id).copied().or(first)
 }
 
 /// Whether a use of this token would be recorded now.
 #[must_use]
 pub fn is_due(state: &State, token: &Token) -> bool {
-    state.rules >= RULES_8 && last_used(state, token).is_none_or(|at| at.plus_ms(RESOLUTION_MS) <= state.now)
+    state.rules.records_token_use() && last_used(state, token).is_none_or(|at| at.plus_ms(RESOLUTION_MS) <= state.now)
 }
 
 /// Returns the long-lived API tokens that are in use and expire soon, the earliest first.

@@ -19,7 +19,8 @@ use super::license::{self, BuiltinGrant};
 use super::name::{Name, Set, check_name};
 use super::refusal::Refusal;
 use super::seat::{cover, history};
-use super::state::{FIRST_RULES, NEWEST_RULES, RULES_7, RULES_8, State};
+use super::rules::Rules;
+use super::state::{FIRST_RULES, NEWEST_RULES, State};
 use super::time::{Calendar, Stamp};
 use super::usage::day;
 
@@ -133,25 +134,21 @@ pub(super) fn upgrade(state: &State, rules: u32) -> Vec<Event> {
         return vec![];
     }
     let mut events = vec![Event::RulesAdopted { rules }];
-    if brings_rules_7(state, rules) {
+    if rules.backfills_final_totals() && !state.rules.backfills_final_totals() {
         events.extend(day::settle_kept(state));
     }
     events
 }
 
-const fn brings_rules_7(state: &State, rules: u32) -> bool {
-    state.rules < RULES_7 && rules >= RULES_7
-}
-
 pub(super) fn upgraded(state: &mut State, rules: u32) {
-    let brings_rules_7 = brings_rules_7(state, rules);
-    let brings_rules_8 = state.rules < RULES_8 && rules >= RULES_8;
-    state.rules = rules;
-    if brings_rules_7 {
+    let before = std::mem::replace(&mut state.rules, rules);
+    if rules.covers_last_day() && !before.covers_last_day() {
         license::cover_last_days(state);
+    }
+    if rules.has_exact_seat_history() && !before.has_exact_seat_history() {
         history::carry_over(state);
     }
-    if brings_rules_8 {
+    if rules.has_covers() && !before.has_covers() {
         cover::adopt(state);
     }
 }

@@ -18,7 +18,8 @@ use crate::domain::refusal::Refusal;
 use crate::domain::seat::{QueueEntry, Session, cover, history, outage};
 use crate::domain::slave::REPORT_ID_MEMORY_MS;
 use crate::domain::source;
-use crate::domain::state::{RULES_7, State};
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
 use crate::domain::time::{Calendar, MAX_LATE_DAYS, Moment, NEVER, WrongDays};
 use crate::domain::usage::day;
 
@@ -77,7 +78,7 @@ pub(in crate::domain) fn was_set(state: &mut State, to: Moment, calendar: &Calen
         days_back(state, wrong);
     }
     credentials_back(state, back);
-    if state.rules >= RULES_7 {
+    if state.rules.redates_backups() {
         Arc::make_mut(&mut state.backups).redate(|at| back.moment(at));
     }
     seats_back(state, back);
@@ -88,9 +89,11 @@ pub(in crate::domain) fn was_set(state: &mut State, to: Moment, calendar: &Calen
     state.report_ids.redate(to.plus_ms(REPORT_ID_MEMORY_MS), |at| at.minus_ms(back.ms));
     licenses_back(state, back);
     cover::time_back(state);
-    if state.rules >= RULES_7 {
+    if state.rules.covers_last_day() {
         Arc::make_mut(&mut state.licensing.removed_today).retain(|license| license.expires <= to);
         license::stack::refresh_quotas(state);
+    }
+    if state.rules.has_exact_seat_history() {
         history::carry_over(state);
     }
 }

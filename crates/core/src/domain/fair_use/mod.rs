@@ -18,7 +18,8 @@ use super::event::Event;
 use super::name::{Map, Name, SlaveId};
 use super::record::{Outcome, Record};
 use super::refusal::Refusal;
-use super::state::{RULES_8, State};
+use super::rules::Rules;
+use super::state::State;
 use repeats::{RefusalCount, RefusalKey};
 
 /// The maximum number of bytes of audit records that an account adds in a day by signing in and by changing its own
@@ -195,7 +196,7 @@ pub fn limited(state: &State) -> impl Iterator<Item = (&Name, Limit)> {
 
 /// Counts a record of this size, after its events were applied. `reported` is the sum of its usage reports.
 pub(super) fn count(state: &mut State, record: &Record, size: u64, reported: reports::Reported) {
-    if state.rules < RULES_8 {
+    if !state.rules.has_account_limits() {
         return;
     }
     if record.kind.class() == Class::Audit {

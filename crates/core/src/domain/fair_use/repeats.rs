@@ -16,7 +16,8 @@ use crate::domain::record::{Outcome, RECORD_FORMAT, Record};
 use crate::domain::refusal::Refusal;
 use crate::domain::seat::history::refused_type;
 use crate::domain::source::SourceEvent;
-use crate::domain::state::{RULES_8, State};
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
 
 /// The maximum number of audit records of an account in a day that have the same command, object and result.
 pub const MAX_REPEATS: u32 = 100;
@@ -102,7 +103,7 @@ impl<'a> Likeness<'a> {
 
 /// Whether a new record goes into the bulk chain although its command belongs to the audit chain.
 pub(in crate::domain) fn is_demoted(state: &State, record: &Record) -> bool {
-    if state.rules < RULES_8 || record.kind.class() == Class::Bulk {
+    if !state.rules.demotes_repeats() || record.kind.class() == Class::Bulk {
         return false;
     }
     let Some(likeness) = Likeness::of(state, record) else { return false };

@@ -9,7 +9,8 @@ use super::Limit;
 use crate::domain::name::{Map, Name, SlaveId};
 use crate::domain::record::{Outcome, Record};
 use crate::domain::slave::{ReportRefusal, ReportStatus, Slave};
-use crate::domain::state::{RULES_8, State};
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
 use crate::domain::usage::report::{CountedReport, ReportRef};
 
 /// The maximum number of bytes of one slave in a day: 8 PiB. Up to here, a client that reads JSON numbers as doubles
@@ -54,7 +55,7 @@ pub(in crate::domain) struct Admission<'s, 'a> {
 impl<'s, 'a> Admission<'s, 'a> {
     /// Returns `None` under rules without these limits.
     pub(in crate::domain) fn new(state: &'s State, user: &Name, is_bound: bool, reports: usize) -> Option<Self> {
-        if state.rules < RULES_8 {
+        if !state.rules.has_account_limits() {
             return None;
         }
         let spent = state.fair_use.spent(user);
@@ -153,7 +154,7 @@ pub(in crate::domain) fn count(
     slaves_before: usize,
 ) -> Reported {
     let mut sum = Reported::default();
-    if state.rules < RULES_8 {
+    if !state.rules.has_account_limits() {
         return sum;
     }
     sum.extra_slaves = (state.slaves.len() as u64).saturating_sub(MAX_SLAVES.max(slaves_before as u64));

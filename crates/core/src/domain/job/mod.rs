@@ -18,7 +18,8 @@ use super::name::{MAX_NAME_CHARS, Name, check_name, check_range, check_text};
 use super::refusal::Refusal;
 use super::seat::Session;
 use super::seat::event::{EndCause, SeatEvent};
-use super::state::{RULES_8, State};
+use super::rules::Rules;
+use super::state::State;
 use super::time::Moment;
 
 /// Most running and queued jobs of a session: each change of one job visits the others.
@@ -206,7 +207,7 @@ fn submit(state: &State, actor: &Actor, new_job: &NewJob) -> Result<Vec<Event>, 
             limit: MAX_JOBS_PER_SESSION as u64,
         });
     }
-    let most = if state.rules >= RULES_8 { MAX_JOBS } else { MAX_JOBS_PER_ACCOUNT };
+    let most = if state.rules.has_account_limits() { MAX_JOBS } else { MAX_JOBS_PER_ACCOUNT };
     if jobs.jobs.len() >= most {
         return Err(Refusal::TooMany { what: "work".into(), limit: most as u64 });
     }

@@ -29,7 +29,8 @@ use super::event::Event;
 use super::job::limits::SeatLimits;
 use super::name::{Hash, MAX_NAME_CHARS, Name, Set, check_range, check_text, hex};
 use super::refusal::Refusal;
-use super::state::{RULES_7, State};
+use super::rules::Rules;
+use super::state::State;
 use super::time::{Moment, NEVER};
 use super::{job, pool, seat};
 
@@ -262,7 +263,7 @@ pub(super) fn install(state: &State, license: &License) -> Result<Vec<Event>, Re
         return in_force::install(state, license);
     }
     // An issue replaces the lower ones at once, and for good.
-    if state.rules >= RULES_7 && license.is_numbered() {
+    if state.rules.has_extended_licenses() && license.is_numbered() {
         in_force::check_time(state, &license)?;
     }
     check_not_expired(state, &license)?;
@@ -288,7 +289,7 @@ pub(super) fn checked(state: &State, license: &License) -> Result<License, Refus
     }
     revocation::check(state, license)?;
     check_range("license bytes", license.text.len() as u64, 1, MAX_LICENSE_BYTES as u64)?;
-    let terms = if state.rules >= RULES_7 { TERMS } else { TERMS_BEFORE_RULES_7 };
+    let terms = if state.rules.has_extended_licenses() { TERMS } else { TERMS_BEFORE_RULES_7 };
     check_range("terms", license.terms.len() as u64, 0, terms as u64)?;
     for (what, text) in
         [("label", &license.label), ("owner", &license.owner), ("kind", &license.kind), ("issue", &license.issue)]
@@ -448,7 +449,7 @@ pub(super) fn removed(state: &mut State, id: &LicenseId) {
     let license = state.licensing.licenses.remove(id).expect("a removed license was installed before");
     state.licensing.deadlines.remove(&(license.starts, *id));
     state.licensing.deadlines.remove(&(license.ends(state), *id));
-    if state.rules >= RULES_7
+    if state.rules.covers_last_day()
         && let Some(kept) = entitlement::kept_after_removal(state, &license, &state.licensing.removed_today)
     {
         Arc::make_mut(&mut state.licensing.removed_today).push(kept);

@@ -5,7 +5,8 @@ use super::{Format, License, LicenseId, Term};
 use crate::domain::event::Event;
 use crate::domain::name::{Name, hex};
 use crate::domain::refusal::Refusal;
-use crate::domain::state::{RULES_7, State};
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
 
 /// Most licenses that are remembered as revoked. Revoking is for an issuer's mistakes, which are few.
 const REVOKED: usize = 10_000;
@@ -19,7 +20,7 @@ pub(in crate::domain) fn check(state: &State, license: &License) -> Result<(), R
         return Err(Refusal::LicenseRevoked { license: license.id });
     }
     // A native license without a number is issue 0 of its series.
-    let unnumbered = license.series().filter(|_| state.rules >= RULES_7 && !license.is_numbered());
+    let unnumbered = license.series().filter(|_| state.rules.has_extended_licenses() && !license.is_numbered());
     if let Some(newest) = unnumbered.and_then(|series| state.licensing.issues.get(&(license.format, series))) {
         return Err(Refusal::LicenseSuperseded { number: 0, newest: *newest });
     }
@@ -48,7 +49,7 @@ fn issues(license: &License) -> impl Iterator<Item = ((Format, Name), u64)> + '_
 pub(in crate::domain) fn superseded<'a>(state: &'a State, license: &License) -> Vec<&'a License> {
     let mine: Vec<_> = issues(license).collect();
     // No higher issue is installed, and one that was signed twice must not count twice.
-    let own_series = license.series().filter(|_| state.rules >= RULES_7 && license.is_numbered());
+    let own_series = license.series().filter(|_| state.rules.has_extended_licenses() && license.is_numbered());
     let below = |other: &License| {
         if own_series.is_some() {
             return other.id != license.id && other.issue == license.issue && other.series() == own_series;

@@ -9,7 +9,8 @@ use super::{License, LicenseStatus, Meter};
 use crate::domain::event::Event;
 use crate::domain::name::{Name, Set};
 use crate::domain::refusal::Refusal;
-use crate::domain::state::{RULES_7, State};
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
 use crate::domain::time::Day;
 
 /// The groups there are, as clients know them. Exactly one is active.
@@ -180,7 +181,7 @@ fn recompute(state: &mut State, id: &Name) {
     }
     installed.sort_by_key(|(license, _, counts)| (!counts, license.installed, license.id));
     let before = state.licensing.stacks.get(id);
-    let quota_today = (state.rules >= RULES_7).then(|| Entitlement::today(state).quota(id));
+    let quota_today = state.rules.covers_last_day().then(|| Entitlement::today(state).quota(id));
     let Some((first, meter, _)) = installed.first() else {
         return clear(state, id, quota_today.unwrap_or(0));
     };

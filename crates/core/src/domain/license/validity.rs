@@ -4,7 +4,8 @@
 //! second*. It closes the gap to a renewal that starts at 00:00:00, and never adds to one that starts within it.
 
 use super::License;
-use crate::domain::state::{RULES_7, State};
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
 use crate::domain::time::Moment;
 
 /// Midnight is at a full quarter of an hour in every time zone.
@@ -25,7 +26,7 @@ impl License {
     /// The first moment at which it is no longer valid, by the rules in force.
     #[must_use]
     pub fn ends(&self, state: &State) -> Moment {
-        if state.rules >= RULES_7 { end_of(self.expires) } else { self.expires }
+        if state.rules.covers_last_day() { end_of(self.expires) } else { self.expires }
     }
 
     /// An amount that it grants, from its start or its installation, whichever is later.
@@ -71,7 +72,7 @@ pub fn day_sum(grants: &[Grant], first: Moment, last: Moment) -> u64 {
 
 /// What the grants of the valid licenses add up to now, by the rules in force.
 pub(in crate::domain) fn sum_now(state: &State, valid: impl Iterator<Item = Grant>) -> u64 {
-    if state.rules >= RULES_7 {
+    if state.rules.covers_last_day() {
         sum_at(&valid.collect::<Vec<_>>(), state.now)
     } else {
         valid.map(|grant| grant.amount).sum()

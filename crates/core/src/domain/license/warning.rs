@@ -11,7 +11,8 @@ use crate::domain::name::{Map, Name};
 use crate::domain::pool;
 use crate::domain::pool::PoolUid;
 use crate::domain::slave::{Placement, Slave};
-use crate::domain::state::{RULES_7, State};
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
 use crate::domain::time::Day;
 use crate::domain::usage::placement;
 
@@ -47,7 +48,7 @@ pub fn counting_days<'a>(state: &State, past: &'a pool::PoolHistory) -> &'a [Day
     }
     let (window_days, reset) = match state.licensing.stacks.get(&past.stack) {
         Some(stack) => (stack.window_days, stack.reset),
-        None if state.rules >= RULES_7 => (WINDOW_WITHOUT_STACK, None),
+        None if state.rules.expires_warnings_without_stack() => (WINDOW_WITHOUT_STACK, None),
         None => return &past.over_days,
     };
     let first = state.calendar.today.back(window_days);

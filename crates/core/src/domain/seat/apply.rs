@@ -8,7 +8,8 @@ use super::state::Seats;
 use super::{QueueEntry, Session, cover, history, outage, proofs, queue};
 use crate::domain::account::user::{Token, TokenKind};
 use crate::domain::name::{Hash, Map, Name};
-use crate::domain::state::{RULES_7, State};
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
 use crate::domain::time::{Day, Moment};
 use crate::domain::{account, job};
 
@@ -51,7 +52,7 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &SeatEvent) {
     let (now, today) = (state.now, state.calendar.today);
     let seats = Arc::make_mut(&mut state.seats);
     if let SeatEvent::Ended { ids, cause: cause @ (EndCause::LeaseEnded | EndCause::LeaseEndedEarlier) } = event
-        && state.rules >= RULES_7
+        && state.rules.has_exact_seat_history()
     {
         // After an outage, leases ended long before their record.
         for id in ids {
@@ -99,7 +100,7 @@ pub(in crate::domain) fn user_gone(state: &mut State, user: &Name) {
 pub(in crate::domain) fn day_closed(state: &mut State, closed: Day) {
     let today = state.calendar.today;
     // When time is set back, the days get their right dates first.
-    if state.rules >= RULES_7 && today > closed {
+    if state.rules.has_exact_seat_history() && today > closed {
         history::carry_over(state);
     }
     proofs::forget_ended(state);

@@ -15,7 +15,7 @@ use crate::domain::deduplication;
 use crate::domain::job;
 use crate::domain::name::{Hash, MAX_NAME_CHARS, Name, check_range, check_text};
 use crate::domain::refusal::Refusal;
-use crate::domain::state::RULES_6;
+use crate::domain::rules::Rules;
 use crate::domain::state::State;
 
 /// A free seat: how many workers come with it, and whose reservation it uses.
@@ -32,7 +32,7 @@ pub(super) fn decide(state: &State, intent: &Intent, request: &Checkout) -> Resu
     if let Some(id) = earlier_checkout(state, intent, request) {
         return lease::repeat_checkout(state, &intent.actor, id, request.hash);
     }
-    if request.seat_type.is_none() && state.rules >= RULES_6 {
+    if request.seat_type.is_none() && state.rules.tries_all_seat_types() {
         return of_any_type(state, intent, request);
     }
     of_type(state, intent, request, kind_of(&state.seats, request.seat_type.as_ref())?)
@@ -168,7 +168,7 @@ fn check_limits(
     }
     let has = |address: &Name| seats.per_address.get(&(seat_type.clone(), address.clone())).copied().unwrap_or(0);
     // Sessions from before these rules may have the same address in its long form.
-    let old = || if state.rules >= RULES_6 { has(&format!("::ffff:{address}").into()) } else { 0 };
+    let old = || if state.rules.normalizes_addresses() { has(&format!("::ffff:{address}").into()) } else { 0 };
     match rules.per_address.filter(|limit| has(address) + old() >= *limit) {
         Some(limit) => Err(Refusal::SeatsPerAddress { seat_type: seat_type.clone(), address: address.clone(), limit }),
         None => Ok(()),

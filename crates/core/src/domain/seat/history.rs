@@ -13,7 +13,8 @@ use crate::domain::command::CommandKind;
 use crate::domain::license::entitlement::Entitlement;
 use crate::domain::name::Name;
 use crate::domain::refusal::Refusal;
-use crate::domain::state::{RULES_7, State};
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
 use crate::domain::time::Day;
 
 /// How many days are kept: thirteen months, so that a month can be compared with the one a year before.
@@ -84,7 +85,7 @@ pub(in crate::domain) fn carry_over(state: &mut State) {
 
 /// Keeps how many seats licenses granted for the day that closes.
 pub(in crate::domain) fn keep_counts(state: &mut State) {
-    if state.rules < RULES_7 {
+    if !state.rules.covers_last_day() {
         return;
     }
     let counts = Entitlement::today(state).seats();
@@ -153,7 +154,7 @@ pub(in crate::domain) fn refused_type(refusal: &Refusal) -> Option<&Name> {
 
 /// Counts refusals of this kind of command, if they are refused checkouts. A refusal has no events that could do it.
 pub fn count_refusals(state: &mut State, kind: CommandKind, refusal: &Refusal, count: u64) {
-    if kind != CommandKind::TakeSeat || (state.rules < RULES_7 && matches!(refusal, Refusal::ConcurrentUsers { .. })) {
+    if kind != CommandKind::TakeSeat || (!state.rules.has_exact_seat_history() && matches!(refusal, Refusal::ConcurrentUsers { .. })) {
         return;
     }
     if let Some((seat_type, counter)) = counter_of(refusal) {

@@ -10,7 +10,8 @@ use crate::domain::license::validity::{Grant, end_of, sum_at};
 use crate::domain::license::{SeatGrant, program};
 use crate::domain::name::Hash;
 use crate::domain::refusal::Refusal;
-use crate::domain::state::{RULES_7, RULES_8, State};
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
 use crate::domain::time::{Moment, Stamp};
 
 /// The session or queue entry of an id. An overdue one counts as ended, even before its end is recorded.
@@ -139,10 +140,12 @@ pub(super) fn borrow(state: &State, stamp: &Stamp, actor: &Actor, id: u64, for_m
         let expired = state.seats.types.get(seat_type).map_or(stamp.at, |kind| kind.expires);
         return Err(Refusal::SeatTypeExpired { seat_type: seat_type.clone(), expired });
     };
-    let licensed = match state.rules {
-        RULES_8.. => licensed_until(state, session, state.now.plus_ms(1), wanted),
-        RULES_7 => licensed_until(state, session, end_of(kind.expires), wanted),
-        _ => kind.expires,
+    let licensed = if state.rules.checks_borrows_at_each_expiry() {
+        licensed_until(state, session, state.now.plus_ms(1), wanted)
+    } else if state.rules.borrows_across_renewals() {
+        licensed_until(state, session, end_of(kind.expires), wanted)
+    } else {
+        kind.expires
     };
     Ok(SeatEvent::Borrowed { id, until: wanted.min(licensed) })
 }
@@ -166,7 +169,7 @@ fn licensed_until(state: &State, session: &Session, from: Moment, wanted: Moment
     let is_rival = |other: &Session| other.borrowed && other.seat_type == session.seat_type && other.id != session.id;
     let has_room = |at: Moment| {
         let seats = sum_at(&seat_grants, at);
-        let workers = if state.rules >= RULES_8 && session.workers > 0 { sum_at(&worker_grants, at) } else { u64::MAX };
+        let workers = if state.rules.checks_borrows_at_each_expiry() && session.workers > 0 { sum_at(&worker_grants, at) } else { u64::MAX };
         if seats > tally.borrowed && workers >= tally.workers {
             return true;
         }
@@ -183,7 +186,7 @@ fn licensed_until(state: &State, session: &Session, from: Moment, wanted: Moment
 /// Ends sessions and queue entries whose time has passed, at most `budget`.
 pub(in crate::domain) fn due(state: &State, at: crate::domain::time::Moment, budget: usize) -> Option<SeatEvent> {
     let (first, midnight) = (state.seats.deadlines.get_min()?.0, state.calendar.starts[0]);
-    let is_earlier = state.rules >= RULES_7 && (first..=at).contains(&midnight);
+    let is_earlier = state.rules.has_exact_seat_history() && (first..=at).contains(&midnight);
     let (until, cause) = if is_earlier { (midnight, EndCause::LeaseEndedEarlier) } else { (at, EndCause::LeaseEnded) };
     let due = state.seats.deadlines.iter().take_while(|due| due.0 <= until).take(budget);
     let ids: Vec<u64> = due.map(|due| due.1).collect();

@@ -14,7 +14,8 @@ use super::Session;
 use super::event::SeatEvent;
 use crate::domain::account::{self, user::Token};
 use crate::domain::name::Set;
-use crate::domain::state::{RULES_7, State};
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
 use crate::domain::time::Moment;
 
 /// The shortest time between two records that only show that the cluster serves.
@@ -60,7 +61,7 @@ impl Session {
 
 /// The event for an outage from the last record up to `ended`, if there are leases.
 pub(in crate::domain) fn end(state: &State, ended: Moment) -> Option<SeatEvent> {
-    let matters = state.rules >= RULES_7 && ended > state.now && !state.seats.deadlines.is_empty();
+    let matters = state.rules.extends_leases_after_outage() && ended > state.now && !state.seats.deadlines.is_empty();
     matters.then(|| SeatEvent::OutageEnded { began: lease_time(state), ended })
 }
 

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use super::event::SeatEvent;
 use crate::domain::name::Name;
-use crate::domain::state::{RULES_7, State};
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
 
 /// How many proofs of a type are valid although their seats have ended.
 #[must_use]
@@ -23,7 +24,7 @@ pub(super) fn remember(state: &mut State, event: &SeatEvent) {
     } else {
         return;
     };
-    for id in ids.iter().filter(|_| state.rules >= RULES_7) {
+    for id in ids.iter().filter(|_| state.rules.counts_borrow_proofs()) {
         let Some(session) = state.seats.sessions.get(id).filter(|it| it.borrowed && it.ends > ends).cloned() else {
             continue;
         };

@@ -1,4 +1,4 @@
-//! GUIDs that are spelled in different ways: in capitals, without hyphens, in braces. Since [`RULES_6`] they are one
+//! GUIDs that are spelled in different ways: in capitals, without hyphens, in braces. Since rules 6 they are one
 //! slave, under the spelling that it was first known by.
 
 use std::collections::BTreeMap;
@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::Report;
 use crate::domain::name::{SlaveId, is_name};
 use crate::domain::pool::Members;
-use crate::domain::state::RULES_6;
+use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::usage::batch::ReportBatch;
 use crate::domain::usage::report::CountedReport;
@@ -57,7 +57,7 @@ pub fn is_same(one: &str, other: &str) -> bool {
 /// that is usual.
 #[must_use]
 pub fn known_as(state: &State, id: &str) -> SlaveId {
-    if state.rules < RULES_6 || state.slaves.contains_key(id) {
+    if !state.rules.normalizes_guids() || state.slaves.contains_key(id) {
         return id.into();
     }
     let Some(lower) = uuid(id) else {
@@ -84,7 +84,7 @@ pub(in crate::domain) fn respelled(
     reports: &ReportBatch,
     counted: &[CountedReport<'_>],
 ) -> Option<ReportBatch> {
-    if state.rules < RULES_6 {
+    if !state.rules.normalizes_guids() {
         return None;
     }
     // the first report of a new slave decides its spelling for the others

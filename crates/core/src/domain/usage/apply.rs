@@ -11,7 +11,8 @@ use crate::domain::name::{Name, SlaveId, is_name};
 use crate::domain::pool::PoolUid;
 use crate::domain::slave::spelling::is_uuid;
 use crate::domain::slave::{Epochs, Level, PoolBytes, REPORT_ID_MEMORY_MS, Range, ReportStatus, Slave};
-use crate::domain::state::{RULES_7, State};
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
 use crate::domain::time::{Day, Moment};
 
 /// What a counted report changes besides the slave itself.
@@ -61,7 +62,7 @@ fn apply_report<'a>(state: &mut State, counted: &'a CountedReport<'_>, usage: &m
         state.slaves.add(id, Arc::new(slave));
         change
     };
-    if change.is_first_today && state.rules >= RULES_7 {
+    if change.is_first_today && state.rules.labels_slaves_by_host() {
         label_by_host(state, report);
     }
     if !report.levels.is_empty() {

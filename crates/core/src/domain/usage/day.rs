@@ -13,7 +13,7 @@ use crate::domain::license::MAX_WINDOW_DAYS;
 use crate::domain::license::{stack, warning};
 use crate::domain::name::{Map, Name, Set, SlaveId};
 use crate::domain::pool::{self, PoolUid};
-use crate::domain::state::RULES_6;
+use crate::domain::rules::Rules;
 use crate::domain::state::{RULES_7, State};
 use crate::domain::time::{Calendar, Day};
 
@@ -63,7 +63,7 @@ pub fn totals(state: &State) -> DayTotals {
 /// Closes the open day.
 pub(in crate::domain) fn close(state: &State, calendar: &Calendar) -> Event {
     let mut at_end = state.clone();
-    if state.rules >= RULES_7 && calendar.today > state.calendar.today {
+    if state.rules.covers_last_day() && calendar.today > state.calendar.today {
         // More licenses may have started during an outage than one batch records.
         at_end.now = state.calendar.ends;
         stack::refresh_quotas(&mut at_end);
@@ -78,7 +78,7 @@ pub(in crate::domain) fn close(state: &State, calendar: &Calendar) -> Event {
 
 /// Settles the closed days that take late reports now, and none under the next calendar.
 pub(in crate::domain) fn settle(state: &State, next: &Calendar) -> Vec<Event> {
-    if state.rules < RULES_6 {
+    if !state.rules.records_final_totals() {
         return Vec::new();
     }
     let days = state.usage.days.range(state.calendar.oldest()..).take_while(|(day, _)| **day < next.oldest());
@@ -111,23 +111,25 @@ pub(in crate::domain) fn closed(state: &mut State, closed: &DayClosed) {
     state.usage.days.insert(closed.day, closed.totals.clone());
     let oldest = closed.calendar.today.back(state.settings.retention_days);
     // a wrong clock must not delete what was used before
-    let kept = if state.rules >= RULES_6 { state.settings.retention_days as usize } else { 0 };
+    let kept = if state.rules.retains_days_by_count() { state.settings.retention_days as usize } else { 0 };
     while state.usage.days.len() > kept
         && let Some(day) = state.usage.days.get_min().map(|(day, _)| *day).filter(|day| *day < oldest)
     {
         state.usage.days.remove(&day);
     }
     state.usage.today = DayTotals::default();
-    if state.rules < RULES_7 {
-        state.calendar = closed.calendar;
-        return;
+    if state.rules.keeps_late_quotas() {
+        late::keep_quotas(state, &closed.calendar);
     }
-    late::keep_quotas(state, &closed.calendar);
     state.calendar = closed.calendar;
-    state.licensing.removed_today = Arc::default();
-    stack::refresh_quotas(state);
-    let first = first_kept(state);
-    state.pools.deleted_on = state.pools.deleted_on.clone().into_iter().filter(|(_, day)| *day >= first).collect();
+    if state.rules.covers_last_day() {
+        state.licensing.removed_today = Arc::default();
+        stack::refresh_quotas(state);
+    }
+    if state.rules.keeps_deleted_pools() {
+        let first = first_kept(state);
+        state.pools.deleted_on = state.pools.deleted_on.clone().into_iter().filter(|(_, day)| *day >= first).collect();
+    }
 }
 
 /// Forgets warnings that no window reaches any more, and deleted pools that have none left and no kept day.

@@ -10,7 +10,8 @@ use crate::domain::event::DayUse;
 use crate::domain::license::entitlement::Entitlement;
 use crate::domain::name::{Map, Name};
 use crate::domain::pool::{self, Pool, PoolHistory, PoolUid, Quota};
-use crate::domain::state::{RULES_7, State};
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
 use crate::domain::time::{Calendar, Day};
 
 /// The quotas of a closed day in bytes, also of the stacks and pools that used nothing.
@@ -39,7 +40,7 @@ pub(super) fn keep_quotas(state: &mut State, next: &Calendar) {
 
 /// The pool with this number, if it takes late reports for a day. A deleted one does only if it had a quota then.
 pub(super) fn pool_on(state: &State, uid: PoolUid, day: Day) -> Option<&PoolHistory> {
-    let takes_reports = state.rules < RULES_7
+    let takes_reports = !state.rules.keeps_late_quotas()
         || state.pools.names.contains_key(&uid)
         || state.usage.late_quotas.get(&day).is_some_and(|quotas| quotas.pools.contains_key(&uid))
         || state.usage.days.get(&day).is_some_and(|totals| totals.pools.contains_key(&uid));

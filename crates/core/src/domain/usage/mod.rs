@@ -42,7 +42,8 @@ use super::slave::{
     Epochs, MAX_REPORT_IDS_BEFORE_RULES_8, MAX_REPORTS_PER_INTENT, REPORT_ID_MEMORY_MS, ReportRefusal, ReportStatus,
     Slave,
 };
-use super::state::{RULES_6, RULES_8, State};
+use super::rules::Rules;
+use super::state::State;
 use super::time::{Day, Moment};
 
 /// Counts the reports of one intent. The state changes only after all of them, so this remembers what earlier ones
@@ -193,7 +194,7 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
             return Err(ReportRefusal::NotYourSlave);
         }
         check_shape(found.slave.is_some(), report)?;
-        if found.slave.is_none() && self.state.rules >= RULES_6 && matches!(report.slave.trim(), "." | "..") {
+        if found.slave.is_none() && self.state.rules.has_strict_names() && matches!(report.slave.trim(), "." | "..") {
             return Err(ReportRefusal::Malformed);
         }
         if self.is_known(found, report)? {
@@ -212,7 +213,7 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
 
     /// Whether two GUIDs mean one slave by the rules in force.
     fn is_same(&self, one: &str, other: &str) -> bool {
-        self.state.rules >= RULES_6 && is_same(one, other)
+        self.state.rules.normalizes_guids() && is_same(one, other)
     }
 
     /// All bytes of a day, including this intent's so far. Every other sum is a part of this one: if it does not
@@ -272,7 +273,7 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         if !report.time.as_ref().is_some_and(within) {
             return Err(ReportRefusal::TimeRequired);
         }
-        let most = if state.rules >= RULES_8 { MAX_IDS } else { MAX_REPORT_IDS_BEFORE_RULES_8 };
+        let most = if state.rules.has_account_limits() { MAX_IDS } else { MAX_REPORT_IDS_BEFORE_RULES_8 };
         if state.report_ids.len() + self.ids.len() >= most && !state.report_ids.has_stale(state.now) {
             return Err(ReportRefusal::TooManyReportIds);
         }

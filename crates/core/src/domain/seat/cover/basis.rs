@@ -6,7 +6,8 @@ use super::plan::{Offers, Planner, Stage};
 use crate::domain::license::program::of_type;
 use crate::domain::license::{License, LicenseStatus};
 use crate::domain::seat::{Session, proofs};
-use crate::domain::state::{RULES_8, State};
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
 use crate::domain::time::{Moment, NEVER};
 
 /// The licenses and the numbers of a proof.
@@ -31,7 +32,7 @@ pub struct Basis<'a> {
 pub fn basis<'a>(state: &'a State, session: &'a Session) -> Basis<'a> {
     let (covers, seat_type) = (&state.seats.covers, &session.seat_type);
     let whole = of_whole_type(state, session);
-    if state.rules < RULES_8 || whole.licenses.iter().all(|license| license.program().is_none()) {
+    if !state.rules.has_covers() || whole.licenses.iter().all(|license| license.program().is_none()) {
         return whole;
     }
     let offers = Offers::new(state, seat_type);

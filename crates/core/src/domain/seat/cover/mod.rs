@@ -25,7 +25,8 @@ use crate::domain::license::program::of_type;
 use crate::domain::license::{License, LicenseId, LicenseStatus};
 use crate::domain::name::{Map, Name};
 use crate::domain::refusal::Refusal;
-use crate::domain::state::{RULES_8, State};
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
 use crate::domain::time::{Moment, NEVER};
 
 /// The longest lease that verifiers trust a live proof for.
@@ -128,7 +129,7 @@ pub(super) fn session_changed(state: &mut State, event: &SeatEvent) {
         |license: &License, seat_type: &Name| license.seat_grants().any(|grant| grant.seat_type == *seat_type);
     let id = match event {
         SeatEvent::Taken { session, .. }
-            if state.rules >= RULES_8 && bound_licenses(state).any(|license| has_type(license, &session.seat_type)) =>
+            if state.rules.has_covers() && bound_licenses(state).any(|license| has_type(license, &session.seat_type)) =>
         {
             session.id
         }
@@ -146,7 +147,7 @@ pub(super) fn session_changed(state: &mut State, event: &SeatEvent) {
 
 /// Covers the sessions anew after a license was installed, has started or has expired.
 pub(in crate::domain) fn license_changed(state: &mut State, license: &License) {
-    if state.rules >= RULES_8 && license.program().is_some() {
+    if state.rules.has_covers() && license.program().is_some() {
         replan_types(state, &license.seat_grants().map(|grant| grant.seat_type.clone()).collect());
     }
 }
@@ -177,7 +178,7 @@ pub(in crate::domain) fn adopt(state: &mut State) {
 /// Counts saved proofs again that had ended only by a wrong clock. They keep their dates, because their verifiers use
 /// those. Call it after sessions and licenses have been dated back.
 pub(in crate::domain) fn time_back(state: &mut State) {
-    if state.rules < RULES_8 {
+    if !state.rules.has_covers() {
         return;
     }
     let now = state.now;
@@ -238,7 +239,7 @@ fn follow_issues(state: &mut State) {
 /// Returns whether covers decide how long a seat of this type can be borrowed: all its valid licenses are site-bound.
 pub(super) fn decides_borrows(state: &State, seat_type: &Name) -> bool {
     let mut valid = of_type(state, seat_type, LicenseStatus::Valid).peekable();
-    state.rules >= RULES_8 && valid.peek().is_some() && valid.all(|license| license.program().is_some())
+    state.rules.has_covers() && valid.peek().is_some() && valid.all(|license| license.program().is_some())
 }
 
 /// Returns until when licenses can cover a borrow, at most until `wanted`.

@@ -1,0 +1,140 @@
+//! The behavior that each version of the rules introduced.
+//!
+//! Old log entries must be decided the same way forever, so a change of behavior applies only after the cluster has
+//! adopted the rules that introduce it. Code tests for such a change by name, as in `state.rules.has_etags()`, and only
+//! the table in this file compares version numbers. See `docs/formats.md` for how to add a change.
+
+use super::state::{RULES_6, RULES_7, RULES_8};
+
+/// Defines [`Rules`] from a table of predicates, grouped by the version that introduced them.
+macro_rules! predicates {
+    ($($since:ident { $($(#[$doc:meta])* $name:ident,)* })*) => {
+        /// Named predicates on a rules version, such as [`State::rules`](super::state::State::rules).
+        pub trait Rules: Copy {
+            $($(
+                $(#[$doc])*
+                #[doc = concat!("\n\nTrue since [`", stringify!($since), "`].")]
+                #[must_use]
+                fn $name(self) -> bool;
+            )*)*
+        }
+
+        impl Rules for u32 {
+            $($(
+                #[inline]
+                fn $name(self) -> bool {
+                    self >= $since
+                }
+            )*)*
+        }
+    };
+}
+
+predicates! {
+    RULES_6 {
+        /// Audit records hold the origin and reason of a request, and the parameters of a refused one.
+        has_record_details,
+        /// The audit chain covers the hash of each record instead of its bytes, so an export can omit records.
+        chains_record_hashes,
+        /// Checkpoints use a format number that version 0.1 cannot load.
+        has_upgraded_checkpoints,
+        /// Users can be unlocked, and a new password ends their lock-outs.
+        can_unlock_users,
+        /// An operator can reset an administrator's account.
+        can_reset_admins,
+        /// An administrator can set cluster time.
+        can_set_time,
+        /// Backups are recorded in the journal and can be scheduled.
+        has_backups,
+        /// A day's final totals are recorded when it stops accepting late reports.
+        records_final_totals,
+        /// At least `retention_days` closed days are kept, even if a wrong clock makes them look older.
+        retains_days_by_count,
+        /// New names cannot be `.` or `..` or have surrounding whitespace, and new user names cannot contain a colon.
+        has_strict_names,
+        /// An IPv4-mapped IPv6 address is treated as the IPv4 address.
+        normalizes_addresses,
+        /// Different spellings of a GUID identify the same slave.
+        normalizes_guids,
+        /// A checkout without a seat type tries every type instead of only the first.
+        tries_all_seat_types,
+        /// Recent usage is counted by hour.
+        counts_usage_by_hour,
+        /// Checkpoints include the usage history of slaves.
+        checkpoints_slave_usage,
+    }
+    RULES_7 {
+        /// A license counts for the whole of its last day and its last second.
+        covers_last_day,
+        /// The start of a license is recorded as `start_license` instead of `expire_license`.
+        records_license_starts,
+        /// Native licenses can have `sites`, `issue` and up to 64 terms.
+        has_extended_licenses,
+        /// Late reports count against the quotas of their own day.
+        keeps_late_quotas,
+        /// A change of time zone takes effect at the end of the open day.
+        defers_zone_changes,
+        /// The final totals of all kept days are recorded, including days that closed under older rules.
+        backfills_final_totals,
+        /// Deleted pools keep their names for as long as a kept day refers to them.
+        keeps_deleted_pools,
+        /// Warnings expire after a default window once their stack has been removed.
+        expires_warnings_without_stack,
+        /// Seat history accounts for seats held over midnight, leases that ended in an outage, and user limits.
+        has_exact_seat_history,
+        /// A seat can be borrowed across the renewal of its license.
+        borrows_across_renewals,
+        /// A borrow proof counts against the limit until it ends, even if its seat ends earlier.
+        counts_borrow_proofs,
+        /// Leases are extended after an outage.
+        extends_leases_after_outage,
+        /// A seat's token is valid only for that seat.
+        limits_seat_tokens,
+        /// Disabling a user ends their logins.
+        ends_logins_of_disabled_users,
+        /// At a user's token limit, a new API token evicts their oldest login.
+        evicts_logins_for_api_tokens,
+        /// Recent usage is counted by pool.
+        counts_usage_by_pool,
+        /// Idle slaves do not count towards the limit of the usage history.
+        ignores_idle_slaves,
+        /// The usage history of slaves covers the same days as the daily totals.
+        keeps_slave_usage_with_totals,
+        /// A slave that is known only by a UUID is labeled with the host name in its reports.
+        labels_slaves_by_host,
+        /// Setting cluster time back also corrects the dates of backups.
+        redates_backups,
+        /// A change of a node's addresses is recorded in the journal.
+        records_address_changes,
+        /// The founder of a prepared cluster can create tickets for the other nodes.
+        founder_creates_tickets,
+        /// Editable objects have versions, and requests can be conditional on them.
+        has_etags,
+        /// Slaves can be moved between pools with one command.
+        can_move_slaves,
+        /// Agents can report on other license servers.
+        has_sources,
+    }
+    RULES_8 {
+        /// Sessions of site-bound seat types hold particular licenses, which their proofs name.
+        has_covers,
+        /// A borrow ends at the first license expiry that leaves too few seats or workers for it.
+        checks_borrows_at_each_expiry,
+        /// Each account has its own limits on shared resources, so that it cannot use them up for the others.
+        has_account_limits,
+        /// Frequently repeated requests are stored as bulk records instead of audit records.
+        demotes_repeats,
+        /// Users can be bound to a source.
+        binds_users_to_sources,
+        /// API tokens can be restricted from creating credentials.
+        has_restricted_tokens,
+        /// The last use of each token is recorded.
+        records_token_use,
+        /// Expired tokens are remembered, so that their callers get a specific error.
+        remembers_expired_tokens,
+        /// Peers must send their founding mark.
+        requires_founding_mark,
+        /// A node whose disk is full may drop usage records before their retention ends.
+        drops_usage_when_full,
+    }
+}
