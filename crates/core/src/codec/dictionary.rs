@@ -18,7 +18,7 @@ const MAX_SLOTS: usize = 4_096;
 /// About the number of texts in a single report. So many are read without a heap allocation.
 const INLINE_TEXTS: usize = 8;
 /// From so many texts on, a writer looks for repeated ones. Stored bytes depend on it: another number needs a new format.
-const TABLE_TEXTS: usize = 8;
+const MIN_TEXTS_FOR_TABLE: usize = 8;
 /// Bits of a number that each of its bytes holds.
 const NUMBER_BITS: u32 = 7;
 /// Set in a byte when more bytes of the number follow.
@@ -83,10 +83,10 @@ pub struct Writer<'a, 'b> {
 }
 
 impl<'a, 'b> Writer<'a, 'b> {
-    /// Appends to `to`. `expected` is about how many texts will be written: for fewer than `TABLE_TEXTS` there is no
+    /// Appends to `to`. `expected` is about how many texts will be written: for fewer than `MIN_TEXTS_FOR_TABLE` there is no
     /// lookup table, and each text is written in full.
     pub fn new(to: &'b mut Vec<u8>, expected: usize) -> Writer<'a, 'b> {
-        let slots = if expected < TABLE_TEXTS { 0 } else { (2 * expected).next_power_of_two().min(MAX_SLOTS) };
+        let slots = if expected < MIN_TEXTS_FOR_TABLE { 0 } else { (2 * expected).next_power_of_two().min(MAX_SLOTS) };
         Writer { to, texts: Vec::new(), slots: vec![0; slots], known_slots: Vec::new() }
     }
 

@@ -10,9 +10,9 @@ use smol_str::SmolStr;
 /// Slots in each thread's table: enough for the texts in the reports of some hundred slaves.
 const SLOTS: usize = 4_096;
 /// Longest text that is stored in the value itself, in bytes.
-const INLINE: usize = 23;
+const MAX_INLINE_BYTES: usize = 23;
 /// Longest text that is interned, in bytes. This keeps the table below a megabyte.
-const LONGEST: usize = 128;
+const MAX_INTERNED_BYTES: usize = 128;
 
 /// Writes a text.
 ///
@@ -48,7 +48,7 @@ pub fn interned(text: &str) -> SmolStr {
     thread_local! {
         static TABLE: RefCell<Vec<SmolStr>> = RefCell::new(vec![SmolStr::default(); SLOTS]);
     }
-    if text.len() <= INLINE || text.len() > LONGEST {
+    if text.len() <= MAX_INLINE_BYTES || text.len() > MAX_INTERNED_BYTES {
         return text.into();
     }
     TABLE.with_borrow_mut(|table| {

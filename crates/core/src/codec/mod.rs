@@ -19,7 +19,7 @@ use serde::de::DeserializeOwned;
 pub const MAX_VALUE_BYTES: usize = 256 << 20;
 
 /// Largest scratch buffer that a thread keeps, in bytes. A larger one is freed.
-const SCRATCH_BYTES: usize = 64 << 10;
+const MAX_SCRATCH_BYTES: usize = 64 << 10;
 
 const CONFIG: Configuration<LittleEndian, Varint, Limit<MAX_VALUE_BYTES>> =
     config::standard().with_limit::<MAX_VALUE_BYTES>();
@@ -74,7 +74,7 @@ pub fn with_written<R>(write: impl FnOnce(&mut Vec<u8>), with: impl FnOnce(&[u8]
     scratch.clear();
     write(&mut scratch);
     let result = with(&scratch);
-    if scratch.capacity() <= SCRATCH_BYTES {
+    if scratch.capacity() <= MAX_SCRATCH_BYTES {
         SCRATCH.set(scratch);
     }
     result

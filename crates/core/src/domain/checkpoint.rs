@@ -12,7 +12,7 @@ use super::account::locks::Begun;
 use super::account::state::Accounts;
 use super::account::tokens::Tokens;
 use super::account::user::Token;
-use super::answered::{Answered, KeyAnswer};
+use super::replies::{Replies, KeyReply};
 use super::cluster::backup::Backups;
 use super::cluster::policy::{Choice, Policy};
 use super::cluster::restore::Ancestor;
@@ -50,7 +50,7 @@ const CHUNK_FORMAT: u8 = 1;
 /// the rules when it loads a checkpoint or a snapshot; the new number stops it from going on with its own rules.
 const UPGRADED_FORMAT: u8 = 2;
 /// Most entries in one chunk: about a megabyte of slaves.
-const PER_CHUNK: usize = 4_096;
+const MAX_ENTRIES_PER_CHUNK: usize = 4_096;
 
 /// One chunk of a checkpoint. New variants go at the end.
 #[derive(Debug, Serialize, Deserialize)]
@@ -62,7 +62,7 @@ enum Chunk {
     ReportIds(Vec<(Moment, u64)>),
     Tokens(Vec<Token>),
     Intents(Vec<(u64, Moment, IntentId)>),
-    Keys(Vec<(Name, Name, KeyAnswer, Moment)>),
+    Keys(Vec<(Name, Name, KeyReply, Moment)>),
     /// Always the last chunk, so that a truncated checkpoint is detected.
     End,
     /// Seat data without sessions, queue entries and days; absent if there is none.
@@ -148,11 +148,11 @@ pub fn encode_chunks(state: &State) -> impl Iterator<Item = Vec<u8>> + '_ {
     });
     let ids = chunked(state.report_ids.by_time().iter(), |part| Chunk::ReportIds(part.copied().collect()));
     let tokens = chunked(state.accounts.tokens.by_id().values(), |part| Chunk::Tokens(part.cloned().collect()));
-    let intents = chunked(state.answered.intents.by_seq().iter(), |part| {
+    let intents = chunked(state.replies.intents.by_seq().iter(), |part| {
         Chunk::Intents(part.map(|(seq, (at, id))| (*seq, *at, *id)).collect())
     });
-    let keys = chunked(state.answered.keys.iter(), |part| {
-        Chunk::Keys(part.map(|((user, key), answer, at)| (user.clone(), key.clone(), answer, at)).collect())
+    let keys = chunked(state.replies.keys.iter(), |part| {
+        Chunk::Keys(part.map(|((user, key), reply, at)| (user.clone(), key.clone(), reply, at)).collect())
     });
     let seats = (!state.seats.is_empty()).then(|| Chunk::Seats(Box::new(seat_frame(&state.seats))));
     let sessions = chunked(state.seats.sessions.values(), |part| Chunk::SeatSessions(part.cloned().collect()));
@@ -244,14 +244,14 @@ pub fn is_about_slaves(chunk: &[u8]) -> bool {
     kinds.iter().any(|kind| codec::encode(CHUNK_FORMAT, kind).get(1) == chunk.get(1))
 }
 
-/// Splits entries into chunks of at most [`PER_CHUNK`].
+/// Splits entries into chunks of at most [`MAX_ENTRIES_PER_CHUNK`].
 fn chunked<I: Iterator>(
     mut entries: I,
     chunk: impl Fn(&mut dyn Iterator<Item = I::Item>) -> Chunk,
 ) -> impl Iterator<Item = Chunk> {
     std::iter::from_fn(move || {
         let first = entries.next()?;
-        let mut part = std::iter::once(first).chain(entries.by_ref().take(PER_CHUNK - 1));
+        let mut part = std::iter::once(first).chain(entries.by_ref().take(MAX_ENTRIES_PER_CHUNK - 1));
         Some(chunk(&mut part))
     })
 }
@@ -265,7 +265,7 @@ fn frame(state: &State) -> State {
     frame.report_ids = ReportIds::default();
     frame.usage.slaves_with_gauges = Set::new();
     frame.accounts.tokens = Tokens::default();
-    frame.answered = Answered::default();
+    frame.replies = Replies::default();
     frame
 }
 
@@ -354,7 +354,7 @@ fn load(state: &mut State, chunk: Chunk) {
         Chunk::ExpiredTokens(all) => all.into_iter().for_each(|one| state.accounts.expired_tokens.insert(one.0, one.1)),
         Chunk::ExpiredLogins(all) => all.into_iter().for_each(|one| state.accounts.expired_logins.insert(one.0, one.1)),
         Chunk::Intents(intents) => {
-            intents.into_iter().for_each(|(seq, at, id)| state.answered.intents.insert(seq, at, id));
+            intents.into_iter().for_each(|(seq, at, id)| state.replies.intents.insert(seq, at, id));
         }
         Chunk::Policies(policies) => state.policies.extend(policies),
         Chunk::TimesSet(times) => state.times_set = times,
@@ -382,7 +382,7 @@ fn load(state: &mut State, chunk: Chunk) {
         }
         Chunk::Unlocked(users) => users.iter().for_each(|(user, after)| state.accounts.locks.unlock(user, *after)),
         Chunk::Keys(keys) => {
-            keys.into_iter().for_each(|(user, key, answer, at)| state.answered.keys.insert((user, key), answer, at));
+            keys.into_iter().for_each(|(user, key, reply, at)| state.replies.keys.insert((user, key), reply, at));
         }
         Chunk::UserGroups(groups) => {
             groups.iter().for_each(|(name, roles)| state.accounts.user_groups.put_roles(name, roles));

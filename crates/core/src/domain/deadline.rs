@@ -55,7 +55,7 @@ pub(super) fn next(state: &State, stamp: &Stamp, budget: usize) -> Option<(Comma
             return Some((CommandKind::CountRefusals, events));
         }
         let mut events = vec![day::close(state, &stamp.calendar)];
-        events.extend(day::settle(state, &stamp.calendar));
+        events.extend(day::final_totals(state, &stamp.calendar));
         return Some((CommandKind::CloseDay, events));
     }
     if stamp.calendar.today == state.calendar.today && stamp.calendar != state.calendar {

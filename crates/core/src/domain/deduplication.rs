@@ -3,7 +3,7 @@
 //! Old entries are removed only when a record is applied, so that a replay forgets the same entries.
 
 use super::account::user::UserCommand;
-use super::answered::KeyAnswer;
+use super::replies::KeyReply;
 use super::command::{Class, Command, Intent, IntentId};
 use super::event::Event;
 use super::name::Name;
@@ -30,22 +30,22 @@ pub const MAX_KEYS_PER_ACCOUNT: usize = 100_000;
 /// How many keys are remembered in the cluster since rules 8, so that one account leaves room for the others.
 pub const MAX_KEYS: usize = 2 * MAX_KEYS_PER_ACCOUNT;
 /// How many old entries of each kind one record removes: more than it adds, but few enough to take no noticeable time.
-const FORGET_PER_RECORD: usize = 4;
+const MAX_EVICTIONS_PER_RECORD: usize = 4;
 
 /// What is known of an intent's idempotency key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum KeyStatus {
     /// The intent is decided as if it had no key.
-    Unanswered,
+    New,
     /// The record at this position answered it.
-    Answered { seq: u64 },
+    Replied { seq: u64 },
     /// The key was used for a different request.
     OtherRequest { key: Name },
 }
 
 /// The position of the record that answered this intent, if it is still remembered.
-pub(super) fn answered(state: &State, id: IntentId) -> Option<u64> {
-    let (seq, at) = state.answered.intents.get(id)?;
+pub(super) fn reply_seq(state: &State, id: IntentId) -> Option<u64> {
+    let (seq, at) = state.replies.intents.get(id)?;
     (at.plus_ms(INTENT_MEMORY_MS) >= state.now).then_some(seq)
 }
 
@@ -53,8 +53,8 @@ pub(super) fn answered(state: &State, id: IntentId) -> Option<u64> {
 /// the first answer cannot be repeated. A checkout is decided again too, because it may have waited in the queue
 /// meanwhile.
 pub(super) fn key_status(state: &State, intent: &Intent) -> KeyStatus {
-    let Some(key) = &intent.key else { return KeyStatus::Unanswered };
-    let Some(before) = answer_for_key(state, &intent.actor.user, &key.key) else { return KeyStatus::Unanswered };
+    let Some(key) = &intent.key else { return KeyStatus::New };
+    let Some(before) = reply_for_key(state, &intent.actor.user, &key.key) else { return KeyStatus::New };
     if before.body != key.body {
         return KeyStatus::OtherRequest { key: key.key.clone() };
     }
@@ -62,16 +62,16 @@ pub(super) fn key_status(state: &State, intent: &Intent) -> KeyStatus {
         intent.command,
         Command::User(UserCommand::CreateToken { .. }) | Command::Seat(SeatCommand::Checkout(_))
     );
-    if token && before.token.is_some() { KeyStatus::Unanswered } else { KeyStatus::Answered { seq: before.seq } }
+    if token && before.token.is_some() { KeyStatus::New } else { KeyStatus::Replied { seq: before.seq } }
 }
 
 /// The id of the token, session or queue entry that an earlier request with the same key got.
 pub(super) fn token_of_key(state: &State, intent: &Intent) -> Option<u64> {
-    answer_for_key(state, &intent.actor.user, &intent.key.as_ref()?.key)?.token
+    reply_for_key(state, &intent.actor.user, &intent.key.as_ref()?.key)?.token
 }
 
-fn answer_for_key(state: &State, user: &Name, key: &Name) -> Option<KeyAnswer> {
-    let (before, at) = state.answered.keys.get(user, key)?;
+fn reply_for_key(state: &State, user: &Name, key: &Name) -> Option<KeyReply> {
+    let (before, at) = state.replies.keys.get(user, key)?;
     (at.plus_ms(KEY_MEMORY_MS) >= state.now).then_some(before)
 }
 
@@ -82,20 +82,20 @@ pub(super) fn remember(state: &mut State, record: &Record) {
         return;
     }
     if record.kind.class() == Class::Audit {
-        state.answered.intents.insert(record.seq, state.now, record.intent);
+        state.replies.intents.insert(record.seq, state.now, record.intent);
     }
     let Some(key) = &record.key else { return };
     let token = match &record.outcome {
-        Outcome::Refused(refusal) if !answers_key(refusal) => return,
+        Outcome::Refused(refusal) if !is_final(refusal) => return,
         Outcome::Refused(_) | Outcome::Repeated { .. } | Outcome::Counted(_) => None,
         Outcome::Done(events) => events.iter().find_map(created_id),
     };
-    let answer = KeyAnswer { seq: record.seq, body: key.body, token };
-    state.answered.keys.insert((record.actor.user.clone(), key.key.clone()), answer, state.now);
+    let reply = KeyReply { seq: record.seq, body: key.body, token };
+    state.replies.keys.insert((record.actor.user.clone(), key.key.clone()), reply, state.now);
     if state.rules.has_account_limits() {
-        state.answered.keys.trim_user(&record.actor.user, MAX_KEYS_PER_ACCOUNT);
+        state.replies.keys.trim_user(&record.actor.user, MAX_KEYS_PER_ACCOUNT);
     }
-    debug_assert!(state.answered.keys.is_consistent(), "each key has one answer");
+    debug_assert!(state.replies.keys.is_consistent(), "each key has one answer");
 }
 
 /// The id of the token, session or queue entry that an event is about.
@@ -112,7 +112,7 @@ fn created_id(event: &Event) -> Option<u64> {
 
 /// Whether a refusal is remembered as the answer to its key. After the other refusals, which depend on the caller or
 /// the cluster, the same request may be sent again.
-fn answers_key(refusal: &Refusal) -> bool {
+fn is_final(refusal: &Refusal) -> bool {
     !matches!(
         refusal,
         Refusal::IdempotencyMismatch { .. }
@@ -128,27 +128,27 @@ fn answers_key(refusal: &Refusal) -> bool {
 /// a whole night.
 pub(super) fn trim(state: &mut State) {
     let now = state.now;
-    let (most_recent, most_keys) = if state.rules.has_account_limits() {
+    let (max_recent, max_keys) = if state.rules.has_account_limits() {
         (MAX_RECENT_INTENTS, MAX_KEYS)
     } else {
         (MAX_INTENTS_BEFORE_RULES_8, MAX_KEYS_PER_ACCOUNT)
     };
-    let intents = &mut state.answered.intents;
-    for _ in 0..FORGET_PER_RECORD {
+    let intents = &mut state.replies.intents;
+    for _ in 0..MAX_EVICTIONS_PER_RECORD {
         let Some(at) = intents.oldest() else { break };
-        let most = if at.plus_ms(RECENT_INTENT_MS) >= now { most_recent } else { MAX_INTENTS_BEFORE_RULES_8 };
-        if intents.len() <= most && at.plus_ms(INTENT_MEMORY_MS) >= now {
+        let max = if at.plus_ms(RECENT_INTENT_MS) >= now { max_recent } else { MAX_INTENTS_BEFORE_RULES_8 };
+        if intents.len() <= max && at.plus_ms(INTENT_MEMORY_MS) >= now {
             break;
         }
         intents.remove_oldest();
     }
-    let keys = &mut state.answered.keys;
-    for _ in 0..FORGET_PER_RECORD {
+    let keys = &mut state.replies.keys;
+    for _ in 0..MAX_EVICTIONS_PER_RECORD {
         let Some(at) = keys.oldest() else { break };
-        if keys.len() <= most_keys && at.plus_ms(KEY_MEMORY_MS) >= now {
+        if keys.len() <= max_keys && at.plus_ms(KEY_MEMORY_MS) >= now {
             break;
         }
         keys.remove_oldest();
     }
-    state.report_ids.forget_stale(now, FORGET_PER_RECORD);
+    state.report_ids.forget_stale(now, MAX_EVICTIONS_PER_RECORD);
 }

@@ -31,7 +31,7 @@ const SET_TIME_FORMAT: u8 = 2;
 /// The format number of the first batch after an outage, since rules 7. Its layout is that of [`SET_TIME_FORMAT`].
 const OUTAGE_FORMAT: u8 = 3;
 /// How much of a panic's message is recorded, in characters: enough to find the rule.
-const BROKEN_CHARS: usize = 200;
+const MAX_PANIC_CHARS: usize = 200;
 
 /// A record and its stored form.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -202,7 +202,7 @@ impl Ledger {
 
     fn decide_once<'a>(&self, stamp: &Stamp, intent: &'a Intent) -> Decided<'a> {
         if intent.command.kind().class() == Class::Audit
-            && let Some(seq) = deduplication::answered(&self.state, intent.id)
+            && let Some(seq) = deduplication::reply_seq(&self.state, intent.id)
         {
             return Outcome::Repeated { seq }.into();
         }
@@ -264,8 +264,8 @@ fn check_and_decide<'a>(state: &State, stamp: &Stamp, intent: &'a Intent) -> Dec
         return Outcome::Refused(refusal).into();
     }
     match deduplication::key_status(state, intent) {
-        KeyStatus::Unanswered => {}
-        KeyStatus::Answered { seq } => return Outcome::Repeated { seq }.into(),
+        KeyStatus::New => {}
+        KeyStatus::Replied { seq } => return Outcome::Repeated { seq }.into(),
         KeyStatus::OtherRequest { key } => return Outcome::Refused(Refusal::IdempotencyMismatch { key }).into(),
     }
     let allowed = right::check(state, intent).and_then(|()| fair_use::check_audit(state, intent));
@@ -316,7 +316,7 @@ fn message(panic: &(dyn Any + Send)) -> Name {
         (None, Some(text)) => text.as_str(),
         (None, None) => "a panic without words",
     };
-    text.chars().take(BROKEN_CHARS).collect::<String>().into()
+    text.chars().take(MAX_PANIC_CHARS).collect::<String>().into()
 }
 
 /// Encodes one batch: the stamp, and the intents as the nodes that accepted them encoded them.

@@ -10,7 +10,7 @@
 #![warn(clippy::wildcard_enum_match_arm)]
 
 pub mod account;
-pub mod answered;
+pub mod replies;
 pub mod checkpoint;
 pub mod cluster;
 pub mod command;

@@ -67,8 +67,8 @@ fn is_tidy(name: &str) -> bool {
 /// # Errors
 /// [`Refusal::BadName`] with `what`, the kind of text.
 pub fn check_text(what: &str, text: &str, most: usize) -> Result<(), Refusal> {
-    let fits = text.chars().count() <= most && !text.chars().any(|c| c.is_control() && c != '\n' && c != '\t');
-    if fits { Ok(()) } else { Err(Refusal::BadName { what: what.into(), name: shortened(text) }) }
+    let is_valid = text.chars().count() <= most && !text.chars().any(|c| c.is_control() && c != '\n' && c != '\t');
+    if is_valid { Ok(()) } else { Err(Refusal::BadName { what: what.into(), name: shortened(text) }) }
 }
 
 /// The first [`MAX_NAME_CHARS`] characters of a text.
@@ -81,8 +81,8 @@ pub(super) fn shortened(text: &str) -> Name {
 /// # Errors
 /// [`Refusal::OutOfRange`] with the limits.
 pub fn check_range(what: &str, asked: u64, least: u64, most: u64) -> Result<(), Refusal> {
-    let fits = (least..=most).contains(&asked);
-    if fits { Ok(()) } else { Err(Refusal::OutOfRange { what: what.into(), asked, least, most }) }
+    let is_valid = (least..=most).contains(&asked);
+    if is_valid { Ok(()) } else { Err(Refusal::OutOfRange { what: what.into(), asked, least, most }) }
 }
 
 /// The bytes of a hexadecimal text in any case; `None` unless it has exactly `N` bytes.

@@ -140,7 +140,7 @@ pub const MAX_POOLS: usize = 10_000;
 /// Most slaves that one pool names, because an edit carries all of them.
 pub const MAX_NAMED_SLAVES: usize = 10_000;
 /// Most slaves in all pools that one move takes slaves out of, because its record carries them.
-const MOVE_NAMES: usize = 10 * MAX_NAMED_SLAVES;
+const MAX_NAMES_PER_MOVE: usize = 10 * MAX_NAMED_SLAVES;
 /// Longest description, in characters.
 pub const MAX_DESCRIPTION_CHARS: usize = 1_000;
 
@@ -277,7 +277,7 @@ pub(super) fn move_slaves(state: &State, request: &MoveSlaves) -> Result<Vec<Eve
     }
     check_size(&members)?;
     let remaining: usize = sources.values().map(|members| members.named.len()).sum();
-    check_range("slaves that stay in the pools they leave", remaining as u64, 0, MOVE_NAMES as u64)?;
+    check_range("slaves that stay in the pools they leave", remaining as u64, 0, MAX_NAMES_PER_MOVE as u64)?;
     let joined = (members != target.members).then_some((&target.name, members));
     let edits = sources.into_iter().chain(joined).map(|(name, members)| {
         let Pool { quota, description, .. } = &state.pools.by_name[name];
@@ -390,10 +390,10 @@ pub(super) fn created(state: &mut State, fresh: &NewPool<'_>) {
         used: DayCounter::default(),
         created: state.now,
     };
-    let past = PoolHistory { name: pool.name.clone(), stack: pool.stack.clone(), over_days: Vec::new() };
+    let history = PoolHistory { name: pool.name.clone(), stack: pool.stack.clone(), over_days: Vec::new() };
     state.pools.next = fresh.uid + 1;
     state.pools.names.insert(fresh.uid, pool.name.clone());
-    state.pools.histories.insert(fresh.uid, past);
+    state.pools.histories.insert(fresh.uid, history);
     update_indexes(state, &pool.name, &pool.stack, &Members::default(), &pool.members);
     state.pools.by_name.insert(pool.name.clone(), pool);
 }

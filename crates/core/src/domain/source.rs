@@ -30,9 +30,9 @@ pub const MAX_METER_DAYS: u32 = 400;
 /// Longest name of a meter, and longest text of a license, in characters.
 pub const MAX_TEXT_CHARS: usize = 2 * MAX_NAME_CHARS;
 /// How many days a source's date can be from the cluster's: time zones span 26 hours.
-const ZONE_DAYS: u32 = 2;
+const MAX_ZONE_DAYS: u32 = 2;
 /// How many meters that a source no longer has keep their history.
-const FORMER_METERS: usize = 20;
+const MAX_FORMER_METERS: usize = 20;
 
 /// What can be done with a source. Only under rules 7 or newer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -211,7 +211,7 @@ fn check_reading(state: &State, reading: &Reading) -> Result<(), Refusal> {
     check_count("meters", reading.values.len(), MAX_ITEMS_PER_SOURCE)?;
     reading.values.iter().try_for_each(|(meter, _)| check_text("meter", meter, MAX_TEXT_CHARS))?;
     let away = reading.day.map_or(0, |day| day.0.abs_diff(state.calendar.today.0));
-    check_range("days between the source's date and the cluster's", away.into(), 0, ZONE_DAYS.into())
+    check_range("days between the source's date and the cluster's", away.into(), 0, MAX_ZONE_DAYS.into())
 }
 
 fn check_description(state: &State, name: &Name, description: &Description, most: usize) -> Result<(), Refusal> {
@@ -253,7 +253,7 @@ impl Source {
         let present: BTreeSet<&Name> = description.meters.iter().map(|meter| &meter.name).collect();
         let former = self.series.iter().filter(|(name, _)| !present.contains(name));
         let former: BTreeSet<(Moment, Name)> = former.map(|(name, series)| (series.at, name.clone())).collect();
-        for (_, name) in former.iter().rev().skip(FORMER_METERS) {
+        for (_, name) in former.iter().rev().skip(MAX_FORMER_METERS) {
             self.series.remove(name);
         }
     }
@@ -284,7 +284,7 @@ impl Source {
 
 /// After cluster time was set back: moments get their right dates, and values of days that have not come yet go.
 pub(super) fn time_back(state: &mut State, right: impl Fn(Moment) -> Moment) {
-    let last = Day(state.calendar.today.0 + ZONE_DAYS);
+    let last = Day(state.calendar.today.0 + MAX_ZONE_DAYS);
     for (name, mut shared) in state.sources.clone() {
         let source = Arc::make_mut(&mut shared);
         (source.tried, source.read) = (right(source.tried), source.read.map(&right));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::account::state::Accounts;
-use super::answered::Answered;
+use super::replies::Replies;
 use super::cluster::backup::Backups;
 use super::cluster::node::Nodes;
 use super::cluster::policy::{Choice, Policy};
@@ -85,7 +85,7 @@ pub struct State {
     /// Nodes, and tickets for new ones.
     pub nodes: Nodes,
     /// What was answered, so that it is not done twice.
-    pub answered: Answered,
+    pub replies: Replies,
 
     // The rest is stored in separate chunks of a checkpoint, so that checkpoints of the first release stay readable.
     /// Seats: types, sessions, queues.

@@ -21,7 +21,7 @@ pub const NEVER: Moment = Moment(u64::MAX);
 /// A day in milliseconds.
 const DAY_MS: u64 = 24 * 3_600_000;
 /// The last moment of the year 9999.
-const LAST_WRITTEN: Moment = Moment(253_402_300_799_999);
+const MAX_FORMATTED: Moment = Moment(253_402_300_799_999);
 
 impl Moment {
     /// This moment plus `ms` milliseconds; stops at [`NEVER`].
@@ -65,7 +65,7 @@ impl fmt::Display for Moment {
     /// Writes RFC 3339 in UTC with milliseconds, `2026-11-22T09:30:00.250Z`. Years have four digits: a moment after the
     /// year 9999, such as [`NEVER`], is written as the end of that year.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ms = self.0.min(LAST_WRITTEN.0);
+        let ms = self.0.min(MAX_FORMATTED.0);
         let (year, month, day) = date(ms / DAY_MS);
         let (hour, minute, second) = (ms / 3_600_000 % 24, ms / 60_000 % 60, ms / 1_000 % 60);
         let mut text = *b"0000-00-00T00:00:00.000Z";

@@ -88,13 +88,13 @@ fn active_group(state: &State) -> BTreeSet<&Name> {
 
 fn licenses(state: &State) -> Objects<'_, 1> {
     let all = state.licensing.licenses.iter();
-    all.map(|(id, license)| ((&*license.label, Some(id)), [Value::LicenseStatus(license.standing(state, state.now))]))
+    all.map(|(id, license)| ((&*license.label, Some(id)), [Value::LicenseStatus(license.status(state, state.now))]))
         .collect()
 }
 
 fn valid_licenses(state: &State) -> impl Iterator<Item = &License> {
     let all = state.licensing.licenses.values().map(AsRef::as_ref);
-    all.filter(|license: &&License| license.standing(state, state.now) == LicenseStatus::Valid)
+    all.filter(|license: &&License| license.status(state, state.now) == LicenseStatus::Valid)
 }
 
 fn stacks(state: &State) -> Objects<'_, 4> {
@@ -111,9 +111,9 @@ fn stacks(state: &State) -> Objects<'_, 4> {
 }
 
 fn seats(state: &State) -> Objects<'_, 4> {
-    let types = state.seats.types.values().map(|kind| {
-        let tally = state.seats.tally(&kind.name);
-        ((&*kind.name, None), [kind.count, kind.workers, tally.held, tally.waiting].map(Value::Number))
+    let types = state.seats.types.values().map(|seat_type| {
+        let tally = state.seats.tally(&seat_type.name);
+        ((&*seat_type.name, None), [seat_type.count, seat_type.workers, tally.held, tally.waiting].map(Value::Number))
     });
     types.collect()
 }

@@ -12,7 +12,7 @@ use crate::domain::state::State;
 use crate::domain::usage::{self, shards};
 
 /// Most features that are listed, because slaves choose their names.
-const FEATURES: usize = 100;
+const MAX_FEATURES: usize = 100;
 
 /// A limit that is exceeded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub fn exceeded(state: &State) -> impl Iterator<Item = Excess<'_>> {
 fn of_levels(state: &State) -> Vec<Excess<'_>> {
     let all = state.licensing.licenses.values().map(AsRef::as_ref);
     let valid: Vec<&License> =
-        all.filter(|license: &&License| license.standing(state, state.now) == LicenseStatus::Valid).collect();
+        all.filter(|license: &&License| license.status(state, state.now) == LicenseStatus::Valid).collect();
     let terms = || valid.iter().flat_map(|license| &license.terms);
     let lists_features = terms().any(|term| matches!(term, Term::Features(_)));
     if !lists_features && !terms().any(|term| matches!(term, Term::Level(_))) {
@@ -57,19 +57,19 @@ fn of_levels(state: &State) -> Vec<Excess<'_>> {
         let feature = feature_of(level).filter(|feature| lists_features && !licensed.contains(feature))?;
         excess(Allowance::Feature(feature), *used, Some(0))
     });
-    levels.chain(features.take(FEATURES)).collect()
+    levels.chain(features.take(MAX_FEATURES)).collect()
 }
 
 fn of_seats(state: &State) -> impl Iterator<Item = Excess<'_>> {
-    let types = state.seats.types.iter().flat_map(|(name, kind)| {
+    let types = state.seats.types.iter().flat_map(|(name, seat_type)| {
         let (tally, limits) = (state.seats.tally(name), state.jobs.limits.get(name));
         let [users, holds] =
             [&state.seats.user_counts, &state.jobs.holds].map(|counts| counts.get(name).copied().unwrap_or(0));
-        let threshold = Some(kind.audit_threshold_bytes).filter(|bytes| kind.audited && *bytes > 0);
+        let threshold = Some(seat_type.audit_threshold_bytes).filter(|bytes| seat_type.audited && *bytes > 0);
         [
-            excess(Allowance::Seats(name), tally.held, Some(kind.count)),
+            excess(Allowance::Seats(name), tally.held, Some(seat_type.count)),
             // A fixed share is at least one worker, even if there are fewer workers than seats.
-            excess(Allowance::Workers(name), tally.workers, Some(kind.workers).filter(|_| kind.can_choose_workers)),
+            excess(Allowance::Workers(name), tally.workers, Some(seat_type.workers).filter(|_| seat_type.can_choose_workers)),
             excess(Allowance::Users(name), users, limits.and_then(|limits| limits.users)),
             excess(Allowance::Holds(name), holds, limits.and_then(|limits| limits.holds)),
             excess(Allowance::Audited(name), audited(state, name), threshold),

@@ -11,7 +11,7 @@ use crate::domain::state::State;
 use crate::domain::time::{Moment, NEVER};
 
 /// Most features that are named of one license.
-const FEATURES: usize = 5;
+const MAX_FEATURES: usize = 5;
 
 /// Something that there is less of after an expiry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -79,7 +79,7 @@ impl<'a> Coverage<'a> {
             losses.partition(|loss| matches!(loss.of, Allowance::Feature(_)));
         // The features of a stack that has nothing left go without saying.
         if !losses.iter().any(|loss| matches!(loss.of, Allowance::Quota(_)) && loss.after == 0) {
-            losses.extend(features.into_iter().take(FEATURES));
+            losses.extend(features.into_iter().take(MAX_FEATURES));
         }
         losses
     }

@@ -181,8 +181,8 @@ fn seats(state: &State) -> impl Iterator<Item = Item<'_>> {
         let peak = &mut peaks.entry(name).or_default()[usize::from(*day > today.back(WEEK))];
         *peak = Some(statistics.peak_held).max(*peak);
     }
-    state.seats.types.values().filter(|kind| kind.count > 0).filter_map(move |kind| {
-        let (name, count, tally) = (&kind.name, kind.count, state.seats.tally(&kind.name));
+    state.seats.types.values().filter(|seat_type| seat_type.count > 0).filter_map(move |seat_type| {
+        let (name, count, tally) = (&seat_type.name, seat_type.count, state.seats.tally(&seat_type.name));
         if tally.held >= count {
             return Some(Item { at: state.now, name, basis: Basis::NoSeats { count, waiting: tally.waiting } });
         }
@@ -199,7 +199,7 @@ fn licenses(state: &State) -> impl Iterator<Item = Item<'_>> {
         .licensing
         .licenses
         .values()
-        .filter(|license| license.standing(state, state.now) != LicenseStatus::Expired);
+        .filter(|license| license.status(state, state.now) != LicenseStatus::Expired);
     let ending = coming.filter(move |license| !coverage.losses(license).is_empty());
     ending.map(|license| Item { at: license.expires, name: &license.label, basis: Basis::License(&license.id) })
 }

@@ -218,7 +218,7 @@ impl<'a> Cause<'a> {
     /// Its pool, slave and stack; empty where it has none.
     fn names(&self) -> [&'a str; 3] {
         match *self {
-            Cause::Warned(past, _) => [&past.name, "", &past.stack],
+            Cause::Warned(history, _) => [&history.name, "", &history.stack],
             Cause::PoolOver { pool, .. } | Cause::Warnings { pool, .. } | Cause::Violating { pool, .. } => {
                 [&pool.name, "", &pool.stack]
             }
@@ -258,9 +258,9 @@ impl<'a> Cause<'a> {
     fn view(self, state: &State) -> MessageView {
         let start = state.calendar.starts[0];
         let (created, description) = match self {
-            Cause::Warned(past, day) => (
+            Cause::Warned(history, day) => (
                 end_of(state, day),
-                format!("pool {} was over its quota on {day}: its slaves have a warning", past.name),
+                format!("pool {} was over its quota on {day}: its slaves have a warning", history.name),
             ),
             Cause::PoolOver { quota, .. } => {
                 (start, format!("This pool has exceeded its configured poolsize={quota} bytes"))
@@ -336,9 +336,9 @@ fn end_of(state: &State, day: Day) -> Moment {
 /// Warnings that were recorded when days were closed.
 fn closed_days(state: &State) -> impl Iterator<Item = Cause<'_>> {
     let since = state.calendar.today.back(MESSAGE_DAYS);
-    state.pools.histories.values().flat_map(move |past| {
-        let days = warning::counting_days(state, past).iter().filter(move |day| **day >= since);
-        days.map(move |day| Cause::Warned(past, *day))
+    state.pools.histories.values().flat_map(move |history| {
+        let days = warning::counting_days(state, history).iter().filter(move |day| **day >= since);
+        days.map(move |day| Cause::Warned(history, *day))
     })
 }
 

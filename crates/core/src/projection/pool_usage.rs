@@ -19,13 +19,13 @@ use crate::domain::time::Day;
 /// How many closed days are kept.
 pub const MAX_CLOSED_DAYS: usize = 35;
 /// Most sourcetypes of all pools on the open day. One pool has at most [`MAX_NAMES_PER_DAY`].
-const OPEN_NAMES: usize = 20_000;
+const MAX_OPEN_NAMES: usize = 20_000;
 /// Most sourcetypes, and most slaves, that a closed day keeps of one pool.
-const PER_POOL: usize = 100;
+const MAX_NAMES_PER_POOL: usize = 100;
 /// The same of all pools. With many pools, each has fewer.
-const PER_DAY: usize = 20_000;
+const MAX_NAMES_OF_ALL_POOLS: usize = 20_000;
 /// Most known slaves among which the largest are looked for: that holds up the end of a day.
-const SEARCHED: usize = 250_000;
+const MAX_SEARCHED_SLAVES: usize = 250_000;
 
 /// Bytes by pool and name.
 type Bytes = Map<(PoolUid, Name), u64>;
@@ -75,7 +75,7 @@ impl Largest {
         let key = (pool, Name::from(name));
         if let Some(sum) = self.bytes.get_mut(&key) {
             *sum = sum.saturating_add(bytes);
-        } else if is_short(name) && self.bytes.len() < PER_DAY && of_pool(&self.bytes, pool).count() < self.room {
+        } else if is_short(name) && self.bytes.len() < MAX_NAMES_OF_ALL_POOLS && of_pool(&self.bytes, pool).count() < self.room {
             self.bytes.insert(key, bytes);
         }
     }
@@ -103,7 +103,7 @@ impl PoolUsage {
         let key = (pool, sourcetype.clone());
         if let Some(sum) = self.open.get_mut(&key) {
             *sum = sum.saturating_add(bytes);
-        } else if self.open.len() < OPEN_NAMES && is_short(sourcetype) {
+        } else if self.open.len() < MAX_OPEN_NAMES && is_short(sourcetype) {
             let count = self.counts.entry(pool).or_default();
             if *count < MAX_NAMES_PER_DAY {
                 *count += 1;
@@ -139,7 +139,7 @@ impl PoolUsage {
     }
 
     fn close(&mut self, day: Day, state: &State) {
-        let room = (PER_DAY / state.pools.by_name.len().max(1)).min(PER_POOL);
+        let room = (MAX_NAMES_OF_ALL_POOLS / state.pools.by_name.len().max(1)).min(MAX_NAMES_PER_POOL);
         let open = std::mem::take(&mut self.open);
         self.counts.clear();
         let sourcetypes = Largest::of(open.iter().map(|((pool, name), bytes)| (*pool, name, *bytes)), room);
@@ -150,7 +150,7 @@ impl PoolUsage {
                 .filter(|(_, bytes)| *bytes > 0)
                 .filter_map(|(pool, bytes)| Some(((*pool)?, &slave.id, *bytes)))
         });
-        let slaves = if state.slaves.len() <= SEARCHED { Largest::of(slaves, room) } else { Largest::default() };
+        let slaves = if state.slaves.len() <= MAX_SEARCHED_SLAVES { Largest::of(slaves, room) } else { Largest::default() };
         self.closed.insert(day, Closed { sourcetypes, slaves });
         // Days that an outage skipped take late reports, too.
         for (skipped, ..) in state.calendar.late_days().filter(|(late, ..)| *late > day) {

@@ -43,23 +43,23 @@ pub enum SeatView<'a> {
 
 /// All types, by name: in this order, a checkout without a name looks for a free seat.
 pub fn types(state: &State) -> impl Iterator<Item = TypeView<'_>> {
-    state.seats.types.values().map(move |kind| view(state, kind))
+    state.seats.types.values().map(move |seat_type| view(state, seat_type))
 }
 
 /// One type.
 #[must_use]
 pub fn of_type<'a>(state: &'a State, seat_type: &str) -> Option<TypeView<'a>> {
-    state.seats.types.get(seat_type).map(|kind| view(state, kind))
+    state.seats.types.get(seat_type).map(|seat_type| view(state, seat_type))
 }
 
-fn view<'a>(state: &'a State, kind: &'a SeatType) -> TypeView<'a> {
-    let tally = state.seats.tally(&kind.name);
+fn view<'a>(state: &'a State, seat_type: &'a SeatType) -> TypeView<'a> {
+    let tally = state.seats.tally(&seat_type.name);
     TypeView {
-        kind,
+        kind: seat_type,
         tally,
-        free: kind.count.saturating_sub(tally.held),
-        free_workers: kind.workers.saturating_sub(tally.workers),
-        estimate_ms: queue::estimate_ms(&state.seats, &kind.name, tally.waiting + 1),
+        free: seat_type.count.saturating_sub(tally.held),
+        free_workers: seat_type.workers.saturating_sub(tally.workers),
+        estimate_ms: queue::estimate_ms(&state.seats, &seat_type.name, tally.waiting + 1),
     }
 }
 

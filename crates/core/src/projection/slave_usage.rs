@@ -12,7 +12,7 @@ use crate::domain::usage::day::first_kept;
 /// Most slaves of which a closed day is kept: copying them takes a few milliseconds.
 pub const MAX_SLAVES_PER_DAY: usize = 10_000;
 /// Most known slaves among which those are looked for, for the same reason. Slaves that are gone stay known.
-const SEARCHED: usize = 100_000;
+const MAX_SEARCHED_SLAVES: usize = 100_000;
 
 /// Bytes by day and slave. Days of more than [`MAX_SLAVES_PER_DAY`] slaves are left out.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,7 +21,7 @@ pub struct SlaveDays(Map<Day, Map<SlaveId, u64>>);
 impl SlaveDays {
     /// Copies a day that closed, from the slaves as they were then. Keeps at most so many days.
     pub fn close(&mut self, day: Day, state: &State, most: usize) {
-        if state.slaves.len() <= if state.rules.ignores_idle_slaves() { SEARCHED } else { MAX_SLAVES_PER_DAY } {
+        if state.slaves.len() <= if state.rules.ignores_idle_slaves() { MAX_SEARCHED_SLAVES } else { MAX_SLAVES_PER_DAY } {
             let active = state.slaves.values().filter(|slave| slave.used.on(day) > 0).take(MAX_SLAVES_PER_DAY + 1);
             let used: Map<SlaveId, u64> = active.map(|slave| (slave.id.clone(), slave.used.on(day))).collect();
             if (1..=MAX_SLAVES_PER_DAY).contains(&used.len()) {

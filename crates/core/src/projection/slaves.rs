@@ -168,7 +168,7 @@ fn used_by_pool(state: &State, slave: &Slave) -> InlineVec<(Name, u64)> {
         return InlineVec::new();
     }
     let name = |uid: &Option<PoolUid>| {
-        uid.and_then(|uid| state.pools.histories.get(&uid)).map(|past| past.name.clone()).unwrap_or_default()
+        uid.and_then(|uid| state.pools.histories.get(&uid)).map(|history| history.name.clone()).unwrap_or_default()
     };
     let mut used: InlineVec<_> = slave.by_pool.iter().map(|(uid, bytes)| (name(uid), *bytes)).collect();
     used.sort_unstable();

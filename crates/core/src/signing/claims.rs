@@ -11,7 +11,7 @@ use crate::domain::time::Moment;
 /// Most names in one list of a license (features, sourcetypes).
 pub const MAX_LIST_NAMES: usize = 1_000;
 /// Longest label, owner, feature or the like, in characters: as much as a cluster accepts.
-const LINE_CHARS: usize = 2 * MAX_NAME_CHARS;
+const MAX_LINE_CHARS: usize = 2 * MAX_NAME_CHARS;
 
 /// The start of a license that does not state one: the beginning of the current minute. A cluster whose clock is
 /// slightly behind the issuer's then accepts the license at once.
@@ -150,7 +150,7 @@ impl Fields {
     /// # Errors
     /// When it is blank, too long, or has control characters.
     pub fn line(&mut self, field: &'static str) -> Result<Option<Name>, LicenseError> {
-        self.text(field)?.map(|text| line(field, text, LINE_CHARS)).transpose()
+        self.text(field)?.map(|text| line(field, text, MAX_LINE_CHARS)).transpose()
     }
 
     /// A list of features, sourcetypes or the like, each one line of text.
@@ -171,7 +171,7 @@ impl Fields {
             let Value::String(text) = item else {
                 return Err(bad(field, format!("a list of strings is needed, and it holds {}", kind(&item))));
             };
-            let name = line(field, text, LINE_CHARS)?;
+            let name = line(field, text, MAX_LINE_CHARS)?;
             if names.insert(name.clone()).is_some() {
                 return Err(bad(field, format!("`{name}` occurs twice")));
             }

@@ -17,7 +17,7 @@ use crate::domain::time::{Moment, NEVER};
 /// The format's name. Every license begins with it.
 pub(super) const NAME: &str = "nuix";
 /// Longest description, in characters.
-const DESCRIPTION_CHARS: usize = 200;
+const MAX_DESCRIPTION_CHARS: usize = 200;
 
 /// The license that the signed claims describe.
 pub(super) fn license(envelope: &Envelope, key: &Name) -> Result<License, LicenseError> {
@@ -36,7 +36,7 @@ pub(super) fn license(envelope: &Envelope, key: &Name) -> Result<License, Licens
         format: Format::Nuix,
         key: Some(key.clone()),
         text: envelope.text.clone(),
-        label: claims.grant.description.chars().take(DESCRIPTION_CHARS).collect::<String>().into(),
+        label: claims.grant.description.chars().take(MAX_DESCRIPTION_CHARS).collect::<String>().into(),
         owner: Name::default(),
         kind: seat_type,
         issue: claims.id,
@@ -82,8 +82,8 @@ impl Claims {
         };
         let seat_type = fields.name("shortname")?.ok_or_else(|| missing("shortname"))?;
         let description = fields.text("description")?.unwrap_or_default();
-        if description.chars().count() > DESCRIPTION_CHARS || description.chars().any(char::is_control) {
-            return Err(bad("description", format!("at most {DESCRIPTION_CHARS} characters, no control characters")));
+        if description.chars().count() > MAX_DESCRIPTION_CHARS || description.chars().any(char::is_control) {
+            return Err(bad("description", format!("at most {MAX_DESCRIPTION_CHARS} characters, no control characters")));
         }
         let grant = SeatGrant {
             seat_type,

@@ -11,7 +11,7 @@ use crate::domain::name::{Hash, from_hex, hex};
 use crate::domain::time::NEVER;
 
 /// The longest grace and the longest borrow: a leap year.
-const LONGEST_SPAN_MS: u64 = 366 * 86_400_000;
+const MAX_SPAN_MS: u64 = 366 * 86_400_000;
 
 /// Reads them; `None` for a license that is bound to no site.
 pub(super) fn parse(fields: &mut Fields) -> Result<Option<ProgramTerms>, LicenseError> {
@@ -48,7 +48,7 @@ fn span(fields: &mut Fields, claim: &'static str) -> Result<u64, LicenseError> {
     let is_zero = text.strip_prefix('0').is_some_and(|unit| unit.chars().all(|letter| letter.is_ascii_alphabetic()));
     let ms = if is_zero { Ok(0) } else { duration::parse(&text).map(duration::millis) };
     match ms.map_err(|error| bad(claim, error.to_string()))? {
-        ms if ms <= LONGEST_SPAN_MS && ms.is_multiple_of(1_000) => Ok(ms),
+        ms if ms <= MAX_SPAN_MS && ms.is_multiple_of(1_000) => Ok(ms),
         _ => Err(bad(claim, "whole seconds are needed, and at most 366 days")),
     }
 }

@@ -125,13 +125,13 @@ fn elements(text: &str) -> impl Iterator<Item = String> {
 }
 
 /// Most texts that begin like the JSON of a license and are none: each may be read to its end.
-const NO_OBJECTS: usize = 8;
+const MAX_FALSE_STARTS: usize = 8;
 
 /// The JSON objects that begin with a license.
 fn objects(mut text: &str) -> impl Iterator<Item = Value> {
-    let mut none = 0;
+    let mut false_starts = 0;
     std::iter::from_fn(move || {
-        while none < NO_OBJECTS {
+        while false_starts < MAX_FALSE_STARTS {
             text = &text[text.find('{')?..];
             if text[1..].trim_start().starts_with("\"license") {
                 let mut values = serde_json::Deserializer::from_str(text).into_iter();
@@ -139,7 +139,7 @@ fn objects(mut text: &str) -> impl Iterator<Item = Value> {
                     text = &text[values.byte_offset()..];
                     return Some(value);
                 }
-                none += 1;
+                false_starts += 1;
             }
             text = &text[1..];
         }

@@ -77,10 +77,10 @@ fn checkout() -> Command {
     }))
 }
 
-fn standing(world: &World) -> LicenseStatus {
+fn status(world: &World) -> LicenseStatus {
     let state = &world.ledger.state;
     let month = state.licensing.licenses.values().find(|license| *license.label == *"month").expect("it is installed");
-    month.standing(state, state.now)
+    month.status(state, state.now)
 }
 
 fn quota(world: &World) -> u64 {
@@ -182,7 +182,7 @@ fn an_answered_request_is_not_done_again() {
     assert!(matches!(world.run_keyed(admin.clone(), key(), command()), Outcome::Repeated { .. }));
     world.now += 2 * DAY_MS;
     assert!(matches!(world.run_keyed(admin, key(), command()), Outcome::Done(_)), "it is forgotten after a day");
-    let oldest = world.ledger.state.answered.intents.by_seq().values().map(|(at, _)| *at).max();
+    let oldest = world.ledger.state.replies.intents.by_seq().values().map(|(at, _)| *at).max();
     assert!(oldest <= Some(Moment(world.now)), "nothing is remembered until years from now");
 }
 

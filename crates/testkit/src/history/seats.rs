@@ -14,11 +14,11 @@ use crate::history::{Step, USERS, Who};
 use crate::world::DAY_MS;
 
 /// Seat types that histories know; no license names the last one.
-const PRODUCTS: [&str; 3] = ["review", "studio", "nothing"];
+const SEAT_TYPES: [&str; 3] = ["review", "studio", "nothing"];
 const ADDRESSES: [&str; 2] = ["::1", "10.0.0.7"];
 
 fn seat_type() -> impl Strategy<Value = Name> {
-    prop::sample::select(&PRODUCTS).prop_map(Name::from)
+    prop::sample::select(&SEAT_TYPES).prop_map(Name::from)
 }
 
 fn principal() -> impl Strategy<Value = Principal> {

@@ -122,7 +122,7 @@ fn stacks(state: &State) {
     }
     let mut sums: BTreeMap<&Name, Vec<u64>> = BTreeMap::new();
     for license in
-        state.licensing.licenses.values().filter(|license| license.standing(state, state.now) == LicenseStatus::Valid)
+        state.licensing.licenses.values().filter(|license| license.status(state, state.now) == LicenseStatus::Valid)
     {
         assert!(
             license.key.as_ref().is_none_or(|key| state.licensing.keys[key].distrusted.is_none()),
@@ -151,7 +151,7 @@ fn indexes(state: &State) {
     state.accounts.tokens.by_id().values().for_each(|token| rebuilt.insert(token.clone()));
     assert_eq!(rebuilt, state.accounts.tokens, "tokens are found by hash, owner and deadline, and are counted");
     assert!(state.accounts.tokens.is_consistent() && state.accounts.locks.is_consistent());
-    assert!(state.answered.intents.is_consistent() && state.answered.keys.is_consistent());
+    assert!(state.replies.intents.is_consistent() && state.replies.keys.is_consistent());
     assert!(state.report_ids.is_consistent() && state.placements.histories.is_consistent());
     assert!(
         state.accounts.tokens.by_id().values().all(|token| state.accounts.users.contains_key(&token.user)),

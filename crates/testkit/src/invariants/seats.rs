@@ -25,14 +25,14 @@ pub(crate) fn check(state: &State) {
 fn types(state: &State) {
     let mut sums: BTreeMap<&Name, (u64, u64)> = BTreeMap::new();
     for license in state.licensing.licenses.values() {
-        let counts = u64::from(license.standing(state, state.now) == LicenseStatus::Valid);
+        let counts = u64::from(license.status(state, state.now) == LicenseStatus::Valid);
         for grant in license.seat_grants() {
             let sum = sums.entry(&grant.seat_type).or_default();
             *sum = (sum.0 + counts * grant.count, sum.1 + counts * grant.workers);
         }
     }
-    for kind in state.seats.types.values() {
-        assert_eq!((kind.count, kind.workers), sums.remove(&kind.name).unwrap_or_default(), "seats of {}", kind.name);
+    for seat_type in state.seats.types.values() {
+        assert_eq!((seat_type.count, seat_type.workers), sums.remove(&seat_type.name).unwrap_or_default(), "seats of {}", seat_type.name);
     }
     assert!(sums.is_empty(), "every license has its type: {sums:?}");
 }

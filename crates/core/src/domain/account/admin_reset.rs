@@ -9,7 +9,7 @@ use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
 
 /// Most requests that a cluster carries out. It remembers each forever, and each takes a restart and the operator's key.
-const ADMIN_RESETS: usize = 10_000;
+const MAX_ADMIN_RESETS: usize = 10_000;
 
 /// Gives the account a new password and all rights, and ends its tokens: nobody else gets in with what was left of it.
 /// No limit on the number of accounts or roles applies, because nobody could make room.
@@ -20,8 +20,8 @@ pub(super) fn reset(state: &State, request: &Hash, name: &Name, password: &Name)
     if state.accounts.admin_resets.contains(request) {
         return Err(Refusal::AdminResetUsed);
     }
-    if state.accounts.admin_resets.len() >= ADMIN_RESETS {
-        return Err(Refusal::TooMany { what: "resets of administrators".into(), limit: ADMIN_RESETS as u64 });
+    if state.accounts.admin_resets.len() >= MAX_ADMIN_RESETS {
+        return Err(Refusal::TooMany { what: "resets of administrators".into(), limit: MAX_ADMIN_RESETS as u64 });
     }
     let before = state.accounts.users.get(name);
     let roles = before.map_or_else(Set::new, |before| before.roles.clone()).update(ADMIN_ROLE.into());

@@ -20,11 +20,11 @@ use crate::domain::time::Moment;
 /// Most seats of one license. The sum over a thousand licenses still stays far below 64 bits.
 pub const MAX_ACCOUNT_SEATS: u64 = 1 << 40;
 /// Longest notice, in characters: a few lines on a login page.
-const NOTICE_CHARS: usize = 2_000;
+const MAX_NOTICE_CHARS: usize = 2_000;
 /// Most features, and most handlers, of one license.
-const SWITCHES: usize = 1_000;
+const MAX_SWITCHES: usize = 1_000;
 /// Most licenses for accounts that are kept, including removed ones: their numbers are never used again.
-const ACCOUNT_LICENSES: usize = 100_000;
+const MAX_ACCOUNT_LICENSES: usize = 100_000;
 
 /// What a license grants to accounts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -113,18 +113,18 @@ pub(in crate::domain) fn check(state: &State, license: &License, grant: &Account
     check_range("seats", grant.seats, 0, MAX_ACCOUNT_SEATS)?;
     check_range("soft seats", grant.soft_seats, 0, MAX_ACCOUNT_SEATS)?;
     for switches in [&grant.features, &grant.handlers] {
-        check_range("features or handlers", switches.len() as u64, 0, SWITCHES as u64)?;
+        check_range("features or handlers", switches.len() as u64, 0, MAX_SWITCHES as u64)?;
         switches.keys().try_for_each(|name| check_text("feature or handler", name, MAX_NAME_CHARS))?;
     }
-    check_text("notice", &grant.notice, NOTICE_CHARS)?;
-    check_text("notice", &grant.notice_on_expire, NOTICE_CHARS)?;
+    check_text("notice", &grant.notice, MAX_NOTICE_CHARS)?;
+    check_text("notice", &grant.notice_on_expire, MAX_NOTICE_CHARS)?;
     match state.accounts.licenses.get(license.id) {
         Some(before) if before.removed && before.hard_delete => {
             Err(Refusal::LicenseRemovedForGood { license: license.id })
         }
-        None if state.accounts.licenses.by_id().len() >= ACCOUNT_LICENSES => Err(Refusal::TooMany {
+        None if state.accounts.licenses.by_id().len() >= MAX_ACCOUNT_LICENSES => Err(Refusal::TooMany {
             what: "licenses for accounts, removed ones too".into(),
-            limit: ACCOUNT_LICENSES as u64,
+            limit: MAX_ACCOUNT_LICENSES as u64,
         }),
         Some(_) | None => Ok(()),
     }
@@ -146,7 +146,7 @@ pub fn seats(state: &State) -> Option<Seats> {
         return None;
     }
     let valid =
-        || installed(state).filter(|(_, license, _)| license.standing(state, state.now) == LicenseStatus::Valid);
+        || installed(state).filter(|(_, license, _)| license.status(state, state.now) == LicenseStatus::Valid);
     Some(Seats {
         hard: sum_now(state, valid().map(|(_, license, grant)| license.grant(grant.seats))),
         total: sum_now(state, valid().map(|(_, license, grant)| license.grant(grant.seats + grant.soft_seats))),
@@ -204,7 +204,7 @@ pub fn is_shut_out(state: &State, name: &str, user: &User) -> bool {
     }
     let mut ended = false;
     for (_, license, grant) in installed(state) {
-        match license.standing(state, state.now) {
+        match license.status(state, state.now) {
             LicenseStatus::Valid => return false,
             LicenseStatus::Expired => ended |= grant.hard_expiration,
             LicenseStatus::NotYetValid | LicenseStatus::Untrusted => {}
@@ -216,7 +216,7 @@ pub fn is_shut_out(state: &State, name: &str, user: &User) -> bool {
 /// The notices that are shown after a login.
 #[must_use]
 pub fn notices(state: &State) -> Vec<Name> {
-    let texts = installed(state).map(|(_, license, grant)| match license.standing(state, state.now) {
+    let texts = installed(state).map(|(_, license, grant)| match license.status(state, state.now) {
         LicenseStatus::Valid => grant.notice.clone(),
         LicenseStatus::Expired => grant.notice_on_expire.clone(),
         LicenseStatus::NotYetValid | LicenseStatus::Untrusted => Name::default(),

@@ -41,13 +41,13 @@ pub const MAX_TOKENS: usize = 1_000_000;
 /// Most tokens of one user. A further login ends the oldest one. Deleting a user ends all of them at once.
 pub const MAX_TOKENS_PER_USER: usize = 1_000;
 /// Longest life of a token: a year, as long as a machine's credential should last.
-const TOKEN_MS: u64 = 366 * 24 * 3_600_000;
+const MAX_TOKEN_MS: u64 = 366 * 24 * 3_600_000;
 /// Most lock-outs: an attacker with many addresses must not fill the memory.
 pub const MAX_LOCKOUTS: usize = 100_000;
 /// Longest lock-out.
-const LOCK_MS: u64 = 24 * 3_600_000;
+const MAX_LOCKOUT_MS: u64 = 24 * 3_600_000;
 /// Longest password hash in PHC form.
-const PHC_CHARS: usize = 512;
+const MAX_PHC_CHARS: usize = 512;
 
 pub(super) fn decide(state: &State, intent: &Intent, command: &UserCommand) -> Result<Vec<Event>, Refusal> {
     let events = decide_command(state, intent, command)?;
@@ -122,8 +122,8 @@ fn find_user<'a>(state: &'a State, name: &Name) -> Result<&'a User, Refusal> {
 }
 
 pub(super) fn check_password(password: &Name) -> Result<(), Refusal> {
-    let fits = !password.is_empty() && password.len() <= PHC_CHARS;
-    if fits { Ok(()) } else { Err(Refusal::BadName { what: "password hash".into(), name: Name::default() }) }
+    let is_valid = !password.is_empty() && password.len() <= MAX_PHC_CHARS;
+    if is_valid { Ok(()) } else { Err(Refusal::BadName { what: "password hash".into(), name: Name::default() }) }
 }
 
 /// Refuses roles that do not exist, and roles with rights that the actor does not have.
@@ -328,7 +328,7 @@ fn create_token(state: &State, intent: &Intent, request: &TokenRequest<'_>) -> R
         check_not_above(state, intent, request.user, user)?;
     }
     check_text("label", request.label, MAX_NAME_CHARS)?;
-    check_range("ttl_ms", request.ttl_ms, 1_000, TOKEN_MS)?;
+    check_range("ttl_ms", request.ttl_ms, 1_000, MAX_TOKEN_MS)?;
     if state.accounts.tokens.with_hash(&request.hash).is_some() {
         return Err(Refusal::BadName { what: "token hash".into(), name: Name::default() });
     }
@@ -375,16 +375,16 @@ fn revoke_token(state: &State, id: u64) -> Result<Vec<Event>, Refusal> {
 fn lock_out(state: &State, user: &Name, address: &Name, for_ms: u64) -> Result<Vec<Event>, Refusal> {
     check_text("user", user, MAX_NAME_CHARS)?;
     check_text("address", address, MAX_NAME_CHARS)?;
-    check_range("for_ms", for_ms, 1, LOCK_MS)?;
+    check_range("for_ms", for_ms, 1, MAX_LOCKOUT_MS)?;
     let known = state.accounts.locks.get(user, address).is_some();
     // Anybody can make up names: they must leave room for the lock-outs that protect accounts.
-    let most = if state.rules.has_account_limits() && !state.accounts.users.contains_key(user) {
+    let max = if state.rules.has_account_limits() && !state.accounts.users.contains_key(user) {
         MAX_LOCKOUTS / 2
     } else {
         MAX_LOCKOUTS
     };
-    if !known && state.accounts.locks.len() >= most {
-        return Err(Refusal::TooMany { what: "lock-outs".into(), limit: most as u64 });
+    if !known && state.accounts.locks.len() >= max {
+        return Err(Refusal::TooMany { what: "lock-outs".into(), limit: max as u64 });
     }
     Ok(vec![Event::LockedOut { user: user.clone(), address: address.clone(), until: state.now.plus_ms(for_ms) }])
 }

@@ -19,7 +19,7 @@ pub const MAX_USER_GROUPS: usize = 1_000;
 /// Most members of a group: each is visited when the group is deleted.
 pub const MAX_GROUP_MEMBERS: usize = 5_000;
 /// Most groups that one user is in: every check of the user's rights reads all of them.
-const GROUPS_PER_USER: usize = 100;
+const MAX_GROUPS_PER_USER: usize = 100;
 /// Most members that one command adds or removes: the rights of each are compared with the actor's.
 pub const MAX_MEMBER_CHANGES: usize = 1_000;
 // A membership change visits every member and every user who may manage users, so both numbers have to be limited.
@@ -186,7 +186,7 @@ fn change_members(state: &State, intent: &Intent, name: &Name, change: MemberCha
     }
     for user in &joined {
         let groups = state.accounts.user_groups.of_user(user).count();
-        check_range("groups of a user", groups as u64 + 1, 0, GROUPS_PER_USER as u64)?;
+        check_range("groups of a user", groups as u64 + 1, 0, MAX_GROUPS_PER_USER as u64)?;
     }
     let any = !joined.is_empty() || !left.is_empty();
     Ok(any.then(|| Event::UserGroupMembers { name: name.clone(), joined, left }))

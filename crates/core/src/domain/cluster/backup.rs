@@ -12,17 +12,17 @@ use crate::domain::state::State;
 use crate::domain::time::Moment;
 
 /// The shortest interval between two scheduled backups, in milliseconds.
-const LEAST_MS: u64 = 60_000;
+const MIN_INTERVAL_MS: u64 = 60_000;
 /// The longest one: a month.
-const MOST_MS: u64 = 31 * 24 * 3_600_000;
+const MAX_INTERVAL_MS: u64 = 31 * 24 * 3_600_000;
 /// How many backups a node may keep.
-const MOST_KEPT: u64 = 10_000;
+const MAX_KEEP: u64 = 10_000;
 /// How many good scheduled backups the cluster remembers, at most.
-const REMEMBERED: u32 = 64;
+const MAX_REMEMBERED: u32 = 64;
 /// How many backups a node keeps by default.
-const KEPT: u32 = 14;
+const DEFAULT_KEEP: u32 = 14;
 /// The longest error that is recorded, in characters.
-const ERROR_CHARS: usize = 300;
+const MAX_ERROR_CHARS: usize = 300;
 /// A backup that was begun longer ago than this has failed without a word: its node went down.
 pub const MAX_BACKUP_MS: u64 = 6 * 3_600_000;
 
@@ -49,7 +49,7 @@ impl Default for Backups {
     fn default() -> Backups {
         Backups {
             every_ms: 0,
-            keep: KEPT,
+            keep: DEFAULT_KEEP,
             running: None,
             last: None,
             last_scheduled: None,
@@ -64,7 +64,7 @@ impl Backups {
     /// than are kept.
     #[must_use]
     pub fn covered(&self) -> Option<u64> {
-        let full = self.kept.len() >= self.keep.min(REMEMBERED) as usize;
+        let full = self.kept.len() >= self.keep.min(MAX_REMEMBERED) as usize;
         self.kept.first().filter(|_| full).map(|(seq, _)| *seq)
     }
 
@@ -156,7 +156,7 @@ pub(in crate::domain) fn decide(state: &State, command: &BackupCommand) -> Resul
         BackupCommand::Begin { node } => Ok(vec![Event::Backup(BackupEvent::Began { node: *node })]),
         BackupCommand::End(backup) => {
             check_range("record", backup.seq, 0, state.heads.seq)?;
-            let error = backup.error.chars().take(ERROR_CHARS).collect::<String>().into();
+            let error = backup.error.chars().take(MAX_ERROR_CHARS).collect::<String>().into();
             Ok(vec![Event::Backup(BackupEvent::Ended(Box::new(Backup { ended: state.now, error, ..backup.clone() })))])
         }
     }
@@ -171,9 +171,9 @@ pub fn change(state: &State, change: &ChangeSettings, schedule: ChangeSchedule) 
     let Backups { every_ms, keep, .. } = *state.backups;
     let (new_every, new_keep) = (schedule.every_ms.unwrap_or(every_ms), schedule.keep.unwrap_or(keep));
     if new_every != 0 {
-        check_range("backup_every_ms", new_every, LEAST_MS, MOST_MS)?;
+        check_range("backup_every_ms", new_every, MIN_INTERVAL_MS, MAX_INTERVAL_MS)?;
     }
-    check_range("backup_keep", u64::from(new_keep), 1, MOST_KEPT)?;
+    check_range("backup_keep", u64::from(new_keep), 1, MAX_KEEP)?;
     if (new_every, new_keep) != (every_ms, keep) {
         events.push(Event::Backup(BackupEvent::Scheduled { every_ms: new_every, keep: new_keep }));
     }
@@ -192,7 +192,7 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &BackupEvent) {
                 backups.last_scheduled = Some((**backup).clone());
                 if backup.error.is_empty() {
                     backups.kept.push((backup.seq, backup.ended));
-                    let most = backups.keep.min(REMEMBERED) as usize;
+                    let most = backups.keep.min(MAX_REMEMBERED) as usize;
                     backups.kept.drain(..backups.kept.len().saturating_sub(most));
                 }
             }

@@ -135,7 +135,7 @@ pub(super) fn upgrade(state: &State, rules: u32) -> Vec<Event> {
     }
     let mut events = vec![Event::RulesAdopted { rules }];
     if rules.backfills_final_totals() && !state.rules.backfills_final_totals() {
-        events.extend(day::settle_kept(state));
+        events.extend(day::backfill_final_totals(state));
     }
     events
 }

@@ -14,7 +14,7 @@ use crate::domain::state::State;
 use crate::domain::time::Moment;
 
 /// How many earlier clusters are remembered: the first one, and the newest.
-const ANCESTORS: usize = 16;
+const MAX_ANCESTORS: usize = 16;
 
 /// An earlier cluster, whose records this one continues.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,8 +61,8 @@ pub(in crate::domain) fn restored(state: &mut State, restored: &RestoreCluster) 
     state.cluster_id = cluster_id.clone();
     let ancestors = Arc::make_mut(&mut state.ancestors);
     ancestors.insert(0, Ancestor { cluster_id: from.clone(), seq: *seq });
-    if ancestors.len() > ANCESTORS {
-        ancestors.remove(ANCESTORS - 1);
+    if ancestors.len() > MAX_ANCESTORS {
+        ancestors.remove(MAX_ANCESTORS - 1);
     }
     Arc::make_mut(&mut state.backups).running = None;
 

@@ -84,7 +84,7 @@ pub(in crate::domain) fn was_set(state: &mut State, to: Moment, calendar: &Calen
     seats_back(state, back);
     source::time_back(state, |at| back.moment(at));
     job::time_back(state, |at| back.moment(at), |since, ends| back.end(since, ends));
-    state.answered.redate(to, |at| back.moment(at));
+    state.replies.redate(to, |at| back.moment(at));
     // An id is kept under a moment that is an hour ahead.
     state.report_ids.redate(to.plus_ms(REPORT_ID_MEMORY_MS), |at| at.minus_ms(back.ms));
     licenses_back(state, back);
@@ -102,8 +102,8 @@ pub(in crate::domain) fn was_set(state: &mut State, to: Moment, calendar: &Calen
 fn days_back(state: &mut State, wrong: WrongDays) {
     counters_back(state, wrong);
     for uid in names(&state.pools.histories) {
-        if let Some(past) = state.pools.histories.get_mut(&uid) {
-            past.over_days.retain(|day| *day < wrong.from);
+        if let Some(history) = state.pools.histories.get_mut(&uid) {
+            history.over_days.retain(|day| *day < wrong.from);
         }
     }
     for stack in names(&state.pools.stack_over_days) {

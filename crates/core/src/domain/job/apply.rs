@@ -13,7 +13,7 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &JobEvent) {
     let now = state.now;
     if let JobEvent::Asked { job } = event
         && job.kind == Kind::Processing
-        && state.seats.types.get(&job.seat_type).is_some_and(|kind| kind.audited)
+        && state.seats.types.get(&job.seat_type).is_some_and(|seat_type| seat_type.audited)
     {
         let (today, read) = (state.calendar.today, limits::audited(state, &job.seat_type));
         let read = read.saturating_add(job.bytes);

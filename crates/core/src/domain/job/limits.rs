@@ -37,7 +37,7 @@ pub(in crate::domain) fn refresh(state: &mut State, license: &License) {
             .licensing
             .licenses
             .values()
-            .filter(|license| license.standing(state, state.now) == LicenseStatus::Valid);
+            .filter(|license| license.status(state, state.now) == LicenseStatus::Valid);
         let of_type = valid.flat_map(|license| license.seat_limits()).filter(|limits| limits.seat_type == seat_type);
         let all: Vec<&SeatLimits> = of_type.collect();
         let least = |limit: fn(&SeatLimits) -> Option<u64>| all.iter().filter_map(|limits| limit(limits)).min();
@@ -78,12 +78,12 @@ pub(super) fn check(state: &State, session: &Session, new_job: &NewJob) -> Resul
     if new_job.kind == Kind::LegalHold {
         let Some(limit) = jobs.limits.get(seat_type).and_then(|limits| limits.holds) else { return Ok(()) };
         let holds = jobs.holds.get(seat_type).copied().unwrap_or(0);
-        let fits = holds < limit;
-        return if fits { Ok(()) } else { Err(Refusal::LegalHolds { seat_type: seat_type.clone(), holds, limit }) };
+        let has_room = holds < limit;
+        return if has_room { Ok(()) } else { Err(Refusal::LegalHolds { seat_type: seat_type.clone(), holds, limit }) };
     }
-    let Some(kind) = state.seats.types.get(seat_type).filter(|kind| kind.audited) else { return Ok(()) };
+    let Some(definition) = state.seats.types.get(seat_type).filter(|seat_type| seat_type.audited) else { return Ok(()) };
     check_range("bytes of audited work", new_job.bytes, 1, u64::MAX / 2)?;
-    let (read, threshold) = (audited(state, seat_type), kind.audit_threshold_bytes);
+    let (read, threshold) = (audited(state, seat_type), definition.audit_threshold_bytes);
     if threshold > 0 && read.saturating_add(new_job.bytes) > threshold {
         return Err(Refusal::AuditThreshold { seat_type: seat_type.clone(), read, asked: new_job.bytes, threshold });
     }

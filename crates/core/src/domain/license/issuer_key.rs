@@ -38,7 +38,7 @@ pub struct TrustedKey {
 /// Most keys that are kept, distrusted ones too: an operator has a handful.
 pub const MAX_ISSUER_KEYS: usize = 1_000;
 /// Longest public key: an RSA-2048 key in DER is 294 bytes.
-const PUBLIC_BYTES: usize = 1_024;
+const MAX_PUBLIC_KEY_BYTES: usize = 1_024;
 
 /// The id that a public key has.
 #[must_use]
@@ -53,7 +53,7 @@ pub fn key_id(algorithm: Algorithm, public: &[u8]) -> Name {
 /// Trusts a key. One that was distrusted may be trusted again; its licenses count again.
 pub(in crate::domain) fn trust(state: &State, key: &TrustedKey) -> Result<Vec<Event>, Refusal> {
     check_text("label", &key.label, MAX_NAME_CHARS)?;
-    if key.public.len() > PUBLIC_BYTES || key.id != key_id(key.algorithm, &key.public) {
+    if key.public.len() > MAX_PUBLIC_KEY_BYTES || key.id != key_id(key.algorithm, &key.public) {
         return Err(Refusal::BadName { what: "key".into(), name: key.id.clone() });
     }
     match state.licensing.keys.get(&key.id) {

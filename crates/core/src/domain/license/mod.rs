@@ -185,8 +185,8 @@ pub const MAX_LICENSES: usize = 1_000;
 /// Longest document, in bytes.
 pub const MAX_LICENSE_BYTES: usize = 256 << 10;
 /// Most terms in a license.
-const TERMS: usize = 64;
-const TERMS_BEFORE_RULES_7: usize = 16;
+const MAX_TERMS: usize = 64;
+const MAX_TERMS_BEFORE_RULES_7: usize = 16;
 /// Most features, and most sourcetypes, in a term.
 pub(super) const MAX_NAMES_PER_TERM: usize = 1_000;
 /// Longest window of warnings, in days: a leap year.
@@ -241,7 +241,7 @@ impl License {
 
     /// Whether it counts at this moment.
     #[must_use]
-    pub fn standing(&self, state: &State, at: Moment) -> LicenseStatus {
+    pub fn status(&self, state: &State, at: Moment) -> LicenseStatus {
         if self.ends(state) <= at && self.expires != NEVER {
             LicenseStatus::Expired
         } else if !self.is_trusted(state) {
@@ -289,7 +289,7 @@ pub(super) fn checked(state: &State, license: &License) -> Result<License, Refus
     }
     revocation::check(state, license)?;
     check_range("license bytes", license.text.len() as u64, 1, MAX_LICENSE_BYTES as u64)?;
-    let terms = if state.rules.has_extended_licenses() { TERMS } else { TERMS_BEFORE_RULES_7 };
+    let terms = if state.rules.has_extended_licenses() { MAX_TERMS } else { MAX_TERMS_BEFORE_RULES_7 };
     check_range("terms", license.terms.len() as u64, 0, terms as u64)?;
     for (what, text) in
         [("label", &license.label), ("owner", &license.owner), ("kind", &license.kind), ("issue", &license.issue)]
@@ -466,7 +466,7 @@ pub(super) fn due(state: &State, to: Moment, now: Moment) -> Option<Vec<Event>> 
         return Some(vec![Event::LicenseExpired { license: id }]);
     }
     let mut events = vec![Event::LicenseStarted { license: id }];
-    if license.standing(state, now) == LicenseStatus::Valid {
+    if license.status(state, now) == LicenseStatus::Valid {
         events.extend(consequences(state, license));
     }
     Some(events)

@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Format, License, LicenseStatus, TERMS_BEFORE_RULES_7, Term};
+use super::{Format, License, LicenseStatus, MAX_TERMS_BEFORE_RULES_7, Term};
 use crate::domain::name::{Hash, Name};
 use crate::domain::state::State;
 use crate::domain::time::Moment;
@@ -50,7 +50,7 @@ impl License {
     /// Whether nodes that know no rules 7 would read or decide it differently.
     #[must_use]
     pub fn needs_rules_7(&self) -> bool {
-        self.program().is_some() || self.is_numbered() || self.terms.len() > TERMS_BEFORE_RULES_7
+        self.program().is_some() || self.is_numbered() || self.terms.len() > MAX_TERMS_BEFORE_RULES_7
     }
 }
 
@@ -58,11 +58,11 @@ impl License {
 pub fn of_type<'a>(
     state: &'a State,
     seat_type: &'a Name,
-    standing: LicenseStatus,
+    status: LicenseStatus,
 ) -> impl Iterator<Item = &'a License> {
     state.licensing.licenses.values().map(AsRef::as_ref).filter(move |license: &&License| {
         license.seat_grants().any(|grant| grant.seat_type == *seat_type)
-            && license.standing(state, state.now) == standing
+            && license.status(state, state.now) == status
     })
 }
 

@@ -9,9 +9,9 @@ use crate::domain::rules::Rules;
 use crate::domain::state::State;
 
 /// Most licenses that are remembered as revoked. Revoking is for an issuer's mistakes, which are few.
-const REVOKED: usize = 10_000;
+const MAX_REVOKED: usize = 10_000;
 /// Most licenses whose highest issue is remembered.
-const SERIES: usize = 10_000;
+const MAX_SERIES: usize = 10_000;
 
 /// Refuses a license that was revoked, or that a higher issue has superseded.
 pub(in crate::domain) fn check(state: &State, license: &License) -> Result<(), Refusal> {
@@ -27,8 +27,8 @@ pub(in crate::domain) fn check(state: &State, license: &License) -> Result<(), R
     for (series, number) in issues(license) {
         match state.licensing.issues.get(&series) {
             Some(newest) if number < *newest => return Err(Refusal::LicenseSuperseded { number, newest: *newest }),
-            None if state.licensing.issues.len() >= SERIES => {
-                return Err(Refusal::TooMany { what: "license series".into(), limit: SERIES as u64 });
+            None if state.licensing.issues.len() >= MAX_SERIES => {
+                return Err(Refusal::TooMany { what: "license series".into(), limit: MAX_SERIES as u64 });
             }
             Some(_) | None => {}
         }
@@ -71,8 +71,8 @@ pub(in crate::domain) fn revoke(state: &State, id: &LicenseId, series: bool) -> 
     if state.licensing.revoked.contains(id) && revoked_series.is_none() {
         return Ok(vec![]);
     }
-    if state.licensing.revoked.len() >= REVOKED {
-        return Err(Refusal::TooMany { what: "revoked licenses".into(), limit: REVOKED as u64 });
+    if state.licensing.revoked.len() >= MAX_REVOKED {
+        return Err(Refusal::TooMany { what: "revoked licenses".into(), limit: MAX_REVOKED as u64 });
     }
     let mut events = vec![Event::LicenseRevoked { license: *id, series: revoked_series.clone() }];
     let goes = |license: &License| license.id == *id || revoked_series == Some((license.format, license.issue.clone()));

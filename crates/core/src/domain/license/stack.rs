@@ -142,7 +142,7 @@ pub(in crate::domain) fn warnings_reset(state: &mut State, stack: &Name, through
 pub(in crate::domain) fn group_counts(state: &State, group: &str) -> bool {
     state.licensing.licenses.values().filter(|license| license.expires > state.now).any(|license| {
         license.meters().any(|meter| *meter.group == *group)
-            && license.standing(state, state.now) == LicenseStatus::Valid
+            && license.status(state, state.now) == LicenseStatus::Valid
     })
 }
 
@@ -175,7 +175,7 @@ pub(in crate::domain) fn refresh_quotas(state: &mut State) {
 fn recompute(state: &mut State, id: &Name) {
     let mut installed: Vec<(&License, &Meter, bool)> = Vec::new();
     for license in state.licensing.licenses.values() {
-        let counts = license.standing(state, state.now) == LicenseStatus::Valid;
+        let counts = license.status(state, state.now) == LicenseStatus::Valid;
         installed
             .extend(license.meters().filter(|meter| meter.stack == *id).map(|meter| (license.as_ref(), meter, counts)));
     }

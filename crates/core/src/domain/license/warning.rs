@@ -37,22 +37,22 @@ pub enum FeatureStatus {
 /// The days in its stack's window on which a pool, existing or deleted, exceeded its quota.
 #[must_use]
 pub fn pool_days(state: &State, pool: PoolUid) -> Vec<Day> {
-    state.pools.histories.get(&pool).map(|past| counting_days(state, past).to_vec()).unwrap_or_default()
+    state.pools.histories.get(&pool).map(|history| counting_days(state, history).to_vec()).unwrap_or_default()
 }
 
 /// A pool's days over its quota that count: those within its stack's window, and after the last reset.
 #[must_use]
-pub fn counting_days<'a>(state: &State, past: &'a pool::PoolHistory) -> &'a [Day] {
-    if past.over_days.is_empty() {
+pub fn counting_days<'a>(state: &State, history: &'a pool::PoolHistory) -> &'a [Day] {
+    if history.over_days.is_empty() {
         return &[];
     }
-    let (window_days, reset) = match state.licensing.stacks.get(&past.stack) {
+    let (window_days, reset) = match state.licensing.stacks.get(&history.stack) {
         Some(stack) => (stack.window_days, stack.reset),
         None if state.rules.expires_warnings_without_stack() => (WINDOW_WITHOUT_STACK, None),
-        None => return &past.over_days,
+        None => return &history.over_days,
     };
     let first = state.calendar.today.back(window_days);
-    &past.over_days[past.over_days.partition_point(|day| *day < first || Some(*day) <= reset)..]
+    &history.over_days[history.over_days.partition_point(|day| *day < first || Some(*day) <= reset)..]
 }
 
 /// The warnings of each slave with this history: the day, and the pool that exceeded its quota.
@@ -107,7 +107,7 @@ pub fn violating_pools(state: &State) -> Map<PoolUid, Name> {
 /// Visits all pools.
 #[must_use]
 pub fn has_warnings(state: &State) -> bool {
-    state.pools.histories.values().any(|past| !past.over_days.is_empty())
+    state.pools.histories.values().any(|history| !history.over_days.is_empty())
 }
 
 /// Updates `Pools::has_warnings` and `Pools::violating` after a pool exceeded its quota on one more day.

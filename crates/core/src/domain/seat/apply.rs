@@ -295,7 +295,7 @@ fn reserved(seats: &mut Seats, seat_type: &Name, principal: &Principal, kept: u6
 /// Removes a type that no license names once its last session and queue entry have ended.
 pub(super) fn forget_unlicensed(seats: &mut Seats, seat_type: &Name) {
     let tally = seats.tally(seat_type);
-    let unlicensed = seats.types.get(seat_type).is_some_and(|kind| !kind.licensed);
+    let unlicensed = seats.types.get(seat_type).is_some_and(|seat_type| !seat_type.licensed);
     if unlicensed && tally.held == 0 && tally.waiting == 0 {
         seats.types.remove(seat_type);
     }

@@ -35,7 +35,7 @@ pub(super) fn decide(state: &State, intent: &Intent, request: &Checkout) -> Resu
     if request.seat_type.is_none() && state.rules.tries_all_seat_types() {
         return of_any_type(state, intent, request);
     }
-    of_type(state, intent, request, kind_of(&state.seats, request.seat_type.as_ref())?)
+    of_type(state, intent, request, find_type(&state.seats, request.seat_type.as_ref())?)
 }
 
 /// Decides a checkout that names no type: the first type, by name, that has a free seat for this user. If none has, the
@@ -47,8 +47,8 @@ fn of_any_type(state: &State, intent: &Intent, request: &Checkout) -> Result<Sea
             break;
         }
         let request = Checkout { queue, ..request.clone() };
-        for kind in state.seats.types.values() {
-            match of_type(state, intent, &request, kind) {
+        for seat_type in state.seats.types.values() {
+            match of_type(state, intent, &request, seat_type) {
                 Ok(event) => return Ok(event),
                 Err(refusal) => refusals.push(refusal),
             }
@@ -64,24 +64,25 @@ fn of_any_type(state: &State, intent: &Intent, request: &Checkout) -> Result<Sea
 }
 
 /// Decides a checkout of this type.
-fn of_type(state: &State, intent: &Intent, request: &Checkout, kind: &SeatType) -> Result<SeatEvent, Refusal> {
+fn of_type(state: &State, intent: &Intent, request: &Checkout, seat_type: &SeatType) -> Result<SeatEvent, Refusal> {
     let seats = &*state.seats;
-    let (seat_type, user) = (&kind.name, &intent.actor.user);
-    let (who, rules) = (principals(state, user), seats.rules_of(seat_type));
-    if kind.count == 0 {
-        return Err(Refusal::SeatTypeExpired { seat_type: seat_type.clone(), expired: kind.expires });
+    let (name, user) = (&seat_type.name, &intent.actor.user);
+    let (who, rules) = (principals(state, user), seats.rules_of(name));
+    if seat_type.count == 0 {
+        return Err(Refusal::SeatTypeExpired { seat_type: name.clone(), expired: seat_type.expires });
     }
     check_hash(state, request.hash)?;
-    check_limits(state, &rules, seat_type, user, &request.address)?;
-    job::limits::check_user(state, seat_type, user)?;
+    check_limits(state, &rules, name, user, &request.address)?;
+    job::limits::check_user(state, name, user)?;
     if !rules.admits(&who) {
-        return Err(Refusal::SeatNotAllowed { seat_type: seat_type.clone(), user: user.clone() });
+        return Err(Refusal::SeatNotAllowed { seat_type: name.clone(), user: user.clone() });
     }
-    let need = need_of(kind, request)?;
+    let need = need_of(seat_type, request)?;
     let rank = rules.rank(&who);
-    let allocation = allocate_behind_queue(seats, kind, &who, need, rank);
+    let allocation = allocate_behind_queue(seats, seat_type, &who, need, rank);
     let id = seats.last + 1;
-    let (seat_type, user) = (seat_type.clone(), user.clone());
+    let can_wait = request.queue && need.least <= seat_type.workers;
+    let (seat_type, user) = (name.clone(), user.clone());
     let (address, client) = (request.address.clone(), request.client.clone());
     match allocation {
         Ok(Allocation { workers, reservation }) => {
@@ -102,7 +103,7 @@ fn of_type(state: &State, intent: &Intent, request: &Checkout, kind: &SeatType) 
             };
             Ok(SeatEvent::Taken { session: Box::new(session), hash: request.hash })
         }
-        Err(refusal) if !request.queue || need.least > kind.workers => Err(refusal),
+        Err(refusal) if !can_wait => Err(refusal),
         Err(_) if seats.tally(&seat_type).waiting >= MAX_QUEUE_LENGTH => {
             Err(Refusal::TooMany { what: "clients in line for one type".into(), limit: MAX_QUEUE_LENGTH })
         }
@@ -139,7 +140,7 @@ fn check_hash(state: &State, hash: Option<Hash>) -> Result<(), Refusal> {
 fn kind_of<'a>(seats: &'a Seats, seat_type: Option<&Name>) -> Result<&'a SeatType, Refusal> {
     let found = match seat_type {
         Some(seat_type) => seats.types.get(seat_type),
-        None => seats.types.get_min().map(|(_, kind)| kind),
+        None => seats.types.get_min().map(|(_, seat_type)| seat_type),
     };
     found.ok_or_else(|| {
         let seat_type: Name =
@@ -176,80 +177,79 @@ fn check_limits(
 }
 
 /// The range of workers that a checkout accepts. A type without workers gives none, one with a fixed number gives that.
-fn need_of(kind: &SeatType, request: &Checkout) -> Result<Need, Refusal> {
+fn need_of(seat_type: &SeatType, request: &Checkout) -> Result<Need, Refusal> {
     if let Some(asked) = request.workers {
-        check_range("workers", asked, u64::from(kind.workers > 0), MAX_SEATS_PER_TERM)?;
+        check_range("workers", asked, u64::from(seat_type.workers > 0), MAX_SEATS_PER_TERM)?;
     }
-    let asked = request.workers.unwrap_or(u64::from(kind.workers > 0));
-    if kind.workers > 0 && !kind.can_choose_workers {
-        let fixed = kind.fixed_workers();
+    let asked = request.workers.unwrap_or(u64::from(seat_type.workers > 0));
+    if seat_type.workers > 0 && !seat_type.can_choose_workers {
+        let fixed = seat_type.fixed_workers();
         return Ok(Need { least: fixed, most: fixed });
     }
     let least = match request.overflow_policy {
-        OverflowPolicy::Clamp => asked.min(u64::from(kind.workers > 0)),
+        OverflowPolicy::Clamp => asked.min(u64::from(seat_type.workers > 0)),
         OverflowPolicy::Refuse => asked,
     };
-    Ok(Need { least, most: asked.min(kind.workers.max(least)) })
+    Ok(Need { least, most: asked.min(seat_type.workers.max(least)) })
 }
 
 /// Finds a free seat for a new checkout, but none that a waiting client of the same or a higher priority could use.
 fn allocate_behind_queue(
     seats: &Seats,
-    kind: &SeatType,
+    seat_type: &SeatType,
     who: &[Principal],
     need: Need,
     rank: u8,
 ) -> Result<Allocation, Refusal> {
-    let allocation = allocate(seats, kind, who, need)?;
+    let allocation = allocate(seats, seat_type, who, need)?;
     let first = match &allocation.reservation {
         Some(principal) => seats
             .reservation_queues
-            .get_next(&(kind.name.clone(), principal.clone(), 0, 0))
-            .filter(|(seat_type, of, ..)| *seat_type == kind.name && of == principal)
+            .get_next(&(seat_type.name.clone(), principal.clone(), 0, 0))
+            .filter(|(name, of, ..)| *name == seat_type.name && of == principal)
             .map(|(.., rank, _)| *rank),
         None => seats
             .queue
-            .get_next(&(kind.name.clone(), 0, 0))
-            .filter(|(seat_type, ..)| *seat_type == kind.name)
+            .get_next(&(seat_type.name.clone(), 0, 0))
+            .filter(|(name, ..)| *name == seat_type.name)
             .map(|(_, rank, _)| *rank),
     };
     match first {
-        Some(first_rank) if first_rank <= rank => Err(no_seat(seats, kind)),
+        Some(first_rank) if first_rank <= rank => Err(no_seat(seats, seat_type)),
         Some(_) | None => Ok(allocation),
     }
 }
 
 /// Finds a free seat of a type and its workers: on a reservation of one of these principals, or an unreserved seat.
-pub(super) fn allocate(seats: &Seats, kind: &SeatType, who: &[Principal], need: Need) -> Result<Allocation, Refusal> {
-    let tally = seats.tally(&kind.name);
-    if tally.held >= kind.count {
-        return Err(no_seat(seats, kind));
+pub(super) fn allocate(seats: &Seats, seat_type: &SeatType, who: &[Principal], need: Need) -> Result<Allocation, Refusal> {
+    let tally = seats.tally(&seat_type.name);
+    if tally.held >= seat_type.count {
+        return Err(no_seat(seats, seat_type));
     }
     let kept = who.iter().find(|principal| {
-        let key = (kind.name.clone(), (*principal).clone());
+        let key = (seat_type.name.clone(), (*principal).clone());
         seats.reservations.get(&key).is_some_and(|reservation| reservation.left() > 0)
     });
-    if kept.is_none() && kind.count - tally.held <= tally.held_back {
-        return Err(no_seat(seats, kind));
+    if kept.is_none() && seat_type.count - tally.held <= tally.held_back {
+        return Err(no_seat(seats, seat_type));
     }
-    let free = kind.workers.saturating_sub(tally.workers);
+    let free = seat_type.workers.saturating_sub(tally.workers);
     if need.least > free {
-        let seat_type = kind.name.clone();
         return Err(Refusal::NoWorkersLeft {
-            seat_type,
+            seat_type: seat_type.name.clone(),
             asked: need.most.max(need.least),
             free,
-            workers: kind.workers,
+            workers: seat_type.workers,
         });
     }
     Ok(Allocation { workers: need.most.min(free), reservation: kept.cloned() })
 }
 
-fn no_seat(seats: &Seats, kind: &SeatType) -> Refusal {
-    let tally = seats.tally(&kind.name);
+fn no_seat(seats: &Seats, seat_type: &SeatType) -> Refusal {
+    let tally = seats.tally(&seat_type.name);
     Refusal::NoSeatLeft {
-        seat_type: kind.name.clone(),
-        count: kind.count,
+        seat_type: seat_type.name.clone(),
+        count: seat_type.count,
         held: tally.held,
         kept: tally.held_back,
         waiting: tally.waiting,

@@ -20,7 +20,7 @@ use crate::domain::time::Day;
 /// How many days are kept: thirteen months, so that a month can be compared with the one a year before.
 pub const MAX_HISTORY_DAYS: u32 = 400;
 /// Most entries that are removed when a day closes.
-const FORGET: usize = 2 * super::MAX_SEAT_TYPES;
+const MAX_EVICTIONS_PER_DAY: usize = 2 * super::MAX_SEAT_TYPES;
 
 /// One day of one type.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,7 +65,7 @@ pub struct SeatDay {
 
 /// The entry of a day and type, with its peaks updated from current use.
 pub(super) fn day_entry<'a>(seats: &'a mut Seats, today: Day, seat_type: &Name) -> &'a mut SeatDay {
-    let (tally, count) = (seats.tally(seat_type), seats.types.get(seat_type).map_or(0, |kind| kind.count));
+    let (tally, count) = (seats.tally(seat_type), seats.types.get(seat_type).map_or(0, |seat_type| seat_type.count));
     let day = seats.days.entry((today, seat_type.clone())).or_default();
     day.count = count;
     day.peak_held = day.peak_held.max(tally.held);
@@ -165,7 +165,7 @@ pub fn count_refusals(state: &mut State, kind: CommandKind, refusal: &Refusal, c
 /// Removes days that are too old.
 pub(super) fn drop_old_days(seats: &mut Seats, today: Day) {
     let oldest = today.back(MAX_HISTORY_DAYS);
-    for _ in 0..FORGET {
+    for _ in 0..MAX_EVICTIONS_PER_DAY {
         let Some((key, _)) = seats.days.get_min().filter(|((day, _), _)| *day < oldest) else { return };
         let key = key.clone();
         seats.days.remove(&key);

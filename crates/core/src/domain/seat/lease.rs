@@ -102,7 +102,7 @@ pub(super) fn claim(state: &State, actor: &Actor, id: u64, hash: Hash) -> Result
 }
 
 /// Ends the actor's own session or queue entry.
-pub(super) fn give_back(state: &State, actor: &Actor, id: u64) -> Result<SeatEvent, Refusal> {
+pub(super) fn return_seat(state: &State, actor: &Actor, id: u64) -> Result<SeatEvent, Refusal> {
     find_own(state, actor, id)?;
     Ok(SeatEvent::Ended { ids: vec![id], cause: EndCause::Returned })
 }
@@ -135,17 +135,17 @@ pub(super) fn borrow(state: &State, stamp: &Stamp, actor: &Actor, id: u64, for_m
     if let Some(longest_ms) = program::longest_borrow_ms(state, seat_type).filter(|longest_ms| for_ms > *longest_ms) {
         return Err(Refusal::BorrowBeyondLicense { seat_type: seat_type.clone(), longest_ms });
     }
-    let kind = state.seats.types.get(seat_type).filter(|kind| kind.count > 0);
-    let Some(kind) = kind else {
-        let expired = state.seats.types.get(seat_type).map_or(stamp.at, |kind| kind.expires);
+    let definition = state.seats.types.get(seat_type).filter(|seat_type| seat_type.count > 0);
+    let Some(definition) = definition else {
+        let expired = state.seats.types.get(seat_type).map_or(stamp.at, |seat_type| seat_type.expires);
         return Err(Refusal::SeatTypeExpired { seat_type: seat_type.clone(), expired });
     };
     let licensed = if state.rules.checks_borrows_at_each_expiry() {
         licensed_until(state, session, state.now.plus_ms(1), wanted)
     } else if state.rules.borrows_across_renewals() {
-        licensed_until(state, session, end_of(kind.expires), wanted)
+        licensed_until(state, session, end_of(definition.expires), wanted)
     } else {
-        kind.expires
+        definition.expires
     };
     Ok(SeatEvent::Borrowed { id, until: wanted.min(licensed) })
 }

@@ -224,7 +224,7 @@ pub(super) fn decide(
             None => return Ok(vec![]),
         },
         SeatCommand::Claim { id, hash } => lease::claim(state, actor, *id, *hash)?,
-        SeatCommand::Return { id } => lease::give_back(state, actor, *id)?,
+        SeatCommand::Return { id } => lease::return_seat(state, actor, *id)?,
         SeatCommand::Release { id, even_borrowed } => lease::release(state, *id, *even_borrowed)?,
         SeatCommand::Borrow { id, for_ms } => lease::borrow(state, stamp, actor, *id, *for_ms)?,
         SeatCommand::Reserve { seat_type, principal, seats } => {

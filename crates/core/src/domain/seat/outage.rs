@@ -19,7 +19,7 @@ use crate::domain::state::State;
 use crate::domain::time::Moment;
 
 /// The shortest time between two records that only show that the cluster serves.
-const TICK_MS: u64 = 500;
+const MIN_TICK_MS: u64 = 500;
 /// Later, they are this part of the time since the outage apart.
 const TICK_SHARE: u64 = 16;
 
@@ -92,7 +92,7 @@ pub(in crate::domain) fn extend(state: &State, budget: usize) -> Option<SeatEven
 pub(in crate::domain) fn next_deadline(state: &State) -> Option<Moment> {
     let Outages { last, silent } = &state.seats.outages;
     let Outage { ended, next, .. } = (*last)?;
-    let pause_ms = (state.now.0.saturating_sub(ended.0) / TICK_SHARE).max(TICK_MS);
+    let pause_ms = (state.now.0.saturating_sub(ended.0) / TICK_SHARE).max(MIN_TICK_MS);
     if next.is_some() { Some(state.now) } else { (!silent.is_empty()).then(|| state.now.plus_ms(pause_ms)) }
 }
 

@@ -30,11 +30,11 @@ pub(in crate::domain) fn grants(state: &State, budget: usize) -> Vec<Event> {
 
 /// The next step of a type's queue: an entry is served, or ends because it can never be served.
 pub(super) fn next(seats: &Seats, seat_type: &Name, now: Moment) -> Option<SeatEvent> {
-    let kind = seats.types.get(seat_type).filter(|kind| kind.count > 0)?;
+    let definition = seats.types.get(seat_type).filter(|seat_type| seat_type.count > 0)?;
     let candidate = candidates(seats, seat_type).into_iter().find_map(|id| {
         let entry = seats.queue_entries.get(&id)?;
-        let hopeless = entry.need.least > kind.workers;
-        let allocation = checkout::allocate(seats, kind, &entry.principals, entry.need).ok();
+        let hopeless = entry.need.least > definition.workers;
+        let allocation = checkout::allocate(seats, definition, &entry.principals, entry.need).ok();
         (hopeless || allocation.is_some()).then_some((entry, allocation))
     });
     let (entry, allocation) = candidate?;

@@ -11,16 +11,16 @@ use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
 
 /// Default for how long a session lives without a heartbeat, in milliseconds.
-pub const LEASE_MS: u64 = 15 * 60_000;
+pub const DEFAULT_LEASE_MS: u64 = 15 * 60_000;
 /// Default for how long a queue entry lasts unless its client asks again, and for how long a seat that was granted from
 /// the queue can be claimed, in milliseconds.
-pub const QUEUE_ENTRY_MS: u64 = 60_000;
+pub const DEFAULT_QUEUE_ENTRY_MS: u64 = 60_000;
 /// Longest lease, and longest borrow: a license year and a day.
-const MOST_MS: u64 = 366 * 24 * 3_600_000;
+const MAX_LEASE_MS: u64 = 366 * 24 * 3_600_000;
 /// Shortest lease: a heartbeat every third of it is still little load.
-const LEAST_MS: u64 = 5_000;
+const MIN_LEASE_MS: u64 = 5_000;
 /// Default for how long a seat may be borrowed: a week, the usual default of license managers.
-const BORROW_MS: u64 = 7 * 24 * 3_600_000;
+const DEFAULT_BORROW_MS: u64 = 7 * 24 * 3_600_000;
 /// Most names in a list of a type's rules.
 pub const MAX_LISTED_PRINCIPALS: usize = 1_000;
 /// Most reservations of one type: each change of the free seats visits them all.
@@ -104,10 +104,10 @@ impl Default for SeatRules {
             per_user: None,
             per_address: None,
             priorities: Map::new(),
-            lease_ms: LEASE_MS,
-            place_ms: QUEUE_ENTRY_MS,
+            lease_ms: DEFAULT_LEASE_MS,
+            place_ms: DEFAULT_QUEUE_ENTRY_MS,
             borrow_seats: 0,
-            borrow_ms: BORROW_MS,
+            borrow_ms: DEFAULT_BORROW_MS,
         }
     }
 }
@@ -192,9 +192,9 @@ pub fn check(rules: &SeatRules) -> Result<(), Refusal> {
         count += 1;
     }
     check_range("names in the lists", count, 0, MAX_LISTED_PRINCIPALS as u64)?;
-    check_range("lease_ms", rules.lease_ms, LEAST_MS, MOST_MS)?;
-    check_range("place_ms", rules.place_ms, LEAST_MS, MOST_MS)?;
-    check_range("borrow_ms", rules.borrow_ms, LEAST_MS, MOST_MS)?;
+    check_range("lease_ms", rules.lease_ms, MIN_LEASE_MS, MAX_LEASE_MS)?;
+    check_range("place_ms", rules.place_ms, MIN_LEASE_MS, MAX_LEASE_MS)?;
+    check_range("borrow_ms", rules.borrow_ms, MIN_LEASE_MS, MAX_LEASE_MS)?;
     for limit in [rules.per_user, rules.per_address].into_iter().flatten() {
         check_range("seats of one user or address", u64::from(limit), 1, u64::from(u32::MAX))?;
     }
@@ -215,20 +215,20 @@ pub(super) fn reserve(
 ) -> Result<Vec<Event>, Refusal> {
     check_type_exists(state, seat_type)?;
     check_name("user or group", principal.name())?;
-    let kind = &state.seats.types[seat_type];
+    let definition = &state.seats.types[seat_type];
     let before = state.seats.reservations.get(&(seat_type.clone(), principal.clone())).map_or(0, |kept| kept.seats);
     if seats == before {
         return Ok(vec![]);
     }
     let others: u64 =
         state.seats.reservations_of(seat_type).filter(|(of, _)| *of != principal).map(|(_, kept)| kept.seats).sum();
-    let free = kind.count.saturating_sub(others);
+    let free = definition.count.saturating_sub(others);
     if seats > before && seats > free {
         return Err(Refusal::ReservedBeyondCount {
             seat_type: seat_type.clone(),
             asked: seats,
             free,
-            count: kind.count,
+            count: definition.count,
         });
     }
     if before == 0 && state.seats.reservations_of(seat_type).count() >= MAX_RESERVATIONS {

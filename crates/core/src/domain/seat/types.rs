@@ -80,7 +80,7 @@ fn refresh_all(state: &mut State, seat_types: Set<Name>) {
     let mut named: BTreeMap<&Name, Vec<Named<'_>>> =
         seat_types.iter().map(|seat_type| (seat_type, Vec::new())).collect();
     for license in state.licensing.licenses.values() {
-        let counts = license.standing(state, state.now) == LicenseStatus::Valid;
+        let counts = license.status(state, state.now) == LicenseStatus::Valid;
         for grant in license.seat_grants() {
             if let Some(grants) = named.get_mut(&grant.seat_type) {
                 grants.push((counts, license, grant));
@@ -94,12 +94,12 @@ fn refresh_all(state: &mut State, seat_types: Set<Name>) {
 fn store(state: &mut State, seat_type: &Name, computed: Option<SeatType>) {
     let seats = Arc::make_mut(&mut state.seats);
     match computed {
-        Some(kind) => {
-            seats.types.insert(seat_type.clone(), kind);
+        Some(definition) => {
+            seats.types.insert(seat_type.clone(), definition);
         }
         None => {
-            if let Some(kind) = seats.types.get_mut(seat_type) {
-                *kind = SeatType { count: 0, workers: 0, licensed: false, ..kind.clone() };
+            if let Some(definition) = seats.types.get_mut(seat_type) {
+                *definition = SeatType { count: 0, workers: 0, licensed: false, ..kind.clone() };
             }
             apply::forget_unlicensed(seats, seat_type);
         }

@@ -7,7 +7,7 @@ use crate::codec::intern::text_hash;
 /// Entries of a bucket, which fill one cache line.
 const BUCKET: usize = 8;
 /// Buckets of the smallest table.
-const LEAST_BUCKETS: usize = 64;
+const MIN_BUCKETS: usize = 64;
 /// Bits of a tag. The highest ones choose the bucket.
 const TAG_BITS: u32 = 32;
 
@@ -60,7 +60,7 @@ impl LookupCache {
     /// Doubles the table. The entries of a bucket go into two adjacent buckets, so a million entries take about ten
     /// milliseconds.
     fn grow(&mut self) {
-        let buckets = vec![Default::default(); (self.buckets.len() * 2).max(LEAST_BUCKETS)];
+        let buckets = vec![Default::default(); (self.buckets.len() * 2).max(MIN_BUCKETS)];
         let before = std::mem::replace(&mut self.buckets, buckets);
         before.into_iter().flatten().filter(|entry| entry.slot != 0).for_each(|entry| self.store(entry));
     }

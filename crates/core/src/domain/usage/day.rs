@@ -14,7 +14,7 @@ use crate::domain::license::{stack, warning};
 use crate::domain::name::{Map, Name, Set, SlaveId};
 use crate::domain::pool::{self, PoolUid};
 use crate::domain::rules::Rules;
-use crate::domain::state::{RULES_7, State};
+use crate::domain::state::State;
 use crate::domain::time::{Calendar, Day};
 
 /// Usage by day.
@@ -77,21 +77,21 @@ pub(in crate::domain) fn close(state: &State, calendar: &Calendar) -> Event {
 }
 
 /// Settles the closed days that take late reports now, and none under the next calendar.
-pub(in crate::domain) fn settle(state: &State, next: &Calendar) -> Vec<Event> {
+pub(in crate::domain) fn final_totals(state: &State, next: &Calendar) -> Vec<Event> {
     if !state.rules.records_final_totals() {
         return Vec::new();
     }
     let days = state.usage.days.range(state.calendar.oldest()..).take_while(|(day, _)| **day < next.oldest());
-    days.map(settled).collect()
+    days.map(final_totals_event).collect()
 }
 
 /// Settles all kept days that take no more late reports. The first rules settled none, so their late reports would be
 /// lost with the usage records.
-pub(in crate::domain) fn settle_kept(state: &State) -> impl Iterator<Item = Event> {
-    state.usage.days.range(..state.calendar.oldest()).map(settled)
+pub(in crate::domain) fn backfill_final_totals(state: &State) -> impl Iterator<Item = Event> {
+    state.usage.days.range(..state.calendar.oldest()).map(final_totals_event)
 }
 
-fn settled((day, totals): (&Day, &DayTotals)) -> Event {
+fn final_totals_event((day, totals): (&Day, &DayTotals)) -> Event {
     Event::DaySettled { day: *day, totals: Box::new(totals.clone()) }
 }
 
@@ -140,13 +140,13 @@ fn forget_before(state: &mut State, horizon: Day) {
         .pools
         .histories
         .iter()
-        .filter(|(uid, past)| stale(&past.over_days) || (past.over_days.is_empty() && !is_needed(uid)))
+        .filter(|(uid, history)| stale(&history.over_days) || (history.over_days.is_empty() && !is_needed(uid)))
         .map(|(uid, _)| *uid)
         .collect();
     for uid in pools {
-        let Some(past) = state.pools.histories.get_mut(&uid) else { continue };
-        past.over_days.retain(|day| *day >= horizon);
-        if past.over_days.is_empty() && !is_needed(&uid) {
+        let Some(history) = state.pools.histories.get_mut(&uid) else { continue };
+        history.over_days.retain(|day| *day >= horizon);
+        if history.over_days.is_empty() && !is_needed(&uid) {
             state.pools.histories.remove(&uid);
         }
     }
@@ -161,8 +161,8 @@ fn forget_before(state: &mut State, horizon: Day) {
 
 /// Records that a pool exceeded its quota on a closed day, at most once for each day.
 pub(in crate::domain) fn warn_pool(state: &mut State, pool: PoolUid, day: Day) {
-    if let Some(past) = state.pools.histories.get_mut(&pool) {
-        insert_sorted(&mut past.over_days, day);
+    if let Some(history) = state.pools.histories.get_mut(&pool) {
+        insert_sorted(&mut history.over_days, day);
         warning::pool_warned(state, pool);
     }
 }

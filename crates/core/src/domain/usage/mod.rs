@@ -273,8 +273,8 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         if !report.time.as_ref().is_some_and(within) {
             return Err(ReportRefusal::TimeRequired);
         }
-        let most = if state.rules.has_account_limits() { MAX_IDS } else { MAX_REPORT_IDS_BEFORE_RULES_8 };
-        if state.report_ids.len() + self.ids.len() >= most && !state.report_ids.has_stale(state.now) {
+        let max = if state.rules.has_account_limits() { MAX_IDS } else { MAX_REPORT_IDS_BEFORE_RULES_8 };
+        if state.report_ids.len() + self.ids.len() >= max && !state.report_ids.has_stale(state.now) {
             return Err(ReportRefusal::TooManyReportIds);
         }
         Ok(false)

@@ -31,7 +31,7 @@ pub struct Histories {
 }
 
 /// How many steps of a history are kept: a slave that moves more often loses the oldest.
-const STEPS: usize = 64;
+const MAX_STEPS: usize = 64;
 
 /// The pool that a slave is in: a pool that names it, else the pool that it requests if that is for all slaves, else
 /// the pool for all slaves. If several match, the one with the lowest stack id.
@@ -94,7 +94,7 @@ fn steps_after(
     }
     let horizon = day.back(MAX_WINDOW_DAYS);
     let stale = steps.windows(2).take_while(|pair| pair[1].0 <= horizon).count();
-    let surplus = steps.len().saturating_sub(STEPS);
+    let surplus = steps.len().saturating_sub(MAX_STEPS);
     steps.drain(..stale.max(surplus));
     Some(steps)
 }

@@ -45,7 +45,7 @@ impl ReportIds {
     }
 
     /// Forgets up to `most` ids that are too old at `now`.
-    pub(in crate::domain) fn forget_stale(&mut self, now: Moment, most: usize) {
+    pub(in crate::domain) fn forget_stale(&mut self, now: Moment, max: usize) {
         for _ in 0..most {
             let Some(&(at, id)) = self.by_time.get_min().filter(|(at, _)| !is_alive(*at, now)) else { break };
             self.by_time.remove(&(at, id));

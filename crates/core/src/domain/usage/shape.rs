@@ -11,15 +11,15 @@ use crate::domain::slave::{
 /// Checks that a report is within its limits. The name of a known slave was already checked with its first report.
 pub(in crate::domain) fn check_shape(is_known: bool, report: &ReportRef<'_>) -> Result<(), ReportRefusal> {
     let short = |name: CodedText<'_>| name.len() <= MAX_ROW_NAME_BYTES;
-    let fits_in = |label: CodedText<'_>| label.len() <= MAX_NAME_CHARS || label.chars().count() <= MAX_NAME_CHARS;
+    let is_short_label = |label: CodedText<'_>| label.len() <= MAX_NAME_CHARS || label.chars().count() <= MAX_NAME_CHARS;
     let row = |row: &RowRef<'_>| [row.sourcetype, row.host, row.source, row.index].into_iter().all(short);
-    let fits = (is_known || is_name(report.slave))
+    let is_valid = (is_known || is_name(report.slave))
         && report.rows.len() <= MAX_ROWS_PER_REPORT
         && report.levels.len() <= MAX_LEVELS_PER_REPORT
         && report.rows.iter().all(row)
         && report.levels.iter().all(|(name, _)| is_name(name))
-        && [report.epoch, report.report_id, report.pool].into_iter().all(fits_in);
-    if !fits {
+        && [report.epoch, report.report_id, report.pool].into_iter().all(is_short_label);
+    if !is_valid {
         return Err(ReportRefusal::Malformed);
     }
     if report.rows.iter().any(|row| row.bytes > MAX_ROW_BYTES) { Err(ReportRefusal::Overflow) } else { Ok(()) }

@@ -94,7 +94,7 @@ pub(crate) fn show(state: &State, what: &str) -> Result<Option<String>, Failure>
         }
         "accounts" => {
             for (remembered, license, _) in installed(state) {
-                writeln!(out, "{} {}: {:?}", remembered.number, license.label, license.standing(state, state.now))?;
+                writeln!(out, "{} {}: {:?}", remembered.number, license.label, license.status(state, state.now))?;
             }
             writeln!(out, "{} taken of {:?}, told {:?}", state.accounts.seats_taken, seats(state), notices(state))?;
         }

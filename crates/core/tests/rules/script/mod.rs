@@ -356,8 +356,8 @@ impl Script {
                 for license in state.licensing.licenses.values() {
                     let left =
                         (license.expires != NEVER).then(|| license.expires.0.saturating_sub(state.now.0) / DAY_MS);
-                    let standing = license.standing(state, state.now);
-                    writeln!(out, "{}: {standing:?}, {left:?} days left", license.label)?;
+                    let status = license.status(state, state.now);
+                    writeln!(out, "{}: {status:?}, {left:?} days left", license.label)?;
                 }
             }
             "teams" => {

@@ -74,7 +74,7 @@ fn of_whole_type<'a>(state: &'a State, session: &'a Session) -> Basis<'a> {
     Basis {
         licenses,
         renewals: renewals.collect(),
-        count: state.seats.types.get(seat_type).map_or(0, |kind| kind.count),
+        count: state.seats.types.get(seat_type).map_or(0, |seat_type| seat_type.count),
         held: Amount { seats: tally.held + proofs::without_seat(state, seat_type), workers: tally.workers },
         ends: session.ends,
         until: None,

@@ -275,7 +275,7 @@ fn held_by_others(state: &State, holds: &Holds, session: &Session) -> Amount {
 
 fn no_room(state: &State, holds: &Holds, session: &Session) -> Refusal {
     let (seat_type, held) = (session.seat_type.clone(), held_by_others(state, holds, session));
-    let (count, workers) = state.seats.types.get(&seat_type).map_or((0, 0), |kind| (kind.count, kind.workers));
+    let (count, workers) = state.seats.types.get(&seat_type).map_or((0, 0), |seat_type| (seat_type.count, seat_type.workers));
     let free = workers.saturating_sub(held.workers);
     if held.seats < count && free < session.workers {
         return Refusal::NoWorkersLeft { seat_type, asked: session.workers, free, workers };

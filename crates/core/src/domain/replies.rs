@@ -8,35 +8,35 @@ use super::time::Moment;
 
 /// What was answered, so that it is not done twice.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Answered {
+pub struct Replies {
     /// Audit intents, so that a node may propose an intent again.
-    pub intents: AnsweredIntents,
+    pub intents: IntentReplies,
     /// Idempotency keys, so that a caller may send a request again.
     pub keys: IdempotencyKeys,
 }
 
 /// Positions of the records that answered intents. A checkpoint holds the fields in this order.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AnsweredIntents {
+pub struct IntentReplies {
     by_id: Map<IntentId, u64>,
     by_seq: Map<u64, (Moment, IntentId)>,
 }
 
-impl Answered {
+impl Replies {
     /// Puts other dates on the answers after a moment.
     pub(super) fn redate(&mut self, after: Moment, date: impl Fn(Moment) -> Moment) {
         let intents = self.intents.by_seq.iter().rev().map(|(seq, (at, id))| (*seq, *at, *id));
         for (seq, at, id) in intents.take_while(|(_, at, _)| *at > after).collect::<Vec<_>>() {
             self.intents.by_seq.insert(seq, (date(at), id));
         }
-        let keys = self.keys.by_seq.iter().rev().map(|(seq, answer)| (*seq, answer.clone()));
+        let keys = self.keys.by_seq.iter().rev().map(|(seq, reply)| (*seq, reply.clone()));
         for (seq, (at, user, key)) in keys.take_while(|(_, (at, ..))| *at > after).collect::<Vec<_>>() {
             self.keys.by_seq.insert(seq, (date(at), user, key));
         }
     }
 }
 
-impl AnsweredIntents {
+impl IntentReplies {
     pub(super) fn len(&self) -> usize {
         self.by_seq.len()
     }
@@ -80,7 +80,7 @@ impl AnsweredIntents {
 
 /// What is remembered of an idempotency key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeyAnswer {
+pub struct KeyReply {
     /// The record that answered it.
     pub seq: u64,
     /// SHA-256 of the request that it came with.
@@ -94,7 +94,7 @@ pub struct KeyAnswer {
 /// in this order.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IdempotencyKeys {
-    by_name: Map<(Name, Name), KeyAnswer>,
+    by_name: Map<(Name, Name), KeyReply>,
     by_seq: Map<u64, (Moment, Name, Name)>,
     /// The positions of each user's keys.
     #[serde(skip)]
@@ -108,15 +108,15 @@ impl IdempotencyKeys {
 
     /// What a user's key got, and when.
     #[must_use]
-    pub fn get(&self, user: &Name, key: &Name) -> Option<(KeyAnswer, Moment)> {
-        let answer = *self.by_name.get(&(user.clone(), key.clone()))?;
-        self.by_seq.get(&answer.seq).map(|(at, ..)| (answer, *at))
+    pub fn get(&self, user: &Name, key: &Name) -> Option<(KeyReply, Moment)> {
+        let reply = *self.by_name.get(&(user.clone(), key.clone()))?;
+        self.by_seq.get(&reply.seq).map(|(at, ..)| (reply, *at))
     }
 
     /// All keys, ordered by (user, key), with what they got and when.
-    pub fn iter(&self) -> impl Iterator<Item = (&(Name, Name), KeyAnswer, Moment)> {
-        let at = |answer: &KeyAnswer| self.by_seq.get(&answer.seq).map_or(Moment(0), |(at, ..)| *at);
-        self.by_name.iter().map(move |(name, answer)| (name, *answer, at(answer)))
+    pub fn iter(&self) -> impl Iterator<Item = (&(Name, Name), KeyReply, Moment)> {
+        let at = |reply: &KeyReply| self.by_seq.get(&reply.seq).map_or(Moment(0), |(at, ..)| *at);
+        self.by_name.iter().map(move |(name, reply)| (name, *reply, at(reply)))
     }
 
     /// When the oldest key was answered.
@@ -125,14 +125,14 @@ impl IdempotencyKeys {
     }
 
     /// Remembers what a user's key got. Replaces an earlier answer.
-    pub fn insert(&mut self, (user, key): (Name, Name), answer: KeyAnswer, at: Moment) {
+    pub fn insert(&mut self, (user, key): (Name, Name), reply: KeyReply, at: Moment) {
         let own = self.by_user.entry(user.clone()).or_default();
-        if let Some(before) = self.by_name.insert((user.clone(), key.clone()), answer) {
+        if let Some(before) = self.by_name.insert((user.clone(), key.clone()), reply) {
             self.by_seq.remove(&before.seq);
             own.remove(&before.seq);
         }
-        own.insert(answer.seq);
-        self.by_seq.insert(answer.seq, (at, user, key));
+        own.insert(reply.seq);
+        self.by_seq.insert(reply.seq, (at, user, key));
     }
 
     pub(super) fn remove_oldest(&mut self) {
@@ -142,8 +142,8 @@ impl IdempotencyKeys {
     }
 
     /// Removes a user's oldest key if they have more than `most`.
-    pub(super) fn trim_user(&mut self, user: &Name, most: usize) {
-        if let Some(seq) = self.by_user.get(user).filter(|own| own.len() > most).and_then(|own| own.get_min()) {
+    pub(super) fn trim_user(&mut self, user: &Name, max: usize) {
+        if let Some(seq) = self.by_user.get(user).filter(|own| own.len() > max).and_then(|own| own.get_min()) {
             self.remove(*seq);
         }
     }
