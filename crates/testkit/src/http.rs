@@ -1,4 +1,4 @@
-//! For tests that play a node.
+//! Helpers for tests that act as a fake node.
 
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;

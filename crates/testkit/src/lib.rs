@@ -1,4 +1,4 @@
-//! What the tests of several crates share: a ledger with a clock, generators of histories, and the state's invariants.
+//! Test support shared by several crates: a ledger with a clock, history generators, and the state's invariants.
 
 pub mod history;
 pub mod http;

@@ -1,4 +1,4 @@
-//! A ledger to test with: stamps of a calendar without time zones, licenses, and intents with ids that count up.
+//! A ledger for tests, with a calendar without time zones, sample licenses, and sequential intent ids.
 
 use bytes::Bytes;
 use quartermaster_core::codec::Malformed;
@@ -23,7 +23,7 @@ pub const DAY_MS: u64 = 24 * 3_600_000;
 /// Noon of some day.
 pub const START: u64 = 20_779 * DAY_MS + DAY_MS / 2;
 
-/// The stamp of a moment, where every day has 24 hours.
+/// Returns the stamp of a moment, where every day has 24 hours.
 pub fn stamp(ms: u64) -> Stamp {
     let today = ms / DAY_MS;
     let starts: [Moment; MAX_LATE_DAYS + 1] = std::array::from_fn(|back| Moment((today - back as u64) * DAY_MS));
@@ -36,7 +36,7 @@ pub fn system() -> Actor {
     Actor { user: "system".into(), credential: Credential::System }
 }
 
-/// A batch's stamp and all its intents.
+/// Returns a batch's stamp and all its intents.
 pub fn decode_batch(bytes: &[u8]) -> Result<(Stamp, Vec<Intent>), Malformed> {
     let (stamp, intents) = open_batch(bytes)?;
     Ok((stamp, intents.collect::<Result<_, _>>()?))
@@ -48,7 +48,7 @@ pub struct World {
     pub now: u64,
     pub journal: Vec<Stored>,
     pub batches: Vec<Bytes>,
-    /// Whether the next batch is the first after an outage.
+    /// True if the next batch is the first after an outage.
     pub after_outage: bool,
     next: u64,
 }
@@ -83,7 +83,7 @@ impl World {
         world
     }
 
-    /// The administrator, with the current version of the password.
+    /// Returns the administrator, with the current version of the password.
     pub fn admin(&self) -> Actor {
         self.user("admin")
     }
@@ -161,7 +161,7 @@ pub fn issuer() -> TrustedKey {
     }
 }
 
-/// A perpetual license of stack `enterprise`.
+/// Returns a perpetual license of stack `enterprise`.
 pub fn license(name: &str, bytes: u64) -> License {
     License {
         id: sha256(&[name.as_bytes()]),
@@ -189,7 +189,7 @@ pub fn license(name: &str, bytes: u64) -> License {
     }
 }
 
-/// A perpetual license of seats only.
+/// Returns a perpetual license of seats only.
 pub fn seats(name: &str, seat_type: &str, count: u64, workers: u64) -> License {
     let grant = SeatGrant {
         seat_type: seat_type.into(),
@@ -203,7 +203,7 @@ pub fn seats(name: &str, seat_type: &str, count: u64, workers: u64) -> License {
     License { terms: vec![Term::Seats(grant)], ..license(name, 0) }
 }
 
-/// A signed license of a product that has one at a time: of this type, issued at this moment, for ten days.
+/// Returns a signed license of a product that has one at a time: of this type, issued at this moment, for ten days.
 pub fn signed(format: Format, name: &str, kind: &str, issued: u64) -> License {
     let level = if format == Format::Redis { "ram_shards" } else { "nodes" };
     License {
@@ -217,7 +217,7 @@ pub fn signed(format: Format, name: &str, kind: &str, issued: u64) -> License {
     }
 }
 
-/// A report of one row.
+/// Returns a report of one row.
 pub fn report(slave: &str, sequence: u64, bytes: u64) -> Report {
     Report {
         slave: slave.into(),
@@ -231,7 +231,7 @@ pub fn report(slave: &str, sequence: u64, bytes: u64) -> Report {
     }
 }
 
-/// The first command of a restored cluster.
+/// Returns the first command of a restored cluster.
 pub fn restore() -> RestoreCluster {
     RestoreCluster {
         from: "c".into(),
@@ -244,7 +244,7 @@ pub fn restore() -> RestoreCluster {
     }
 }
 
-/// A source with one license for so many nodes.
+/// Returns a source with one license for this many nodes.
 pub fn source_description(nodes: u64) -> Arc<Description> {
     let (unit, limit) = (Name::from("nodes"), Some(nodes));
     let (id, label, kind, meter) = ("id".into(), "Search".into(), "gold".into(), unit.clone());
@@ -269,7 +269,7 @@ pub fn source_reading(nodes: u64) -> Reading {
     Reading { kind: "elastic".into(), day: None, values: vec![("nodes".into(), nodes)], problem: Name::default() }
 }
 
-/// One of each event about sources.
+/// Returns one of each event about sources.
 pub fn source_events() -> [SourceEvent; 3] {
     let (description, reading) = (source_description(2), source_reading(7));
     [

@@ -1,5 +1,5 @@
-//! Reads the tar archives that we write: plain files with short names. Unlike the tar library, it looks at every byte and
-//! takes no extended headers, which could have any size.
+//! A strict reader for the tar archives that Quartermaster writes: regular files with short names. Unlike the `tar`
+//! crate, it checks every byte and rejects extended headers, whose size is unbounded.
 
 use std::io::{self, ErrorKind, Read};
 
@@ -7,10 +7,10 @@ use tar::{EntryType, Header};
 
 /// The size of a header. Files are padded to a multiple of it.
 const BLOCK: usize = 512;
-/// What ends an archive.
+/// The end-of-archive marker.
 pub const END: [u8; 2 * BLOCK] = [0; 2 * BLOCK];
 
-/// What follows a file of this size.
+/// Returns the padding that follows a file of this size.
 pub fn padding(bytes: u64) -> &'static [u8] {
     &END[..(bytes.wrapping_neg() % BLOCK as u64) as usize]
 }
@@ -19,15 +19,15 @@ pub fn padding(bytes: u64) -> &'static [u8] {
 pub struct Entry {
     pub name: String,
     pub bytes: u64,
-    /// Where its content begins in the archive.
+    /// Offset of the file's content in the archive.
     pub start: u64,
     header: Header,
 }
 
-/// Reads an archive from its start to its end. [`Read`] gives the content of the current entry.
+/// Reads an archive sequentially. [`Read`] yields the content of the current entry.
 pub struct Reader<R> {
     from: R,
-    /// Where the current entry ends, and how much of it is not read yet.
+    /// Offset at which the current entry ends.
     end: u64,
     left: u64,
     is_exact: bool,
@@ -38,7 +38,8 @@ impl<R: Read> Reader<R> {
         Reader { from, end: 0, left: 0, is_exact: true }
     }
 
-    /// The next entry; the one before must have been read. Fails with `InvalidData` or `UnexpectedEof` if there is none.
+    /// Advances to the next entry. The previous entry must have been read completely. Fails with `InvalidData` or
+    /// `UnexpectedEof` if there is no further entry.
     pub fn entry(&mut self) -> io::Result<Entry> {
         let (padding, mut header) = (padding(self.end), Header::new_old());
         let found = &mut [0; BLOCK][..padding.len()];
@@ -54,7 +55,7 @@ impl<R: Read> Reader<R> {
         Ok(Entry { name: String::from_utf8_lossy(&header.path_bytes()).into_owned(), bytes, start, header })
     }
 
-    /// The content of the current entry. Fails with `InvalidData` if it has more than `most` bytes.
+    /// Reads the content of the current entry. Fails with `InvalidData` if it is longer than `most` bytes.
     pub fn whole(&mut self, most: u64) -> io::Result<Vec<u8>> {
         if self.left > most {
             return Err(ErrorKind::InvalidData.into());
@@ -63,12 +64,13 @@ impl<R: Read> Reader<R> {
         self.read_to_end(&mut bytes).map(|_| bytes)
     }
 
-    /// Compares an entry's header with the one that we write for it.
+    /// Compares an entry's header with the expected one. [`Reader::finish`] reports the result.
     pub fn compare(&mut self, entry: &Entry, ours: io::Result<Header>) {
         self.is_exact &= ours.is_ok_and(|ours| ours.as_bytes() == entry.header.as_bytes());
     }
 
-    /// Reads what follows the last entry. Returns whether headers, padding and end were exactly as we write them.
+    /// Reads the rest of the archive. Returns true if all headers, the padding and the end marker were exactly as
+    /// expected.
     pub fn finish(self) -> io::Result<bool> {
         let (expected, mut rest) = ([padding(self.end), &END].concat(), Vec::new());
         self.from.take(expected.len() as u64 + 1).read_to_end(&mut rest)?;

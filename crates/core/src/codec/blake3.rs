@@ -2,10 +2,10 @@
 
 use super::sha256::Hash;
 
-/// BLAKE3 over the parts, one after the other.
+/// Returns the BLAKE3 hash of the concatenated parts.
 #[must_use]
 pub fn blake3(parts: &[&[u8]]) -> Hash {
-    // The parts are joined first: BLAKE3 hashes several chunks of one contiguous input at once, but separate parts one
-    // after the other. That takes a third less time for a record of 5 kB.
+    // BLAKE3 hashes the chunks of one contiguous input in parallel, but separate inputs sequentially. Concatenating
+    // first saves a third of the time for a 5 kB record.
     ::blake3::hash(&parts.concat()).into()
 }

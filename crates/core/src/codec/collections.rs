@@ -1,6 +1,8 @@
-//! Decodes the persistent collections of records. Their own decoders reserve memory for whatever length the bytes claim,
-//! so a damaged or forged record would end the process that verifies it. Log entries and checkpoints pass a
-//! checksum before they are decoded.
+//! Deserializers for the persistent collections in records.
+//!
+//! The collections' own deserializers preallocate whatever length the input claims, so a damaged or forged record could
+//! abort the process that verifies it. Log entries and checkpoints do not need these, because their checksum is
+//! verified before they are decoded.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,6 @@
-//! Dictionary encoding, for values that repeat the same texts: each text is written once, and after that only its
-//! number. Fields are written one by one, for data that is too much for serde: reports by the hundred.
+//! Dictionary encoding for data with repeated strings: each string is written once and then referred to by number.
+//!
+//! Fields are written by hand, because serde is too slow for batches of hundreds of reports.
 
 use std::ops::Deref;
 
@@ -7,34 +8,35 @@ use smallvec::SmallVec;
 
 use super::intern::text_hash;
 
-/// Code of the empty text.
+/// Code for the empty string.
 const EMPTY: u64 = 0;
-/// Code of a text that occurs for the first time. Its bytes follow.
+/// Code for the first occurrence of a string, which is followed by its bytes.
 const FRESH: u64 = 1;
-/// Code of the first text in the dictionary.
+/// Code for the first dictionary entry. Later entries count up from here.
 const FIRST: u64 = 2;
-/// Most slots in a writer's lookup table: enough for the texts in a thousand reports.
+/// Maximum size of a writer's lookup table, which is enough for the strings in a thousand reports.
 const MAX_SLOTS: usize = 4_096;
-/// About the number of texts in a single report. So many are read without a heap allocation.
+/// Number of strings that a reader holds without allocating, which is about the number in one report.
 const INLINE_TEXTS: usize = 8;
-/// From so many texts on, a writer looks for repeated ones. Stored bytes depend on it: another number needs a new format.
+/// Minimum number of expected strings for which a writer looks for repeats. The stored bytes depend on this value, so
+/// changing it requires a new format number.
 const MIN_TEXTS_FOR_TABLE: usize = 8;
-/// Bits of a number that each of its bytes holds.
+/// Number of payload bits in each byte of a variable-length integer.
 const NUMBER_BITS: u32 = 7;
 /// Set in a byte when more bytes of the number follow.
 const CONTINUATION: u8 = 1 << NUMBER_BITS;
 
-/// A text that may occur repeatedly. One that was read carries its number in the dictionary, so code that has seen the
-/// number before need not look at the text.
+/// A string that may occur repeatedly. A decoded string carries its dictionary index, so that code that has seen the
+/// index before can skip hashing the string.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct CodedText<'a> {
     text: &'a str,
-    /// Its position in the dictionary that it was read from, counted from 1; 0 if it was not read.
+    /// One-based index in the dictionary that the string was decoded from, or 0 if it was not decoded.
     number: u16,
 }
 
 impl CodedText<'_> {
-    /// Its position in the dictionary that it was read from, counted from 0, if it was read.
+    /// Returns the zero-based index in the dictionary that the string was decoded from, if any.
     #[must_use]
     pub fn number(self) -> Option<usize> {
         usize::from(self.number).checked_sub(1)
@@ -42,7 +44,6 @@ impl CodedText<'_> {
 }
 
 impl<'a> CodedText<'a> {
-    /// The text itself.
     #[must_use]
     pub const fn text(self) -> &'a str {
         self.text
@@ -71,31 +72,31 @@ impl PartialEq for CodedText<'_> {
 
 impl Eq for CodedText<'_> {}
 
-/// Writes fields one after the other.
+/// Writes fields sequentially.
 pub struct Writer<'a, 'b> {
     to: &'b mut Vec<u8>,
     texts: Vec<&'a str>,
-    /// The lookup table. For each hash: the number of the last text that had it.
+    /// Maps a hash to the index of the most recent string with that hash.
     slots: Vec<u16>,
-    /// For each text that was read from another dictionary, by its number there: its slot plus one, or 0 when the slot
-    /// is not known yet.
+    /// Caches the slots of strings that were decoded from another dictionary, by their index there. Each entry is the
+    /// slot plus one, or 0 if the slot has not been computed yet.
     known_slots: Vec<u16>,
 }
 
 impl<'a, 'b> Writer<'a, 'b> {
-    /// Appends to `to`. `expected` is about how many texts will be written: for fewer than `MIN_TEXTS_FOR_TABLE` there is no
-    /// lookup table, and each text is written in full.
+    /// Creates a writer that appends to `to`. `expected` estimates the number of strings. If it is small, no lookup
+    /// table is built and every string is written in full.
     pub fn new(to: &'b mut Vec<u8>, expected: usize) -> Writer<'a, 'b> {
         let slots = if expected < MIN_TEXTS_FOR_TABLE { 0 } else { (2 * expected).next_power_of_two().min(MAX_SLOTS) };
         Writer { to, texts: Vec::new(), slots: vec![0; slots], known_slots: Vec::new() }
     }
 
-    /// One byte.
+    /// Writes one byte.
     pub fn byte(&mut self, byte: u8) {
         self.to.push(byte);
     }
 
-    /// A number; small ones take a byte.
+    /// Writes a variable-length integer.
     pub fn number(&mut self, mut number: u64) {
         while number >= u64::from(CONTINUATION) {
             self.to.push(number as u8 | CONTINUATION);
@@ -104,13 +105,13 @@ impl<'a, 'b> Writer<'a, 'b> {
         self.to.push(number as u8);
     }
 
-    /// Bytes, with their length.
+    /// Writes length-prefixed bytes.
     pub fn bytes(&mut self, bytes: &[u8]) {
         self.number(bytes.len() as u64);
         self.to.extend_from_slice(bytes);
     }
 
-    /// A text. The writer's table finds most repeated ones, and then only the number is written.
+    /// Writes a string, or only its index if the lookup table finds an earlier occurrence.
     pub fn coded(&mut self, coded: CodedText<'a>) {
         if coded.is_empty() {
             return self.number(EMPTY);
@@ -135,7 +136,7 @@ impl<'a, 'b> Writer<'a, 'b> {
         self.bytes(coded.as_bytes());
     }
 
-    /// The slot of a text in the lookup table. It is computed only once for a text that was read.
+    /// Returns the slot of a string in the lookup table. A decoded string is hashed only once.
     fn slot_index(&mut self, coded: CodedText<'a>, bits: u32) -> usize {
         let from_hash = || (text_hash(&coded) >> (u64::BITS - bits)) as usize;
         let Some(number) = coded.number() else { return from_hash() };
@@ -150,20 +151,19 @@ impl<'a, 'b> Writer<'a, 'b> {
     }
 }
 
-/// Reads what a [`Writer`] wrote. Texts are borrowed from the input. `None` means that no writer wrote that.
+/// Reads the output of a [`Writer`], borrowing strings from the input. Methods return `None` for malformed input.
 pub struct Reader<'a> {
     rest: &'a [u8],
     texts: SmallVec<[&'a str; INLINE_TEXTS]>,
 }
 
 impl<'a> Reader<'a> {
-    /// Starts at the beginning of `bytes`.
     #[must_use]
     pub fn new(bytes: &'a [u8]) -> Reader<'a> {
         Reader { rest: bytes, texts: SmallVec::new() }
     }
 
-    /// One byte.
+    /// Reads one byte.
     #[inline]
     pub fn byte(&mut self) -> Option<u8> {
         let (&byte, rest) = self.rest.split_first()?;
@@ -171,7 +171,7 @@ impl<'a> Reader<'a> {
         Some(byte)
     }
 
-    /// A number of 64 bits at most.
+    /// Reads a variable-length integer of at most 64 bits.
     #[inline]
     pub fn number(&mut self) -> Option<u64> {
         let first = self.byte()?;
@@ -182,7 +182,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The rest of a number that takes more than a byte.
+    /// Reads the remaining bytes of a multi-byte integer.
     fn long_number(&mut self, mut number: u64) -> Option<u64> {
         for shift in (NUMBER_BITS..u64::BITS).step_by(NUMBER_BITS as usize) {
             let byte = self.byte()?;
@@ -198,7 +198,7 @@ impl<'a> Reader<'a> {
         None
     }
 
-    /// Bytes, with their length before them.
+    /// Reads length-prefixed bytes.
     #[inline]
     pub fn bytes(&mut self) -> Option<&'a [u8]> {
         let length = usize::try_from(self.number()?).ok()?;
@@ -207,13 +207,13 @@ impl<'a> Reader<'a> {
         Some(bytes)
     }
 
-    /// Bytes that are a text.
+    /// Reads a length-prefixed UTF-8 string.
     #[inline]
     pub fn text(&mut self) -> Option<&'a str> {
         std::str::from_utf8(self.bytes()?).ok()
     }
 
-    /// A text that [`Writer::coded`] wrote.
+    /// Reads a string that was written by [`Writer::coded`].
     #[inline]
     pub fn coded(&mut self) -> Option<CodedText<'a>> {
         match self.number()? {
@@ -230,7 +230,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The bytes that were not read yet.
+    /// Returns the unread input.
     #[must_use]
     pub const fn rest(&self) -> &'a [u8] {
         self.rest

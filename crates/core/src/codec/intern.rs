@@ -1,5 +1,7 @@
-//! Interning of texts that repeat, such as a file's path in each of its reports: a text that does not fit into the
-//! value itself shares the allocation of an earlier equal one. For `#[serde(with = "…")]`; written like any text.
+//! Interning of frequently repeated strings, such as the file path in each report about that file.
+//!
+//! A string that is too long to be stored inline shares its allocation with an earlier equal string. The module can be
+//! used with `#[serde(with = "…")]`, and does not change the encoding.
 
 use std::cell::RefCell;
 use std::fmt;
@@ -7,25 +9,25 @@ use std::fmt;
 use serde::{Deserializer, Serializer, de};
 use smol_str::SmolStr;
 
-/// Slots in each thread's table: enough for the texts in the reports of some hundred slaves.
+/// Size of each thread's table, which is enough for the strings of several hundred slaves.
 const SLOTS: usize = 4_096;
-/// Longest text that is stored in the value itself, in bytes.
+/// Maximum length of a string that `SmolStr` stores inline.
 const MAX_INLINE_BYTES: usize = 23;
-/// Longest text that is interned, in bytes. This keeps the table below a megabyte.
+/// Maximum length of an interned string. This keeps the table below a megabyte.
 const MAX_INTERNED_BYTES: usize = 128;
 
-/// Writes a text.
+/// Serializes a string.
 ///
 /// # Errors
-/// The serializer's error.
+/// Returns the serializer's error.
 pub fn serialize<S: Serializer>(text: &SmolStr, to: S) -> Result<S::Ok, S::Error> {
     to.serialize_str(text)
 }
 
-/// Reads a text.
+/// Deserializes and interns a string.
 ///
 /// # Errors
-/// The deserializer's error.
+/// Returns the deserializer's error.
 pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<SmolStr, D::Error> {
     struct Text;
     impl de::Visitor<'_> for Text {
@@ -42,7 +44,7 @@ pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<SmolStr, D::Err
     from.deserialize_str(Text)
 }
 
-/// Interns a text: a short one is stored in the value itself, a longer one in an allocation that equal texts may share.
+/// Interns a string. A short string is stored inline, and a longer one may share its allocation with equal strings.
 #[must_use]
 pub fn interned(text: &str) -> SmolStr {
     thread_local! {
@@ -60,21 +62,23 @@ pub fn interned(text: &str) -> SmolStr {
     })
 }
 
-/// The slot of a text. Texts with the same slot replace each other.
+/// Returns the slot of a string. Strings with the same slot evict each other.
 fn slot_index(text: &str) -> usize {
     usize::try_from(text_hash(text) >> (u64::BITS - SLOTS.trailing_zeros())).unwrap_or_default()
 }
 
-/// A hash for lookup tables of texts, the same on every machine. Its highest bits are the best ones. What
-/// [`super::dictionary`] writes depends on it, and that is stored and part of the hash chain: another hash function
-/// needs a new format number.
+/// Hashes a string for lookup tables. The result is the same on every machine, and its high bits are the best
+/// distributed.
+///
+/// The output of [`super::dictionary`] depends on this function and is part of the hash chain, so changing the function
+/// requires a new format number.
 #[must_use]
 pub fn text_hash(text: &str) -> u64 {
     const SPREAD: u64 = 0x9E37_79B9_7F4A_7C15;
     let mix = |sum: u64, word: u64| (sum ^ word).wrapping_mul(SPREAD).rotate_left(29);
     let text = text.as_bytes();
     let sum = text.as_chunks::<8>().0.iter().fold(text.len() as u64, |sum, word| mix(sum, u64::from_le_bytes(*word)));
-    // The last 8 bytes again, or all of a shorter text: this avoids padding.
+    // Mixing in the last 8 bytes, or all of a shorter string, avoids padding the final chunk.
     let last = text.last_chunk::<8>().map(|last| u64::from_le_bytes(*last));
     let last = last.unwrap_or_else(|| text.iter().fold(0, |last, byte| last << 8 | u64::from(*byte)));
     mix(sum, last).wrapping_mul(SPREAD)

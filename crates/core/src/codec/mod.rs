@@ -1,6 +1,6 @@
-//! The binary encoding of stored and sent values. No other module names the encoding.
+//! The binary encoding of values that are stored or sent. No other module uses bincode directly.
 //!
-//! Every stored or sent value starts with a format number; decoding is bounded and takes the whole input.
+//! Every encoded value starts with a format number. Decoding uses bounded memory and must consume the whole input.
 
 pub mod archive;
 pub mod blake3;
@@ -15,61 +15,59 @@ use bincode::config::{self, Configuration, Limit, LittleEndian, Varint};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// Largest single value that is decoded, in bytes: a batch of the largest requests fits, a hostile length does not.
+/// Maximum size of a decoded value. It admits a batch of the largest requests, but stops a forged length from
+/// exhausting memory.
 pub const MAX_VALUE_BYTES: usize = 256 << 20;
 
-/// Largest scratch buffer that a thread keeps, in bytes. A larger one is freed.
+/// Maximum size of the scratch buffer that a thread keeps between calls.
 const MAX_SCRATCH_BYTES: usize = 64 << 10;
 
 const CONFIG: Configuration<LittleEndian, Varint, Limit<MAX_VALUE_BYTES>> =
     config::standard().with_limit::<MAX_VALUE_BYTES>();
 
-/// Why bytes cannot be decoded.
+/// An error that occurred while decoding.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
-    /// There are no bytes.
-    #[error("no bytes")]
+    #[error("unexpected empty input")]
     Empty,
-    /// A format number that this binary does not read.
-    #[error("format {found}, this binary reads {known}")]
+    /// The format number is not supported by this build.
+    #[error("unsupported format {found} (expected {known})")]
     Format {
-        /// The number found.
         found: u8,
-        /// The number known.
         known: u8,
     },
-    /// The value itself does not decode.
+    /// The value is invalid.
     #[error("{0}")]
     Value(String),
-    /// Bytes are left over.
-    #[error("{0} bytes left over")]
+    /// The value is followed by unexpected bytes.
+    #[error("{0} unexpected trailing bytes")]
     Rest(usize),
 }
 
 /// Encodes the format number, then `value`.
 ///
 /// # Panics
-/// Never: encoding plain data into memory cannot fail.
+/// Does not panic in practice, because encoding plain data into memory cannot fail.
 #[must_use]
 pub fn encode<T: Serialize>(format: u8, value: &T) -> Vec<u8> {
     with_encoded(format, value, <[u8]>::to_vec)
 }
 
-/// As [`encode`], into a scratch buffer: returns what `with` makes of the bytes.
+/// Like [`encode`], but passes the bytes to `with` instead of allocating a vector for them.
 ///
 /// # Panics
-/// Never: encoding plain data into memory cannot fail.
+/// Does not panic in practice, because encoding plain data into memory cannot fail.
 pub fn with_encoded<T: Serialize, R>(format: u8, value: &T, with: impl FnOnce(&[u8]) -> R) -> R {
     with_written(|to| encode_into(format, value, to), with)
 }
 
-/// Returns what `with` makes of the bytes that `write` writes. Their length is known only once they are written, so
-/// they go to a scratch buffer that the thread keeps, and `with` allocates only once.
+/// Calls `write` with a thread-local scratch buffer, and passes the written bytes to `with`. This lets `with` allocate
+/// exactly once although the length is not known in advance.
 pub fn with_written<R>(write: impl FnOnce(&mut Vec<u8>), with: impl FnOnce(&[u8]) -> R) -> R {
     thread_local! {
         static SCRATCH: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
     }
-    // The buffer is taken out of the cell meanwhile, because `write` and `with` may call this function, too.
+    // Take the buffer out of the cell, because `write` and `with` may call this function recursively.
     let mut scratch = SCRATCH.take();
     scratch.clear();
     write(&mut scratch);
@@ -83,16 +81,16 @@ pub fn with_written<R>(write: impl FnOnce(&mut Vec<u8>), with: impl FnOnce(&[u8]
 /// Appends the format number, then the encoded value.
 ///
 /// # Panics
-/// Never: encoding plain data into memory cannot fail.
+/// Does not panic in practice, because encoding plain data into memory cannot fail.
 pub fn encode_into<T: Serialize>(format: u8, value: &T, to: &mut impl std::io::Write) {
     to.write_all(&[format]).expect("memory takes all");
     bincode::serde::encode_into_std_write(value, to, config::standard()).expect("plain data always encodes");
 }
 
-/// Decodes the value after the format number `known`. It must take all of `bytes`.
+/// Decodes a value with the format number `known`, which must span all of `bytes`.
 ///
 /// # Errors
-/// When the bytes are of another format or malformed.
+/// Returns an error if the bytes are of another format or malformed.
 pub fn decode<T: DeserializeOwned>(known: u8, bytes: &[u8]) -> Result<T, Malformed> {
     match decode_front(known, bytes)? {
         (value, []) => Ok(value),
@@ -100,10 +98,10 @@ pub fn decode<T: DeserializeOwned>(known: u8, bytes: &[u8]) -> Result<T, Malform
     }
 }
 
-/// Decodes the value after the format number `known`. Also returns the bytes that follow it.
+/// Decodes a value with the format number `known`, and returns it with the remaining bytes.
 ///
 /// # Errors
-/// When the bytes are of another format or malformed.
+/// Returns an error if the bytes are of another format or malformed.
 pub fn decode_front<T: DeserializeOwned>(known: u8, bytes: &[u8]) -> Result<(T, &[u8]), Malformed> {
     let (&found, value) = bytes.split_first().ok_or(Malformed::Empty)?;
     if found != known {

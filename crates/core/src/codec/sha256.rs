@@ -1,4 +1,4 @@
-//! SHA-256, with code optimized for each kind of processor.
+//! SHA-256 hashing, using the processor's hardware acceleration where available.
 
 use std::io::{self, Read};
 
@@ -7,11 +7,10 @@ use aws_lc_rs::digest::{Context, Digest, SHA256, digest};
 /// A hash of 32 bytes.
 pub type Hash = [u8; 32];
 
-/// SHA-256 over the parts, one after the other.
+/// Returns the SHA-256 hash of the concatenated parts.
 #[must_use]
 pub fn sha256(parts: &[&[u8]]) -> Hash {
-    // Copying the parts together costs little compared with hashing, and for a single input the library allocates
-    // nothing.
+    // Concatenating is cheap compared with hashing, and the library does not allocate for a single input.
     hash(&match parts {
         [whole] => digest(&SHA256, whole),
         _ => digest(&SHA256, &parts.concat()),
@@ -22,7 +21,7 @@ fn hash(digest: &Digest) -> Hash {
     digest.as_ref().try_into().expect("a SHA-256 has 32 bytes")
 }
 
-/// Computes the SHA-256 of data that arrives in pieces.
+/// Computes a SHA-256 hash incrementally.
 pub struct Hasher(Context);
 
 impl Default for Hasher {
@@ -32,19 +31,17 @@ impl Default for Hasher {
 }
 
 impl Hasher {
-    /// Adds the next piece.
     pub fn update(&mut self, chunk: &[u8]) {
         self.0.update(chunk);
     }
 
-    /// The hash of all pieces.
     #[must_use]
     pub fn finish(self) -> Hash {
         hash(&self.0.finish())
     }
 }
 
-/// Computes the SHA-256 of what is read through it.
+/// A reader that hashes all data that passes through it.
 pub struct Hashing<R> {
     inner: R,
     hasher: Hasher,
@@ -55,7 +52,7 @@ impl<R: Read> Hashing<R> {
         Hashing { inner, hasher: Hasher::default() }
     }
 
-    /// Reads the rest, and returns the hash of all.
+    /// Reads the remaining input and returns the hash of everything that was read.
     pub fn finish(mut self) -> io::Result<Hash> {
         io::copy(&mut self, &mut io::sink())?;
         Ok(self.hasher.finish())

@@ -1,7 +1,7 @@
-//! Checkpoints: the whole state as bytes. The same state always gives the same bytes.
+//! Checkpoints, which serialize the whole state. Equal states always produce equal bytes.
 //!
-//! A checkpoint consists of chunks, so that a million slaves are never encoded as one value, and so that a frozen view
-//! can be written while the ledger goes on.
+//! A checkpoint is a sequence of chunks, so that a million slaves are never encoded as one value. It is written from a
+//! frozen view while the ledger continues to apply records.
 
 use std::sync::Arc;
 
@@ -46,10 +46,10 @@ use crate::codec::{self, Malformed};
 
 /// The format number of a chunk.
 const CHUNK_FORMAT: u8 = 1;
-/// The format number of a chunk since rules 6. The content is encoded as before. The first release does not check
-/// the rules when it loads a checkpoint or a snapshot; the new number stops it from going on with its own rules.
+/// The format number of a chunk since rules 6. The encoding is unchanged. Version 0.1 does not check the rules when it
+/// loads a checkpoint or snapshot, so the new number is what stops it from continuing under its old rules.
 const UPGRADED_FORMAT: u8 = 2;
-/// Most entries in one chunk: about a megabyte of slaves.
+/// Maximum number of entries in one chunk. For slaves, that is about a megabyte.
 const MAX_ENTRIES_PER_CHUNK: usize = 4_096;
 
 /// One chunk of a checkpoint. New variants go at the end.
@@ -74,7 +74,7 @@ enum Chunk {
     UserGroups(Vec<(Name, Set<Name>)>),
     /// User groups and their members.
     Members(Vec<(Name, Name)>),
-    /// Licenses for accounts.
+    /// Account licenses.
     AccountLicenses(Vec<(LicenseId, AccountLicense)>),
     /// Job data without the jobs themselves; absent if there is none.
     JobState(Box<JobFrame>),
@@ -83,28 +83,28 @@ enum Chunk {
     Revoked(Vec<LicenseId>),
     RevokedSeries(Vec<(Format, Name)>),
     Issues(Vec<(Format, Name, u64)>),
-    /// When lock-outs began: user, address, moment.
+    /// The user, address and start of each lock-out.
     LockOuts(Vec<(Name, Name, Begun)>),
     /// When users were last unlocked.
     Unlocked(Vec<(Name, u64)>),
-    /// The operator's requests to reset an administrator that were carried out.
+    /// Ids of the administrator resets that were executed.
     AdminResets(Vec<Hash>),
-    /// [`State::times_set`]; absent if it never was.
+    /// [`State::times_set`]. Omitted if it is 0.
     TimesSet(u32),
-    /// Absent while there is neither a schedule nor a backup.
+    /// Omitted if there is neither a schedule nor a backup.
     Backups(Box<Backups>),
     Ancestors(Vec<Ancestor>),
     /// Licenses that expired today and were removed.
     RemovedToday(Vec<Arc<License>>),
-    /// The quotas of a day that takes late reports.
+    /// The quotas of a day that still accepts late reports.
     LateQuotas(Day, Arc<DayQuotas>),
     /// When pools were deleted.
     DeletedPools(Vec<(PoolUid, Day)>),
     /// Borrow proofs that outlast their seats.
     Proofs(Vec<((Name, u64), Moment)>),
-    /// The last outage that found any lease.
+    /// Maximum number of recent outage during which leases were held.
     Outage(Outage),
-    /// Whose leases an outage has extended.
+    /// Sessions and queue entries whose leases were extended after an outage.
     Silent(Vec<u64>),
     /// One source, with its history.
     Source(Name, Arc<Source>),
@@ -112,11 +112,11 @@ enum Chunk {
     TokenUse(Vec<(u64, Moment)>),
     ExpiredTokens(Vec<(Moment, Hash)>),
     ExpiredLogins(Vec<(Moment, Hash)>),
-    /// What accounts have used of their limits.
+    /// Each account's consumption of its limits.
     FairUse(Vec<fair_use::Entry>),
     /// Users, and the sources that they are bound to.
     UserSources(Vec<(Name, Name)>),
-    /// Which licenses cover which sessions; only since rules 8.
+    /// The licenses that cover each session, since rules 8.
     Covers(Vec<cover::Entry>),
 }
 
@@ -139,7 +139,7 @@ struct JobFrame {
     limits: Map<Name, SeatLimits>,
 }
 
-/// The state in encoded chunks, each with its format number. A chunk is encoded when the iterator reaches it.
+/// Returns the state as encoded chunks, each with its format number. Chunks are encoded lazily.
 pub fn encode_chunks(state: &State) -> impl Iterator<Item = Vec<u8>> + '_ {
     let frame = std::iter::once_with(|| Chunk::Frame(Box::new(frame(state))));
     let slaves = chunked(state.slaves.values(), |part| Chunk::Slaves(part.cloned().collect()));
@@ -207,7 +207,7 @@ pub fn encode_chunks(state: &State) -> impl Iterator<Item = Vec<u8>> + '_ {
     chunks.map(move |chunk| codec::encode(format, &chunk))
 }
 
-/// What days still need of licenses and pools that have changed. There is none of it before rules 7.
+/// Returns the data about changed licenses and pools that recent days still need. Empty before rules 7.
 fn day_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
     let removed = chunked(state.licensing.removed_today.iter(), |part| Chunk::RemovedToday(part.cloned().collect()));
     let quotas = state.usage.late_quotas.iter().map(|(day, quotas)| Chunk::LateQuotas(*day, Arc::clone(quotas)));
@@ -215,7 +215,7 @@ fn day_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
     removed.chain(quotas).chain(deleted)
 }
 
-/// What proofs and outages have left. There is none of it before rules 7.
+/// Returns the chunks for borrow proofs, outages and covers. Empty before rules 7.
 fn lease_chunks(seats: &Seats) -> impl Iterator<Item = Chunk> + '_ {
     let proofs = chunked(seats.proofs.clone().into_iter(), |part| Chunk::Proofs(part.collect()));
     let silent = chunked(seats.outages.silent.iter(), |part| Chunk::Silent(part.copied().collect()));
@@ -223,7 +223,7 @@ fn lease_chunks(seats: &Seats) -> impl Iterator<Item = Chunk> + '_ {
     proofs.chain(seats.outages.last.map(Chunk::Outage)).chain(silent).chain(covers)
 }
 
-/// The use and the expiry of tokens. There is none of it before rules 8.
+/// Returns the chunks for the last use and the expiry of tokens. Empty before rules 8.
 fn token_chunks(accounts: &Accounts) -> impl Iterator<Item = Chunk> + '_ {
     let used = chunked(accounts.tokens.last_used().clone().into_iter(), |part| Chunk::TokenUse(part.collect()));
     let api = chunked(accounts.expired_tokens.by_time().iter().copied(), |part| Chunk::ExpiredTokens(part.collect()));
@@ -231,13 +231,13 @@ fn token_chunks(accounts: &Accounts) -> impl Iterator<Item = Chunk> + '_ {
     used.chain(api).chain(chunked(logins, |part| Chunk::ExpiredLogins(part.collect())))
 }
 
-/// The limits of accounts, and their bindings to sources. There is none of it before rules 8.
+/// Returns the chunks for account limits and source bindings. Empty before rules 8.
 fn limit_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
     let bindings = chunked(state.accounts.sources.clone().into_iter(), |part| Chunk::UserSources(part.collect()));
     chunked(state.fair_use.entries(), |part| Chunk::FairUse(part.collect())).chain(bindings)
 }
 
-/// Whether an encoded chunk holds slaves or the ids of their reports. Only its format and its variant are read.
+/// Returns true if an encoded chunk holds slaves or report ids. Only the chunk's variant tag is read.
 #[must_use]
 pub fn is_about_slaves(chunk: &[u8]) -> bool {
     let kinds = [Chunk::Slaves(Vec::new()), Chunk::PoolUsers(Vec::new()), Chunk::ReportIds(Vec::new())];
@@ -256,7 +256,7 @@ fn chunked<I: Iterator>(
     })
 }
 
-/// The state without its large collections, and without the indexes derived from them.
+/// Returns the state without its large collections, and without the indexes derived from them.
 fn frame(state: &State) -> State {
     let mut frame = state.clone();
     frame.slaves = Slaves::new();
@@ -279,7 +279,7 @@ fn seat_frame(seats: &Seats) -> SeatFrame {
     }
 }
 
-/// SHA-256 over the chunks, each preceded by its length.
+/// Returns the SHA-256 hash of all chunks, each prefixed with its length.
 #[must_use]
 pub fn digest(state: &State) -> Hash {
     let mut hasher = Hasher::default();
@@ -301,8 +301,8 @@ impl Loader {
     /// Loads the next chunk.
     ///
     /// # Errors
-    /// When the bytes are not a chunk, the chunk is out of order, or the cluster has adopted rules that this build does
-    /// not know.
+    /// Returns an error if the chunk is malformed or out of order, or if the cluster has adopted rules that this build
+    /// does not support.
     pub fn take(&mut self, bytes: &[u8]) -> Result<(), Malformed> {
         let format = if bytes.first() == Some(&UPGRADED_FORMAT) { UPGRADED_FORMAT } else { CHUNK_FORMAT };
         let chunk = codec::decode(format, bytes)?;
@@ -312,6 +312,7 @@ impl Loader {
                 *none = Some(*frame);
             }
             (Chunk::End, Some(state), false) => {
+                // Derived data is not stored. It depends on several chunks, so it is rebuilt after the last one.
                 Arc::make_mut(&mut state.seats).finish_loading();
                 state.accounts.seats_taken = license::count_taken_seats(state);
                 state.pools.violating = warning::violating_pools(state);
@@ -321,17 +322,17 @@ impl Loader {
                 self.ended = true;
             }
             (_, None, _) | (Chunk::Frame(_), Some(_), _) | (_, Some(_), true) => {
-                return Err(Malformed::Value("a chunk of the checkpoint is out of order".to_owned()));
+                return Err(Malformed::Value("checkpoint chunk is out of order".to_owned()));
             }
             (chunk, Some(state), false) => load(state, chunk),
         }
         Ok(())
     }
 
-    /// The state.
+    /// Returns the loaded state.
     ///
     /// # Errors
-    /// When the last chunk is missing.
+    /// Returns an error if the last chunk is missing.
     pub fn finish(self) -> Result<State, Malformed> {
         self.state.filter(|_| self.ended).ok_or_else(|| Malformed::Value("the checkpoint is truncated".to_owned()))
     }

@@ -1,4 +1,5 @@
-//! Intents and commands: requests to change the cluster. Only intents go into the log; they are decided when applied.
+//! Intents and commands, which request changes to the cluster. The log contains only intents, and each node decides
+//! their outcome when it applies them.
 
 use serde::{Deserialize, Serialize};
 
@@ -23,7 +24,7 @@ use super::source::SourceCommand;
 use super::usage::batch::ReportBatch;
 use super::version::Conditional;
 
-/// Identifies an intent forever: the node that accepted it, that node's run, and its number in that run.
+/// The unique id of an intent: the node that accepted it, that node's run, and a counter within the run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct IntentId {
     /// The id of the node that accepted the intent.
@@ -39,46 +40,44 @@ impl IntentId {
     pub const NONE: IntentId = IntentId { node: 0, run: 0, number: 0 };
 }
 
-/// A caller's idempotency key (`Idempotency-Key`): two requests with the same key are the same request.
+/// A client's `Idempotency-Key`. Requests with the same key are executed only once.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IdempotencyKey {
-    /// As the caller wrote it; its scope is the actor's user.
+    /// The key as the client sent it. Keys are scoped to the actor's user.
     pub key: Name,
-    /// SHA-256 over method, path and body; the same key with another hash is refused.
+    /// SHA-256 of the method, path and body. Reusing a key with a different hash is refused.
     pub body: Hash,
 }
 
-/// A command, with who asks for it.
+/// A command and the actor that requested it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Intent {
     /// Lets the node that accepted the intent propose it again without executing it twice.
     pub id: IntentId,
-    /// Who asks for it, and with which credential.
     pub actor: Actor,
-    /// The caller's own key, if it gave one.
+    /// The client's idempotency key, if it sent one.
     pub key: Option<IdempotencyKey>,
-    /// What to do.
     pub command: Command,
-    /// Where the request came from, and why. Encoded after all other fields, and only under rules that know it.
+    /// The origin and reason of the request. It is encoded after the other fields, and only since rules 6.
     #[serde(skip)]
     pub origin: Option<Box<Origin>>,
 }
 
-/// All commands. New variants go at the end, because a stored variant keeps its number.
+/// A change to the cluster. New variants go at the end, because the encoding stores the variant's index.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     /// The first entry of a cluster's log: its identity, its first node and its first administrator.
     InitCluster(super::cluster::InitCluster),
-    /// Changes cluster settings; absent fields stay.
+    /// Changes cluster settings. Absent fields are left unchanged.
     ChangeSettings(ChangeSettings),
     /// Adopts rules the way the first release did. Newer rules are adopted by [`Command::UpgradeRules`].
     AdoptRules {
         /// The rules' number.
         rules: u32,
     },
-    /// Trusts an issuer's public key. Needs the highest right.
+    /// Trusts an issuer's public key.
     TrustKey(TrustedKey),
-    /// Stops trusting a key; licenses signed with it stop counting.
+    /// Stops trusting a key, which invalidates the licenses that it signed.
     DistrustKey {
         /// The key's id.
         key: Name,
@@ -87,12 +86,11 @@ pub enum Command {
     InstallLicense(Box<License>),
     /// Removes an installed license.
     RemoveLicense {
-        /// Its content hash.
+        /// The license's content hash.
         license: LicenseId,
     },
     /// Installs a built-in license, which needs no issuer: Splunk's free, forwarder and trial.
     GrantBuiltin {
-        /// Which of them.
         grant: super::license::BuiltinGrant,
     },
     /// Activates a group.
@@ -102,11 +100,10 @@ pub enum Command {
     },
     /// Creates a pool.
     CreatePool(CreatePool),
-    /// Changes a pool; absent fields stay.
+    /// Changes a pool. Absent fields are left unchanged.
     EditPool(EditPool),
     /// Deletes a pool.
     DeletePool {
-        /// Its name.
         pool: Name,
     },
     /// Usage reports of one or many slaves, counted in order.
@@ -114,30 +111,26 @@ pub enum Command {
         /// At most [`super::slave::MAX_REPORTS_PER_INTENT`].
         reports: ReportBatch,
     },
-    /// Edits a slave's label.
     EditSlave(EditSlave),
-    /// Forgets a slave that will not come back; its bytes stay in the days' totals.
+    /// Removes a retired slave. Its usage stays in the daily totals.
     ForgetSlave {
-        /// Its GUID.
         slave: Name,
     },
-    /// Users, roles and tokens.
+    /// Manages users, roles and tokens.
     User(UserCommand),
-    /// One-time tickets with which nodes join.
+    /// Manages the one-time tickets with which nodes join.
     Ticket(TicketCommand),
-    /// Nodes that join and leave.
+    /// Adds, updates or removes a node.
     Node(NodeCommand),
-    /// Asks every node for the digest of its state at this position, so that they can be compared.
+    /// Makes every node compute the digest of its state at this position, so that the digests can be compared.
     Mark,
-    /// Seats: check out, renew, return, reserve.
+    /// Checks out, renews, returns or reserves seats.
     Seat(SeatCommand),
-    /// Jobs on seats: request, cancel, close the session.
+    /// Submits or cancels a job on a seat, or closes the session.
     Job(JobCommand),
     /// Sets a policy for the whole cluster.
     SetPolicy {
-        /// Which policy.
         policy: Policy,
-        /// The chosen value.
         choice: Choice,
     },
     /// Replaces the license in force of a product that has one license at a time.
@@ -146,43 +139,41 @@ pub enum Command {
     StartGrant(StartGrant),
     /// Revokes a license forever, and removes it if it is installed.
     RevokeLicense {
-        /// Its content hash.
+        /// The license's content hash.
         license: LicenseId,
-        /// Whether every issue of it is revoked too, by the issuer's own id.
+        /// If true, all other issues with the same issuer-assigned id are revoked too.
         series: bool,
     },
-    /// Adopts newer rules from here on (`cluster upgrade --finalize`). The first release cannot decode this command,
-    /// and stops. It would refuse [`Command::AdoptRules`] instead, and go on with a journal that differs from the other
-    /// nodes'.
+    /// Adopts newer rules (`cluster upgrade --finalize`).
+    ///
+    /// This is a separate command because version 0.1 cannot decode it and therefore stops. That version would merely
+    /// refuse [`Command::AdoptRules`], and its journal would then diverge from those of the other nodes.
     UpgradeRules {
         /// The rules' number.
         rules: u32,
     },
     /// Sets cluster time. Only under rules 6 or newer.
     SetTime(SetTime),
-    /// Changes settings together with the schedule of backups, which version 0.1 does not know. Only under rules 6 or
-    /// newer, like the commands after it.
+    /// Changes settings together with the backup schedule. This and all later variants require at least rules 6.
     ChangeSchedule {
         /// The settings that [`Command::ChangeSettings`] can change.
         settings: ChangeSettings,
-        /// When backups are made.
         schedule: ChangeSchedule,
     },
-    /// Backups begin and end.
+    /// Records the start or end of a backup.
     Backup(BackupCommand),
-    /// Goes on from a backup or a surviving disk, as another cluster.
+    /// Continues from a backup or a surviving disk under a new cluster id.
     RestoreCluster(Box<RestoreCluster>),
-    /// A command that is carried out only if its object is as expected. Only under rules 7 or newer, like the commands
-    /// after it.
+    /// Executes a command only if its object meets a condition. This and all later variants require at least rules 7.
     Conditional(Box<Conditional>),
-    /// Moves slaves into a pool, out of those that name them.
+    /// Moves slaves into a pool, and removes them from the pools that list them.
     MoveSlaves(MoveSlaves),
-    /// Sources: what agents read of other license servers.
+    /// Reports on another license server, or forgets one.
     Source(SourceCommand),
 }
 
 impl Command {
-    /// The kind of record that answers this command.
+    /// Returns the kind of the record that this command produces.
     #[must_use]
     pub fn kind(&self) -> CommandKind {
         match self {

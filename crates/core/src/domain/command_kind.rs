@@ -1,4 +1,4 @@
-//! The kinds of commands, as records name them, and the chain that each belongs to.
+//! The kinds of commands that records refer to, and the hash chain that each kind belongs to.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,12 +11,12 @@ use super::{
     seat::SeatCommand,
 };
 
-/// The kind of command that a record answers. Determines the record's chain. New variants go at the end.
+/// The kind of command that produced a record. It determines the record's chain. New variants go at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum CommandKind {
-    /// No command: something expired.
+    /// Something expired. This kind has no command.
     PassTime,
-    /// No command: a license day ended.
+    /// A license day ended. This kind has no command.
     CloseDay,
     /// [`Command::InitCluster`]
     InitCluster,
@@ -76,7 +76,7 @@ pub enum CommandKind {
     RemoveNode,
     /// [`Command::Mark`]
     Mark,
-    /// A license expired; before rules 7, also that one started.
+    /// A license expired. Before rules 7, this kind was also used when a license started.
     ExpireLicense,
     /// [`SeatCommand::Checkout`]
     TakeSeat,
@@ -110,7 +110,7 @@ pub enum CommandKind {
     CancelJob,
     /// [`JobCommand::Close`]
     CloseSession,
-    /// The time of a job ended, or its result was forgotten.
+    /// A job finished, or its result expired.
     EndJob,
     /// [`Command::SetPolicy`]
     SetPolicy,
@@ -138,24 +138,25 @@ pub enum CommandKind {
     ExtendSeats,
     /// [`Command::MoveSlaves`]
     MoveSlaves,
-    /// A source was read, and has other licenses or limits.
+    /// A source was read, and its licenses or limits have changed.
     DescribeSource,
-    /// A source was read, or could not be.
+    /// An agent read a source, or failed to.
     ReadSource,
     /// A source was forgotten.
     ForgetSource,
     /// [`UserCommand::RecordTokenUse`]
     RecordTokenUse,
-    /// No command: refusals without audit records of their own were counted.
+    /// Refusals without their own audit records were counted. This kind has no command.
     CountRefusals,
 }
 
-/// Which of the two chains a record belongs to.
+/// The hash chain that a record belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Class {
     /// Kept forever.
     Audit,
-    /// Kept for a number of days or bytes. The audit chain holds each day's chain head, which proves these records.
+    /// Kept until a limit on age or size is reached. The audit chain stores each day's bulk head, which authenticates
+    /// these records.
     Bulk,
 }
 
@@ -170,7 +171,8 @@ impl CommandKind {
         CommandKind::RecordTokenUse,
     ];
 
-    /// The chain of records of this kind, unless they are demoted. [`CommandKind::BULK`] lists those of [`Class::Bulk`].
+    /// Returns the chain of records of this kind, unless they are demoted. [`CommandKind::BULK`] lists those of
+    /// [`Class::Bulk`].
     #[must_use]
     pub const fn class(self) -> Class {
         use CommandKind::{KeepSeat, Mark, PassTime, ReadSource, RecordTokenUse, ReportUsage};
@@ -181,7 +183,7 @@ impl CommandKind {
         }
     }
 
-    /// The kind's name as the journal, the CLI and the metrics write it.
+    /// Returns the kind's name as the journal, the CLI and the metrics write it.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

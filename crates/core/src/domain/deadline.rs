@@ -1,7 +1,7 @@
 //! Deadlines: licenses that start and end, the end of the license day, and jobs, seats and credentials that expire.
 //!
-//! One batch handles at most [`MAX_DEADLINES_PER_BATCH`] deadlines, and the next one continues. Until then, the rules already treat
-//! overdue items as ended.
+//! One batch handles at most [`MAX_DEADLINES_PER_BATCH`] deadlines and leaves the rest to the next. In the meantime,
+//! the rules already treat overdue items as ended.
 
 use super::command::CommandKind;
 use super::event::Event;
@@ -15,12 +15,12 @@ use super::time::{Moment, NEVER, Stamp};
 use super::usage::day;
 use super::{job, license, seat};
 
-/// Most deadlines that one batch handles, so that applying it never takes 20 ms.
+/// Maximum number of deadlines that one batch handles, so that applying it takes less than 20 ms.
 pub const MAX_DEADLINES_PER_BATCH: usize = 1_000;
-/// How many deadlines a license counts for, because its stack is recomputed.
+/// The budget that a license's deadline consumes. It is high because the license's stack is recomputed.
 const LICENSE_COST: usize = 20;
 
-/// How much of a batch's budget these events take. Closing the day is free, because it is never postponed.
+/// Returns how much of a batch's budget these events consume. Closing the day is free, because it is never postponed.
 #[expect(clippy::wildcard_enum_match_arm, reason = "other events are not caused by deadlines")]
 pub(super) fn cost(events: &[Event]) -> usize {
     let cost_of = |event: &Event| match event {
@@ -36,8 +36,9 @@ pub(super) fn cost(events: &[Event]) -> usize {
     events.iter().map(cost_of).sum()
 }
 
-/// The events of the next deadlines up to `stamp`, at most `budget` of them. The order is roughly chronological:
-/// licenses that ended within the open day, the end of the day, other licenses, jobs, seats, credentials.
+/// Returns the events of the next deadlines up to `stamp`, at most `budget` of them. The order is roughly
+/// chronological: licenses that ended within the open day, the end of the day, other licenses, jobs, seats,
+/// credentials.
 pub(super) fn next(state: &State, stamp: &Stamp, budget: usize) -> Option<(CommandKind, Vec<Event>)> {
     if state.cluster_id.is_empty() {
         return None;
@@ -61,7 +62,8 @@ pub(super) fn next(state: &State, stamp: &Stamp, budget: usize) -> Option<(Comma
     if stamp.calendar.today == state.calendar.today && stamp.calendar != state.calendar {
         return Some((CommandKind::PassTime, vec![Event::CalendarChanged { calendar: stamp.calendar }]));
     }
-    // Before the seats: a job keeps its seat, and jobs that wait for it begin when it ends.
+    // Jobs come before seats, because a job extends its seat's lease, and so does a queued job that starts when it
+    // ends.
     if budget > 0
         && let Some(events) = job::due(state, stamp.at)
     {
@@ -70,7 +72,7 @@ pub(super) fn next(state: &State, stamp: &Stamp, budget: usize) -> Option<(Comma
     if let Some(event) = outage::extend(state, budget) {
         return Some((CommandKind::ExtendSeats, vec![Event::Seat(event)]));
     }
-    // Before the credentials: a seat's token ends with its seat.
+    // Seats come before credentials, because a seat's token ends with the seat.
     if let Some(event) = seat::due(state, stamp.at, budget) {
         return Some((CommandKind::ExpireSeats, vec![Event::Seat(event)]));
     }
@@ -106,8 +108,8 @@ fn ended(state: &State, at: Moment, budget: usize) -> Vec<Event> {
     events
 }
 
-/// When the next deadline is due: the leader submits an empty batch then. In the past if more was due than one batch
-/// handles.
+/// Returns the time of the next deadline, at which the leader submits an empty batch. The time is in the past if more
+/// was due than one batch could handle.
 #[must_use]
 pub fn next_deadline(state: &State) -> Moment {
     if state.cluster_id.is_empty() {

@@ -1,6 +1,6 @@
 //! Deduplication of intents that a node proposes again, and of requests with the same idempotency key.
 //!
-//! Old entries are removed only when a record is applied, so that a replay forgets the same entries.
+//! Old entries are evicted only while a record is applied, so that a replay evicts exactly the same entries.
 
 use super::account::user::UserCommand;
 use super::replies::KeyReply;
@@ -14,44 +14,47 @@ use super::seat::event::SeatEvent;
 use super::rules::Rules;
 use super::state::State;
 
-/// How long an intent's id is remembered: longer than any node keeps proposing it.
+/// Time for which an intent's id is remembered. It is longer than any node retries a proposal.
 pub const INTENT_MEMORY_MS: u64 = 10 * 60_000;
-/// How many intents are remembered: ten minutes of 100 audit records a second.
+/// Maximum number of remembered intents: ten minutes at 100 audit records per second.
 pub const MAX_INTENTS_BEFORE_RULES_8: usize = 65_536;
-/// Since rules 8, intents of this age stay although there are more than [`MAX_INTENTS_BEFORE_RULES_8`], so that a flood of one account's
-/// requests cannot have another's executed twice. It is three times the default timeout of a request.
+/// Since rules 8, intents younger than this are kept beyond [`MAX_INTENTS_BEFORE_RULES_8`]. Otherwise, a flood from one
+/// account could cause another account's request to be executed twice. It is three times the default request timeout.
 const RECENT_INTENT_MS: u64 = 15_000;
-/// The maximum number of intents that are remembered for that reason.
+/// Maximum number of remembered intents, including those younger than [`RECENT_INTENT_MS`].
 pub const MAX_RECENT_INTENTS: usize = 8 * MAX_INTENTS_BEFORE_RULES_8;
-/// How long an idempotency key is remembered: a day, as callers expect of such keys.
+/// Time for which an idempotency key is remembered. Clients conventionally expect one day.
 pub const KEY_MEMORY_MS: u64 = 24 * 3_600_000;
-/// How many keys of one account are remembered: about 20 MB. Before rules 8, of all accounts together.
+/// Maximum number of keys of one account, which take about 20 MB. Before rules 8, this limit applied to the whole
+/// cluster.
 pub const MAX_KEYS_PER_ACCOUNT: usize = 100_000;
-/// How many keys are remembered in the cluster since rules 8, so that one account leaves room for the others.
+/// Maximum number of keys in the cluster since rules 8. It leaves room for other accounts when one is at its limit.
 pub const MAX_KEYS: usize = 2 * MAX_KEYS_PER_ACCOUNT;
-/// How many old entries of each kind one record removes: more than it adds, but few enough to take no noticeable time.
+/// Maximum number of entries that one record evicts from each table. It is more than a record adds, so the tables
+/// shrink, but small enough to take no noticeable time.
 const MAX_EVICTIONS_PER_RECORD: usize = 4;
 
-/// What is known of an intent's idempotency key.
+/// The result of looking up an intent's idempotency key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum KeyStatus {
     /// The intent is decided as if it had no key.
     New,
-    /// The record at this position answered it.
+    /// The record at this position is the reply.
     Replied { seq: u64 },
     /// The key was used for a different request.
     OtherRequest { key: Name },
 }
 
-/// The position of the record that answered this intent, if it is still remembered.
+/// Returns the journal position of the reply to this intent, if it is still remembered.
 pub(super) fn reply_seq(state: &State, id: IntentId) -> Option<u64> {
     let (seq, at) = state.replies.intents.get(id)?;
     (at.plus_ms(INTENT_MEMORY_MS) >= state.now).then_some(seq)
 }
 
-/// Looks up the caller's idempotency key. A request for a token is decided again: only the token's hash is stored, so
-/// the first answer cannot be repeated. A checkout is decided again too, because it may have waited in the queue
-/// meanwhile.
+/// Looks up the intent's idempotency key.
+///
+/// Two kinds of request are decided again instead of being replayed. The reply to a token request cannot be repeated,
+/// because only the token's hash is stored. A checkout may have moved from the queue to a seat in the meantime.
 pub(super) fn key_status(state: &State, intent: &Intent) -> KeyStatus {
     let Some(key) = &intent.key else { return KeyStatus::New };
     let Some(before) = reply_for_key(state, &intent.actor.user, &key.key) else { return KeyStatus::New };
@@ -65,7 +68,7 @@ pub(super) fn key_status(state: &State, intent: &Intent) -> KeyStatus {
     if token && before.token.is_some() { KeyStatus::New } else { KeyStatus::Replied { seq: before.seq } }
 }
 
-/// The id of the token, session or queue entry that an earlier request with the same key got.
+/// Returns the id of the token, session or queue entry that an earlier request with the same key created.
 pub(super) fn token_of_key(state: &State, intent: &Intent) -> Option<u64> {
     reply_for_key(state, &intent.actor.user, &intent.key.as_ref()?.key)?.token
 }
@@ -75,8 +78,8 @@ fn reply_for_key(state: &State, user: &Name, key: &Name) -> Option<KeyReply> {
     (at.plus_ms(KEY_MEMORY_MS) >= state.now).then_some(before)
 }
 
-/// Remembers the intent and the idempotency key that a record answers, from now on: a record that sets the time has the
-/// one from before.
+/// Remembers a record as the reply to its intent and idempotency key. Entries are dated with the state's time, because
+/// a record that sets cluster time still carries the old time.
 pub(super) fn remember(state: &mut State, record: &Record) {
     if matches!(record.outcome, Outcome::Repeated { .. }) || record.intent == IntentId::NONE {
         return;
@@ -98,7 +101,7 @@ pub(super) fn remember(state: &mut State, record: &Record) {
     debug_assert!(state.replies.keys.is_consistent(), "each key has one answer");
 }
 
-/// The id of the token, session or queue entry that an event is about.
+/// Returns the id of the token, session or queue entry that an event creates or renews.
 #[expect(clippy::wildcard_enum_match_arm, reason = "only these are created again when a request is repeated")]
 fn created_id(event: &Event) -> Option<u64> {
     match event {
@@ -110,8 +113,8 @@ fn created_id(event: &Event) -> Option<u64> {
     }
 }
 
-/// Whether a refusal is remembered as the answer to its key. After the other refusals, which depend on the caller or
-/// the cluster, the same request may be sent again.
+/// Returns true if a refusal is remembered as the reply to its key. The other refusals depend on the caller or the
+/// cluster rather than on the request, so a retry with the same key is decided again.
 fn is_final(refusal: &Refusal) -> bool {
     !matches!(
         refusal,
@@ -124,8 +127,8 @@ fn is_final(refusal: &Refusal) -> bool {
     )
 }
 
-/// Removes entries that are too old or too many. Removes only a few at a time, so that no record has to remove those of
-/// a whole night.
+/// Evicts entries that are too old or over the limits. Each call evicts only a few, so that the first record after an
+/// idle night is not slow.
 pub(super) fn trim(state: &mut State) {
     let now = state.now;
     let (max_recent, max_keys) = if state.rules.has_account_limits() {

@@ -1,5 +1,5 @@
-//! Events: what happened, as records hold it. They carry everything that `evolve` needs, so that the journal alone is
-//! enough to rebuild the state.
+//! Events, which describe the changes that a record makes. They carry everything that `evolve` needs, so the state can
+//! be rebuilt from the journal alone.
 
 use serde::{Deserialize, Serialize};
 
@@ -20,121 +20,104 @@ use super::slave::{Level, Range, ReportStatus, Rows};
 use super::source::SourceEvent;
 use super::time::{Calendar, Day, Moment, WrongDays};
 
-/// One event. New variants go at the end: each has golden bytes in `tests/golden`.
+/// A change to the state. New variants go at the end, and each needs golden bytes in `tests/golden`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
     /// The cluster was initialized.
     ClusterInitialized {
-        /// Its id.
         cluster_id: Name,
         name: Name,
         settings: Settings,
         /// The license days at that time.
         calendar: Calendar,
-        /// The rules it began with.
+        /// The cluster's initial rules.
         rules: u32,
     },
     /// Settings changed.
     SettingsChanged {
-        /// All settings, as they are now.
+        /// The complete new settings.
         settings: Settings,
     },
     /// Newer rules were adopted.
     RulesAdopted {
-        /// Their number.
         rules: u32,
     },
-    /// A key is trusted.
+    /// An issuer key became trusted.
     KeyTrusted { key: TrustedKey },
     /// A key is no longer trusted.
     KeyDistrusted {
-        /// Its id.
         key: Name,
     },
     /// A license was installed.
     LicenseInstalled { license: Box<License> },
     /// A license was removed.
     LicenseRemoved {
-        /// Its id.
         license: LicenseId,
     },
-    /// A license began to count: its start was in the future when it was installed.
+    /// A license that was installed before its start date became valid.
     LicenseStarted {
-        /// Its id.
         license: LicenseId,
     },
     /// A license expired.
     LicenseExpired {
-        /// Its id.
         license: LicenseId,
     },
-    /// Warnings of a stack up to a day no longer count.
+    /// A stack's warnings were cleared, up to and including a day.
     WarningsReset {
         stack: Name,
-        /// The last day that is forgiven.
         through: Day,
     },
     /// A group was activated.
     GroupActivated {
-        /// Its name.
         group: Name,
     },
     /// A pool was created.
     PoolCreated {
-        /// Its number.
         uid: PoolUid,
         name: Name,
         stack: Name,
-        /// Its daily quota.
         quota: Quota,
         members: Members,
-        /// Free text.
         description: Name,
-        /// Whether it can never be edited or deleted.
+        /// True if the pool can never be edited or deleted.
         fixed: bool,
     },
     /// A pool was edited. The fields hold its new values.
     PoolEdited {
         name: Name,
-        /// Its daily quota.
         quota: Quota,
         members: Members,
-        /// Free text.
         description: Name,
     },
     /// A pool was deleted.
     PoolDeleted { name: Name },
-    /// A usage report was processed: its status, and what was counted.
+    /// A usage report was processed.
     ReportCounted(ReportCounted),
     /// A license day ended and the next one began.
     DayClosed(Box<DayClosed>),
     /// A slave was edited.
     SlaveEdited {
-        /// Its GUID.
         slave: SlaveId,
-        /// What people call it.
+        /// The display name.
         label: Name,
     },
     /// A slave was forgotten.
     SlaveForgotten {
-        /// Its GUID.
         slave: SlaveId,
     },
     /// A user was created or changed.
     UserPut {
         name: Name,
-        /// The account.
         user: User,
     },
-    /// A user and its tokens were deleted.
+    /// A user was deleted.
     UserDeleted { name: Name },
     /// A role was created or changed.
     RolePut {
         name: Name,
-        /// What it allows.
         #[serde(deserialize_with = "crate::codec::collections::set")]
         rights: Set<Right>,
-        /// Whether it came with the cluster.
+        /// True if it came with the cluster.
         builtin: bool,
     },
     /// A role was deleted.
@@ -152,7 +135,6 @@ pub enum Event {
         user: Name,
         /// The address that tried.
         address: Name,
-        /// Until when.
         until: Moment,
     },
     /// Lock-outs ended.
@@ -162,21 +144,18 @@ pub enum Event {
     },
     /// A ticket was created; its node id will not be used again.
     TicketCreated { ticket: Ticket },
-    /// Tickets ended unused.
+    /// Tickets expired or were revoked.
     TicketsEnded {
-        /// The node ids that they named.
+        /// The node ids that the tickets had reserved.
         nodes: Vec<u64>,
     },
     /// A node joined, or its addresses changed.
     NodeJoined {
-        /// Its id.
         node: u64,
-        /// Its name and addresses.
         address: NodeAddress,
     },
     /// A node was removed permanently.
     NodeRemoved {
-        /// Its id.
         node: u64,
     },
     /// Every node computes the digest of its state as it was before this record.
@@ -188,11 +167,11 @@ pub enum Event {
         /// The sequences that were missing.
         range: Range,
     },
-    /// A slave had too many epochs. The one that was silent for longest was closed.
+    /// A slave had too many epochs, so the least recently used one was closed.
     EpochClosed { slave: SlaveId, epoch: Name },
     /// The bounds of the open day changed, because the cluster's time zone changed.
     CalendarChanged {
-        /// The license days as they are now.
+        /// The updated license days.
         calendar: Calendar,
     },
     /// An event about seats.
@@ -218,42 +197,40 @@ pub enum Event {
     Job(JobEvent),
     /// A policy was set.
     PolicySet {
-        /// Which.
         policy: Policy,
         /// The chosen value.
         choice: Choice,
     },
     /// A license was revoked forever.
     LicenseRevoked {
-        /// Its id.
         license: LicenseId,
         /// If every issue of it was revoked too: the format, and the issuer's own id.
         series: Option<(Format, Name)>,
     },
-    /// All lock-outs of a user ended, and the failed logins before this count no more.
+    /// All lock-outs of a user ended, and earlier failed logins no longer count.
     UserUnlocked { name: Name },
-    /// The operator's request to reset an administrator was carried out, and counts no more.
+    /// An administrator reset was executed. Its request cannot be used again.
     AdminReset {
-        /// Its id.
         request: Hash,
     },
-    /// An administrator set cluster time. The record still has the time from before.
+    /// An administrator set cluster time. The record itself still carries the old time.
     TimeSet {
-        /// The right time.
+        /// The correct time.
         to: Moment,
-        /// The license days from here on.
+        /// The license days after the correction.
         calendar: Calendar,
-        /// The days that get other dates, if the open day had a wrong one. That was closed right before.
+        /// The days to be redated, if the open day had a wrong date. In that case, the preceding event closed it.
         wrong: Option<WrongDays>,
     },
     /// An event about backups.
     Backup(BackupEvent),
-    /// The cluster goes on from a backup or a surviving disk, under a new id.
+    /// The cluster was restored from a backup or a surviving disk, under a new id.
     ClusterRestored(Box<RestoreCluster>),
-    /// A closed day takes no more late reports. Its final totals are recorded, because the reports are dropped by age.
+    /// A closed day stopped accepting late reports. Its final totals are recorded here, because the reports themselves
+    /// are eventually dropped.
     DaySettled {
         day: Day,
-        /// Its totals, late reports included.
+        /// The day's totals, including late reports.
         totals: Box<DayTotals>,
     },
     /// An event about a source.
@@ -263,37 +240,35 @@ pub enum Event {
         /// [`Token::id`] of each.
         ids: Vec<u64>,
     },
-    /// An account got refusals on the open day that have no audit records of their own.
+    /// Counts an account's refusals on the open day that have no audit records of their own.
     RefusalsCounted(Box<RefusalCount>),
-    /// A user was bound to a source, or is no longer.
+    /// A user's source binding was set or removed.
     UserBound { name: Name, source: Option<Name> },
 }
 
 /// A usage report and its result.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportCounted {
-    /// Who reported.
     pub slave: SlaveId,
-    /// The report's sequence.
     pub sequence: Option<u64>,
     pub epoch: Name,
-    /// Its own id.
+    /// The id that the slave gave the report.
     pub report_id: Name,
     pub status: ReportStatus,
     /// The pool that it was counted in; `None` if it was in no pool, or was not counted.
     pub pool: Option<PoolUid>,
     /// The stack of that pool.
     pub stack: Name,
-    /// The pool that the slave asked for.
+    /// The pool that the slave requested.
     pub requested_pool: Name,
     /// Bytes counted; the sum of `rows`.
     pub bytes: u64,
-    /// Of these, bytes of sourcetypes that the stack does not allow.
+    /// The part of `bytes` whose sourcetypes the stack does not allow.
     pub disallowed: u64,
     /// The rows that were counted, squashed if they had too many distinct tuples. Empty if the report was not counted.
     #[serde(deserialize_with = "super::slave::rows")]
     pub rows: Rows,
-    /// Gauges.
+    /// The reported gauges.
     pub levels: Vec<Level>,
 }
 
@@ -303,17 +278,15 @@ pub struct DayClosed {
     /// The day that ended.
     pub day: Day,
     pub totals: DayTotals,
-    /// Head of the day's bulk chain. It proves the day's bulk records, and is kept longer than they are.
+    /// Head of the day's bulk chain. It authenticates the day's bulk records, and outlives them.
     pub bulk_head: Hash,
-    /// The license days when it was closed.
+    /// The calendar that applies after the day is closed.
     pub calendar: Calendar,
 }
 
-/// The usage of one day. It is kept apart from pools and stacks, so that nothing is lost when these are moved or
-/// deleted.
+/// The usage of one day. It is stored separately from pools and stacks, so that it survives their deletion.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DayTotals {
-    /// All bytes.
     pub bytes: u64,
     /// Bytes of slaves that were in no pool.
     pub unpooled_bytes: u64,
@@ -338,7 +311,7 @@ pub struct DayUse {
 }
 
 impl DayTotals {
-    /// Adds what was counted on the same day.
+    /// Adds other totals of the same day.
     pub fn add(&mut self, other: &DayTotals) {
         self.bytes = self.bytes.saturating_add(other.bytes);
         self.unpooled_bytes = self.unpooled_bytes.saturating_add(other.unpooled_bytes);
@@ -357,7 +330,7 @@ impl DayUse {
         self.used_bytes = self.used_bytes.saturating_add(other.used_bytes);
     }
 
-    /// Whether more was used than allowed.
+    /// Returns true if more was used than allowed.
     #[must_use]
     pub const fn is_over(self) -> bool {
         self.used_bytes > self.quota_bytes

@@ -1,4 +1,4 @@
-//! The ledger: the state, and the only code that changes it. Does no I/O.
+//! The ledger, which owns the state and is the only code that changes it. It does no I/O.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -26,23 +26,21 @@ use crate::codec::{self, Malformed};
 
 /// The format number of a batch in the log.
 pub const BATCH_FORMAT: u8 = 1;
-/// The format number of a batch after an administrator set cluster time: the stamp is followed by how often.
+/// The format number of a batch after cluster time was set. The stamp is followed by [`Stamp::times_set`].
 const SET_TIME_FORMAT: u8 = 2;
 /// The format number of the first batch after an outage, since rules 7. Its layout is that of [`SET_TIME_FORMAT`].
 const OUTAGE_FORMAT: u8 = 3;
-/// How much of a panic's message is recorded, in characters: enough to find the rule.
+/// Maximum length of a recorded panic message, which is enough to identify the rule.
 const MAX_PANIC_CHARS: usize = 200;
 
 /// A record and its stored form.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Applied {
-    /// What was decided.
     pub record: Record,
-    /// Its stored form.
     pub stored: Stored,
 }
 
-/// The state, and the only code that changes it.
+/// The state machine that applies batches of intents and produces records.
 #[derive(Debug, Clone)]
 pub struct Ledger {
     /// The state after the last record.
@@ -50,18 +48,19 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    /// A ledger before its first record.
+    /// Creates an empty ledger.
     #[must_use]
     pub fn new() -> Ledger {
         Ledger { state: State::default() }
     }
 
-    /// Applies one batch. It first handles the deadlines up to `stamp`, then decides the intents in order; each step
-    /// and each intent gives one record. A last record grants free seats to the queue, before any later request can
-    /// take them.
+    /// Applies one batch, and calls `each` for every record that it produces.
     ///
-    /// It takes intents and hands out records a few at a time. If the caller keeps neither, their memory stays in the
-    /// CPU caches.
+    /// Deadlines up to `stamp` are handled first. Then the intents are decided in order, each producing one record. A
+    /// final record grants free seats to waiting clients, before any later request can take them.
+    ///
+    /// Intents are consumed and records are emitted a few at a time. If the caller keeps neither, their memory stays in
+    /// the CPU caches.
     pub fn apply(
         &mut self,
         stamp: &Stamp,
@@ -76,7 +75,7 @@ impl Ledger {
             self.state.slaves.prefetch(chunk.iter().filter_map(only_slave_of));
             for intent in chunk.drain(..) {
                 self.state.now = stamp.at;
-                // Setting the time may close the day.
+                // Setting the time may close the day, and demoted refusals must be counted before it closes.
                 while matches!(intent.command, Command::SetTime(_))
                     && let Some(events) = repeats::next_counts(&self.state)
                 {
@@ -92,6 +91,7 @@ impl Ledger {
                 record.is_demoted = repeats::is_demoted(&self.state, &record);
                 let applied = self.commit(record, &counted);
                 each(&self.state, applied, &counted);
+                // If this intent set the time, the rest of the batch must not restore the old one.
                 if stamp.times_set != self.state.times_set {
                     stamp = self.valid_stamp(&stamp);
                 }
@@ -108,17 +108,17 @@ impl Ledger {
         }
     }
 
-    /// Handles all deadlines up to `stamp`, for a reader who asks about a moment without records, as in an outage. The
-    /// journal's position stays, and no seat is granted.
+    /// Handles all deadlines up to `stamp`, for an as-of query about a time without records, such as during an outage.
+    /// The journal position does not advance, and no seats are granted.
     pub fn look_ahead(&mut self, stamp: &Stamp, each: impl FnMut(&State, Applied)) {
         let heads = self.state.heads;
-        // While the cluster serves, the end of a lease makes a record.
+        // A running cluster would have recorded the end of a lease, so an overdue lease implies an outage.
         let after_outage = self.state.seats.deadlines.get_min().is_some_and(|(ends, _)| *ends <= stamp.at);
         self.handle_deadlines(&self.valid_stamp(&Stamp { after_outage, ..*stamp }), usize::MAX, each);
         self.state.heads = heads;
     }
 
-    /// Records the deadlines up to `stamp`. Returns what is left of the budget.
+    /// Records the deadlines up to `stamp`, and returns the remaining budget.
     fn handle_deadlines(&mut self, stamp: &Stamp, mut budget: usize, mut each: impl FnMut(&State, Applied)) -> usize {
         let outage = seat::outage::end(&self.state, stamp.at).filter(|_| stamp.after_outage);
         let mut outage = outage.map(|event| (CommandKind::ExtendSeats, vec![Event::Seat(event)]));
@@ -131,8 +131,8 @@ impl Ledger {
         budget
     }
 
-    /// The stamp as it counts: time never goes back by itself. A stamp that was made before an administrator set the
-    /// time would undo that, and is replaced. A new time zone does not move the open day.
+    /// Returns the stamp to apply, which never moves time backward. A stamp that predates a correction of cluster time
+    /// is replaced, because it would undo the correction. A new time zone does not move the open day.
     fn valid_stamp(&self, stamp: &Stamp) -> Stamp {
         let State { now, calendar, times_set, .. } = self.state;
         if stamp.times_set < times_set {
@@ -144,10 +144,11 @@ impl Ledger {
         Stamp { at, calendar, ..*stamp }
     }
 
-    /// Applies a stored record again.
+    /// Replays a stored record.
     ///
     /// # Errors
-    /// When the bytes are not a record, it is not the next one, or it adopts rules that this build does not know.
+    /// Returns an error if the record is malformed or out of sequence, or adopts rules that this build does not
+    /// support.
     pub fn replay(&mut self, bytes: Bytes) -> Result<Applied, Malformed> {
         let record = Record::decode(&bytes)?;
         let stored = self.replay_decoded(&record, &record.outcome.reports(), bytes)?;
@@ -157,7 +158,7 @@ impl Ledger {
     /// Like [`Ledger::replay`], for a caller that has decoded the record and its [reports](Outcome::reports).
     ///
     /// # Errors
-    /// As [`Ledger::replay`].
+    /// Fails like [`Ledger::replay`].
     pub fn replay_decoded(
         &mut self,
         record: &Record,
@@ -172,11 +173,12 @@ impl Ledger {
         Ok(stored)
     }
 
-    /// Like [`Ledger::replay`], but passes over records about slaves and their usage. Licenses, seats, accounts and
-    /// settings do not depend on them. The rest of the state becomes wrong, the heads of the chains too.
+    /// Like [`Ledger::replay`], but skips records about slaves and their usage. Licenses, seats, accounts and settings
+    /// stay correct, because they do not depend on those records. The rest of the state, including the chain heads,
+    /// does not.
     ///
     /// # Errors
-    /// As [`Ledger::replay`].
+    /// Fails like [`Ledger::replay`].
     pub fn replay_without_usage(&mut self, stored: &Stored) -> Result<(), Malformed> {
         self.check_next(stored.seq)?;
         if !matches!(stored.bytes.first(), Some(&(batch::BATCH_FORMAT | batch::UNIFORM_FORMAT))) {
@@ -191,21 +193,25 @@ impl Ledger {
 
     fn check_next(&self, seq: u64) -> Result<(), Malformed> {
         let next = self.state.heads.seq + 1;
-        if seq == next { Ok(()) } else { Err(Malformed::Value(format!("found record {seq} instead of {next}"))) }
+        if seq == next { Ok(()) } else { Err(Malformed::Value(format!("expected record {next}, found record {seq}"))) }
     }
 
-    /// SHA-256 over the canonical encoding of the whole state: equal on all nodes at the same position.
+    /// Returns the SHA-256 hash of the whole state. It is the same on all nodes at the same journal position.
     #[must_use]
     pub fn state_digest(&self) -> Hash {
         checkpoint::digest(&self.state)
     }
 
     fn decide_once<'a>(&self, stamp: &Stamp, intent: &'a Intent) -> Decided<'a> {
+        // Only audit intents are remembered. Bulk commands are harmless to repeat: reports, for example, have their own
+        // sequence numbers.
         if intent.command.kind().class() == Class::Audit
             && let Some(seq) = deduplication::reply_seq(&self.state, intent.id)
         {
             return Outcome::Repeated { seq }.into();
         }
+        // A panic would recur on every node and at every restart, so it is recorded as a refusal instead. Deciding only
+        // reads the state, so a panic cannot leave it half changed.
         let decided = catch_unwind(AssertUnwindSafe(|| check_and_decide(&self.state, stamp, intent)));
         match decided {
             Ok(decided) => decided,
@@ -213,7 +219,7 @@ impl Ledger {
         }
     }
 
-    /// The next record, for events that no intent caused.
+    /// Returns the next record, for events that no intent caused.
     fn system_record(&self, at: Moment, kind: CommandKind, events: Vec<Event>) -> Record {
         let (seq, outcome) = (self.state.heads.seq + 1, Outcome::Done(events));
         let (actor, intent) = (system(), IntentId::NONE);
@@ -245,6 +251,7 @@ impl Ledger {
         deduplication::remember(state, record);
         deduplication::trim(state);
         state.heads = state.heads.after(state.rules, class, &bytes);
+        // Each day starts a new bulk chain, so that old days can be dropped. The `DayClosed` event keeps the old head.
         if closed {
             state.heads.bulk = Hash::default();
         }
@@ -273,22 +280,22 @@ fn check_and_decide<'a>(state: &State, stamp: &Stamp, intent: &'a Intent) -> Dec
     decided.unwrap_or_else(|refusal| Outcome::Refused(refusal).into())
 }
 
-/// Checks that this build knows the rules that the cluster has adopted. If not, it must stop instead of deciding by
-/// older rules.
+/// Checks that this build supports the rules that the cluster has adopted. A build that does not must stop, because it
+/// would decide differently from the other nodes.
 ///
 /// # Errors
-/// When the rules are newer than [`NEWEST_RULES`].
+/// Returns an error if the rules are newer than [`NEWEST_RULES`].
 pub fn known_rules(rules: u32) -> Result<(), Malformed> {
     if rules <= NEWEST_RULES {
         return Ok(());
     }
     Err(Malformed::Value(format!(
-        "the cluster has adopted rules {rules}, and this build of quartermaster knows {NEWEST_RULES}: install the \
+        "the cluster has adopted rules {rules}, but this build supports only rules {NEWEST_RULES}; install the \
          newer build that the other nodes run"
     )))
 }
 
-/// Takes the next intents, as many as can be prefetched together; false if there are none.
+/// Moves as many intents into `to` as can be prefetched together. Returns false if there are none left.
 fn take_chunk(intents: &mut impl Iterator<Item = Intent>, to: &mut Vec<Intent>) -> bool {
     let mut reports = 0;
     while reports < PREFETCHED
@@ -300,7 +307,7 @@ fn take_chunk(intents: &mut impl Iterator<Item = Intent>, to: &mut Vec<Intent>) 
     !to.is_empty()
 }
 
-/// The slave of an intent's report, if there is exactly one report.
+/// Returns the slave of an intent's report, if there is exactly one report.
 fn only_slave_of(intent: &Intent) -> Option<&str> {
     let Command::ReportUsage { reports } = &intent.command else { return None };
     reports.only_slave()
@@ -319,10 +326,10 @@ fn message(panic: &(dyn Any + Send)) -> Name {
     text.chars().take(MAX_PANIC_CHARS).collect::<String>().into()
 }
 
-/// Encodes one batch: the stamp, and the intents as the nodes that accepted them encoded them.
+/// Encodes a batch from its stamp and its already encoded intents.
 ///
 /// # Panics
-/// Never: no part reaches 4 GiB, because requests are limited to far less.
+/// Panics if a part reaches 4 GiB, which the limits on requests rule out.
 #[must_use]
 pub fn encode_batch(stamp: &Stamp, intents: &[Bytes]) -> Bytes {
     let (format, head) = match stamp.times_set {
@@ -341,10 +348,10 @@ pub fn encode_batch(stamp: &Stamp, intents: &[Bytes]) -> Bytes {
     Bytes::from(batch)
 }
 
-/// Reads a batch's stamp. The iterator decodes one intent at a time.
+/// Decodes a batch's stamp, and returns it with an iterator that decodes the intents lazily.
 ///
 /// # Errors
-/// When the bytes are not a batch, or an intent cannot be decoded: the log is damaged, or a newer build wrote it.
+/// Returns an error if the batch is malformed, which means that the log is damaged or was written by a newer build.
 pub fn open_batch(bytes: &[u8]) -> Result<(Stamp, impl Iterator<Item = Result<Intent, Malformed>>), Malformed> {
     let (&found, mut rest) = bytes.split_first().ok_or(Malformed::Empty)?;
     let stamp = match found {
@@ -359,9 +366,9 @@ pub fn open_batch(bytes: &[u8]) -> Result<(Stamp, impl Iterator<Item = Result<In
     Ok((stamp, intents))
 }
 
-/// Takes one length-prefixed part off the front.
+/// Splits one length-prefixed part off the front of `rest`.
 fn part<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], Malformed> {
-    let cut = || Malformed::Value("the batch ends within a part".to_owned());
+    let cut = || Malformed::Value("the batch is truncated".to_owned());
     let (length, after) = rest.split_first_chunk::<4>().ok_or_else(cut)?;
     let length = usize::try_from(u32::from_le_bytes(*length)).map_err(|_too_large| cut())?;
     let (part, after) = after.split_at_checked(length).ok_or_else(cut)?;

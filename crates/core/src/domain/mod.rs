@@ -1,10 +1,10 @@
-//! The rules of the license master: `decide` turns an intent into events or a refusal, `evolve` applies the events.
+//! The rules of the license master. `decide` turns an intent into events or a refusal, and `evolve` applies the events.
 //!
 //! The rules are deterministic: no clock, randomness, I/O, async, floats, hash-map order or vendor terms. The same log
 //! gives the same state on every node, also when it is replayed years later.
 //!
-//! A function that is named like a command, such as `pool::create`, decides. Its past tense, `pool::created`, applies
-//! the event. Usage reports are counted in `usage`.
+//! By convention, a function named after a command, such as `pool::create`, decides it. The past tense,
+//! `pool::created`, applies the resulting event. Usage reports are counted in `usage`.
 
 // A new variant must fail the build wherever it has to be handled.
 #![warn(clippy::wildcard_enum_match_arm)]
@@ -45,18 +45,18 @@ use refusal::Refusal;
 use state::State;
 use time::Stamp;
 
-/// The events of deadlines that passed up to `stamp`, and the kind of their record. Handles at most `budget` deadlines:
-/// call it again until it returns `None` or the budget is spent. [`decide`] respects overdue deadlines even before they
-/// are recorded.
+/// Returns the events of deadlines that passed up to `stamp`, and the kind of their record. Handles at most `budget`
+/// deadlines: call it again until it returns `None` or the budget is spent. [`decide`] respects overdue deadlines even
+/// before they are recorded.
 #[must_use]
 pub fn pass_time(state: &State, stamp: &Stamp, budget: usize) -> Option<(CommandKind, Vec<Event>)> {
     deadline::next(state, stamp, budget)
 }
 
-/// Decides which events follow from an intent. The actor's rights were checked before. Changes nothing.
+/// Decides which events follow from an intent, without changing the state. The caller has checked the actor's rights.
 ///
 /// # Errors
-/// When a rule refuses the intent.
+/// Returns an error if a rule refuses the intent.
 pub fn decide<'a>(state: &State, stamp: &Stamp, intent: &'a Intent) -> Result<Decided<'a>, Refusal> {
     decide_command(state, stamp, intent, &intent.command)
 }
@@ -109,8 +109,8 @@ fn decide_command<'a>(
     events.map(Decided::from)
 }
 
-/// Applies one event to the state, whose time is already that of the event's record. Never refuses: that was decided
-/// when the event was written.
+/// Applies one event to the state, whose time must already be that of the event's record. This cannot fail, because the
+/// decision was made when the event was written.
 pub fn evolve(state: &mut State, event: &Event) {
     match event {
         Event::ClusterInitialized { cluster_id, name, settings, calendar, rules } => {

@@ -1,4 +1,4 @@
-//! Names and their checks, and the collection types of the state.
+//! Names and their validation, and the collection types of the state.
 //!
 //! Every collection is persistent (a clone shares structure) and ordered, so that a frozen view costs nothing and every
 //! node iterates in the same order.
@@ -14,16 +14,17 @@ pub type Map<K, V> = imbl::OrdMap<K, V>;
 /// An ordered, persistent set.
 pub type Set<T> = imbl::OrdSet<T>;
 
-/// A name as its owner wrote it: 1 to [`MAX_NAME_CHARS`] characters, checked by [`is_name`]. A short name is stored inline,
-/// without a reference count.
+/// A name as its owner wrote it: 1 to [`MAX_NAME_CHARS`] characters, checked by [`is_name`]. A short name is stored
+/// inline, without a reference count.
 pub type Name = smol_str::SmolStr;
 /// A slave's GUID, exactly as it reports it.
 pub type SlaveId = Name;
 
-/// Longest name of anything, in characters.
+/// Maximum length of a name, in characters.
 pub const MAX_NAME_CHARS: usize = 100;
 
-/// Whether `name` may name a pool, user, role, slave or stack: no control characters, no `/`, not only blanks.
+/// Returns true if `name` may name a pool, user, role, slave or stack: no control characters, no `/`, not only
+/// whitespace.
 #[must_use]
 pub fn is_name(name: &str) -> bool {
     let plain = |byte: u8| byte.is_ascii_graphic() && byte != b'/';
@@ -39,16 +40,16 @@ pub fn is_name(name: &str) -> bool {
 /// Refuses an invalid name.
 ///
 /// # Errors
-/// [`Refusal::BadName`] with `what`, the kind of thing that the name is for.
+/// Returns [`Refusal::BadName`] with `what`, the kind of thing that the name is for.
 pub fn check_name(what: &str, name: &str) -> Result<(), Refusal> {
     if is_name(name) { Ok(()) } else { Err(Refusal::BadName { what: what.into(), name: shortened(name) }) }
 }
 
-/// Refuses an invalid name for something new. Since rules 6 this includes names with blanks around them, `.` and
-/// `..`, which a URL cannot carry, and users with a colon, who could not sign in.
+/// Refuses an invalid name for a new object. Since rules 6, this includes names with surrounding whitespace, `.` and
+/// `..` (which cannot appear in a URL path), and user names with a colon (which Basic authentication cannot carry).
 ///
 /// # Errors
-/// [`Refusal::BadName`] with `what`, the kind of thing that the name is for.
+/// Returns [`Refusal::BadName`] with `what`, the kind of thing that the name is for.
 pub fn check_new_name(rules: u32, what: &str, name: &str) -> Result<(), Refusal> {
     check_name(what, name)?;
     if !rules.has_strict_names() || (is_tidy(name) && !(what == "user" && name.contains(':'))) {
@@ -57,7 +58,7 @@ pub fn check_new_name(rules: u32, what: &str, name: &str) -> Result<(), Refusal>
     Err(Refusal::BadName { what: what.into(), name: shortened(name) })
 }
 
-/// Whether a name has no blanks around it, and is not `.` or `..`.
+/// Returns true if a name has no whitespace around it, and is not `.` or `..`.
 fn is_tidy(name: &str) -> bool {
     name.trim().len() == name.len() && !matches!(name, "." | "..")
 }
@@ -65,13 +66,13 @@ fn is_tidy(name: &str) -> bool {
 /// Refuses a free text that is too long or has control characters; empty is fine.
 ///
 /// # Errors
-/// [`Refusal::BadName`] with `what`, the kind of text.
+/// Returns [`Refusal::BadName`] with `what`, the kind of text.
 pub fn check_text(what: &str, text: &str, most: usize) -> Result<(), Refusal> {
     let is_valid = text.chars().count() <= most && !text.chars().any(|c| c.is_control() && c != '\n' && c != '\t');
     if is_valid { Ok(()) } else { Err(Refusal::BadName { what: what.into(), name: shortened(text) }) }
 }
 
-/// The first [`MAX_NAME_CHARS`] characters of a text.
+/// Returns the first [`MAX_NAME_CHARS`] characters of a text.
 pub(super) fn shortened(text: &str) -> Name {
     text.chars().take(MAX_NAME_CHARS).collect::<String>().into()
 }
@@ -79,13 +80,13 @@ pub(super) fn shortened(text: &str) -> Name {
 /// Refuses a number outside its limits.
 ///
 /// # Errors
-/// [`Refusal::OutOfRange`] with the limits.
+/// Returns [`Refusal::OutOfRange`] with the limits.
 pub fn check_range(what: &str, asked: u64, least: u64, most: u64) -> Result<(), Refusal> {
     let is_valid = (least..=most).contains(&asked);
     if is_valid { Ok(()) } else { Err(Refusal::OutOfRange { what: what.into(), asked, least, most }) }
 }
 
-/// The bytes of a hexadecimal text in any case; `None` unless it has exactly `N` bytes.
+/// Returns the bytes of a hexadecimal text in any case, or `None` unless it has exactly `N` bytes.
 #[must_use]
 pub fn from_hex<const N: usize>(text: &str) -> Option<[u8; N]> {
     let digit = |letter: u8| char::from(letter).to_digit(16).and_then(|digit| u8::try_from(digit).ok());

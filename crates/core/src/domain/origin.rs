@@ -1,6 +1,6 @@
-//! Details of audit records: where a request came from and why, and what a refused request asked for.
+//! Details of audit records: the origin and reason of a request, and the parameters of a refused one.
 //!
-//! Records of usage reports and heartbeats do not have them, because there are too many of these.
+//! Usage reports and heartbeats are too frequent to carry these details.
 
 use std::net::IpAddr;
 
@@ -18,11 +18,13 @@ use super::record::Outcome;
 use super::seat::SeatCommand;
 use super::rules::Rules;
 
-/// Longest reason that a person may give, in characters.
+/// Maximum length of a reason that a person may give, in characters.
 pub const MAX_REASON_CHARS: usize = 500;
 
-/// A client's address as commands name it. On a port for both versions of IP, an IPv4 client has an address like
-/// `::ffff:10.0.0.5`, which is 10.0.0.5. Nodes of the first release do not know that, and all nodes must count alike.
+/// Returns a client's address as it is stored in commands.
+///
+/// On a dual-stack listener, an IPv4 client has an address such as `::ffff:10.0.0.5`. Version 0.1 does not normalize
+/// this, and all nodes must count addresses alike, so it is normalized only since rules 6.
 #[must_use]
 pub fn client_address(rules: u32, address: IpAddr) -> Name {
     let address = if rules.normalizes_addresses() { address.to_canonical() } else { address };
@@ -32,37 +34,36 @@ pub fn client_address(rules: u32, address: IpAddr) -> Name {
 /// Where a request came from, and why.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Origin {
-    /// The request's id, as its response gives it.
+    /// The request id, as returned in the response.
     pub request: Name,
     /// The client's address.
     pub address: Name,
-    /// What the client calls itself.
+    /// The client's user agent.
     pub client: Name,
-    /// Why a person did it, in their own words; may be empty.
+    /// The reason that the user gave, or empty.
     pub reason: Name,
 }
 
-/// What a refused request asked for. The kind of command is in the record itself.
+/// The parameters of a refused request. The record itself holds the kind of command.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RefusedRequest {
-    /// The name of the object that it was about; empty if that has none.
+    /// The name of the request's object, or empty if it has none.
     pub object: Name,
-    /// The requested numbers, by name. Never a hash or a license's text.
+    /// The numeric parameters by name. Hashes and license texts are never included.
     pub numbers: Vec<(Name, u64)>,
 }
 
-/// What an audit record holds besides its events.
+/// The data of an audit record besides its events.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Details {
-    /// Where the request came from, and why.
     pub origin: Origin,
-    /// What was asked for, if the request was refused.
+    /// The request's parameters, if it was refused.
     pub refused_request: Option<RefusedRequest>,
 }
 
 impl Details {
-    /// The details to record for an intent; `None` for requests that a node makes itself, for bulk records, and under
-    /// older rules.
+    /// Returns the details to record for an intent, or `None` for requests that a node makes itself, for bulk records,
+    /// and under older rules.
     pub(super) fn for_intent(rules: u32, intent: &Intent, outcome: &Outcome) -> Option<Box<Details>> {
         let origin = intent.origin.as_deref()?;
         if !rules.has_record_details() || intent.command.kind().class() != Class::Audit {

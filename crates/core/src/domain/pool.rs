@@ -1,4 +1,4 @@
-//! Pools: they divide a stack's volume among slaves. Nothing in here depends on the caller or the dialect.
+//! Pools, which divide a stack's volume among slaves.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ pub type PoolUid = u32;
 /// A pool's daily quota.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Quota {
-    /// Whatever the stack's pools of a fixed size leave. At most one pool per stack.
+    /// The volume that the stack's fixed-size pools leave over. At most one pool per stack has this quota.
     Max,
     /// This many bytes.
     Bytes(u64),
@@ -39,22 +39,19 @@ pub struct Members {
 /// A pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pool {
-    /// Its number.
     pub uid: PoolUid,
     /// Its name; unique in the cluster.
     pub name: Name,
     /// The stack whose volume it uses.
     pub stack: Name,
-    /// Its daily quota.
     pub quota: Quota,
     pub members: Members,
-    /// Free text.
     pub description: Name,
     /// Pools of the free, forwarder and trial stacks can be neither edited nor deleted.
     pub fixed: bool,
     /// Bytes counted today.
     pub used: DayCounter,
-    /// When it was created.
+    /// The creation time.
     pub created: Moment,
 }
 
@@ -65,7 +62,7 @@ pub struct Pools {
     pub by_name: Map<Name, Pool>,
     /// Names of existing pools by number.
     pub names: Map<PoolUid, Name>,
-    /// What is kept of all pools, also deleted ones, by number.
+    /// What is kept of all pools, including deleted ones, by number.
     pub histories: Map<PoolUid, PoolHistory>,
     /// By stack: the closed days on which it exceeded its quota, oldest first. Nothing reads them, but checkpoints and
     /// state digests contain them.
@@ -82,16 +79,16 @@ pub struct Pools {
     /// Existing pools with enough warnings for a violation, and their stacks. Derived from pools, stacks and days.
     #[serde(skip)]
     pub violating: Map<PoolUid, Name>,
-    /// Whether any pool exceeded its quota on a day that is remembered. If not, no slave has a warning. Derived from
+    /// True if any pool exceeded its quota on a day that is remembered. If not, no slave has a warning. Derived from
     /// days.
     #[serde(skip)]
     pub has_warnings: bool,
 }
 
-/// What is kept after a pool is deleted: its name, and the days on which it exceeded its quota.
+/// The data that outlives a pool: its name, and the days on which it exceeded its quota.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolHistory {
-    /// Its last name.
+    /// The pool's last name.
     pub name: Name,
     pub stack: Name,
     /// The closed days on which it exceeded its quota, oldest first, as far back as any window of warnings reaches.
@@ -101,47 +98,39 @@ pub struct PoolHistory {
 /// Creates a pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CreatePool {
-    /// Its name.
     pub pool: Name,
     /// Its stack, in any case.
     pub stack: Name,
-    /// Its daily quota.
     pub quota: Quota,
     pub members: Members,
-    /// Free text.
     pub description: Name,
 }
 
-/// Edits a pool; absent fields stay.
+/// Edits a pool. Absent fields are left unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EditPool {
-    /// Its name.
     pub pool: Name,
-    /// Its daily quota.
     pub quota: Option<Quota>,
     pub members: Option<Members>,
-    /// Whether `members` is added to the current members, or replaces them.
+    /// True if `members` is added to the current members, or replaces them.
     pub append: bool,
-    /// Free text.
     pub description: Option<Name>,
 }
 
 /// Moves slaves into a pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MoveSlaves {
-    /// Its name.
     pub pool: Name,
-    /// Their GUIDs.
     pub slaves: Vec<SlaveId>,
 }
 
-/// Most pools in the cluster, because closing a day visits all of them.
+/// Maximum number of pools in the cluster, because closing a day visits all of them.
 pub const MAX_POOLS: usize = 10_000;
-/// Most slaves that one pool names, because an edit carries all of them.
+/// Maximum number of slaves that one pool names, because an edit carries all of them.
 pub const MAX_NAMED_SLAVES: usize = 10_000;
-/// Most slaves in all pools that one move takes slaves out of, because its record carries them.
+/// Maximum total number of members in the pools that one move takes slaves from. The move's record lists them all.
 const MAX_NAMES_PER_MOVE: usize = 10 * MAX_NAMED_SLAVES;
-/// Longest description, in characters.
+/// Maximum length of a description, in characters.
 pub const MAX_DESCRIPTION_CHARS: usize = 1_000;
 
 /// The values of a new pool.
@@ -156,8 +145,8 @@ pub(super) struct NewPool<'a> {
 }
 
 impl Pool {
-    /// Its part of a stack with this quota. `MAX` is what the [sized pools](sized_sums) leave. No pool has more than
-    /// its stack.
+    /// Returns the pool's share of a stack with this quota. A `MAX` pool gets what the [sized pools](sized_sums) leave
+    /// over, and no pool gets more than its stack has.
     #[must_use]
     pub fn share_of(&self, stack_bytes: u64, sized: &Map<Name, u64>) -> u64 {
         match self.quota {
@@ -166,7 +155,7 @@ impl Pool {
         }
     }
 
-    /// Whether nobody has edited it since it was created automatically: for all slaves, without a fixed size.
+    /// Returns true if nobody has edited it since it was created automatically: for all slaves, without a fixed size.
     pub(super) fn is_untouched(&self) -> bool {
         let automatic = *self.name == *format!("{AUTOMATIC_PREFIX}{}", self.stack);
         self.fixed || (automatic && self.quota == Quota::Max && self.members.all && self.members.named.is_empty())
@@ -176,13 +165,13 @@ impl Pool {
 /// Name prefix of the pools that are created with a stack's first license.
 pub const AUTOMATIC_PREFIX: &str = "auto_generated_pool_";
 
-/// Whether the stack's pools can be neither edited nor deleted.
+/// Returns true if the stack's pools can be neither edited nor deleted.
 pub(super) fn is_fixed_stack(stack: &str) -> bool {
     group_of_stack(stack).is_some_and(|group| group != POOLABLE_GROUP)
 }
 
-/// A free name for a stack's automatic pool. Other pools may already have the plain name, or one with a number; `None`
-/// if all of these are taken.
+/// Returns a free name for a stack's automatic pool. Other pools may already have the plain name, or one with a
+/// number, or `None` if all of these are taken.
 pub(super) fn automatic_name(state: &State, stack: &str) -> Option<Name> {
     let plain = format!("{AUTOMATIC_PREFIX}{stack}");
     let others = (2..10).map(|number| format!("{plain}_{number}"));
@@ -199,7 +188,7 @@ pub(super) fn automatic(uid: PoolUid, name: Name, stack: &Name, fixed: bool) -> 
     Event::PoolCreated { uid, name, stack: stack.clone(), quota: Quota::Max, members, description, fixed }
 }
 
-/// Creates a pool in a stack that allows pools of one's own.
+/// Creates a pool in a stack that allows custom pools.
 pub(super) fn create(state: &State, create: &CreatePool) -> Result<Vec<Event>, Refusal> {
     check_new_name(state.rules, "pool", &create.pool)?;
     check_text("description", &create.description, MAX_DESCRIPTION_CHARS)?;
@@ -255,8 +244,8 @@ pub(super) fn edit(state: &State, edit: &EditPool) -> Result<Vec<Event>, Refusal
     Ok(vec![Event::PoolEdited { name: pool.name.clone(), quota, members, description }])
 }
 
-/// Takes slaves out of all pools that name them, and puts them into one. The pool for all slaves takes them without
-/// their names.
+/// Removes slaves from all pools that list them, and adds them to the target pool. If the target is the catch-all pool,
+/// it does not need to list them.
 pub(super) fn move_slaves(state: &State, request: &MoveSlaves) -> Result<Vec<Event>, Refusal> {
     let target = editable(state, &request.pool)?;
     check_range("slaves", request.slaves.len() as u64, 1, MAX_NAMED_SLAVES as u64)?;
@@ -352,7 +341,7 @@ fn check_size(members: &Members) -> Result<(), Refusal> {
 }
 
 impl Quota {
-    /// The bytes that it takes from the stack's volume; 0 for `MAX`, which takes what is left.
+    /// Returns the bytes that it takes from the stack's volume; 0 for `MAX`, which takes what is left.
     const fn bytes(self) -> u64 {
         match self {
             Quota::Max => 0,
@@ -361,7 +350,7 @@ impl Quota {
     }
 }
 
-/// The sum of the sized pools' quotas, by stack.
+/// Returns the sum of the sized pools' quotas, by stack.
 #[must_use]
 pub fn sized_sums(state: &State) -> Map<Name, u64> {
     let mut sums: Map<Name, u64> = Map::new();
@@ -372,7 +361,7 @@ pub fn sized_sums(state: &State) -> Map<Name, u64> {
     sums
 }
 
-/// What a pool may use today.
+/// Returns what a pool may use today.
 #[must_use]
 pub fn effective_quota(state: &State, pool: &Pool, sized: &Map<Name, u64>) -> u64 {
     pool.share_of(state.licensing.stacks.get(&pool.stack).map_or(0, |stack| stack.quota_bytes), sized)

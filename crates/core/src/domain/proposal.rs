@@ -1,4 +1,4 @@
-//! Encodes intents for the log, and decodes them.
+//! The encoding of intents in the log.
 
 use bytes::Bytes;
 use serde::Serialize;
@@ -11,7 +11,7 @@ use super::rules::Rules;
 use super::usage::batch::{BATCH_FORMAT, ReportBatch};
 use crate::codec;
 
-/// An [`Intent`] of borrowed parts: the same fields in the same order.
+/// A borrowed [`Intent`]. The fields must stay in the same order, so that both have the same encoding.
 #[derive(Serialize)]
 struct Parts<'a> {
     id: IntentId,
@@ -26,13 +26,13 @@ const INTENT_FORMAT: u8 = 1;
 const ORIGIN_FORMAT: u8 = 4;
 
 impl Intent {
-    /// Encodes the intent as the node that accepted it sends it to the leader, under these rules.
+    /// Encodes the intent under these rules, for the accepting node to send to the leader.
     #[must_use]
     pub fn encode(&self, rules: u32) -> Bytes {
         Intent::encode_parts(rules, self.id, &self.actor, self.key.as_ref(), &self.command, self.origin.as_deref())
     }
 
-    /// The same bytes as [`Intent::encode`], from borrowed parts.
+    /// Like [`Intent::encode`], but from borrowed parts.
     #[must_use]
     pub fn encode_parts(
         rules: u32,
@@ -42,6 +42,7 @@ impl Intent {
         command: &Command,
         origin: Option<&Origin>,
     ) -> Bytes {
+        // The reports are already encoded, so they are copied instead of being passed through serde.
         if let Command::ReportUsage { reports } = command {
             let write = |to: &mut Vec<u8>| {
                 codec::encode_into(BATCH_FORMAT, &(id, actor, key), to);
@@ -50,6 +51,7 @@ impl Intent {
             return codec::with_written(write, Bytes::copy_from_slice);
         }
         let parts = Parts { id, actor, key, command };
+        // Version 0.1 cannot decode an origin, and bulk records do not store one.
         let origin = origin.filter(|_| rules.has_record_details() && command.kind().class() == Class::Audit);
         Bytes::from(match origin {
             Some(origin) => codec::encode(ORIGIN_FORMAT, &(parts, origin)),
@@ -57,10 +59,10 @@ impl Intent {
         })
     }
 
-    /// Reads an encoded intent.
+    /// Decodes an intent.
     ///
     /// # Errors
-    /// When the bytes are not an intent, or it adopts rules that this build does not know.
+    /// Returns an error if the bytes are not an intent, or it adopts rules that this build does not know.
     pub fn decode(bytes: &[u8]) -> Result<Intent, codec::Malformed> {
         let intent: Intent = match bytes.first() {
             Some(&BATCH_FORMAT) => {
@@ -74,6 +76,7 @@ impl Intent {
             }
             _ => codec::decode(INTENT_FORMAT, bytes)?,
         };
+        // A build that does not support the new rules must stop here, before it applies anything under them.
         if let Command::UpgradeRules { rules } = intent.command {
             known_rules(rules)?;
         }

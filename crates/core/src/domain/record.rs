@@ -1,5 +1,5 @@
-//! Records: one for each intent, refused ones included. They are stored once, and the hash chains cover the stored
-//! bytes.
+//! Journal records. Every intent produces one, even if it is refused. A record is encoded only once, and the hash
+//! chains cover the stored bytes.
 
 use std::borrow::Cow;
 
@@ -26,26 +26,26 @@ pub const DETAILED_FORMAT: u8 = 4;
 /// The format number of a demoted record, which is followed by its optional [`Details`]. Only since rules 8.
 pub const DEMOTED_FORMAT: u8 = 5;
 
-/// What was decided about one intent.
+/// The result of deciding an intent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// It was done, with these events. Empty if nothing had to change.
+    /// The intent was executed and produced these events. The list is empty if nothing had to change.
     Done(Vec<Event>),
-    /// A rule refused it.
+    /// A rule refused the intent.
     Refused(Refusal),
-    /// An earlier record has answered it: the intent was proposed again, or the request was sent again with the same
-    /// key.
+    /// The intent was proposed again, or its request was retried with the same key, and an earlier record holds the
+    /// reply.
     Repeated {
-        /// That record's position.
+        /// The position of the earlier record.
         seq: u64,
     },
-    /// Usage reports were processed, and no other event follows. They stay encoded.
+    /// Usage reports were processed and caused no other events. The reports stay encoded.
     #[serde(skip)]
     Counted(CountedBatch),
 }
 
 impl Outcome {
-    /// All counted reports, in order, in whichever of the two forms they are recorded.
+    /// Returns all processed reports in order, whether they are stored as a batch or as events.
     #[must_use]
     pub fn reports(&self) -> CountedReports<'_> {
         fn counted(event: &Event) -> Option<CountedReport<'_>> {
@@ -58,7 +58,7 @@ impl Outcome {
         }
     }
 
-    /// All events, with one event for each report, for readers of the journal.
+    /// Returns all events, with one event for each report, for readers of the journal.
     #[must_use]
     pub fn events(&self) -> Cow<'_, [Event]> {
         match self {
@@ -74,7 +74,6 @@ impl Outcome {
 /// A decision, with its reports already decoded, so that applying them does not decode them again.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Decided<'a> {
-    /// What is recorded.
     pub outcome: Outcome,
     /// The reports of [`Outcome::Counted`]; empty for other outcomes.
     pub reports: CountedReports<'a>,
@@ -95,25 +94,23 @@ impl From<Vec<Event>> for Outcome {
 /// One entry of the journal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
-    /// Its position: gap-free from 1 within a cluster id.
+    /// The record's position in the journal. Positions start at 1 and have no gaps.
     pub seq: u64,
     /// Cluster time at which it was applied.
     pub at: Moment,
-    /// Who asked for it.
     pub actor: Actor,
-    /// The intent that it answers; zero if no intent caused it.
+    /// The intent that the record replies to, or [`IntentId::NONE`].
     pub intent: IntentId,
-    /// The idempotency key that came with it.
+    /// The request's idempotency key, if any.
     pub key: Option<IdempotencyKey>,
-    /// What kind of command it answers.
     pub kind: CommandKind,
-    /// What was decided.
     pub outcome: Outcome,
-    /// Where the request came from, and what was refused; `None` for usage, for the cluster's own records, and under
-    /// older rules.
+    /// The origin of the request and, if it was refused, its parameters. `None` for usage reports, for the cluster's
+    /// own records, and before rules 6.
     #[serde(skip)]
     pub details: Option<Box<Details>>,
-    /// Whether it is a bulk record although its kind belongs to the audit chain, because it repeats many others.
+    /// True if the record is in the bulk chain although its kind belongs to the audit chain, because it repeats many
+    /// others.
     #[serde(skip)]
     pub is_demoted: bool,
 }
@@ -121,13 +118,12 @@ pub struct Record {
 /// A record as it is stored: its bytes, and the digest of the whole journal up to and including it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stored {
-    /// Its position.
+    /// The record's position in the journal.
     pub seq: u64,
-    /// Its chain.
     pub class: Class,
-    /// The record, encoded; what the chain hashes.
+    /// The encoded record, which is the input of the hash chain.
     pub bytes: Bytes,
-    /// [`Heads::digest`] after it.
+    /// [`Heads::digest`] after this record.
     pub digest: Hash,
 }
 
@@ -138,7 +134,7 @@ impl Record {
         if self.is_demoted { Class::Bulk } else { self.kind.class() }
     }
 
-    /// The bytes that are stored and hashed.
+    /// Returns the bytes that are stored and hashed.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let Record { seq, at, actor, intent, key, kind, outcome, details, is_demoted } = self;
@@ -156,10 +152,10 @@ impl Record {
         codec::with_written(write, Bytes::copy_from_slice)
     }
 
-    /// Reads stored bytes of any format that was ever written.
+    /// Decodes a record in any format that was ever written.
     ///
     /// # Errors
-    /// When the bytes are not a record.
+    /// Returns an error if the bytes are not a record.
     pub fn decode(bytes: &[u8]) -> Result<Record, codec::Malformed> {
         let format = match bytes.first() {
             Some(&format @ (BATCH_FORMAT | UNIFORM_FORMAT)) => format,
@@ -178,11 +174,11 @@ impl Record {
         Ok(Record { seq, at, actor, intent, key, kind, outcome, details: None, is_demoted: false })
     }
 
-    /// Reads all of a record but its events, which may be many. `None` unless it was done and nothing follows the
-    /// events, as with usage and the cluster's own records.
+    /// Decodes a record without its events, which may be numerous. Returns `None` unless the intent was executed and
+    /// the record has no details, as is the case for usage reports and the cluster's own records.
     #[must_use]
     pub fn decode_without_events(bytes: &[u8]) -> Option<Record> {
-        /// How [`Outcome::Done`] begins.
+        /// The variant tag of [`Outcome::Done`].
         const DONE: u8 = 0;
         let format = *bytes.first()?;
         let ((seq, at, actor, intent, key, kind), rest) = codec::decode_front(format, bytes).ok()?;
@@ -201,9 +197,10 @@ impl Record {
 }
 
 impl Heads {
-    /// The heads after one more record with these bytes, under the rules in force after that record. Since rules 6
-    /// the audit chain covers each record's hash instead of its bytes. An export can therefore leave a record out, give
-    /// its hash, and still be verified.
+    /// Returns the heads after appending a record with these bytes. `rules` are those in force after the record.
+    ///
+    /// Since rules 6, the audit chain covers each record's hash instead of its bytes. An export can therefore replace a
+    /// record with its hash and still be verified.
     #[must_use]
     pub fn after(&self, rules: u32, class: Class, bytes: &[u8]) -> Heads {
         let mut heads = Heads { seq: self.seq + 1, ..*self };
@@ -215,8 +212,8 @@ impl Heads {
         heads
     }
 
-    /// The journal's public digest at this position. It covers both chains, and through them the position, which each
-    /// record holds.
+    /// Returns the journal's public digest at this position. It covers both chains, and also the position, because each
+    /// record contains its own.
     #[must_use]
     pub fn digest(&self) -> Hash {
         blake3(&[&self.audit, &self.bulk])
@@ -224,7 +221,7 @@ impl Heads {
 }
 
 impl State {
-    /// The journal's public digest, up to and including the last record.
+    /// Returns the journal's public digest, up to and including the last record.
     #[must_use]
     pub fn journal_digest(&self) -> Hash {
         self.heads.digest()

@@ -1,5 +1,5 @@
-//! Refusals: why a rule refused an intent. They are recorded, and the same on every node; each dialect words them
-//! itself.
+//! Refusals, which say why a rule rejected an intent. They are recorded in the journal and are the same on every node.
+//! Each API dialect turns them into its own messages.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,76 +18,68 @@ pub enum Refusal {
         /// The panic's message.
         what: Name,
     },
-    /// The log has no cluster yet, or has one already.
+    /// The cluster is not initialized yet, or is being initialized twice.
     ClusterState {
-        /// Whether it was initialized already.
         initialized: bool,
     },
     /// The credential is no longer valid: the password or token changed or expired, or the user is disabled.
     CredentialStale,
-    /// The actor's roles do not allow it.
+    /// The actor's roles do not allow the command.
     NotAllowed {
         /// The right that is needed.
         needs: Right,
     },
     /// The same idempotency key was used for a different request.
     IdempotencyMismatch { key: Name },
-    /// A name is empty, too long, or has characters that names may not have.
+    /// A name is empty or too long, or contains invalid characters.
     BadName {
-        /// What is named.
+        /// The kind of thing being named.
         what: Name,
         name: Name,
     },
-    /// A number is outside what is allowed.
+    /// A number is out of range.
     OutOfRange {
-        /// Which number.
+        /// The name of the number.
         what: Name,
-        /// What was asked.
+        /// The requested value.
         asked: u64,
-        /// The least allowed.
+        /// The minimum.
         least: u64,
-        /// The most allowed.
+        /// The maximum.
         most: u64,
     },
     /// The rules are newer than this cluster's nodes know, or older than those in force.
     RulesUnknown {
-        /// What was asked.
+        /// The requested rules.
         asked: u32,
         /// The rules in force.
         current: u32,
-        /// The newest that this node knows.
+        /// The newest rules that the deciding node supports.
         newest: u32,
     },
-    /// No key of that id is trusted.
+    /// No trusted key has this id.
     NoSuchKey {
-        /// The id.
         key: Name,
     },
     /// The key is trusted already.
     KeyExists {
-        /// The id.
         key: Name,
     },
     /// The license's key was distrusted.
     KeyDistrusted {
-        /// The id.
         key: Name,
-        /// Since when.
         since: Moment,
     },
-    /// No license of that id is installed.
+    /// No installed license has this id.
     NoSuchLicense {
-        /// The id that was asked for.
         license: Name,
     },
     /// The license is installed already.
     LicenseExists {
-        /// Its id.
         license: LicenseId,
     },
     /// The license has expired.
     LicenseExpired {
-        /// When it ended.
         expired: Moment,
     },
     /// The last license of the active group cannot be removed.
@@ -100,145 +92,126 @@ pub enum Refusal {
     },
     /// The trial was already granted once in this cluster.
     TrialUsed,
-    /// No group of that name.
+    /// The license group does not exist.
     NoSuchGroup {
-        /// The name.
         group: Name,
     },
-    /// A group without a stack cannot be activated, and the trial cannot be returned to.
+    /// The group cannot be activated, because it has no stack or is a trial that was left.
     GroupUnavailable {
-        /// The name.
         group: Name,
     },
-    /// No stack of that name.
+    /// The stack does not exist.
     NoSuchStack {
-        /// The name.
         stack: Name,
     },
-    /// No pool of that name.
+    /// The pool does not exist.
     NoSuchPool {
-        /// The name.
         pool: Name,
     },
-    /// A pool of that name exists.
+    /// The pool already exists.
     PoolExists {
-        /// The name.
         pool: Name,
     },
     /// The pool belongs to a stack whose pools are fixed.
     PoolIsFixed { pool: Name, stack: Name },
-    /// Pools are made only in stacks of group Enterprise.
+    /// Pools can be created only in stacks of the Enterprise group.
     StackNotPoolable { stack: Name },
-    /// The stack has a `MAX` pool already, or nothing left for one.
+    /// The stack already has a `MAX` pool.
     MaxPoolExists {
-        /// The pool that has it.
+        /// The existing `MAX` pool.
         pool: Name,
     },
-    /// More than the stack has left.
+    /// The requested quota exceeds the stack's unallocated volume.
     QuotaBeyondStack {
-        /// Bytes asked for.
         asked_bytes: u64,
-        /// Bytes that the other pools leave.
+        /// The stack's unallocated volume.
         free_bytes: u64,
     },
-    /// The stack has a pool for all slaves (`*`) already.
+    /// The stack already has a catch-all pool (`*`).
     CatchAllExists {
-        /// The pool that has it.
+        /// The existing catch-all pool.
         pool: Name,
     },
-    /// A slave is named by another pool of the stack.
+    /// Another pool of the stack already lists the slave.
     SlaveInOtherPool {
         slave: Name,
-        /// The pool that names it.
+        /// The pool that lists the slave.
         pool: Name,
     },
-    /// There are more than the limit allows.
+    /// A limit on the number of objects has been reached.
     TooMany {
-        /// Of what.
+        /// The kind of object.
         what: Name,
         limit: u64,
     },
-    /// No slave of that GUID.
+    /// The slave does not exist.
     NoSuchSlave {
-        /// The GUID.
         slave: Name,
     },
-    /// No user of that name.
+    /// The user does not exist.
     NoSuchUser {
-        /// The name.
         user: Name,
     },
-    /// A user of that name exists.
+    /// The user already exists.
     UserExists {
-        /// The name.
         user: Name,
     },
     /// The last enabled user that may manage users cannot lose that right.
     LastAdministrator { user: Name },
-    /// No role of that name.
+    /// The role does not exist.
     NoSuchRole {
-        /// The name.
         role: Name,
     },
-    /// The role came with the cluster.
+    /// A built-in role cannot be changed or deleted.
     RoleIsBuiltin {
-        /// The name.
         role: Name,
     },
-    /// Somebody has the role.
+    /// The role is assigned to a user.
     RoleInUse {
         role: Name,
-        /// One who has it.
+        /// One of the users who have the role.
         user: Name,
     },
-    /// Nobody can give a right that they do not have.
+    /// Users cannot grant a right that they do not have.
     RightBeyondOwn { right: Right },
-    /// No token of that id.
+    /// The token does not exist.
     NoSuchToken { id: u64 },
-    /// No ticket for that node, or a wrong secret.
+    /// There is no ticket for the node, or the secret is wrong.
     NoSuchTicket {
-        /// The node id.
         node: u64,
     },
     /// The ticket has expired.
     TicketExpired {
-        /// The node id.
         node: u64,
-        /// When it ended.
         expired: Moment,
     },
-    /// No node of that id.
+    /// The node does not exist.
     NoSuchNode {
-        /// The id.
         node: u64,
     },
     /// The node was removed permanently.
     NodeWasRemoved {
-        /// The id.
         node: u64,
     },
-    /// The slave has used something on the open day; it can be forgotten when that day is closed.
+    /// The slave has usage on the open day, and cannot be forgotten until that day is closed.
     SlaveReportedToday {
-        /// Its GUID.
         slave: Name,
     },
-    /// No license names that seat type.
+    /// No license grants this seat type.
     NoSuchSeatType {
-        /// The type; empty when the first one was asked for and there is none.
+        /// Empty if the checkout named no type and no type exists.
         seat_type: Name,
     },
-    /// Every license of the seat type has expired, or no longer counts.
+    /// Every license for the seat type has expired or is otherwise invalid.
     SeatTypeExpired {
-        /// The type.
         seat_type: Name,
-        /// When the last of them expired, or would have.
+        /// The latest expiry among those licenses.
         expired: Moment,
     },
     /// No seat is free, or the free seats are reserved for others or for clients in the queue.
     NoSeatLeft {
-        /// The type.
         seat_type: Name,
-        /// Seats that licenses give.
+        /// Number of licensed seats.
         count: u64,
         /// Seats held.
         held: u64,
@@ -249,36 +222,31 @@ pub enum Refusal {
     },
     /// Too few workers are free.
     NoWorkersLeft {
-        /// The type.
         seat_type: Name,
-        /// Workers asked for.
+        /// Number of requested workers.
         asked: u64,
-        /// Workers free.
         free: u64,
-        /// Workers that licenses give.
+        /// Number of licensed workers.
         workers: u64,
     },
-    /// The type's lists do not let this user have seats.
+    /// The seat type's allow or deny list excludes the user.
     SeatNotAllowed {
-        /// The type.
         seat_type: Name,
         user: Name,
     },
     /// The user has as many seats and queue entries of the type as its rules allow.
     SeatsPerUser {
-        /// The type.
         seat_type: Name,
         user: Name,
         limit: u32,
     },
     /// The address has as many seats and queue entries of the type as its rules allow.
     SeatsPerAddress {
-        /// The type.
         seat_type: Name,
         address: Name,
         limit: u32,
     },
-    /// No session or queue entry ever had that id.
+    /// No session or queue entry has ever had this id.
     NoSuchSeat { id: u64 },
     /// The session or queue entry has ended.
     SeatEnded { id: u64 },
@@ -289,86 +257,74 @@ pub enum Refusal {
         /// The queue entry's id.
         id: u64,
     },
-    /// The seat is borrowed: its holder works offline.
+    /// The seat is borrowed for offline use.
     SeatIsBorrowed {
         id: u64,
-        /// Who has it.
         user: Name,
-        /// Until when.
         until: Moment,
     },
-    /// As many seats of the type are borrowed as its rules allow.
+    /// The seat type's limit on borrowed seats has been reached.
     BorrowBeyondLimit {
-        /// The type.
         seat_type: Name,
         /// Seats borrowed.
         borrowed: u64,
         limit: u64,
     },
-    /// More seats would be reserved than there are.
+    /// The reservations would exceed the number of licensed seats.
     ReservedBeyondCount {
-        /// The type.
         seat_type: Name,
-        /// Seats asked for.
+        /// Number of requested seats.
         asked: u64,
-        /// Seats that other reservations leave.
+        /// Number of seats that are not reserved for others.
         free: u64,
-        /// Seats that licenses give.
+        /// Number of licensed seats.
         count: u64,
     },
-    /// No user group of that name.
+    /// The user group does not exist.
     NoSuchUserGroup {
-        /// The name.
         group: Name,
     },
-    /// A user group gives the role.
+    /// The role is assigned to a user group.
     RoleInGroup {
         role: Name,
-        /// One that gives it.
+        /// One of the groups that have the role.
         group: Name,
     },
-    /// As many people have an account as licenses allow.
+    /// The licensed number of accounts has been reached.
     NoAccountSeat {
         /// Accounts that take a seat.
         taken: u64,
-        /// Seats of the licenses that count, soft ones too.
+        /// Seats of all valid licenses, including soft seats.
         seats: u64,
     },
-    /// The license was removed, and says that it can never be added again.
+    /// The license was removed, and its terms forbid installing it again.
     LicenseRemovedForGood {
-        /// Its id.
         license: LicenseId,
     },
     /// The session is closing, and accepts no more jobs.
     SessionClosing {
-        /// Its id.
         session: u64,
     },
     /// No job has that key, or its result is no longer remembered.
     NoSuchJob { key: Name },
-    /// As many users have seats of the type, or wait for one, as licenses allow at once.
+    /// The licensed number of concurrent users of the seat type has been reached.
     ConcurrentUsers {
-        /// The type.
         seat_type: Name,
-        /// Users.
         users: u64,
         limit: u64,
     },
-    /// As many legal holds run or wait as licenses allow at once.
+    /// The licensed number of concurrent legal holds has been reached.
     LegalHolds {
-        /// The type.
         seat_type: Name,
-        /// Legal holds.
         holds: u64,
         limit: u64,
     },
     /// An audited job would read more on this license day than the threshold allows.
     AuditThreshold {
-        /// The type.
         seat_type: Name,
         /// Bytes read on this day.
         read: u64,
-        /// Bytes that it would read.
+        /// Bytes that the job would read.
         asked: u64,
         threshold: u64,
     },
@@ -376,14 +332,13 @@ pub enum Refusal {
     NoSuchChoice { policy: Policy, choice: Choice },
     /// The license was revoked.
     LicenseRevoked {
-        /// Its id.
         license: LicenseId,
     },
     /// A higher issue of the license was installed before.
     LicenseSuperseded {
         /// The number of this issue.
         number: u64,
-        /// The highest that was installed.
+        /// The highest issue that was installed.
         newest: u64,
     },
     /// The license is not valid yet, and installing it would put it in force at once.
@@ -393,55 +348,53 @@ pub enum Refusal {
     },
     /// The license is for another cluster.
     OtherCluster {
-        /// The name that it is for.
+        /// The cluster name in the license.
         license: Name,
         /// This cluster's name.
         cluster: Name,
     },
-    /// More of something is in use than the license allows.
+    /// Current use exceeds a limit of the license.
     LimitBelowUse {
-        /// Of which gauge.
+        /// The name of the gauge.
         level: Name,
-        /// What is in use.
         used: u64,
-        /// What the license allows.
         limit: u64,
     },
-    /// The change ends something, and the caller has not acknowledged that.
+    /// The change would disable features, and the caller has not acknowledged that.
     NeedsAcknowledgement {
         /// The type of the license in force; empty if there is none.
         from: Name,
         /// The type of the license that would replace it.
         to: Name,
-        /// Whether the one in force was issued later.
+        /// True if the new license is older than the one in force.
         older: bool,
     },
-    /// The policy does not take signed licenses of type basic.
+    /// The cluster's policy rejects signed basic licenses.
     SignedBasicRefused,
     /// A feature is in use that the license lacks.
     FeatureInUse { feature: Name },
-    /// The operator's request to reset an administrator was carried out before.
+    /// This administrator reset has already been executed.
     AdminResetUsed,
     /// The token of this seat was used for a credential or for another seat.
     SeatTokenOnly { id: u64 },
     /// The object no longer has the version that the request expects.
     ChangedMeanwhile {
-        /// Its kind.
+        /// The kind of object.
         what: Name,
         name: Name,
     },
     /// The request expects that no such object exists.
     NameTaken {
-        /// Its kind.
+        /// The kind of object.
         what: Name,
         name: Name,
     },
-    /// No source of that name.
+    /// The source does not exist.
     NoSuchSource { source: Name },
-    /// The vendor's license allows no borrow of this length.
+    /// The vendor's license does not allow a borrow of this length.
     BorrowBeyondLicense { seat_type: Name, longest_ms: u64 },
     /// A restricted token was used to create a credential.
     RestrictedToken,
-    /// The account has written as many bytes of records as it may in a day.
+    /// The account has reached one of its daily limits.
     AccountLimit { limit: Limit, most: u64 },
 }

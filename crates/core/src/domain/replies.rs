@@ -1,4 +1,5 @@
-//! The tables of answered intents and of used idempotency keys. The rules for them are in `deduplication`.
+//! Tables that map intents and idempotency keys to the records that replied to them. The `deduplication` module decides
+//! what is stored and for how long.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,16 +7,16 @@ use super::command::IntentId;
 use super::name::{Hash, Map, Name, Set};
 use super::time::Moment;
 
-/// What was answered, so that it is not done twice.
+/// Recent replies, remembered so that no request is executed twice.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replies {
-    /// Audit intents, so that a node may propose an intent again.
+    /// Replies to audit intents, so that a node can safely propose an intent again.
     pub intents: IntentReplies,
-    /// Idempotency keys, so that a caller may send a request again.
+    /// Replies by idempotency key, so that a client can safely retry a request.
     pub keys: IdempotencyKeys,
 }
 
-/// Positions of the records that answered intents. A checkpoint holds the fields in this order.
+/// Journal positions of the replies to intents. A checkpoint stores the fields in this order.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IntentReplies {
     by_id: Map<IntentId, u64>,
@@ -23,7 +24,7 @@ pub struct IntentReplies {
 }
 
 impl Replies {
-    /// Puts other dates on the answers after a moment.
+    /// Adjusts the times of replies later than `after`, when cluster time is set back.
     pub(super) fn redate(&mut self, after: Moment, date: impl Fn(Moment) -> Moment) {
         let intents = self.intents.by_seq.iter().rev().map(|(seq, (at, id))| (*seq, *at, *id));
         for (seq, at, id) in intents.take_while(|(_, at, _)| *at > after).collect::<Vec<_>>() {
@@ -41,25 +42,25 @@ impl IntentReplies {
         self.by_seq.len()
     }
 
-    /// The position of the record that answered an intent, and when it did.
+    /// Returns the journal position and time of the reply to an intent.
     #[must_use]
     pub fn get(&self, id: IntentId) -> Option<(u64, Moment)> {
         let seq = *self.by_id.get(&id)?;
         self.by_seq.get(&seq).map(|(at, _)| (seq, *at))
     }
 
-    /// All intents by the position of their records, oldest first.
+    /// Returns all intents by journal position, oldest first.
     #[must_use]
     pub fn by_seq(&self) -> &Map<u64, (Moment, IntentId)> {
         &self.by_seq
     }
 
-    /// When the oldest intent was answered.
+    /// Returns the time of the oldest reply.
     pub(super) fn oldest(&self) -> Option<Moment> {
         self.by_seq.get_min().map(|(_, (at, _))| *at)
     }
 
-    /// Remembers that the record at this position answered an intent.
+    /// Remembers that the record at `seq` is the reply to an intent.
     pub fn insert(&mut self, seq: u64, at: Moment, id: IntentId) {
         self.by_id.insert(id, seq);
         self.by_seq.insert(seq, (at, id));
@@ -71,27 +72,26 @@ impl IntentReplies {
         self.by_id.remove(&id);
     }
 
-    /// Whether both indexes have the same number of entries.
+    /// Returns true if both indexes have the same number of entries.
     #[must_use]
     pub fn is_consistent(&self) -> bool {
         self.by_id.len() == self.by_seq.len()
     }
 }
 
-/// What is remembered of an idempotency key.
+/// The reply to a request with an idempotency key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyReply {
-    /// The record that answered it.
+    /// Journal position of the reply.
     pub seq: u64,
-    /// SHA-256 of the request that it came with.
+    /// SHA-256 of the original request.
     pub body: Hash,
-    /// The id of the token, session or queue entry that the request got, if any. When the request is sent again, the
-    /// token gets a new hash.
+    /// The id of the token, session or queue entry that the request created, if any. A retry gives that token a new
+    /// hash.
     pub token: Option<u64>,
 }
 
-/// Idempotency keys by (user, key), and by the position of the record that answered them. A checkpoint holds the fields
-/// in this order.
+/// Replies by user and idempotency key, indexed by journal position. A checkpoint stores the fields in this order.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IdempotencyKeys {
     by_name: Map<(Name, Name), KeyReply>,
@@ -106,25 +106,25 @@ impl IdempotencyKeys {
         self.by_seq.len()
     }
 
-    /// What a user's key got, and when.
+    /// Returns the reply to a user's key, and its time.
     #[must_use]
     pub fn get(&self, user: &Name, key: &Name) -> Option<(KeyReply, Moment)> {
         let reply = *self.by_name.get(&(user.clone(), key.clone()))?;
         self.by_seq.get(&reply.seq).map(|(at, ..)| (reply, *at))
     }
 
-    /// All keys, ordered by (user, key), with what they got and when.
+    /// Returns all replies and their times, ordered by user and key.
     pub fn iter(&self) -> impl Iterator<Item = (&(Name, Name), KeyReply, Moment)> {
         let at = |reply: &KeyReply| self.by_seq.get(&reply.seq).map_or(Moment(0), |(at, ..)| *at);
         self.by_name.iter().map(move |(name, reply)| (name, *reply, at(reply)))
     }
 
-    /// When the oldest key was answered.
+    /// Returns the time of the oldest reply.
     pub(super) fn oldest(&self) -> Option<Moment> {
         self.by_seq.get_min().map(|(_, (at, ..))| *at)
     }
 
-    /// Remembers what a user's key got. Replaces an earlier answer.
+    /// Stores the reply to a user's key, replacing any earlier one.
     pub fn insert(&mut self, (user, key): (Name, Name), reply: KeyReply, at: Moment) {
         let own = self.by_user.entry(user.clone()).or_default();
         if let Some(before) = self.by_name.insert((user.clone(), key.clone()), reply) {
@@ -141,7 +141,7 @@ impl IdempotencyKeys {
         }
     }
 
-    /// Removes a user's oldest key if they have more than `most`.
+    /// Removes a user's oldest key if they have more than `max`.
     pub(super) fn trim_user(&mut self, user: &Name, max: usize) {
         if let Some(seq) = self.by_user.get(user).filter(|own| own.len() > max).and_then(|own| own.get_min()) {
             self.remove(*seq);
@@ -159,7 +159,7 @@ impl IdempotencyKeys {
         self.by_name.remove(&(user, key));
     }
 
-    /// Whether both indexes have the same number of entries.
+    /// Returns true if both indexes have the same number of entries.
     #[must_use]
     pub fn is_consistent(&self) -> bool {
         self.by_name.len() == self.by_seq.len()

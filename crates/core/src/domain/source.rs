@@ -1,5 +1,5 @@
-//! Sources: license servers of other products that an agent reads. A source is what such a server said, and when. It
-//! grants nothing.
+//! Sources: license servers of other products that an agent reads. A source records what such a server reported, and
+//! when. It does not grant anything.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,44 +16,41 @@ use super::rules::Rules;
 use super::state::State;
 use super::time::{Day, Moment};
 
-/// Most sources.
+/// Maximum number of sources.
 pub const MAX_SOURCES: usize = 2_000;
-/// Most meters of one source, and most licenses.
+/// Maximum number of meters of one source, and of licenses.
 pub const MAX_ITEMS_PER_SOURCE: usize = 1_000;
-/// Most meters and licenses of all sources together.
+/// Maximum number of meters and licenses of all sources together.
 pub const MAX_SOURCE_ITEMS: usize = 20_000;
-/// Since rules 8, bound accounts may go on to this multiple of [`MAX_SOURCES`] and [`MAX_SOURCE_ITEMS`], so that an unbound account
-/// cannot leave them without room.
+/// Since rules 8, bound accounts may go on to this multiple of [`MAX_SOURCES`] and [`MAX_SOURCE_ITEMS`], so that an
+/// unbound account cannot leave them without room.
 const BOUND_FACTOR: usize = 2;
 /// For how many days a meter's values are kept.
 pub const MAX_METER_DAYS: u32 = 400;
-/// Longest name of a meter, and longest text of a license, in characters.
+/// Maximum length of a meter's name or a license's text, in characters.
 pub const MAX_TEXT_CHARS: usize = 2 * MAX_NAME_CHARS;
 /// How many days a source's date can be from the cluster's: time zones span 26 hours.
 const MAX_ZONE_DAYS: u32 = 2;
 /// How many meters that a source no longer has keep their history.
 const MAX_FORMER_METERS: usize = 20;
 
-/// What can be done with a source. Only under rules 7 or newer.
+/// A command about a source. Only since rules 7.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SourceCommand {
     /// An agent has read it, or tried to.
     Report {
-        /// Its name.
         source: Name,
         /// Only if that has changed.
         description: Option<Arc<Description>>,
-        /// The result.
         reading: Reading,
     },
     /// Forgets it, with its history.
     Forget {
-        /// Its name.
         source: Name,
     },
 }
 
-/// What happened to a source.
+/// An event about a source.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SourceEvent {
     /// It has other licenses or limits from now on.
@@ -64,7 +61,7 @@ pub enum SourceEvent {
     Forgotten { source: Name },
 }
 
-/// What seldom changes.
+/// The licenses and limits of a source, which rarely change.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Description {
     pub licenses: Vec<SourceLicense>,
@@ -93,7 +90,7 @@ pub struct SourceLicense {
 pub struct Meter {
     pub name: Name,
     pub unit: Name,
-    /// Whether it begins at 0 each day. Otherwise it is a gauge.
+    /// True if it begins at 0 each day. Otherwise it is a gauge.
     pub daily: bool,
     pub limit: Option<u64>,
 }
@@ -156,7 +153,7 @@ impl SourceCommand {
         }
     }
 
-    /// The source's name.
+    /// Returns the source's name.
     #[must_use]
     pub const fn source(&self) -> &Name {
         let (SourceCommand::Report { source, .. } | SourceCommand::Forget { source }) = self;
@@ -165,7 +162,7 @@ impl SourceCommand {
 }
 
 impl SourceEvent {
-    /// The source's name.
+    /// Returns the source's name.
     #[must_use]
     pub const fn source(&self) -> &Name {
         let (SourceEvent::Described { source, .. }
@@ -258,7 +255,7 @@ impl Source {
         }
     }
 
-    /// What was not read stays as it was: a gap is never zero.
+    /// Stores a reading. Meters that are missing from it keep their last value instead of dropping to zero.
     fn was_read(&mut self, reading: &Reading, now: Moment, today: Day) {
         (self.kind, self.problem, self.tried) = (reading.kind.clone(), reading.problem.clone(), now);
         if reading.problem.is_empty() {

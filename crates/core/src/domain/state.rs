@@ -1,4 +1,4 @@
-//! The state: everything that a decision may read. Only applying records changes it.
+//! The state, which is everything that a decision may read. It changes only when a record is applied.
 
 use std::sync::Arc;
 
@@ -24,14 +24,13 @@ use super::usage::day::Usage;
 use super::usage::placement::Placements;
 use super::usage::report_ids::ReportIds;
 
-/// The rules that every cluster begins with: those of the first release. A new cluster adopts the newest right after.
+/// The rules of the first release. Every cluster starts with them, and a new cluster then adopts the newest.
 pub const FIRST_RULES: u32 = 5;
-/// The rules that version 0.2 brought. Under older ones there may be nodes that cannot read the details of requests
-/// and records, such as their origin.
+/// The rules introduced in version 0.2. See [`Rules`](super::rules::Rules) for what each version changes.
 pub const RULES_6: u32 = 6;
-/// The rules that version 0.3 brought; docs/formats.md lists what they change.
+/// The rules introduced in version 0.3.
 pub const RULES_7: u32 = 7;
-/// The rules that version 0.4 brought; docs/formats.md lists what they change.
+/// The rules introduced in version 0.4.
 pub const RULES_8: u32 = 8;
 /// The newest rules that this build knows.
 pub const NEWEST_RULES: u32 = RULES_8;
@@ -47,13 +46,13 @@ pub struct Heads {
     pub bulk: Hash,
 }
 
-/// The whole state, by topic. Empty before the first record. Every collection is persistent: a clone is a frozen view.
+/// The whole state, which is empty before the first record. Every collection is persistent, so a clone is a cheap
+/// frozen view.
 ///
-/// Checkpoints hold the fields in this order, and nested structs in line: only the order of all fields matters, not how
-/// they are grouped.
+/// Checkpoints store the fields in this order, with nested structs flattened. Fields may be regrouped but not
+/// reordered.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
-    /// The chains.
     pub heads: Heads,
     /// Cluster time: the latest stamp that was applied.
     pub now: Moment,
@@ -61,16 +60,14 @@ pub struct State {
     pub calendar: Calendar,
     /// The cluster's id; empty before the cluster is initialized.
     pub cluster_id: Name,
-    /// What people call the cluster.
+    /// The cluster's display name.
     pub cluster_name: Name,
     /// The rules in force.
     pub rules: u32,
-    /// Cluster settings.
     pub settings: Settings,
 
     /// Issuer keys, licenses and stacks.
     pub licensing: Licensing,
-    /// Pools.
     pub pools: Pools,
     /// Slaves by GUID.
     pub slaves: Slaves,
@@ -84,7 +81,7 @@ pub struct State {
     pub accounts: Accounts,
     /// Nodes, and tickets for new ones.
     pub nodes: Nodes,
-    /// What was answered, so that it is not done twice.
+    /// Recent replies, remembered so that no request is executed twice.
     pub replies: Replies,
 
     // The rest is stored in separate chunks of a checkpoint, so that checkpoints of the first release stay readable.
@@ -100,22 +97,22 @@ pub struct State {
     /// How often an administrator has set cluster time.
     #[serde(skip)]
     pub times_set: u32,
-    /// When backups are made, and what became of the last ones.
+    /// The backup schedule, and the results of recent backups.
     #[serde(skip)]
     pub backups: Arc<Backups>,
     /// The clusters that this one was restored from, the newest first.
     #[serde(skip)]
     pub ancestors: Arc<Vec<Ancestor>>,
-    /// What other license servers said, by their names.
+    /// The data reported about other license servers, by source name.
     #[serde(skip)]
     pub sources: Map<Name, Arc<Source>>,
-    /// What each account has used of its limits.
+    /// Each account's consumption of its limits.
     #[serde(skip)]
     pub fair_use: FairUse,
 }
 
 impl State {
-    /// The name that the cluster's CA and certificates have: the id that the cluster began with.
+    /// Returns the name in the cluster's CA and certificates, which is the cluster's original id.
     #[must_use]
     pub fn authority(&self) -> &Name {
         self.ancestors.last().map_or(&self.cluster_id, |first| &first.cluster_id)

@@ -1,4 +1,4 @@
-//! Time as the rules see it: moments that come from the log, and license days.
+//! Time as the rules see it: timestamps from the log, and license days.
 //!
 //! Nothing here reads a clock or knows a time zone: the leader stamps every batch with its moment and the
 //! calendar around it.
@@ -90,7 +90,7 @@ impl fmt::Display for Moment {
 pub struct Day(pub u32);
 
 impl Day {
-    /// The day `days` before this one.
+    /// Returns the day `days` before this one.
     #[must_use]
     pub const fn back(self, days: u32) -> Day {
         Day(self.0.saturating_sub(days))
@@ -107,7 +107,7 @@ pub struct WrongDays {
 }
 
 impl WrongDays {
-    /// The right date of a closed day.
+    /// Returns the right date of a closed day.
     #[must_use]
     pub fn right_date(self, day: Day) -> Day {
         if day < self.from { day } else { day.back(self.by).min(self.from.back(1)) }
@@ -122,7 +122,7 @@ impl fmt::Display for Day {
     }
 }
 
-/// Year, month and day, so many days after 1970-01-01 (civil-from-days).
+/// Year, month and day, this many days after 1970-01-01 (civil-from-days).
 const fn date(days: u64) -> (u64, u64, u64) {
     let days = days + 719_468;
     let (era, day_of_era) = (days / 146_097, days % 146_097);
@@ -147,19 +147,19 @@ pub struct Calendar {
 }
 
 impl Calendar {
-    /// The oldest day that still takes late reports.
+    /// Returns the oldest day that still accepts late reports.
     #[must_use]
     pub const fn oldest(&self) -> Day {
         self.today.back(MAX_LATE_DAYS as u32)
     }
 
-    /// The closed days that take late reports, each with its start and its end.
+    /// Returns the closed days that accept late reports, each with its start and its end.
     pub fn late_days(&self) -> impl Iterator<Item = (Day, Moment, Moment)> {
         self.starts.windows(2).zip(1..).map(|(pair, back)| (self.today.back(back), pair[1], pair[0]))
     }
 
-    /// The calendar at `at`, for which a leader computed `next`, perhaps in another time zone. Days that have begun
-    /// keep their start and their end, and the following day begins where the open one ends.
+    /// Returns the calendar at `at`, for which a leader computed `next`, perhaps in another time zone. Days that have
+    /// begun keep their start and their end, and the following day begins where the open one ends.
     #[must_use]
     pub fn continued(&self, at: Moment, next: &Calendar) -> Calendar {
         if at < self.ends || next.today <= self.today {
@@ -174,8 +174,8 @@ impl Calendar {
         Calendar { starts, ..*next }
     }
 
-    /// The day that holds `moment`: today or one of the last [`MAX_LATE_DAYS`]; `None` if older. A moment after
-    /// `ends` (a slave's clock runs ahead) counts as today.
+    /// Returns the day that holds `moment`: today or one of the last [`MAX_LATE_DAYS`], or `None` if older. A moment
+    /// after `ends` (a slave's clock runs ahead) counts as today.
     #[must_use]
     pub fn day_of(&self, moment: Moment) -> Option<Day> {
         let back = self.starts.iter().position(|start| moment >= *start)?;
@@ -194,7 +194,7 @@ pub struct Stamp {
     /// Encoded beside the other fields, and only if it is not 0.
     #[serde(skip)]
     pub times_set: u32,
-    /// Whether the cluster has not served for a while before this batch. Encoded beside the other fields, and only if
+    /// True if the cluster has not served for a while before this batch. Encoded beside the other fields, and only if
     /// it is true.
     #[serde(skip)]
     pub after_outage: bool,

@@ -1,6 +1,6 @@
-//! Versions of what people edit, and commands that are carried out only for a version (`If-Match`), since rules 7.
+//! Versions of editable objects, and commands that are conditional on a version (`If-Match`), since rules 7.
 //!
-//! A version is a hash of the fields that can be edited. So it needs no state, and usage never changes it.
+//! A version is a hash of the object's editable fields, so it needs no state of its own and usage never changes it.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +15,7 @@ use super::rules::Rules;
 use super::state::State;
 use crate::codec;
 
-/// The format number of what a version is the hash of, and of the command inside a [`Conditional`].
+/// The format number of the fields that a version hashes, and of the command inside a [`Conditional`].
 const FORMAT: u8 = 1;
 
 /// A hash of an object's editable fields.
@@ -36,7 +36,7 @@ pub enum Object<'a> {
     Settings,
 }
 
-/// What must hold of an object. New variants go at the end.
+/// A precondition on an object. New variants go at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Condition {
     /// It has one of these versions.
@@ -47,17 +47,17 @@ pub enum Condition {
     Absent,
 }
 
-/// A command, and what must hold of the object that it changes.
+/// A command with a precondition on the object that it changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Conditional {
     pub condition: Condition,
-    /// Never a conditional one itself.
+    /// The inner command, which is never conditional itself.
     #[serde(with = "plain_command")]
     pub command: Command,
 }
 
 impl<'a> Object<'a> {
-    /// What a command changes, if that has a version.
+    /// Returns the object that a command changes, if that object has a version.
     #[must_use]
     #[expect(clippy::wildcard_enum_match_arm, reason = "most commands edit nothing")]
     pub fn of(command: &'a Command) -> Option<Object<'a>> {
@@ -85,7 +85,7 @@ impl<'a> Object<'a> {
         })
     }
 
-    /// Its version; `None` if it does not exist, and before rules 7.
+    /// Returns the object's version, or `None` if it does not exist or the rules have no versions.
     #[must_use]
     pub fn version(self, state: &State) -> Option<Version> {
         if !state.rules.has_etags() {
@@ -115,7 +115,7 @@ impl<'a> Object<'a> {
         })
     }
 
-    /// Its kind and its name, for messages.
+    /// Returns the object's kind and name, for messages.
     fn words(self) -> (Name, Name) {
         let (what, name) = match self {
             Object::Pool(name) => ("pool", name),
@@ -131,7 +131,7 @@ impl<'a> Object<'a> {
 }
 
 impl Slave {
-    /// The version of [`Object::Slave`], for a caller that has found the slave already.
+    /// Returns the version of [`Object::Slave`], for a caller that has found the slave already.
     #[must_use]
     pub fn version(&self, state: &State) -> Option<Version> {
         state.rules.has_etags().then(|| hash(&self.label))
@@ -144,7 +144,7 @@ fn hash(fields: &impl Serialize) -> Version {
 }
 
 impl Conditional {
-    /// Lets what was `decided` of the command stand if the condition holds. As in HTTP, "not found" goes first.
+    /// Returns `decided` if the condition holds, and a refusal otherwise. As in HTTP, "not found" takes precedence.
     pub(super) fn check<T>(&self, state: &State, decided: Result<T, Refusal>) -> Result<T, Refusal> {
         let Some(object) = Object::of(&self.command) else {
             return Err(Refusal::RuleBroken { what: "this command takes no condition".into() });

@@ -1,4 +1,4 @@
-//! What a record is about, in the words that people know: for lists of records, and for searches.
+//! The subject of a record by its display name, for lists of records and for searches.
 
 use super::slaves::label;
 use crate::domain::command::CommandKind;
@@ -10,7 +10,7 @@ use crate::domain::record::{Outcome, Record};
 use crate::domain::seat::event::SeatEvent;
 use crate::domain::state::State;
 
-/// The name of the pool, user or other thing that a record is mainly about. Labels are those of `state`.
+/// Returns the name of the pool, user or other thing that a record is mainly about. Labels are those of `state`.
 #[must_use]
 pub fn about(record: &Record, state: &State) -> Option<String> {
     match &record.outcome {
@@ -27,7 +27,7 @@ pub fn about(record: &Record, state: &State) -> Option<String> {
     }
 }
 
-/// A license's label while it is installed, and else the beginning of its id.
+/// Returns a license's label while it is installed, and else the beginning of its id.
 fn license(state: &State, id: &LicenseId) -> String {
     state.licensing.licenses.get(id).map_or_else(|| hex(&id[..6]), |license| license.label.to_string())
 }

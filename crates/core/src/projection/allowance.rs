@@ -1,4 +1,4 @@
-//! The things that licenses allow, as messages and metrics name them.
+//! The resources that licenses limit, as they are named in messages and metrics.
 
 use std::fmt;
 
@@ -28,7 +28,7 @@ pub enum Allowance<'a> {
 }
 
 impl<'a> Allowance<'a> {
-    /// Its kind and its name, which may be empty.
+    /// Returns its kind and its name, which may be empty.
     #[must_use]
     pub const fn labels(self) -> [&'a str; 2] {
         match self {
@@ -45,7 +45,7 @@ impl<'a> Allowance<'a> {
         }
     }
 
-    /// An amount of it in words. Volumes are exact, so that two that differ never look alike.
+    /// Formats an amount of the resource. Volumes are exact, so that different amounts never look equal.
     pub(super) fn amount(self, amount: u64) -> String {
         if !matches!(self, Allowance::Quota(_) | Allowance::Audited(_) | Allowance::OtherSourcetypes) {
             return if amount == u64::MAX { "unlimited".to_owned() } else { amount.to_string() };

@@ -1,4 +1,4 @@
-//! A day's usage by pool, stack, slave or dimension, and how it differs from another day's.
+//! A day's usage by pool, stack, slave or dimension, and comparisons between days.
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -16,31 +16,28 @@ use crate::domain::time::Day;
 /// What usage is grouped by.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum By {
-    /// Pools.
     Pool,
-    /// Stacks.
     Stack,
-    /// Slaves.
     Slave,
     /// A property of the reports' rows.
     Dimension(Dimension),
 }
 
 impl By {
-    /// The one with this name.
+    /// Returns the one with this name.
     #[must_use]
     pub fn parse(name: &str) -> Option<By> {
         let mut all = [By::Pool, By::Stack, By::Slave].into_iter().chain(Dimension::ALL.map(By::Dimension));
         all.find(|by| by.name() == name)
     }
 
-    /// Whether it is known for each pool.
+    /// Returns true if it is known for each pool.
     #[must_use]
     pub const fn is_in_pools(self) -> bool {
         matches!(self, By::Slave | By::Dimension(Dimension::Sourcetype))
     }
 
-    /// Its name in requests.
+    /// Returns the name used in requests.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -52,10 +49,9 @@ impl By {
     }
 }
 
-/// What was used under one name. The largest comes first in their order.
+/// The usage under one name. Rows sort by descending size.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Row<'a> {
-    /// Bytes.
     pub used_bytes: Reverse<u64>,
     pub name: Cow<'a, str>,
     /// What was allowed; for pools and stacks.
@@ -79,14 +75,14 @@ fn bare(name: &str, bytes: u64) -> Row<'_> {
 }
 
 impl<'a> Breakdown<'a> {
-    /// All bytes of a day with these totals.
+    /// Returns all bytes of a day with these totals.
     #[must_use]
     pub fn bytes(self, totals: &DayTotals) -> u64 {
         let of_pools = |pools: &[PoolUid]| pools.iter().filter_map(|uid| Some(totals.pools.get(uid)?.used_bytes)).sum();
         self.pools.map_or(totals.bytes, of_pools)
     }
 
-    /// The rows of some pools. What is not known by name is [`OTHER`].
+    /// Returns the rows of some pools. What is not known by name is [`OTHER`].
     fn rows_in_pools(self, day: Day, totals: &DayTotals, pools: &[PoolUid]) -> impl Iterator<Item = Row<'a>> + use<'a> {
         let closed = (day != self.state.calendar.today).then_some(day);
         let mut names: Vec<(&Name, u64)> = Vec::new();
@@ -108,7 +104,8 @@ impl<'a> Breakdown<'a> {
         rows.filter(|row| row.used_bytes.0 > 0)
     }
 
-    /// The rows of a day with these totals, in no order. A closed day with too many slaves has one row for all.
+    /// Returns the rows of a day with these totals, in no order. A closed day with too many slaves has one row for
+    /// all.
     #[must_use]
     pub fn rows(self, day: Day, totals: &'a DayTotals) -> Box<dyn Iterator<Item = Row<'a>> + 'a> {
         if let Some(pools) = self.pools {
@@ -145,7 +142,7 @@ impl<'a> Breakdown<'a> {
         }
     }
 
-    /// The day from which on all days are kept in this grouping: one of them without rows had no usage.
+    /// Returns the first day from which all days are kept in this grouping. A later day without rows had no usage.
     #[must_use]
     pub fn kept_from(self) -> Day {
         if self.pools.is_some() {
@@ -162,13 +159,13 @@ impl<'a> Breakdown<'a> {
         first.unwrap_or(self.state.calendar.today)
     }
 
-    /// Whether a row [`OTHER`] may stand for names that are not kept.
+    /// Returns true if a row [`OTHER`] may stand for names that are not kept.
     pub(super) const fn has_other(self) -> bool {
         self.pools.is_some() || matches!(self.by, By::Dimension(_))
     }
 
-    /// The names whose usage differs most between two kept days, each with its bytes on both. A name is left out if one
-    /// of the days may have it among [`OTHER`].
+    /// Returns the names whose usage differs most between two kept days, each with its bytes on both. A name is left
+    /// out if one of the days may have it among [`OTHER`].
     #[must_use]
     pub fn largest_changes(self, days: [Day; 2], most: usize) -> Vec<(String, [u64; 2])> {
         let totals = days.map(|day| totals_on(self.state, day).unwrap_or_default());

@@ -1,4 +1,4 @@
-//! What differs between two states, as far as it decides what may be used: for previews of writes.
+//! The differences between two states that affect what may be used, for previews of writes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,7 +40,7 @@ pub struct Change<'a> {
 /// The objects of one kind with the values of their fields, by name and, because labels may be alike, by license.
 type Objects<'a, const FIELDS: usize> = BTreeMap<(&'a str, Option<&'a LicenseId>), [Value<'a>; FIELDS]>;
 
-/// All differences. Pools come last, because there may be thousands.
+/// Returns all differences. Pools come last, because there may be thousands.
 pub fn between<'a>(before: &'a State, after: &'a State) -> impl Iterator<Item = Change<'a>> {
     let states = [before, after];
     switched("group", "active", states.map(active_group))
@@ -52,8 +52,8 @@ pub fn between<'a>(before: &'a State, after: &'a State) -> impl Iterator<Item = 
         .chain(compare("pool", ["quota_bytes", "slaves", "over", "in_violation"], states.map(pools)))
 }
 
-/// The fields that differ. Of an object that comes or goes, the first field is told, and the others unless they are 0
-/// or no.
+/// Returns the fields that differ. For an object that is added or removed, the first field is always listed, and the
+/// others unless they are 0 or false.
 fn compare<'a, const FIELDS: usize>(
     kind: &'static str,
     fields: [&'static str; FIELDS],
@@ -70,7 +70,7 @@ fn compare<'a, const FIELDS: usize>(
     })
 }
 
-/// The names that are switched on or off.
+/// Returns the names that are switched on or off.
 fn switched<'a>(
     kind: &'static str,
     field: &'static str,
@@ -118,7 +118,7 @@ fn seats(state: &State) -> Objects<'_, 4> {
     types.collect()
 }
 
-/// The limits on gauges, such as shards and nodes, and on accounts.
+/// Returns the limits on gauges, such as shards and nodes, and on accounts.
 fn limits(state: &State) -> Objects<'_, 1> {
     let levels =
         valid_licenses(state).flat_map(License::levels).filter_map(|level| Some((&*level.level, level.limit?)));

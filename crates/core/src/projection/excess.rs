@@ -1,5 +1,5 @@
-//! Where more is in use than licenses allow, apart from the daily quota. Levels are only reported, and whoever has a
-//! seat or an account keeps it when licenses shrink, so no rule prevents this.
+//! Use that exceeds the licenses, other than the daily quota. No rule prevents this, because levels are only reported,
+//! and existing seats and accounts are kept when licenses shrink.
 
 use std::collections::BTreeSet;
 
@@ -11,13 +11,12 @@ use crate::domain::license::{License, LicenseStatus, Term};
 use crate::domain::state::State;
 use crate::domain::usage::{self, shards};
 
-/// Most features that are listed, because slaves choose their names.
+/// Maximum number of features that are listed, because slaves choose their names.
 const MAX_FEATURES: usize = 100;
 
 /// A limit that is exceeded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Excess<'a> {
-    /// Of what.
     pub of: Allowance<'a>,
     /// How much is in use.
     pub used: u64,
@@ -29,7 +28,7 @@ fn excess(of: Allowance<'_>, used: u64, limit: Option<u64>) -> Option<Excess<'_>
     limit.filter(|limit| used > *limit).map(|limit| Excess { of, used, limit })
 }
 
-/// All limits that are exceeded. Visits slaves only if a license limits their levels or sourcetypes.
+/// Returns all limits that are exceeded. Visits slaves only if a license limits their levels or sourcetypes.
 pub fn exceeded(state: &State) -> impl Iterator<Item = Excess<'_>> {
     let accounts =
         excess(Allowance::Accounts, state.accounts.seats_taken, accounts::seats(state).map(|seats| seats.hard));

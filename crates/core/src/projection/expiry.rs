@@ -1,4 +1,4 @@
-//! What really drops when a license expires, given all others that are installed.
+//! The effect of a license's expiry, taking all other installed licenses into account.
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -10,13 +10,12 @@ use crate::domain::license::{License, RESET_FEATURE, Term};
 use crate::domain::state::State;
 use crate::domain::time::{Moment, NEVER};
 
-/// Most features that are named of one license.
+/// Maximum number of features that are named of one license.
 const MAX_FEATURES: usize = 5;
 
-/// Something that there is less of after an expiry.
+/// An allowance that decreases when a license expires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Loss<'a> {
-    /// Of what.
     pub of: Allowance<'a>,
     /// What all licenses gave just before.
     pub before: u64,
@@ -25,7 +24,7 @@ pub struct Loss<'a> {
 }
 
 impl Loss<'_> {
-    /// In words.
+    /// Describes the loss for a message.
     pub(super) fn text(self, is_past: bool) -> String {
         let verb = match (self.of, is_past) {
             (Allowance::Feature(_), _) => return format!("{} {}", self.of, if is_past { "ended" } else { "ends" }),
@@ -64,7 +63,8 @@ impl<'a> Coverage<'a> {
         Coverage { state, timelines }
     }
 
-    /// What drops when a license expires. After its expiry: what dropped, and was never made up for since.
+    /// Returns what is lost when a license expires. After the expiry, returns the losses that have not been made up
+    /// since.
     #[must_use]
     pub fn losses(&self, license: &'a License) -> Vec<Loss<'a>> {
         if license.expires == NEVER {
@@ -77,14 +77,14 @@ impl<'a> Coverage<'a> {
         });
         let (features, mut losses): (Vec<_>, Vec<_>) =
             losses.partition(|loss| matches!(loss.of, Allowance::Feature(_)));
-        // The features of a stack that has nothing left go without saying.
+        // If a stack has no quota left, listing its lost features adds nothing.
         if !losses.iter().any(|loss| matches!(loss.of, Allowance::Quota(_)) && loss.after == 0) {
             losses.extend(features.into_iter().take(MAX_FEATURES));
         }
         losses
     }
 
-    /// The most that licenses gave at a start from this moment up to now.
+    /// Returns the most that licenses gave at a start from this moment up to now.
     fn most_since(&self, of: Allowance<'a>, since: Moment) -> u64 {
         let Some(timeline) = self.timelines.get(&of).filter(|_| since <= self.state.now) else { return 0 };
         let starts = timeline.starts.get_or_init(|| {
@@ -105,7 +105,8 @@ impl<'a> Coverage<'a> {
     }
 }
 
-/// What a license gives while it is valid: nothing if its key is distrusted, and no volume outside the active group.
+/// Returns what a license gives while it is valid: nothing if its key is distrusted, and no volume outside the active
+/// group.
 fn granted<'a>(state: &State, license: &'a License) -> BTreeMap<Allowance<'a>, u64> {
     let mut all = BTreeMap::new();
     let mut add = |of, amount: u64| {

@@ -1,5 +1,5 @@
-//! When quotas, warnings, seats and licenses run out, if things go on as they have. `docs/forecast.md` has the
-//! definitions.
+//! Forecasts of when quotas, warnings, seats and licenses run out if current trends continue. See `docs/forecast.md`
+//! for the definitions.
 
 use std::collections::BTreeMap;
 
@@ -14,17 +14,16 @@ use crate::domain::pool::{self, Pool};
 use crate::domain::state::State;
 use crate::domain::time::{Day, Moment};
 
-/// Most items of one kind, so that thousands of pools do not hide a license.
+/// Maximum number of items of one kind, so that thousands of pools do not hide a license.
 pub const MAX_ITEMS_PER_KIND: usize = 20;
 /// How many days ahead warnings and seats are projected.
 const HORIZON_DAYS: u32 = 90;
 const WEEK: u32 = 7;
 const DAY_MS: u64 = 24 * HOUR_MS;
 
-/// Something that runs out. The soonest comes first in their order.
+/// Something that is forecast to run out. Items sort by time, soonest first.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Item<'a> {
-    /// When.
     pub at: Moment,
     /// The stack, pool or seat type; a license's label.
     pub name: &'a str,
@@ -80,7 +79,7 @@ pub struct Quota {
 }
 
 impl Quota {
-    /// When it is used up, if that is still to come today.
+    /// Returns when it is used up, if that is still to come today.
     fn runs_out(self, state: &State) -> Option<Moment> {
         let left = self.quota_bytes.checked_sub(self.used_bytes)?;
         Some(state.now.plus_ms(scaled(left, HOUR_MS, self.bytes_per_hour)?)).filter(|at| *at < state.calendar.ends)
@@ -92,12 +91,13 @@ fn scaled(value: u64, by: u64, per: u64) -> Option<u64> {
     (u128::from(value) * u128::from(by)).checked_div(per.into())?.try_into().ok()
 }
 
-/// Bytes an hour. Less than an hour counts as one: a single report is no pace.
+/// Returns the rate in bytes per hour. Less than an hour counts as a full hour, because a single report does not
+/// establish a rate.
 fn pace(bytes: u64, since: Moment, state: &State) -> u64 {
     scaled(bytes, HOUR_MS, state.now.0.saturating_sub(since.0).max(HOUR_MS)).unwrap_or_default()
 }
 
-/// What runs out, the soonest first.
+/// Returns what runs out, the soonest first.
 #[must_use]
 pub fn forecast<'a>(state: &'a State, usage: &UsageHistory) -> Vec<Item<'a>> {
     let stacks = stack_quotas(state, &usage.hours);
@@ -131,7 +131,7 @@ pub fn forecast<'a>(state: &'a State, usage: &UsageHistory) -> Vec<Item<'a>> {
     items
 }
 
-/// The active stacks with their pace in this hour and the one before, or today's where hours are not counted.
+/// Returns the active stacks with their pace in this hour and the one before, or today's where hours are not counted.
 fn stack_quotas<'a>(state: &'a State, hours: &Hours) -> BTreeMap<&'a Name, (&'a Stack, Quota)> {
     let recent = hours.last(2, state);
     let since = recent.first().map(|(start, _)| *start).max(hours.since()).unwrap_or(state.calendar.starts[0]);
@@ -146,7 +146,7 @@ fn stack_quotas<'a>(state: &'a State, hours: &Hours) -> BTreeMap<&'a Name, (&'a 
     quotas.collect()
 }
 
-/// The end of the day that puts a pool in violation, if every week is like the last seven days.
+/// Returns the end of the day that puts a pool in violation, if every week is like the last seven days.
 fn warnings<'a>(state: &State, pool: &'a Pool, stack: &Stack, quota: Quota) -> Option<Item<'a>> {
     let today = state.calendar.today;
     let mut over = warning::pool_days(state, pool.uid);
@@ -168,7 +168,7 @@ fn warnings<'a>(state: &State, pool: &'a Pool, stack: &Stack, quota: Quota) -> O
             }
         }
         let next = over.get(over.len() - days_over).map(|day| Day(day.0 + WEEK));
-        // without any warning, today alone is no pattern
+        // Without any warning, one day over the quota is not a trend.
         over.push(next.filter(|next| count > 0 && next.0 <= today.0 + HORIZON_DAYS)?);
     }
 }

@@ -1,4 +1,4 @@
-//! License groups: which stacks belong together, and which group is active.
+//! License groups and their stacks.
 
 use crate::domain::license::stack::{GROUPS, find_group};
 use crate::domain::name::Name;
@@ -8,19 +8,19 @@ use crate::domain::state::State;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupView {
     pub name: &'static str,
-    /// Whether it is the active one.
+    /// True if it is the active one.
     pub is_active: bool,
     /// Ids of its stacks, in order.
     pub stacks: Vec<Name>,
 }
 
-/// All groups, in order.
+/// Returns all groups, in order.
 #[must_use]
 pub fn groups(state: &State) -> Vec<GroupView> {
     GROUPS.into_iter().map(|name| view(state, name)).collect()
 }
 
-/// One group, by its name in any case.
+/// Returns one group, by its name in any case.
 #[must_use]
 pub fn group(state: &State, name: &str) -> Option<GroupView> {
     find_group(name).map(|name| view(state, name))

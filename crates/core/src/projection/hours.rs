@@ -1,5 +1,5 @@
-//! Usage by hour of arrival. No report is added up for it: when an hour ends, the counters of the open day are read,
-//! and the hour has what they gained. No decision depends on it.
+//! Usage by hour of arrival. Reports are not summed individually: the open day's counters are sampled when an hour
+//! ends, and the increase is attributed to that hour. No decision depends on this data.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ impl Volume {
         Volume { bytes: totals.bytes, stacks: stacks.collect() }
     }
 
-    /// The counters of the open day.
+    /// Returns the counters of the open day.
     fn today(state: &State) -> Volume {
         let mut volume = Volume::of_day(&state.usage.today);
         let stacks = state.licensing.stacks.values();
@@ -42,7 +42,7 @@ impl Volume {
         volume
     }
 
-    /// The counters of the open day without the reports of its last record.
+    /// Returns the counters of the open day without the reports of its last record.
     fn before(record: &Record, state: &State) -> Volume {
         let mut volume = Volume::today(state);
         for report in record.outcome.reports().iter().filter(|report| report.status == ReportStatus::Accepted) {
@@ -89,7 +89,7 @@ pub(super) const fn start_of_hour(at: Moment) -> Moment {
 }
 
 impl Hours {
-    /// Takes note of a record. `state` is the one after it.
+    /// Processes a record. `state` is the state after it.
     pub(super) fn follow(&mut self, record: &Record, state: &State) {
         let open = (start_of_hour(state.now), state.calendar.today);
         if self.0.as_ref().map_or(state.rules.counts_usage_by_hour(), |counted| counted.open != open) {
@@ -107,18 +107,19 @@ impl Hours {
             let closed = closed_day(record).map(Volume::of_day);
             hours.entry(last.open.0).or_default().add_gain(&last.reading, closed.as_ref().unwrap_or(&reading));
         }
-        // Hours that lie ahead were counted by a wrong clock. Old ones go by their number, so that it deletes none.
+        // Hours in the future come from a wrong clock. Old hours are dropped by count, so that a wrong clock cannot
+        // delete them.
         let kept = hours.into_iter().rev().filter(|(start, _)| *start <= open.0).take(HOURS as usize);
         self.0 = Some(Arc::new(Counted { since, open, reading, hours: kept.collect() }));
     }
 
-    /// When counting began; `None` if it has not.
+    /// Returns when counting began, or `None` if it has not.
     #[must_use]
     pub fn since(&self) -> Option<Moment> {
         self.0.as_ref().map(|counted| counted.since)
     }
 
-    /// The last `count` hours with their starts, the open one last. Those before counting began are left out.
+    /// Returns the last `count` hours with their starts, the open one last. Those before counting began are left out.
     #[must_use]
     pub fn last(&self, count: u64, state: &State) -> Vec<(Moment, Volume)> {
         let Some(counted) = &self.0 else { return Vec::new() };
@@ -134,7 +135,7 @@ impl Hours {
     }
 }
 
-/// The totals of the day that a record closes.
+/// Returns the totals of the day that a record closes.
 pub(super) fn closed_day(record: &Record) -> Option<&DayTotals> {
     let Outcome::Done(events) = &record.outcome else { return None };
     events.iter().find_map(|event| if let Event::DayClosed(closed) = event { Some(&closed.totals) } else { None })

@@ -59,7 +59,7 @@ impl Category {
         Category::LimitExceeded,
     ];
 
-    /// Its name in responses.
+    /// Returns the name used in responses.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -75,7 +75,7 @@ impl Category {
         }
     }
 
-    /// Its severity. What can still be corrected before midnight is `INFO`.
+    /// Returns its severity. What can still be corrected before midnight is `INFO`.
     #[must_use]
     pub const fn severity(self) -> &'static str {
         match self {
@@ -89,8 +89,8 @@ impl Category {
         }
     }
 
-    /// Its place when the worst come first: errors, then today's overuse, which is only INFO but can still be
-    /// mended, then warnings.
+    /// Returns the category's rank, most urgent first: errors, then today's overuse, which is only INFO but can still
+    /// be corrected, then warnings.
     const fn rank(self) -> usize {
         match self {
             Category::LicenseExpired => 0,
@@ -115,9 +115,9 @@ pub struct MessageView {
     pub category: Category,
     /// Since when it applies.
     pub created: Moment,
-    /// Its text, in the words that clients know. Some only make sense beside their pool or stack.
+    /// The text in the wording that vendor clients expect. Some texts only make sense next to their pool or stack.
     pub description: String,
-    /// The same for people: it names what it is about, and rounds volumes and times.
+    /// The text for human readers, which names its subject and rounds volumes and times.
     pub plain: String,
     /// The pool; empty if none.
     pub pool: Name,
@@ -128,12 +128,12 @@ pub struct MessageView {
     pub license: Option<LicenseId>,
 }
 
-/// All messages: pools, then stacks, then licenses, then limits, then orphans.
+/// Returns all messages: pools, then stacks, then licenses, then limits, then orphans.
 pub fn messages(state: &State) -> impl Iterator<Item = MessageView> + '_ {
     messages_after(state, &Category::ALL, None)
 }
 
-/// The messages of these categories, starting after the one with this id.
+/// Returns the messages of these categories, starting after the one with this id.
 pub fn messages_after<'a>(
     state: &'a State,
     categories: &'a [Category],
@@ -147,7 +147,7 @@ pub fn messages_after<'a>(
     causes.map(|cause| cause.view(state))
 }
 
-/// The worst messages of these categories, the worst first, and how many there are in all.
+/// Returns the worst messages of these categories, the worst first, and how many there are in all.
 #[must_use]
 pub fn worst(state: &State, categories: &[Category], most: usize) -> (Vec<MessageView>, usize) {
     let (mut ranks, mut total) = (Category::ALL.map(|_| Vec::new()), 0);
@@ -159,7 +159,7 @@ pub fn worst(state: &State, categories: &[Category], most: usize) -> (Vec<Messag
     (ranks.into_iter().flatten().take(most).map(|cause| cause.view(state)).collect(), total)
 }
 
-/// The first `most` messages of each category, the worst category first, with how many it has in all.
+/// Returns the first `most` messages of each category, the worst category first, with how many it has in all.
 #[must_use]
 pub fn by_category(state: &State, categories: &[Category], most: usize) -> Vec<(Vec<MessageView>, usize)> {
     let mut ranks = Category::ALL.map(|_| (Vec::new(), 0));
@@ -171,7 +171,7 @@ pub fn by_category(state: &State, categories: &[Category], most: usize) -> Vec<(
     ranks.into_iter().filter(|(_, total)| *total > 0).collect()
 }
 
-/// One message.
+/// Returns one message.
 #[must_use]
 pub fn message(state: &State, id: &str) -> Option<MessageView> {
     let id = from_hex(id)?;
@@ -215,7 +215,7 @@ impl<'a> Cause<'a> {
         }
     }
 
-    /// Its pool, slave and stack; empty where it has none.
+    /// Returns its pool, slave and stack; empty where it has none.
     fn names(&self) -> [&'a str; 3] {
         match *self {
             Cause::Warned(history, _) => [&history.name, "", &history.stack],
@@ -235,7 +235,8 @@ impl<'a> Cause<'a> {
         if let Cause::Expiring(license, _) | Cause::Expired(license, _) = self { Some(license.id) } else { None }
     }
 
-    /// Its id. That of a license's message is derived from the license's id, the only property that is always unique.
+    /// Returns its id. That of a license's message is derived from the license's id, the only property that is always
+    /// unique.
     fn id(&self, state: &State) -> [u8; 16] {
         let category = self.category().name().as_bytes();
         let hash = if let Some(license) = self.license() {
@@ -291,7 +292,7 @@ impl<'a> Cause<'a> {
         MessageView { id, category: self.category(), created, description, plain, pool, slave, stack, license }
     }
 
-    /// The text for people, where it differs from the usual one.
+    /// Returns the text for people, where it differs from the usual one.
     fn plain(&self, state: &State) -> Option<String> {
         let distance = |license: &License| duration::rough(license.expires.seconds().abs_diff(state.now.seconds()));
         Some(match self {
@@ -325,7 +326,7 @@ fn ending(license: &License, when: &str, losses: &[Loss<'_>], is_past: bool) -> 
     format!("license {} ({}) {when}: {}", license.label, hex(&license.id[..4]), losses.join("; "))
 }
 
-/// When a closed day ended: exact for the last days, and estimated in days of 24 hours before those.
+/// Returns when a closed day ended: exact for the last days, and estimated in days of 24 hours before those.
 fn end_of(state: &State, day: Day) -> Moment {
     let calendar = &state.calendar;
     let back = calendar.today.0.saturating_sub(day.0).saturating_sub(1);

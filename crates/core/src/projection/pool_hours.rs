@@ -1,5 +1,5 @@
-//! What each pool used in this hour and the one before, for its forecast. As in [`super::hours`], counters are read
-//! when an hour or a day ends, and no decision depends on it.
+//! Each pool's usage in the current and the previous hour, for its forecast. As in [`super::hours`], counters are
+//! sampled when an hour or a day ends, and no decision depends on this data.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,7 +39,7 @@ impl Counted {
 }
 
 impl PoolHours {
-    /// Takes note of a record. `state` is the one after it.
+    /// Processes a record. `state` is the state after it.
     pub(super) fn follow(&mut self, record: &Record, state: &State) {
         let open = (start_of_hour(state.now), state.calendar.today);
         if self.0.as_ref().map_or(state.rules.counts_usage_by_pool(), |counted| counted.open != open) {
@@ -70,13 +70,13 @@ impl PoolHours {
         self.0 = Some(Arc::new(Counted { since, open, reading, hours }));
     }
 
-    /// Whether counting has begun.
+    /// Returns true if counting has begun.
     #[must_use]
     pub fn is_counted(&self) -> bool {
         self.0.is_some()
     }
 
-    /// What a pool used in this hour and the one before, and since when; `None` if counting has not begun.
+    /// Returns what a pool used in this hour and the one before, and since when, or `None` if counting has not begun.
     pub(super) fn recent(&self, pool: &Pool, state: &State) -> Option<(u64, Moment)> {
         let (counted, from) = (self.0.as_ref()?, start_of_hour(state.now).minus_ms(HOUR_MS));
         let open = (counted.open.0, counted.gain(pool.uid, pool.used.on(counted.open.1)));

@@ -1,6 +1,6 @@
 //! The largest sourcetypes and slaves of each pool, by day. Counted since rules 7; no decision depends on it.
 //!
-//! What is left out to keep this small is not lost: readers take it from the pool's total.
+//! Entries that are dropped to bound the size still count, because readers derive the remainder from the pool's total.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -18,13 +18,13 @@ use crate::domain::time::Day;
 
 /// How many closed days are kept.
 pub const MAX_CLOSED_DAYS: usize = 35;
-/// Most sourcetypes of all pools on the open day. One pool has at most [`MAX_NAMES_PER_DAY`].
+/// Maximum number of sourcetypes of all pools on the open day. One pool has at most [`MAX_NAMES_PER_DAY`].
 const MAX_OPEN_NAMES: usize = 20_000;
-/// Most sourcetypes, and most slaves, that a closed day keeps of one pool.
+/// Maximum number of sourcetypes, and of slaves, that a closed day keeps of one pool.
 const MAX_NAMES_PER_POOL: usize = 100;
 /// The same of all pools. With many pools, each has fewer.
 const MAX_NAMES_OF_ALL_POOLS: usize = 20_000;
-/// Most known slaves among which the largest are looked for: that holds up the end of a day.
+/// Maximum number of known slaves that are searched for the largest ones, because the search delays the end of a day.
 const MAX_SEARCHED_SLAVES: usize = 250_000;
 
 /// Bytes by pool and name.
@@ -81,19 +81,19 @@ impl Largest {
     }
 }
 
-/// Whether a name is short enough to be kept.
+/// Returns true if a name is short enough to be kept.
 fn is_short(name: &str) -> bool {
     name.chars().count() <= MAX_NAME_CHARS
 }
 
 impl PoolUsage {
-    /// Whether counting has begun.
+    /// Returns true if counting has begun.
     #[must_use]
     pub const fn is_counted(&self) -> bool {
         self.since.is_some()
     }
 
-    /// The day from which on all days are whole.
+    /// Returns the day from which on all days are whole.
     pub(super) const fn since(&self) -> Option<Day> {
         self.since
     }
@@ -120,7 +120,7 @@ impl PoolUsage {
         }
     }
 
-    /// Takes note of a record's events. `state` is the one after it.
+    /// Processes a record's events. `state` is the state after the record.
     pub(super) fn follow(&mut self, events: &[Event], state: &State) {
         let today = state.calendar.today;
         for event in events {
@@ -130,7 +130,7 @@ impl PoolUsage {
                 }
                 Event::DayClosed(closed) if self.is_counted() => self.close(closed.day, state),
                 Event::TimeSet { wrong: Some(_), .. } if self.is_counted() => {
-                    // some of these days got other dates
+                    // Some of these days were redated.
                     *self = PoolUsage { since: Some(today), ..PoolUsage::default() };
                 }
                 _other => {}
@@ -165,13 +165,13 @@ impl PoolUsage {
         }
     }
 
-    /// The sourcetypes that are known of a pool on a closed day or, without one, on the open day.
+    /// Returns the sourcetypes that are known of a pool on a closed day or, without one, on the open day.
     pub(super) fn sourcetypes(&self, closed: Option<Day>, pool: PoolUid) -> impl Iterator<Item = (&Name, u64)> {
         let bytes = closed.map_or(Some(&self.open), |day| Some(&self.closed.get(&day)?.sourcetypes.bytes));
         bytes.into_iter().flat_map(move |bytes| of_pool(bytes, pool))
     }
 
-    /// The slaves that are known of a pool on a closed day.
+    /// Returns the slaves that are known of a pool on a closed day.
     pub(super) fn slaves(&self, day: Day, pool: PoolUid) -> impl Iterator<Item = (&Name, u64)> {
         self.closed.get(&day).into_iter().flat_map(move |closed| of_pool(&closed.slaves.bytes, pool))
     }

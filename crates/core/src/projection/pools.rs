@@ -1,4 +1,4 @@
-//! Pools: what they may use, what was used, and by whom.
+//! Views of pools: their quotas, their usage, and the slaves that use them.
 
 use std::cmp::Reverse;
 use std::ops::Bound;
@@ -22,28 +22,28 @@ pub struct PoolView<'a> {
     pub effective_quota_bytes: u64,
     /// Bytes used today: the sum over its slaves.
     pub used_bytes: u64,
-    /// Whether its stack is in the active group.
+    /// True if its stack is in the active group.
     pub is_active: bool,
     /// Days in its stack's window on which it was over its quota.
     pub days_over: Vec<Day>,
     /// Warnings of its slaves.
     pub warnings: PoolWarnings,
-    /// Whether it was over its quota too often.
+    /// True if it was over its quota too often.
     pub in_violation: bool,
 }
 
-/// All pools, by name.
+/// Returns all pools, by name.
 pub fn pools(state: &State) -> impl Iterator<Item = PoolView<'_>> {
     views(state, state.pools.by_name.values().collect())
 }
 
-/// These pools, in their order.
+/// Returns these pools, in their order.
 pub fn views<'a>(state: &'a State, pools: Vec<&'a Pool>) -> impl Iterator<Item = PoolView<'a>> {
     let (sized, warnings) = (pool::sized_sums(state), warning::of_pools(state, &pools));
     pools.into_iter().zip(warnings).map(move |(pool, warnings)| view(state, pool, &sized, warnings))
 }
 
-/// Those of these pools that have used the largest part of their quota today, the fullest first.
+/// Returns those of these pools that have used the largest part of their quota today, the fullest first.
 #[must_use]
 pub fn fullest<'a>(state: &State, pools: &[&'a Pool], most: usize) -> Vec<&'a Pool> {
     let sized = pool::sized_sums(state);
@@ -56,7 +56,7 @@ pub fn fullest<'a>(state: &State, pools: &[&'a Pool], most: usize) -> Vec<&'a Po
     fullest.into_iter().map(|(_, at)| pools[at]).collect()
 }
 
-/// One pool.
+/// Returns one pool.
 #[must_use]
 pub fn pool<'a>(state: &'a State, name: &str) -> Option<PoolView<'a>> {
     let pool = state.pools.by_name.get(name)?;
@@ -82,7 +82,7 @@ fn view<'a>(state: &'a State, pool: &'a Pool, sized: &Map<Name, u64>, warnings: 
     }
 }
 
-/// What each slave has used of a pool today, ordered by GUID and starting after `after`.
+/// Returns what each slave has used of a pool today, ordered by GUID and starting after `after`.
 pub fn slaves_used<'a>(
     state: &'a State,
     pool: &Pool,
@@ -91,7 +91,7 @@ pub fn slaves_used<'a>(
     slaves_used_of(state, pool.uid, after).map(|(slave, bytes)| (slave.clone(), bytes))
 }
 
-/// The same by the pool's number, also after it was deleted.
+/// Returns the same by the pool's number, also after it was deleted.
 pub(super) fn slaves_used_of<'a>(
     state: &'a State,
     pool: PoolUid,

@@ -1,4 +1,4 @@
-//! Seats: the types, who holds a seat, and who waits. All data of one response comes from one state.
+//! Views of seat types, sessions and queues. All data in one response comes from one state.
 
 use crate::domain::license::entitlement::Entitlement;
 use crate::domain::name::Name;
@@ -41,12 +41,12 @@ pub enum SeatView<'a> {
     },
 }
 
-/// All types, by name: in this order, a checkout without a name looks for a free seat.
+/// Returns all types, by name: in this order, a checkout without a name looks for a free seat.
 pub fn types(state: &State) -> impl Iterator<Item = TypeView<'_>> {
     state.seats.types.values().map(move |seat_type| view(state, seat_type))
 }
 
-/// One type.
+/// Returns one type.
 #[must_use]
 pub fn of_type<'a>(state: &'a State, seat_type: &str) -> Option<TypeView<'a>> {
     state.seats.types.get(seat_type).map(|seat_type| view(state, seat_type))
@@ -63,7 +63,7 @@ fn view<'a>(state: &'a State, seat_type: &'a SeatType) -> TypeView<'a> {
     }
 }
 
-/// A session or queue entry by its id.
+/// Returns a session or queue entry by its id.
 #[must_use]
 pub fn seat(state: &State, id: u64) -> Option<SeatView<'_>> {
     let session = state.seats.sessions.get(&id).map(|session| SeatView::Session(session));
@@ -75,7 +75,7 @@ fn queue_entry<'a>(state: &'a State, entry: &'a QueueEntry) -> SeatView<'a> {
     SeatView::QueueEntry { entry, position, estimate_ms: queue::estimate_ms(&state.seats, &entry.seat_type, position) }
 }
 
-/// The queue of a type in order, each entry with its position.
+/// Returns the queue of a type in order, each entry with its position.
 pub fn queue_entries<'a>(state: &'a State, seat_type: &Name) -> impl Iterator<Item = SeatView<'a>> + 'a {
     let seats = &state.seats;
     let seat_type = seat_type.clone();
@@ -86,7 +86,7 @@ pub fn queue_entries<'a>(state: &'a State, seat_type: &Name) -> impl Iterator<It
     })
 }
 
-/// A type's reservations.
+/// Returns a type's reservations.
 pub fn reservations<'a>(state: &'a State, seat_type: &Name) -> impl Iterator<Item = (&'a Principal, Reservation)> + 'a {
     state.seats.reservations_of(seat_type)
 }

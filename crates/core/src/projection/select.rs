@@ -1,4 +1,4 @@
-//! Selects the few rows of a long list that are shown, before any of them is built.
+//! Selects the rows of a long list that will be shown, before any row is built.
 
 use std::collections::BinaryHeap;
 
@@ -7,20 +7,20 @@ use std::collections::BinaryHeap;
 pub struct Search(String);
 
 impl Search {
-    /// A search for this text, without the blanks around it.
+    /// Returns a search for this text, without the whitespace around it.
     #[must_use]
     pub fn new(part: &str) -> Search {
-        // upper case, because a Greek sigma has two lower cases
+        // Compare in upper case, because the Greek sigma has two lower-case forms.
         Search(part.trim().to_uppercase())
     }
 
-    /// Whether it finds everything.
+    /// Returns true if it finds everything.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Whether it is a part of this text.
+    /// Returns true if it is a part of this text.
     #[must_use]
     pub fn is_in(&self, text: &str) -> bool {
         let part = self.0.as_bytes();
@@ -34,7 +34,7 @@ impl Search {
     }
 }
 
-/// The `most` smallest items, in order. No more than these are held at a time.
+/// Returns the `most` smallest items, in order. No more than these are held at a time.
 pub fn smallest<T: Ord>(items: impl IntoIterator<Item = T>, most: usize) -> Vec<T> {
     let mut kept = BinaryHeap::new();
     for item in items {

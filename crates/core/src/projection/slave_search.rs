@@ -1,4 +1,5 @@
-//! Finds slaves by pool, status and name. A search may pass all slaves, so it looks up as little as it can for each.
+//! Finds slaves by pool, status and name. A search may visit all slaves, so it does as few lookups as possible for
+//! each.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,12 +42,12 @@ pub enum SlaveOrder {
 type Slaves<'a> = Box<dyn Iterator<Item = &'a Arc<Slave>> + 'a>;
 
 impl SlaveFilter {
-    /// The slaves that fit, ordered by GUID and starting after `after`.
+    /// Returns the slaves that fit, ordered by GUID and starting after `after`.
     pub fn slaves<'a>(&'a self, state: &'a State, after: Option<&'a str>) -> impl Iterator<Item = SlaveView<'a>> {
         self.fitting(state, after).map(|slave| slaves::view(state, slave))
     }
 
-    /// The first `most` slaves that fit in another order, and how many fit.
+    /// Returns the first `most` slaves that fit in another order, and how many fit.
     #[must_use]
     pub fn sorted<'a>(
         &'a self,
@@ -101,7 +102,7 @@ impl SlaveFilter {
     }
 }
 
-/// Those of these slaves whose status has this name.
+/// Returns those of these slaves whose status has this name.
 fn with_status<'a>(state: &'a State, name: &str, slaves: impl Iterator<Item = &'a Arc<Slave>> + 'a) -> Slaves<'a> {
     let reports = |slave: &&Arc<Slave>| !usage::is_silent(state, slave);
     let (mut is_orphan, mut is_violating) = (orphans(state), violating(state));
@@ -138,7 +139,8 @@ pub(super) fn orphans(state: &State) -> impl FnMut(&Name) -> bool + '_ {
     move |id| is_named.as_mut().is_some_and(|is_named| !is_named(id))
 }
 
-/// Tells whether a slave is in violation. Its pool is looked up only if the active stacks judge its warnings differently.
+/// Tells whether a slave is in violation. Its pool is looked up only if the active stacks judge its warnings
+/// differently.
 fn violating(state: &State) -> impl FnMut(&Slave) -> bool + '_ {
     let stacks = state.licensing.active_stacks.iter().filter_map(|id| state.licensing.stacks.get(id));
     let stacks: Vec<_> = stacks.map(|stack| (stack, warning::affects_all(state, stack))).collect();

@@ -1,5 +1,5 @@
-//! Usage of closed days by slave. A slave itself knows the bytes of its last day only, so they are copied when the day
-//! closes; no decision depends on the copy.
+//! Usage of closed days by slave. A slave stores only the bytes of its last day, so they are copied here when the day
+//! closes. No decision depends on the copy.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,9 +9,9 @@ use crate::domain::state::State;
 use crate::domain::time::Day;
 use crate::domain::usage::day::first_kept;
 
-/// Most slaves of which a closed day is kept: copying them takes a few milliseconds.
+/// Maximum number of slaves of which a closed day is kept: copying them takes a few milliseconds.
 pub const MAX_SLAVES_PER_DAY: usize = 10_000;
-/// Most known slaves among which those are looked for, for the same reason. Slaves that are gone stay known.
+/// Maximum number of known slaves, including retired ones, that are searched for active ones.
 const MAX_SEARCHED_SLAVES: usize = 100_000;
 
 /// Bytes by day and slave. Days of more than [`MAX_SLAVES_PER_DAY`] slaves are left out.
@@ -19,7 +19,7 @@ const MAX_SEARCHED_SLAVES: usize = 100_000;
 pub struct SlaveDays(Map<Day, Map<SlaveId, u64>>);
 
 impl SlaveDays {
-    /// Copies a day that closed, from the slaves as they were then. Keeps at most so many days.
+    /// Copies a day that closed, from the slaves as they were then. Keeps at most this many days.
     pub fn close(&mut self, day: Day, state: &State, most: usize) {
         if state.slaves.len() <= if state.rules.ignores_idle_slaves() { MAX_SEARCHED_SLAVES } else { MAX_SLAVES_PER_DAY } {
             let active = state.slaves.values().filter(|slave| slave.used.on(day) > 0).take(MAX_SLAVES_PER_DAY + 1);
@@ -33,7 +33,7 @@ impl SlaveDays {
         }
     }
 
-    /// Keeps the same days as the state. Those without use that take late reports begin empty.
+    /// Keeps the same days as the state. Those without use that accept late reports begin empty.
     pub(super) fn keep_days_of(&mut self, state: &State) {
         while let Some(day) = self.0.get_min().map(|(day, _)| *day).filter(|day| *day < first_kept(state)) {
             self.0.remove(&day);
@@ -69,7 +69,7 @@ impl SlaveDays {
         self.0.get(&day)
     }
 
-    /// Whether no day is kept.
+    /// Returns true if no day is kept.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()

@@ -16,7 +16,7 @@ use crate::domain::usage::{self, placement};
 /// The status of a slave.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SlaveStatus {
-    /// It reports.
+    /// The slave is reporting.
     Active,
     /// It has not reported for longer than settings allow.
     Silent,
@@ -27,11 +27,11 @@ pub enum SlaveStatus {
 }
 
 impl SlaveStatus {
-    /// All of them.
+    /// All variants.
     pub const ALL: [SlaveStatus; 4] =
         [SlaveStatus::Active, SlaveStatus::Silent, SlaveStatus::Orphan, SlaveStatus::Violating];
 
-    /// Its name in responses.
+    /// Returns the name used in responses.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -65,24 +65,24 @@ pub struct SlaveView<'a> {
     /// Its pools, one per stack, also in groups that are not active.
     pub pools: InlineVec<&'a Name>,
     pub status: SlaveStatus,
-    /// Whether it has too many warnings.
+    /// True if it has too many warnings.
     pub in_violation: bool,
     pub features: Features,
 }
 
-/// All slaves, ordered by GUID and starting after `after`.
+/// Returns all slaves, ordered by GUID and starting after `after`.
 pub fn slaves<'a>(state: &'a State, after: Option<&str>) -> impl Iterator<Item = SlaveView<'a>> + use<'a> {
     let from = after.map_or(Bound::Unbounded, Bound::Excluded);
     state.slaves.range(from, Bound::Unbounded).map(|slave| view(state, slave))
 }
 
-/// One slave, by its GUID in any case.
+/// Returns one slave, by its GUID in any case.
 #[must_use]
 pub fn slave<'a>(state: &'a State, id: &str) -> Option<SlaveView<'a>> {
     state.slaves.get(id).map(|slave| view(state, slave))
 }
 
-/// A slave's label; its GUID if it has none, or is not known.
+/// Returns a slave's label; its GUID if it has none, or is not known.
 #[must_use]
 pub fn label<'a>(state: &'a State, id: &'a str) -> &'a str {
     state.slaves.get(id).map(|slave| slave.label.as_str()).filter(|label| !label.trim().is_empty()).unwrap_or(id)
@@ -116,7 +116,8 @@ pub(super) fn view<'a>(state: &'a State, slave: &'a Arc<Slave>) -> SlaveView<'a>
     }
 }
 
-/// The GUID of this license master as a slave of its own: the cluster's id, so that it is the same on every node.
+/// Returns the GUID of this license master as a slave of its own: the cluster's id, so that it is the same on every
+/// node.
 #[must_use]
 pub fn master_id(state: &State) -> Name {
     state.cluster_id.to_uppercase().into()
@@ -125,9 +126,8 @@ pub fn master_id(state: &State) -> Name {
 /// An instance's own view of its license.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LocalView {
-    /// Its GUID.
     pub id: Name,
-    /// What people call it.
+    /// The display name.
     pub label: Name,
     /// How many warnings count.
     pub warnings: usize,
@@ -135,8 +135,8 @@ pub struct LocalView {
     pub features: Features,
 }
 
-/// How a slave sees itself or, without one, how the license master does. The license master reports no usage, and has
-/// the warnings of its pool.
+/// Returns how a slave sees itself or, without one, how the license master does. The license master reports no usage,
+/// and has the warnings of its pool.
 #[must_use]
 pub fn local(state: &State, slave: Option<&Slave>) -> LocalView {
     if let Some(slave) = slave {
@@ -153,7 +153,8 @@ pub fn local(state: &State, slave: Option<&Slave>) -> LocalView {
     LocalView { id, label: state.cluster_name.clone(), warnings, features: Features::when(state, violating) }
 }
 
-/// A slave's pool in each stack, whether it has reported or not: the pool that names it, otherwise the catch-all pool.
+/// Returns a slave's pool in each stack, whether it has reported or not: the pool that names it, otherwise the
+/// catch-all pool.
 pub fn pools_of<'a>(state: &'a State, id: &str) -> impl Iterator<Item = &'a Pool> + use<'a> {
     let named = state.pools.by_slave.get(id);
     let of_stack = move |stack: &Name| {

@@ -1,4 +1,4 @@
-//! How sources stand: whether they are read, which of their values are current, and which expiries matter.
+//! The status of sources: whether they are being read, which values are current, and which expiries matter.
 
 use std::collections::BTreeMap;
 
@@ -6,33 +6,34 @@ use super::messages::EXPIRY_DAYS;
 use crate::domain::source::{Meter, Series, Source, SourceLicense};
 use crate::domain::time::{Moment, NEVER};
 
-/// For how long a reading is current: agents read each minute, and leave out four around a source's midnight.
+/// Time for which a reading is current. Agents read every minute, but skip four minutes around a source's midnight.
 pub const CURRENT_MS: u64 = 10 * 60_000;
 const DAY_MS: u64 = 86_400_000;
 /// A renewal that begins within this time after an expiry leaves no gap: vendors count in whole days.
 const RENEWAL_MS: u64 = DAY_MS;
 
-/// Whether no agent reports on it any more.
+/// Returns true if no agent reports on it any more.
 #[must_use]
 pub fn is_silent(source: &Source, now: Moment) -> bool {
     source.tried.plus_ms(CURRENT_MS) < now
 }
 
-/// A meter's value, unless that is old or was never read.
+/// Returns a meter's value, unless that is old or was never read.
 #[must_use]
 pub fn current(source: &Source, meter: &Meter, now: Moment) -> Option<u64> {
     let is_current = |series: &&Series| series.at.plus_ms(CURRENT_MS) >= now;
     source.series.get(&meter.name).filter(is_current).map(|series| series.latest)
 }
 
-/// The meter with this name. Nodes sort the meters of a description before they propose it.
+/// Returns the meter with this name. Nodes sort the meters of a description before they propose it.
 #[must_use]
 pub fn meter_named<'a>(source: &'a Source, name: &str) -> Option<&'a Meter> {
     let meters = &source.description.meters;
     meters.binary_search_by(|meter| meter.name.as_str().cmp(name)).ok().map(|at| &meters[at])
 }
 
-/// The licenses in use whose expiry lowers a limit. One that expired long ago is among them only if it was the last.
+/// Returns the licenses in use whose expiry lowers a limit. One that expired long ago is among them only if it was the
+/// last.
 pub fn expiries(source: &Source, now: Moment) -> impl Iterator<Item = &SourceLicense> {
     let mut by_meter: BTreeMap<&str, Vec<&SourceLicense>> = BTreeMap::new();
     for license in &source.description.licenses {
@@ -78,13 +79,13 @@ impl Timeline {
     }
 }
 
-/// A text of a source on one line. Its licenses and meters may have line feeds and tabs in their names.
+/// Returns a text of a source on one line. Its licenses and meters may have line feeds and tabs in their names.
 #[must_use]
 pub fn one_line(text: &str) -> String {
     text.replace(|letter: char| letter.is_control() || matches!(letter, '\u{2028}' | '\u{2029}'), " ")
 }
 
-/// Whether a license expires within [`EXPIRY_DAYS`], or has.
+/// Returns true if a license expires within [`EXPIRY_DAYS`], or has.
 #[must_use]
 pub fn is_due(license: &SourceLicense, now: Moment) -> bool {
     license.expires <= now.plus_ms(EXPIRY_DAYS * DAY_MS)

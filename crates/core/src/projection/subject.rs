@@ -1,4 +1,4 @@
-//! Whether a record is about an object, for searches of the journal.
+//! Matches records against the name of an object, for searches of the journal.
 
 use crate::domain::command::CommandKind;
 use crate::domain::event::Event;
@@ -41,13 +41,14 @@ impl Subject {
         }
     }
 
-    /// Whether this text names it.
+    /// Returns true if this text names it.
     #[must_use]
     pub fn is(&self, text: &str) -> bool {
         self.name == text || self.slave == text || from_hex(text).is_some_and(|id| self.licenses.contains(&id))
     }
 
-    /// Whether a record's events or its refused request name it. What users do with their seats is about them, too.
+    /// Returns true if a record's events or its refused request name it. What users do with their seats is about them,
+    /// too.
     #[must_use]
     pub fn is_in(&self, record: &Record) -> bool {
         use CommandKind::{BorrowSeat, ClaimSeat, KeepSeat, ReturnSeat, TakeSeat};

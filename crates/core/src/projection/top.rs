@@ -1,4 +1,4 @@
-//! The largest users of a day, each beside what it usually uses.
+//! The largest consumers of a day, compared with their usual usage.
 
 use std::collections::BTreeMap;
 
@@ -21,27 +21,27 @@ pub struct TopRow {
 }
 
 impl TopRow {
-    /// Its average on the earlier days.
+    /// Returns its average on the earlier days.
     #[must_use]
     pub fn average_bytes(&self) -> Option<u64> {
         let sum: u128 = self.earlier.iter().map(|(_, bytes)| u128::from(*bytes)).sum();
         sum.checked_div(self.earlier.len() as u128)?.try_into().ok()
     }
 
-    /// The earlier day on which it used most, unless it used nothing.
+    /// Returns the earlier day on which it used most, unless it used nothing.
     #[must_use]
     pub fn peak(&self) -> Option<(Day, u64)> {
         self.earlier.iter().copied().max_by_key(|(_, bytes)| *bytes).filter(|(_, bytes)| *bytes > 0)
     }
 
-    /// What it used on the same weekday a week before `day`.
+    /// Returns what it used on the same weekday a week before `day`.
     #[must_use]
     pub fn week_before(&self, day: Day) -> Option<u64> {
         self.earlier.iter().find(|(earlier, _)| *earlier == day.back(WEEK)).map(|(_, bytes)| *bytes)
     }
 }
 
-/// The `most` largest names of a day, the largest first.
+/// Returns the `most` largest names of a day, the largest first.
 #[must_use]
 pub fn top(breakdown: Breakdown<'_>, day: Day, most: usize) -> Vec<TopRow> {
     let totals = totals_on(breakdown.state, day).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Follows the audit records alone, from the first one. They are kept forever, so this reaches any day of the past.
+//! Replays only the audit records. They are kept forever, so the replay can reach any past day.
 
 use crate::domain::event::Event;
 use crate::domain::evolve;

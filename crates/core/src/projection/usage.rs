@@ -20,8 +20,8 @@ use crate::domain::time::{Day, WrongDays};
 use crate::domain::usage::report::{CodedText, CountedReport, RowRef};
 use crate::domain::usage::{self, day};
 
-/// Most names that one day keeps of one dimension; the rest is summed up as [`OTHER`]. This is also how many tuples a
-/// report may have before it is squashed.
+/// Maximum number of names that one day keeps of one dimension; the rest is summed up as [`OTHER`]. This is also how
+/// many tuples a report may have before it is squashed.
 pub const MAX_NAMES_PER_DAY: usize = 2_000;
 /// Slots of the lookup cache for names within one apply.
 const SLOTS: usize = 1_024;
@@ -35,21 +35,17 @@ pub const OTHER: &str = "(other)";
 /// The property by which bytes are grouped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Dimension {
-    /// By sourcetype.
     Sourcetype,
-    /// By host.
     Host,
-    /// By source.
     Source,
-    /// By index.
     Index,
 }
 
 impl Dimension {
-    /// All of them.
+    /// All variants.
     pub const ALL: [Dimension; 4] = [Dimension::Sourcetype, Dimension::Host, Dimension::Source, Dimension::Index];
 
-    /// Its name in requests.
+    /// Returns the name used in requests.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -195,7 +191,7 @@ impl UsageHistory {
 
     /// Puts the right date on days that were closed under a wrong one.
     fn redate(&mut self, wrong: WrongDays) {
-        // a day that was closed under the date of the new open one has a wrong date, too
+        // A day that was closed under the date of the newly opened day is wrongly dated too.
         self.put_away();
         let keys: Vec<(Day, Dimension)> = self.days.keys().filter(|(day, _)| *day >= wrong.from).copied().collect();
         for (day, dimension) in keys {
@@ -211,7 +207,7 @@ impl UsageHistory {
         self.today = today;
         self.open = Dimension::ALL.map(|dimension| self.days.remove(&(today, dimension)).unwrap_or_default());
         let oldest = today.back(self.retention_days);
-        // by their number, too: a wrong clock must not delete what was used before
+        // Also keep a minimum number of days, so that a clock that jumps ahead cannot delete the history.
         let kept = self.days.keys().filter(|(_, dimension)| *dimension == Dimension::Sourcetype).count();
         let surplus = kept.saturating_sub(self.retention_days as usize);
         let keys = self.days.keys().copied().take_while(|(day, _)| *day < oldest).take(surplus * Dimension::ALL.len());
@@ -339,13 +335,13 @@ fn add(names: &mut Map<Name, u64>, name: &str, bytes: u64) {
     }
 }
 
-/// What was used on a day, closed or open, by pool and stack; `None` for days that are not kept.
+/// Returns what was used on a day, closed or open, by pool and stack, or `None` for days that are not kept.
 #[must_use]
 pub fn totals_on(state: &State, date: Day) -> Option<DayTotals> {
     if date == state.calendar.today { Some(day::totals(state)) } else { state.usage.days.get(&date).cloned() }
 }
 
-/// The gauges of all slaves that are not silent, summed by name.
+/// Returns the gauges of all slaves that are not silent, summed by name.
 #[must_use]
 pub fn levels(state: &State) -> Vec<(Name, u64)> {
     usage::levels(state).into_iter().map(|(name, value)| (name.into(), value)).collect()

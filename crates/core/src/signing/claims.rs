@@ -1,5 +1,5 @@
-//! Reads the claims of a license field by field, with a specific error for each. Unknown claims are refused, so that a
-//! misspelled limit never becomes an unlimited license.
+//! Reads the claims of a license field by field, with a specific error for each. Unknown claims are rejected, so that a
+//! misspelled limit never results in an unlimited license.
 
 use quartermaster_types::quantity;
 use serde_json::{Map, Value};
@@ -8,13 +8,13 @@ use super::{LicenseError, json};
 use crate::domain::name::{MAX_NAME_CHARS, Name, Set, is_name};
 use crate::domain::time::Moment;
 
-/// Most names in one list of a license (features, sourcetypes).
+/// Maximum number of names in one list of a license (features, sourcetypes).
 pub const MAX_LIST_NAMES: usize = 1_000;
-/// Longest label, owner, feature or the like, in characters: as much as a cluster accepts.
+/// Maximum length of a label, owner, feature or similar text. It matches what a cluster accepts.
 const MAX_LINE_CHARS: usize = 2 * MAX_NAME_CHARS;
 
-/// The start of a license that does not state one: the beginning of the current minute. A cluster whose clock is
-/// slightly behind the issuer's then accepts the license at once.
+/// Returns the start of a license that does not state one: the beginning of the current minute. A cluster whose clock
+/// is slightly behind the issuer's then accepts the license at once.
 #[must_use]
 pub const fn this_minute(now: Moment) -> Moment {
     Moment(now.0 / 60_000 * 60_000)
@@ -28,7 +28,7 @@ impl ClaimsFile {
     /// Reads a claims file: JSON when it begins with `{`, else TOML.
     ///
     /// # Errors
-    /// When it is neither.
+    /// Returns an error if the input is neither.
     pub fn parse(text: &str) -> Result<ClaimsFile, LicenseError> {
         if !text.trim_start().starts_with('{') {
             let table: toml::Table = toml::from_str(text).map_err(|error| not_toml(text, &error))?;
@@ -36,24 +36,24 @@ impl ClaimsFile {
         }
         match json::parse(text.as_bytes()) {
             Ok(Value::Object(map)) => Ok(ClaimsFile(tidied(map))),
-            Ok(_) => Err(LicenseError::Unreadable("claims in JSON: not an object".to_owned())),
-            Err(error) => Err(LicenseError::Unreadable(format!("claims in JSON: {error}; {STRAIGHT_MARKS}"))),
+            Ok(_) => Err(LicenseError::Unreadable("JSON claims must be an object".to_owned())),
+            Err(error) => Err(LicenseError::Unreadable(format!("invalid JSON claims: {error}; {QUOTING_HINT}"))),
         }
     }
 }
 
-/// Where TOML is not valid, and what is most often the reason.
+/// Returns the error for invalid TOML, with a hint about the most common cause.
 fn not_toml(text: &str, error: &toml::de::Error) -> LicenseError {
     let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
     let line = before.matches('\n').count() + 1;
     let what = error.message().lines().next().unwrap_or_default();
-    LicenseError::Unreadable(format!("claims in TOML, line {line}: {what}; {STRAIGHT_MARKS}"))
+    LicenseError::Unreadable(format!("claims in TOML, line {line}: {what}; {QUOTING_HINT}"))
 }
 
-/// What editors change most often.
-const STRAIGHT_MARKS: &str = "texts, amounts and dates are in straight quotation marks, such as \"10TB\"";
+/// Word processors often replace straight quotes with typographic ones.
+const QUOTING_HINT: &str = "put strings and amounts in straight quotes, as in \"10TB\"";
 
-/// Claims as they are meant: without null, which is the same as absent, and without blanks around texts.
+/// Normalizes claims: drops nulls, which mean the same as an absent claim, and trims strings.
 fn tidied(map: Map<String, Value>) -> Map<String, Value> {
     map.into_iter().filter(|(_, value)| !value.is_null()).map(|(name, value)| (name, tidied_value(value))).collect()
 }
@@ -72,7 +72,7 @@ fn toml_to_json(value: toml::Value) -> Value {
     match value {
         toml::Value::String(text) => Value::String(text),
         toml::Value::Integer(number) => Value::from(number),
-        // JSON would make null of `inf` and `nan`, which means absent.
+        // JSON would turn `inf` and `nan` into null, which means absent.
         toml::Value::Float(number) if !number.is_finite() => Value::String(number.to_string()),
         toml::Value::Float(number) => Value::from(number),
         toml::Value::Boolean(yes) => Value::Bool(yes),
@@ -84,7 +84,7 @@ fn toml_to_json(value: toml::Value) -> Value {
     }
 }
 
-/// What a plain date means: its first second, for a license that begins, or its last.
+/// The second of the day that a plain date refers to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bound {
     /// The first second.
@@ -93,10 +93,10 @@ pub enum Bound {
     Last,
 }
 
-/// The whole seconds of a day before its last one.
+/// Offset of the last second of a day from its start.
 const UNTIL_LAST_SECOND_MS: i64 = (24 * 3_600 - 1) * 1_000;
 
-/// A time in RFC 3339 or a plain date in UTC, in milliseconds since 1970.
+/// Returns a time in RFC 3339 or a plain date in UTC, in milliseconds since 1970.
 fn parse_time(text: &str, bound: Bound) -> Option<u64> {
     let text = text.trim();
     let time = chrono::DateTime::parse_from_rfc3339(text).ok().map(|time| time.timestamp_millis());
@@ -114,7 +114,6 @@ pub struct Fields {
 }
 
 impl Fields {
-    /// All claims of a document.
     #[must_use]
     pub fn new(map: Map<String, Value>) -> Fields {
         Fields { map, known: Vec::new() }
@@ -125,80 +124,80 @@ impl Fields {
         self.map.remove(field)
     }
 
-    /// A string.
+    /// Reads a string.
     ///
     /// # Errors
-    /// When it is not a string.
+    /// Returns an error if the claim is not a string.
     pub fn text(&mut self, field: &'static str) -> Result<Option<String>, LicenseError> {
         match self.take(field) {
             None => Ok(None),
             Some(Value::String(text)) => Ok(Some(text)),
-            Some(other) => Err(bad(field, format!("a string is needed, and this is {}", kind(&other)))),
+            Some(other) => Err(bad(field, format!("expected a string, found {}", kind(&other)))),
         }
     }
 
-    /// A name: 1 to 100 characters, none of them a control character or `/`.
+    /// Reads a name: 1 to 100 characters, without control characters or `/`.
     ///
     /// # Errors
-    /// When it is not a name.
+    /// Returns an error if the claim is not a name.
     pub fn name(&mut self, field: &'static str) -> Result<Option<Name>, LicenseError> {
         self.text(field)?.map(|text| name(field, text)).transpose()
     }
 
-    /// One line of text, such as a label. Unlike a name, it is never part of a path.
+    /// Reads one line of text, such as a label. Unlike a name, it may contain `/`.
     ///
     /// # Errors
-    /// When it is blank, too long, or has control characters.
+    /// Returns an error if the claim is blank, too long, or has control characters.
     pub fn line(&mut self, field: &'static str) -> Result<Option<Name>, LicenseError> {
         self.text(field)?.map(|text| line(field, text, MAX_LINE_CHARS)).transpose()
     }
 
-    /// A list of features, sourcetypes or the like, each one line of text.
+    /// Reads a list of features, sourcetypes or similar lines of text.
     ///
     /// # Errors
-    /// When it is not a list, is too long, or has an invalid or duplicate name.
+    /// Returns an error if the claim is not a list, is too long, or has an invalid or duplicate name.
     pub fn names(&mut self, field: &'static str) -> Result<Option<Set<Name>>, LicenseError> {
         let items = match self.take(field) {
             None => return Ok(None),
             Some(Value::Array(items)) if items.len() <= MAX_LIST_NAMES => items,
             Some(Value::Array(items)) => {
-                return Err(bad(field, format!("{} entries, at most {MAX_LIST_NAMES}", items.len())));
+                return Err(bad(field, format!("too many entries: {} (maximum {MAX_LIST_NAMES})", items.len())));
             }
-            Some(other) => return Err(bad(field, format!("a list is needed, and this is {}", kind(&other)))),
+            Some(other) => return Err(bad(field, format!("expected a list, found {}", kind(&other)))),
         };
         let mut names = Set::new();
         for item in items {
             let Value::String(text) = item else {
-                return Err(bad(field, format!("a list of strings is needed, and it holds {}", kind(&item))));
+                return Err(bad(field, format!("expected a list of strings, but it contains {}", kind(&item))));
             };
             let name = line(field, text, MAX_LINE_CHARS)?;
             if names.insert(name.clone()).is_some() {
-                return Err(bad(field, format!("`{name}` occurs twice")));
+                return Err(bad(field, format!("duplicate entry `{name}`")));
             }
         }
         Ok(Some(names))
     }
 
-    /// A date, or a time in RFC 3339, not before 1970.
+    /// Reads a date or an RFC 3339 time, which must not be before 1970.
     ///
     /// # Errors
-    /// When it is neither.
+    /// Returns an error if the input is neither.
     pub fn moment(&mut self, field: &'static str, bound: Bound) -> Result<Option<Moment>, LicenseError> {
         let Some(text) = self.text(field)? else { return Ok(None) };
         let wanted = || {
             let text = text.escape_debug();
             bad(
                 field,
-                format!("a date such as 2027-12-31 or a time such as 2027-12-31T23:59:59Z is needed, not `{text}`"),
+                format!("expected a date such as 2027-12-31 or a time such as 2027-12-31T23:59:59Z, found `{text}`"),
             )
         };
         parse_time(&text, bound).map(|ms| Some(Moment(ms))).ok_or_else(wanted)
     }
 
-    /// A time in whole seconds since 1970, a date, or a time in RFC 3339.
+    /// Reads a time as whole seconds since 1970, as a date, or in RFC 3339.
     ///
     /// # Errors
-    /// When it is none of these.
+    /// Returns an error if the claim is none of these.
     pub fn seconds(&mut self, field: &'static str, bound: Bound) -> Result<Option<Moment>, LicenseError> {
         if !self.map.get(field).is_some_and(Value::is_number) {
             return self.moment(field, bound);
@@ -206,74 +205,74 @@ impl Fields {
         let value = self.take(field).unwrap_or_default();
         match value.as_u64().and_then(|seconds| seconds.checked_mul(1_000)) {
             Some(ms) => Ok(Some(Moment(ms))),
-            None => Err(bad(field, format!("whole seconds since 1970 are needed, and this is {value}"))),
+            None => Err(bad(field, format!("expected whole seconds since 1970, found {value}"))),
         }
     }
 
-    /// A whole number of 32 bits, at most `max`.
+    /// Reads a 32-bit integer from 0 to `max`.
     ///
     /// # Errors
-    /// When it is not such a number.
+    /// Returns an error if the claim is not such a number.
     pub fn number(&mut self, field: &'static str, max: u32) -> Result<Option<u32>, LicenseError> {
         let Some(value) = self.take(field) else { return Ok(None) };
         match value.as_u64().and_then(|number| u32::try_from(number).ok()).filter(|number| *number <= max) {
             Some(number) => Ok(Some(number)),
-            None => Err(bad(field, format!("a whole number from 0 to {max} is needed, and this is {value}"))),
+            None => Err(bad(field, format!("expected an integer from 0 to {max}, found {value}"))),
         }
     }
 
-    /// A whole number of 64 bits, at most `max`.
+    /// Reads a 64-bit integer from 0 to `max`.
     ///
     /// # Errors
-    /// When it is not such a number.
+    /// Returns an error if the claim is not such a number.
     pub fn whole(&mut self, field: &'static str, max: u64) -> Result<Option<u64>, LicenseError> {
         let Some(value) = self.take(field) else { return Ok(None) };
         match value.as_u64().filter(|number| *number <= max) {
             Some(number) => Ok(Some(number)),
-            None => Err(bad(field, format!("a whole number from 0 to {max} is needed, and this is {value}"))),
+            None => Err(bad(field, format!("expected an integer from 0 to {max}, found {value}"))),
         }
     }
 
-    /// A boolean.
+    /// Reads a boolean.
     ///
     /// # Errors
-    /// When it is not a boolean.
+    /// Returns an error if the claim is not a boolean.
     pub fn flag(&mut self, field: &'static str) -> Result<Option<bool>, LicenseError> {
         match self.take(field) {
             None => Ok(None),
             Some(Value::Bool(yes)) => Ok(Some(yes)),
-            Some(other) => Err(bad(field, format!("true or false is needed, and this is {}", kind(&other)))),
+            Some(other) => Err(bad(field, format!("expected true or false, found {}", kind(&other)))),
         }
     }
 
-    /// A list of tables, each with claims of its own; empty when absent.
+    /// Reads a list of tables with claims of their own. An absent claim gives an empty list.
     ///
     /// # Errors
-    /// When it is not such a list, or longer than `max`.
+    /// Returns an error if the claim is not such a list, or longer than `max`.
     pub fn tables(&mut self, field: &'static str, max: usize) -> Result<Vec<Map<String, Value>>, LicenseError> {
         let items = match self.take(field) {
             None => return Ok(Vec::new()),
             Some(Value::Array(items)) if items.len() <= max => items,
-            Some(Value::Array(items)) => return Err(bad(field, format!("{} entries, at most {max}", items.len()))),
-            Some(other) => return Err(bad(field, format!("a list is needed, and this is {}", kind(&other)))),
+            Some(Value::Array(items)) => return Err(bad(field, format!("too many entries: {} (maximum {max})", items.len()))),
+            Some(other) => return Err(bad(field, format!("expected a list, found {}", kind(&other)))),
         };
         let table = |item| match item {
             Value::Object(map) => Ok(map),
-            other => Err(bad(field, format!("a list of tables is needed, and it holds {}", kind(&other)))),
+            other => Err(bad(field, format!("expected a list of tables, but it contains {}", kind(&other)))),
         };
         items.into_iter().map(table).collect()
     }
 
-    /// Names, each switched on or off: `{"FPE": {"enabled": true}}`, `{"FPE": true}`, or a list of those that are on.
+    /// Reads named switches: `{"FPE": {"enabled": true}}`, `{"FPE": true}`, or a list of the enabled names.
     ///
     /// # Errors
-    /// When it has another form, is too long, or has an invalid name.
+    /// Returns an error if the claim has another form, is too long, or has an invalid name.
     pub fn switches(&mut self, field: &'static str) -> Result<crate::domain::name::Map<Name, bool>, LicenseError> {
         let entries = match self.take(field) {
             None => return Ok(crate::domain::name::Map::new()),
             Some(Value::Object(entries)) if entries.len() <= MAX_LIST_NAMES => entries,
             Some(Value::Object(entries)) => {
-                return Err(bad(field, format!("{} entries, at most {MAX_LIST_NAMES}", entries.len())));
+                return Err(bad(field, format!("too many entries: {} (maximum {MAX_LIST_NAMES})", entries.len())));
             }
             Some(list) => {
                 self.map.insert(field.to_owned(), list);
@@ -289,46 +288,46 @@ impl Fields {
         };
         let mut switches = crate::domain::name::Map::new();
         for (text, entry) in entries {
-            let on = on(&entry).ok_or_else(|| bad(field, format!("`{text}` is not {{\"enabled\": true}} or false")))?;
+            let on = on(&entry).ok_or_else(|| bad(field, format!("`{text}` must be true, false or {{\"enabled\": true}}")))?;
             switches.insert(line(field, text, MAX_NAME_CHARS)?, on);
         }
         Ok(switches)
     }
 
-    /// An amount of bytes: a whole number, or a string such as `10TB`.
+    /// Reads an amount of bytes: an integer, or a string such as `10TB`.
     ///
     /// # Errors
-    /// When it is not an amount of bytes.
+    /// Returns an error if the claim is not an amount of bytes.
     pub fn bytes(&mut self, field: &'static str) -> Result<Option<u64>, LicenseError> {
         match self.take(field) {
             None => Ok(None),
             Some(Value::String(text)) => quantity::bytes(&text).map(Some).map_err(|why| bad(field, why.to_string())),
             Some(Value::Number(number)) if number.is_u64() => Ok(number.as_u64()),
             Some(other) => {
-                Err(bad(field, format!("a number of bytes or a text such as \"10TB\" is needed, and this is {other}")))
+                Err(bad(field, format!("expected a number of bytes or a string such as \"10TB\", found {other}")))
             }
         }
     }
 
-    /// Refuses unknown claims.
+    /// Rejects any claims that were not read.
     ///
     /// # Errors
-    /// When a claim was not read.
+    /// Returns an error if there is an unknown claim.
     pub fn finish(self) -> Result<(), LicenseError> {
         match self.map.keys().next() {
             None => Ok(()),
-            Some(field) => Err(bad(field, format!("not known; this format has {}", self.known.join(", ")))),
+            Some(field) => Err(bad(field, format!("unknown claim; expected one of {}", self.known.join(", ")))),
         }
     }
 }
 
-/// A claim that is missing.
+/// Returns the error for a missing claim.
 #[must_use]
 pub fn missing(field: &str) -> LicenseError {
     bad(field, "missing")
 }
 
-/// A claim that is wrong.
+/// Returns the error for an invalid claim.
 pub fn bad(field: &str, why: impl Into<String>) -> LicenseError {
     LicenseError::BadClaims { field: field.to_owned(), why: why.into() }
 }
@@ -339,21 +338,21 @@ fn name(field: &str, text: String) -> Result<Name, LicenseError> {
     }
     Err(bad(
         field,
-        format!("`{}` is not a name: 1 to 100 characters, no `/` and no control characters", text.escape_debug()),
+        format!("invalid name `{}`: use 1 to 100 characters, without `/` or control characters", text.escape_debug()),
     ))
 }
 
 fn line(field: &str, text: String, most: usize) -> Result<Name, LicenseError> {
     if text.trim().is_empty() || text.chars().count() > most || text.chars().any(char::is_control) {
-        return Err(bad(field, format!("a text of 1 to {most} characters without control characters is needed")));
+        return Err(bad(field, format!("expected 1 to {most} characters, without control characters")));
     }
     Ok(text.into())
 }
 
 const fn kind(value: &Value) -> &'static str {
     match value {
-        Value::Null => "null (leave the field out)",
-        Value::Bool(_) => "true or false",
+        Value::Null => "null (omit the field instead)",
+        Value::Bool(_) => "a boolean",
         Value::Number(_) => "a number",
         Value::String(_) => "a string",
         Value::Array(_) => "a list",

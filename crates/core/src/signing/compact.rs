@@ -1,5 +1,5 @@
-//! License keys in one word, without spaces and line ends, so that they survive JSON strings, web forms and files that
-//! lost their line ends.
+//! Single-line license keys without whitespace, which survive JSON strings, web forms and files that lost their line
+//! breaks.
 //!
 //! `NAME.KEY.PAYLOAD.SIGNATURE`: the format's name, the issuer key's id, and the claims in JSON and the Ed25519
 //! signature in base64url without padding. The signature covers the format's name and the payload, so that a license
@@ -34,7 +34,7 @@ impl Envelope {
     /// Parses a license key of the format `name`; `None` when it is not of that format.
     ///
     /// # Errors
-    /// When it begins like one but is not valid.
+    /// Returns an error if the input begins like one but is not valid.
     pub fn parse(name: &'static str, text: &str) -> Option<Result<Envelope, LicenseError>> {
         let text = text.trim();
         let rest = text.strip_prefix(name)?.strip_prefix('.')?;
@@ -44,10 +44,10 @@ impl Envelope {
     fn parse_parts(name: &'static str, rest: &str, text: &str) -> Result<Envelope, LicenseError> {
         let parts: Vec<&str> = rest.split('.').collect();
         let [key, payload, signature] = parts.as_slice() else {
-            return Err(unreadable(format!("a license key is `{name}.KEY.PAYLOAD.SIGNATURE`")));
+            return Err(unreadable(format!("expected a license key of the form `{name}.KEY.PAYLOAD.SIGNATURE`")));
         };
         if key.is_empty() || key.chars().count() > MAX_NAME_CHARS {
-            return Err(unreadable("the issuer key's id is empty or too long"));
+            return Err(unreadable("the issuer key id is empty or too long"));
         }
         let (payload, signature) = (base64(payload)?, base64(signature)?);
         Ok(Envelope { key: (*key).into(), text: text.into(), name, signature, payload })
@@ -56,28 +56,28 @@ impl Envelope {
     /// Verifies the signature with `key`.
     ///
     /// # Errors
-    /// When the signature does not match, or the key is not Ed25519.
+    /// Returns an error if the signature does not match, or the key is not Ed25519.
     pub fn verify(&self, key: &PublicKey) -> Result<(), LicenseError> {
         match key.algorithm {
             Algorithm::Ed25519 if key.verifies(&signed_bytes(self.name, &self.payload), &self.signature) => Ok(()),
             Algorithm::Ed25519 => Err(LicenseError::BadSignature { key: self.key.clone() }),
             Algorithm::Rsa2048 => {
-                Err(unreadable(format!("key {} is RSA, and this format takes Ed25519 only", self.key)))
+                Err(unreadable(format!("key {} is an RSA key, but this format requires Ed25519", self.key)))
             }
         }
     }
 
-    /// The license's content hash.
+    /// Returns the license's content hash.
     pub(super) fn id(&self) -> LicenseId {
         sha256(&[&signed_bytes(self.name, &self.payload)])
     }
 
-    /// The claims that were signed.
+    /// Returns the claims that were signed.
     pub(super) fn claims(&self) -> Result<Map<String, Value>, LicenseError> {
         match strict::parse(&self.payload) {
             Ok(Value::Object(map)) => Ok(map),
-            Ok(_) => Err(unreadable("the payload is JSON, but not an object")),
-            Err(error) => Err(unreadable(format!("the payload is not the JSON of a license: {error}"))),
+            Ok(_) => Err(unreadable("the payload is not a JSON object")),
+            Err(error) => Err(unreadable(format!("invalid JSON in the payload: {error}"))),
         }
     }
 }
@@ -85,7 +85,7 @@ impl Envelope {
 /// Characters of a signature in base64url.
 const SIGNATURE_CHARS: usize = 86;
 
-/// The license key in a text that may have wrapped it, or have more before and after it.
+/// Extracts the license key from a text that may wrap or surround it.
 pub(super) fn restore(name: &str, text: &str) -> Option<String> {
     let (text, begin) = (squeezed(text), begin(name));
     let keys = text.match_indices(&begin).filter_map(|(at, _)| {
@@ -96,7 +96,7 @@ pub(super) fn restore(name: &str, text: &str) -> Option<String> {
     the_only(keys).map(str::to_owned)
 }
 
-/// What a license key of the format `name` begins with.
+/// Returns the prefix of a license key of the format `name`.
 pub(super) fn begin(name: &str) -> String {
     format!("{name}.ed25519:")
 }
@@ -111,13 +111,13 @@ pub(super) fn sign(name: &'static str, key: &SigningKey, payload: &str) -> Resul
     Ok(format!("{name}.{id}.{}.{}\n", URL_SAFE_NO_PAD.encode(payload), URL_SAFE_NO_PAD.encode(signature)))
 }
 
-/// The bytes that are signed.
+/// Returns the bytes that are signed.
 fn signed_bytes(name: &str, payload: &[u8]) -> Vec<u8> {
     [b"quartermaster license of format ", name.as_bytes(), b"\n", payload].concat()
 }
 
 fn base64(text: &str) -> Result<Vec<u8>, LicenseError> {
-    URL_SAFE_NO_PAD.decode(text).map_err(|error| unreadable(format!("not in canonical base64url: {error}")))
+    URL_SAFE_NO_PAD.decode(text).map_err(|error| unreadable(format!("invalid base64url: {error}")))
 }
 
 fn unreadable(why: impl Into<String>) -> LicenseError {

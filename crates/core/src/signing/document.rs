@@ -1,5 +1,4 @@
-//! A license document of any format: its format, its signer and its license. Each format has one match arm here; its
-//! logic is in its own file.
+//! A license document of any format. This module only dispatches; the logic of each format is in its own file.
 
 use super::compact::Envelope;
 use super::keys::PublicKey;
@@ -35,7 +34,7 @@ pub enum Signer {
 }
 
 impl Signer {
-    /// The key's id, or the name of its algorithm when the document names no key.
+    /// Returns the key's id, or the name of its algorithm when the document names no key.
     #[must_use]
     pub fn id(&self) -> Name {
         match self {
@@ -50,10 +49,10 @@ impl Document {
     /// Parses a document. Its first characters determine the format.
     ///
     /// # Errors
-    /// When it is too large, of no known format, or not valid in its format.
+    /// Returns an error if the input is too large, of no known format, or not valid in its format.
     pub fn parse(text: &str) -> Result<Document, LicenseError> {
         if text.len() > MAX_DOCUMENT_BYTES {
-            let why = format!("{} bytes, at most {MAX_DOCUMENT_BYTES}", text.len());
+            let why = format!("too large: {} bytes (maximum {MAX_DOCUMENT_BYTES})", text.len());
             return Err(LicenseError::Unreadable(why));
         }
         let start = text.trim_start();
@@ -75,10 +74,9 @@ impl Document {
         if start.starts_with('{') {
             return elastic::parse_one(text).map(|envelope| Document::Elastic(Box::new(envelope)));
         }
-        Err(LicenseError::Unreadable("it begins like no license format that is known here".to_owned()))
+        Err(LicenseError::Unreadable("unknown license format".to_owned()))
     }
 
-    /// Its format.
     #[must_use]
     pub const fn format(&self) -> Format {
         match self {
@@ -91,7 +89,7 @@ impl Document {
         }
     }
 
-    /// The key that it names as its signer.
+    /// Returns the key that it names as its signer.
     #[must_use]
     pub fn signer(&self) -> Signer {
         match self {
@@ -106,7 +104,7 @@ impl Document {
     /// Verifies the document's signature with `key`.
     ///
     /// # Errors
-    /// When the signature does not match, or the format does not allow the key's algorithm.
+    /// Returns an error if the signature does not match, or the format does not allow the key's algorithm.
     pub fn verify(&self, key: &PublicKey) -> Result<(), LicenseError> {
         match self {
             Document::Native(envelope) => envelope.verify(key),
@@ -117,10 +115,10 @@ impl Document {
         }
     }
 
-    /// The license that the signed claims describe. Trust it only after `verify` succeeded with `key`.
+    /// Returns the license that the signed claims describe. Trust it only after `verify` succeeded with `key`.
     ///
     /// # Errors
-    /// When the claims do not make a valid license.
+    /// Returns an error if the claims do not make a valid license.
     pub fn license(&self, key: &Name) -> Result<License, LicenseError> {
         match self {
             Document::Native(envelope) => envelope.license(key),
@@ -132,10 +130,10 @@ impl Document {
         }
     }
 
-    /// The trusted key that signed it.
+    /// Returns the trusted key that signed it.
     ///
     /// # Errors
-    /// When there is none, or it is no longer trusted.
+    /// Returns an error if there is none, or it is no longer trusted.
     pub fn signer_among<'k>(&self, trusted: &'k Map<Name, TrustedKey>) -> Result<&'k TrustedKey, LicenseError> {
         let signer = self.signer();
         let found = match &signer {
@@ -155,7 +153,7 @@ impl Document {
     /// Verifies the signature with the `trusted` keys, then returns the license.
     ///
     /// # Errors
-    /// When no trusted key signed it, or its claims do not make a valid license.
+    /// Returns an error if no trusted key signed it, or its claims do not make a valid license.
     pub fn read(&self, trusted: &Map<Name, TrustedKey>) -> Result<License, LicenseError> {
         let key = self.signer_among(trusted)?;
         self.license(&key.id)

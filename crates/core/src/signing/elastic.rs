@@ -24,19 +24,18 @@ use crate::domain::license::{Format, License};
 use crate::domain::name::{Name, sha256};
 use crate::domain::time::Moment;
 
-/// The oldest version whose signature is checked: version 1 signs fields that no license has any more.
+/// The oldest supported version. Version 1 signs fields that licenses no longer have.
 const OLDEST_VERSION: u32 = 2;
 /// From this version on, the fingerprint identifies the key.
 const FINGERPRINT_VERSION: u32 = 4;
 /// Length of the random magic, in bytes.
 const MAGIC_BYTES: usize = 13;
-/// Most licenses in one upload: the product's own files hold one or two.
+/// Maximum number of licenses in one upload: the product's own files hold one or two.
 const MAX_LICENSES: usize = 100;
 
 /// A parsed license whose signature is not verified yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Envelope {
-    /// Its fields.
     pub spec: Spec,
     fingerprint: Vec<u8>,
     signature: Vec<u8>,
@@ -46,43 +45,43 @@ pub struct Envelope {
 /// Parses a document with exactly one license.
 ///
 /// # Errors
-/// When it has no license or several, or is not valid.
+/// Returns an error if the input has no license or several, or is not valid.
 pub fn parse_one(text: &str) -> Result<Envelope, LicenseError> {
     let mut all = parse_all(text)?;
     match (all.len(), all.pop()) {
         (1, Some(one)) => Ok(one),
-        (0, _) => Err(unreadable("it has no `license`, and begins like no other format that is known here")),
-        (count, _) => Err(unreadable(format!("it holds {count} licenses; give one at a time"))),
+        (0, _) => Err(unreadable("unknown license format: the JSON has no `license` field")),
+        (count, _) => Err(unreadable(format!("found {count} licenses; provide one at a time"))),
     }
 }
 
 /// Parses the licenses of a document, in order: `{"license": …}` or `{"licenses": […]}`. Empty when it has neither.
 ///
 /// # Errors
-/// When it is not such JSON, or a license in it is not valid. The messages follow the product's.
+/// Returns an error if the input is not such JSON, or a license in it is not valid. The messages follow the product's.
 pub fn parse_all(text: &str) -> Result<Vec<Envelope>, LicenseError> {
-    let parse = |text: &str| strict::parse(text.as_bytes()).map_err(|error| unreadable(format!("not JSON: {error}")));
+    let parse = |text: &str| strict::parse(text.as_bytes()).map_err(|error| unreadable(format!("invalid JSON: {error}")));
     let mut value = parse(text)?;
-    // the example in the product's documentation sends the document as a string
+    // The example in the product's documentation sends the document as a JSON string.
     if let Value::String(document) = &value {
         value = parse(document)?;
     }
     let mut top = match value {
         Value::Object(top) => top,
-        other => return Err(unreadable(format!("expected an object, and this is {}", kind(&other)))),
+        other => return Err(unreadable(format!("expected an object, found {}", kind(&other)))),
     };
     if top.is_empty() {
-        return Err(unreadable("expected a field, and the object is empty"));
+        return Err(unreadable("expected a field, found an empty object"));
     }
     match (top.remove("licenses"), top.remove("license")) {
-        (Some(_), Some(_)) => Err(unreadable("both `license` and `licenses` are given; send one of them")),
+        (Some(_), Some(_)) => Err(unreadable("specify either `license` or `licenses`, not both")),
         (Some(Value::Array(items)), None) if items.len() <= MAX_LICENSES => {
             items.into_iter().map(parse_license).collect()
         }
         (Some(Value::Array(items)), None) => {
-            Err(unreadable(format!("{} licenses, at most {MAX_LICENSES}", items.len())))
+            Err(unreadable(format!("too many licenses: {} (maximum {MAX_LICENSES})", items.len())))
         }
-        (Some(other), None) => Err(unreadable(format!("licenses is a list, and this is {}", kind(&other)))),
+        (Some(other), None) => Err(unreadable(format!("expected `licenses` to be a list, found {}", kind(&other)))),
         (None, Some(license)) => parse_license(license).map(|envelope| vec![envelope]),
         (None, None) => Ok(Vec::new()),
     }
@@ -91,7 +90,7 @@ pub fn parse_all(text: &str) -> Result<Vec<Envelope>, LicenseError> {
 fn parse_license(value: Value) -> Result<Envelope, LicenseError> {
     match value {
         Value::Object(map) => Envelope::parse(map),
-        other => Err(unreadable(format!("a license is an object, and this is {}", kind(&other)))),
+        other => Err(unreadable(format!("expected a license object, found {}", kind(&other)))),
     }
 }
 
@@ -114,7 +113,7 @@ impl Envelope {
         }
         let layout = match version {
             0 => return Err(malformed(&uid)),
-            // a license that the product generated itself: encrypted without authentication, and not signed
+            // The product generated this license itself. It is encrypted without authentication, and not signed.
             i32::MIN..0 => None,
             1.. => Some(parts(rest).ok_or_else(|| malformed(&uid))?),
         };
@@ -123,7 +122,7 @@ impl Envelope {
         Ok(Envelope { spec: Spec::parse(map, version)?, fingerprint, signature, encoded })
     }
 
-    /// The key that it names as its signer.
+    /// Returns the key that it names as its signer.
     pub(super) fn signer(&self) -> Signer {
         if self.spec.version < FINGERPRINT_VERSION {
             return Signer::Any(Algorithm::Rsa2048);
@@ -134,7 +133,7 @@ impl Envelope {
     /// Verifies the signature over the canonical form of the fields with `key`.
     pub(super) fn verify(&self, key: &PublicKey) -> Result<(), LicenseError> {
         if key.algorithm != Algorithm::Rsa2048 {
-            return Err(unreadable(format!("key {} is not RSA, and this format takes RSA only", key.id())));
+            return Err(unreadable(format!("key {} is not an RSA key, which this format requires", key.id())));
         }
         let named = self.spec.version < FINGERPRINT_VERSION || self.fingerprint == sha256(&[&key.bytes]);
         let known = self.spec.version >= OLDEST_VERSION && named;
@@ -144,7 +143,7 @@ impl Envelope {
         Err(LicenseError::BadSignature { key: key.id() })
     }
 
-    /// The license that the fields describe. Its text has only the known fields, in the product's order.
+    /// Returns the license that the fields describe. Its text has only the known fields, in the product's order.
     pub(super) fn license(&self, key: &Name) -> Result<License, LicenseError> {
         let spec = &self.spec;
         Ok(License {
@@ -166,7 +165,7 @@ impl Envelope {
     }
 }
 
-/// The fingerprint and the signature in the bytes after the version; `None` if any bytes are left over.
+/// Returns the fingerprint and the signature in the bytes after the version, or `None` if any bytes are left over.
 fn parts(rest: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
     let (_magic, rest) = part(rest)?;
     let (fingerprint, rest) = part(rest)?;
@@ -192,7 +191,7 @@ pub(super) fn sign(key: &SigningKey, file: ClaimsFile, now: Moment) -> Result<St
         _older => STANDARD.encode(&public).into_bytes(),
     };
     let mut magic = [0; MAGIC_BYTES];
-    SystemRandom::new().fill(&mut magic).map_err(|_unspecified| KeyError::Failed("used: no randomness"))?;
+    SystemRandom::new().fill(&mut magic).map_err(|_unspecified| KeyError::Failed("used because no randomness is available"))?;
     let signature = key.sign(spec.canonical().as_bytes())?;
     let mut bytes = spec.version.to_be_bytes().to_vec();
     for part in [&magic[..], &fingerprint, &signature] {
@@ -213,7 +212,7 @@ fn unreadable(why: impl Into<String>) -> LicenseError {
 pub(super) const fn kind(value: &Value) -> &'static str {
     match value {
         Value::Null => "null",
-        Value::Bool(_) => "true or false",
+        Value::Bool(_) => "a boolean",
         Value::Number(_) => "a number",
         Value::String(_) => "a string",
         Value::Array(_) => "a list",

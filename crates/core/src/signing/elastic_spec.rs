@@ -48,15 +48,15 @@ pub struct Spec {
     pub uid: String,
     /// Its type, as written.
     pub kind: String,
-    /// When it was issued.
+    /// The issue time.
     pub issue_ms: i64,
-    /// When it ends; `None`: never.
+    /// When it ends. `None` means never.
     pub expiry_ms: Option<i64>,
     /// When it begins; -1: when it was issued.
     pub start_ms: i64,
-    /// Most nodes.
+    /// Maximum number of nodes.
     pub max_nodes: Option<i64>,
-    /// Most resource units; only for the type `enterprise`.
+    /// Maximum number of resource units; only for the type `enterprise`.
     pub max_resource_units: Option<i64>,
     /// The licensee.
     pub issued_to: String,
@@ -94,15 +94,16 @@ impl Spec {
                 .as_u64()
                 .and_then(|version| u32::try_from(version).ok())
                 .filter(|version| (2..=LATEST_VERSION).contains(version))
-                .ok_or_else(|| bad("version", format!("2 to {LATEST_VERSION} are signed, and this is {value}")))?,
+                .ok_or_else(|| bad("version", format!("expected a version from 2 to {LATEST_VERSION}, found {value}")))?,
         };
         if let Some(field) = map.keys().find(|field| !CLAIMS.contains(&field.as_str())) {
-            return Err(bad(field, format!("not known; this format has version, {}", CLAIMS.join(", "))));
+            return Err(bad(field, format!("unknown claim; expected one of version, {}", CLAIMS.join(", "))));
         }
-        // The product ignores these in a document. An issuer must learn that they would not be signed.
+        // The product ignores lists and objects in a document, but an issuer needs to know that they would not be
+        // signed.
         for (field, value) in &map {
             if value.is_array() || value.is_object() {
-                return Err(bad(field, format!("a single value is needed, and this is {}", kind(value))));
+                return Err(bad(field, format!("expected a single value, found {}", kind(value))));
             }
         }
         for date in ["issue_date", "start_date", "expiry_date"] {
@@ -113,7 +114,7 @@ impl Spec {
             if let Some(ms) = read(&format!("{date}_in_millis"))?
                 && read(date)?.is_some_and(|other| other != ms)
             {
-                return Err(bad(date, format!("it differs from {date}_in_millis; give one of them")));
+                return Err(bad(date, format!("conflicts with {date}_in_millis; specify only one of them")));
             }
         }
         map.entry("uid").or_insert_with(|| Value::String(uuid::Uuid::new_v4().to_string()));
@@ -122,12 +123,12 @@ impl Spec {
         }
         let starts = ["start_date", "start_date_in_millis"].iter().any(|field| map.contains_key(*field));
         if starts && version < START_DATE_VERSION {
-            return Err(bad("start_date_in_millis", format!("version {version} does not sign it")));
+            return Err(bad("start_date_in_millis", format!("version {version} does not support a start date")));
         }
         Spec::parse(map, version)
     }
 
-    /// The checks that the product makes before it verifies the signature, with its messages.
+    /// Returns the checks that the product makes before it verifies the signature, with its messages.
     fn check(&self) -> Result<(), LicenseError> {
         for (field, name, text) in
             [("issuer", "issuer", &self.issuer), ("issued_to", "issuedTo", &self.issued_to), ("uid", "uid", &self.uid)]
@@ -187,7 +188,8 @@ impl Spec {
         self.kind.eq_ignore_ascii_case(kind)
     }
 
-    /// The exact text that is signed: compact, in the product's order, without fields that the version does not have.
+    /// Returns the exact text that is signed: compact, in the product's order, without fields that the version does
+    /// not have.
     #[must_use]
     pub fn canonical(&self) -> String {
         let members = self.members();
@@ -199,7 +201,7 @@ impl Spec {
         json_object(signed)
     }
 
-    /// The document as the product's own tool writes it.
+    /// Returns the document as the product's own tool writes it.
     pub(super) fn document(&self, signature: &str) -> String {
         let mut members = self.members();
         members.retain(|(name, _)| *name != "max_resource_units" || self.version >= ENTERPRISE_VERSION);
@@ -225,19 +227,19 @@ impl Spec {
         members
     }
 
-    /// When it was issued.
+    /// Returns the issue time.
     #[must_use]
     pub fn created(&self) -> Moment {
         moment(self.issue_ms)
     }
 
-    /// When it begins: not before it was issued.
+    /// Returns when it begins: not before it was issued.
     #[must_use]
     pub fn starts(&self) -> Moment {
         moment(self.issue_ms.max(self.start_ms))
     }
 
-    /// When it ends.
+    /// Returns the end time.
     #[must_use]
     pub fn expires(&self) -> Moment {
         self.expiry_ms.map_or(NEVER, moment)
@@ -256,7 +258,7 @@ impl Spec {
 }
 
 fn positive(field: &str, number: i64) -> Result<(), LicenseError> {
-    if number >= 0 { Ok(()) } else { Err(bad(field, format!("{field} is not below 0, and this is {number}"))) }
+    if number >= 0 { Ok(()) } else { Err(bad(field, format!("{field} must not be negative, found {number}"))) }
 }
 
 fn json_object<'a>(members: impl Iterator<Item = &'a (&'static str, String)>) -> String {
@@ -264,7 +266,7 @@ fn json_object<'a>(members: impl Iterator<Item = &'a (&'static str, String)>) ->
     format!("{{{}}}", members.join(","))
 }
 
-/// A JSON string as the product writes it: `/`, `<`, `>`, `&` and what is not ASCII are not escaped.
+/// Returns a JSON string as the product writes it: `/`, `<`, `>`, `&` and what is not ASCII are not escaped.
 fn json_string(text: &str) -> String {
     use std::fmt::Write as _;
     let mut out = String::with_capacity(text.len() + 2);
@@ -315,12 +317,12 @@ impl Fields {
             other => other.as_i64(),
         };
         let wrong =
-            || bad(field, format!("failed to parse field [{field}]: a whole number is needed, not {}", kind(value)));
+            || bad(field, format!("failed to parse field [{field}]: expected an integer, found {}", kind(value)));
         number.map(Some).ok_or_else(wrong)
     }
 
-    /// A date: in milliseconds, as a date-time, or as a day. A day means its first millisecond, or with `end_of_day`
-    /// its last.
+    /// Returns a date: in milliseconds, as a date-time, or as a day. A day means its first millisecond, or with
+    /// `end_of_day` its last.
     fn date(&self, field: &str, name: &str, end_of_day: bool) -> Result<Option<i64>, LicenseError> {
         if let Some(ms) = self.number(&format!("{field}_in_millis"))? {
             return Ok(Some(ms));

@@ -1,4 +1,4 @@
-//! Immuta's license keys: seats for people, features and notices. The claims have the product's own names.
+//! Immuta's license keys, which grant account seats, features and notices. The claims use the product's own names.
 
 use serde_json::{Map, Value, json};
 
@@ -15,7 +15,7 @@ use crate::domain::time::{Moment, NEVER};
 /// The format's name. Every license key begins with it.
 pub(super) const NAME: &str = "immuta";
 
-/// The license that the signed claims describe.
+/// Returns the license that the signed claims describe.
 pub(super) fn license(envelope: &Envelope, key: &Name) -> Result<License, LicenseError> {
     let claims = Claims::parse(envelope.claims()?)?;
     Ok(License {
@@ -79,7 +79,7 @@ impl Claims {
         Ok(Claims { uuid, created, expires, grant })
     }
 
-    /// The bytes that are signed.
+    /// Returns the bytes that are signed.
     fn payload(&self) -> String {
         let grant = &self.grant;
         let mut payload = json!({

@@ -1,5 +1,5 @@
-//! A JSON parser for license documents. It refuses duplicate keys in an object, because two parsers could otherwise see
-//! two licenses in one signed text.
+//! A strict JSON parser for license documents. It rejects duplicate keys, because two parsers could otherwise read
+//! different licenses from one signed text.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ use serde_json::{Map, Number, Value};
 /// Parses `bytes` as exactly one JSON value.
 ///
 /// # Errors
-/// When it is not JSON, or an object in it has a duplicate key.
+/// Returns an error if the input is not JSON, or an object in it has a duplicate key.
 pub fn parse(bytes: &[u8]) -> Result<Value, serde_json::Error> {
     let named = |error| text::decode(bytes).err().map_or(error, serde_json::Error::custom);
     serde_json::from_slice::<Strict>(bytes).map(|strict| strict.0).map_err(named)
@@ -47,7 +47,7 @@ impl<'de> Visitor<'de> for StrictVisitor {
     }
 
     fn visit_f64<E: Error>(self, value: f64) -> Result<Value, E> {
-        Number::from_f64(value).map(Value::Number).ok_or_else(|| E::custom("a number out of range"))
+        Number::from_f64(value).map(Value::Number).ok_or_else(|| E::custom("number out of range"))
     }
 
     fn visit_str<E: Error>(self, value: &str) -> Result<Value, E> {
@@ -70,7 +70,7 @@ impl<'de> Visitor<'de> for StrictVisitor {
         let mut map = Map::new();
         while let Some(key) = entries.next_key::<String>()? {
             if map.contains_key(&key) {
-                return Err(A::Error::custom(format!("key `{key}` stands twice in one object")));
+                return Err(A::Error::custom(format!("duplicate key `{key}`")));
             }
             let Strict(value) = entries.next_value()?;
             map.insert(key, value);

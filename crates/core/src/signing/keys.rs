@@ -18,7 +18,7 @@ use crate::domain::license::issuer_key::{Algorithm, TrustedKey};
 use crate::domain::name::{Name, hex, sha256};
 use crate::domain::time::Moment;
 
-/// Largest key text that is read, in bytes: an RSA-2048 private key in PEM takes 1.7 KiB.
+/// Maximum size of a key file, in bytes: an RSA-2048 private key in PEM takes 1.7 KiB.
 pub const MAX_KEY_BYTES: usize = 16 << 10;
 
 /// The modulus of the accepted RSA keys, in bytes.
@@ -30,7 +30,7 @@ const ED25519_SPKI: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 
 /// How many hex digits of its hash identify a key.
 const KEY_ID_HEX: usize = 16;
 
-/// What is wrong with a key.
+/// An error in reading or using a key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
     /// It is not an Ed25519 or RSA-2048 key in a supported encoding.
@@ -41,7 +41,7 @@ pub enum KeyError {
     Failed(&'static str),
 }
 
-/// The id of the key whose public bytes have this hash.
+/// Returns the id of the key whose public bytes have this hash.
 #[must_use]
 pub fn key_id(algorithm: Algorithm, hash: &[u8]) -> Name {
     let kind = match algorithm {
@@ -70,7 +70,7 @@ impl SigningKey {
     /// Generates a key.
     ///
     /// # Errors
-    /// When the library has no randomness.
+    /// Returns an error if the library has no randomness.
     pub fn generate(algorithm: Algorithm) -> Result<SigningKey, KeyError> {
         let failed = |_| KeyError::Failed("generated");
         Ok(match algorithm {
@@ -84,7 +84,7 @@ impl SigningKey {
     /// Reads a private key in PKCS#8 PEM.
     ///
     /// # Errors
-    /// When it is not one, or neither Ed25519 nor RSA-2048.
+    /// Returns an error if the input is not one, or neither Ed25519 nor RSA-2048.
     pub fn from_pem(text: &str) -> Result<SigningKey, KeyError> {
         let der = match pem::decode(text) {
             Some(("PRIVATE KEY", der)) => der,
@@ -93,7 +93,7 @@ impl SigningKey {
             }
             Some((label, _)) => {
                 let why =
-                    format!("PEM block `{label}` is no PKCS#8 private key; convert it: openssl pkcs8 -topk8 -nocrypt");
+                    format!("PEM block `{label}` is not a PKCS#8 private key; convert it with: openssl pkcs8 -topk8 -nocrypt");
                 return Err(KeyError::Unreadable(why));
             }
             None => return Err(unreadable("not a private key in PKCS#8 PEM")),
@@ -108,10 +108,10 @@ impl SigningKey {
         }
     }
 
-    /// The key in PKCS#8 PEM: a secret.
+    /// Returns the key in PKCS#8 PEM: a secret.
     ///
     /// # Errors
-    /// When the library refuses to encode it.
+    /// Returns an error if the library refuses to encode it.
     pub fn to_pem(&self) -> Result<String, KeyError> {
         let der: Result<Pkcs8V1Der<'_>, _> = match self {
             SigningKey::Ed25519(pair) => pair.as_der(),
@@ -120,10 +120,10 @@ impl SigningKey {
         Ok(pem::encode("PRIVATE KEY", der.map_err(|_unspecified| KeyError::Failed("encoded"))?.as_ref()))
     }
 
-    /// Its public key.
+    /// Returns its public key.
     ///
     /// # Errors
-    /// When the library refuses to encode it.
+    /// Returns an error if the library refuses to encode it.
     pub fn public(&self) -> Result<PublicKey, KeyError> {
         Ok(match self {
             SigningKey::Ed25519(pair) => {
@@ -140,7 +140,7 @@ impl SigningKey {
     /// Signs `message`.
     ///
     /// # Errors
-    /// When the library refuses.
+    /// Returns an error if the library refuses.
     pub fn sign(&self, message: &[u8]) -> Result<Vec<u8>, KeyError> {
         match self {
             SigningKey::Ed25519(pair) => Ok(pair.sign(message).as_ref().to_vec()),
@@ -157,14 +157,13 @@ impl SigningKey {
 /// An issuer's public key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PublicKey {
-    /// Its signature algorithm.
     pub algorithm: Algorithm,
     /// Its bytes, encoded as in [`TrustedKey::public`].
     pub bytes: Vec<u8>,
 }
 
 impl PublicKey {
-    /// The key of a trusted entry.
+    /// Returns the key of a trusted entry.
     #[must_use]
     pub fn from_trusted(key: &TrustedKey) -> PublicKey {
         PublicKey { algorithm: key.algorithm, bytes: key.public.clone() }
@@ -173,22 +172,22 @@ impl PublicKey {
     /// Reads a public key: SubjectPublicKeyInfo as PEM or as bare base64, or the bare base64 of 32 Ed25519 bytes.
     ///
     /// # Errors
-    /// When it is none of these, neither Ed25519 nor RSA-2048, or a private key.
+    /// Returns an error if the input is none of these, neither Ed25519 nor RSA-2048, or a private key.
     pub fn parse(text: &str) -> Result<PublicKey, KeyError> {
         if text.len() > MAX_KEY_BYTES {
-            return Err(unreadable("too long for a public key"));
+            return Err(unreadable("the input is too long to be a public key"));
         }
         let der = match pem::decode(text) {
             Some(("PUBLIC KEY", der)) => der,
             Some((label, _)) if label.contains("PRIVATE") => {
-                return Err(unreadable("that is a private key: keep it offline, and give the public key"));
+                return Err(unreadable("this is a private key; keep it offline and provide the public key instead"));
             }
             Some((label, _)) => {
                 return Err(KeyError::Unreadable(format!("PEM block `{label}` is not a public key (`PUBLIC KEY`)")));
             }
             None => STANDARD
                 .decode(text.trim())
-                .map_err(|_unspecified| unreadable("neither PEM nor base64 of a public key"))?,
+                .map_err(|_unspecified| unreadable("not a public key in PEM or base64"))?,
         };
         if let Some(key) = der.strip_prefix(&ED25519_SPKI).filter(|key| key.len() == 32) {
             return Ok(PublicKey { algorithm: Algorithm::Ed25519, bytes: key.to_vec() });
@@ -199,13 +198,13 @@ impl PublicKey {
         rsa(der)
     }
 
-    /// Its id: the algorithm, and the beginning of the hash of its bytes.
+    /// Returns its id: the algorithm, and the beginning of the hash of its bytes.
     #[must_use]
     pub fn id(&self) -> Name {
         key_id(self.algorithm, &sha256(&[&self.bytes]))
     }
 
-    /// The key as SubjectPublicKeyInfo in PEM.
+    /// Returns the key as SubjectPublicKeyInfo in PEM.
     #[must_use]
     pub fn to_pem(&self) -> String {
         match self.algorithm {
@@ -214,7 +213,7 @@ impl PublicKey {
         }
     }
 
-    /// Whether `signature` is this key's signature of `message`.
+    /// Returns true if `signature` is this key's signature of `message`.
     #[must_use]
     pub fn verifies(&self, message: &[u8], signature: &[u8]) -> bool {
         match self.algorithm {
@@ -225,7 +224,7 @@ impl PublicKey {
         }
     }
 
-    /// The entry that makes a cluster trust the key; `decide` sets the time.
+    /// Returns the entry that makes a cluster trust the key; `decide` sets the time.
     #[must_use]
     pub fn trusted(&self, label: Name) -> TrustedKey {
         TrustedKey {
@@ -255,7 +254,7 @@ fn rsa(der: Vec<u8>) -> Result<PublicKey, KeyError> {
 }
 
 fn wrong_size(modulus_bytes: usize) -> KeyError {
-    KeyError::Unreadable(format!("an RSA key of {} bits; Elasticsearch's layout takes 2048", modulus_bytes * 8))
+    KeyError::Unreadable(format!("the RSA key has {} bits, but the Elasticsearch format requires 2048", modulus_bytes * 8))
 }
 
 fn unreadable(why: &str) -> KeyError {

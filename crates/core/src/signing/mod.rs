@@ -1,4 +1,4 @@
-//! License documents: read and verified on a node, signed offline by the operator's own issuer.
+//! License documents, which the issuer signs offline and nodes parse and verify.
 //!
 //! The claims of a document are used only after the signature over exactly those bytes was verified with a key that the
 //! operator trusts. The signature algorithm comes from the trusted key, never from the document.
@@ -32,30 +32,30 @@ use crate::domain::license::{Format, License};
 use crate::domain::name::{Map, Name};
 use crate::domain::time::Moment;
 
-/// Largest license document that is read, in bytes: what Splunk's own upload form takes (32 reads of 8 KiB).
+/// Maximum size of a license document. It matches the limit of Splunk's upload form (32 reads of 8 KiB).
 pub const MAX_DOCUMENT_BYTES: usize = 256 << 10;
 
-/// Why a license document is refused. Add new variants only at the end.
+/// The reason why a license document is rejected. New variants go at the end.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LicenseError {
     /// It is too large, of no known format, or not valid in its format.
-    #[error("the document cannot be read: {0}")]
+    #[error("cannot read the license: {0}")]
     Unreadable(String),
-    /// Its key is not trusted.
-    #[error("signed by a key that is not trusted here: {key}")]
+    /// The signing key is not trusted.
+    #[error("the license is signed by an untrusted key: {key}")]
     UnknownKey {
         /// The key's id.
         key: Name,
     },
-    /// Its key is no longer trusted.
-    #[error("signed by a key that is no longer trusted: {key}")]
+    /// The signing key is no longer trusted.
+    #[error("the license is signed by a key that is no longer trusted: {key}")]
     DistrustedKey {
         /// The key's id.
         key: Name,
     },
     /// The signature does not match the signed bytes.
     #[error(
-        "the signature is not valid for key {key}: the document was changed or re-formatted, or another key signed it"
+        "invalid signature for key {key}: the license was modified or reformatted, or signed by another key"
     )]
     BadSignature {
         /// The key's id.
@@ -66,22 +66,21 @@ pub enum LicenseError {
     BadClaims {
         /// The claim's name.
         field: String,
-        /// What is wrong with it.
         why: String,
     },
-    /// A vendor has signed it itself.
-    #[error("this is a vendor's own license for {}, and only that product can verify it", vendor::product(*.0))]
+    /// The document was signed by the product's vendor.
+    #[error("this license was issued by the vendor of {}, and only that product can verify it", vendor::product(*.0))]
     Vendor(Format),
     /// It is bound to other sites.
-    #[error("the license is for another site; this one is {site}")]
+    #[error("the license is for another site; this site is {site}")]
     OtherSite {
-        /// The site of the node that was asked.
+        /// The site of the node that received the license.
         site: String,
     },
 }
 
 impl LicenseError {
-    /// The error code in the API's responses.
+    /// Returns the error code in the API's responses.
     #[must_use]
     pub const fn code(&self) -> &'static str {
         match self {
@@ -95,36 +94,36 @@ impl LicenseError {
         }
     }
 
-    /// What the user can do about it.
+    /// Returns advice on how to fix the error.
     #[must_use]
     pub const fn hint(&self) -> &'static str {
         match self {
-            LicenseError::Unreadable(_) => "give the file exactly as `quartermaster license sign` wrote it",
+            LicenseError::Unreadable(_) => "provide the file exactly as `quartermaster license sign` wrote it",
             LicenseError::UnknownKey { .. } => "trust the issuer's public key first: quartermaster key trust FILE",
-            LicenseError::DistrustedKey { .. } => "have the license signed again with a key that is trusted",
-            LicenseError::BadSignature { .. } => "ask its issuer for the file again, and copy it unchanged",
-            LicenseError::BadClaims { .. } => "ask its issuer to correct the claim and to sign again",
-            LicenseError::OtherSite { .. } => "send its issuer what `quartermaster cluster site` prints",
+            LicenseError::DistrustedKey { .. } => "ask the issuer to sign the license again with a trusted key",
+            LicenseError::BadSignature { .. } => "ask the issuer for the file again, and copy it without changes",
+            LicenseError::BadClaims { .. } => "ask the issuer to correct the claim and sign the license again",
+            LicenseError::OtherSite { .. } => "send the issuer the output of `quartermaster cluster site`",
             LicenseError::Vendor(Format::Redis) => {
-                "leave it on its server, and watch that as a source (docs/sources.md); or state its terms in a license \
+                "keep it on its server and monitor that as a source (docs/sources.md), or restate its terms in a license \
                  of your own: quartermaster license sign --format redis"
             }
             LicenseError::Vendor(_) => {
-                "leave it on its server, and watch that as a source (docs/sources.md); or sign its terms with a key of \
+                "keep it on its server and monitor that as a source (docs/sources.md), or sign its terms with a key of \
                  your own: quartermaster license sign --format splunk|elastic --key KEY --claims FILE"
             }
         }
     }
 }
 
-/// Why signing failed.
+/// An error in signing a license.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SignError {
     /// This release knows the format but cannot sign it.
     #[error("format {0} cannot be signed by this release")]
     FormatNotBuilt(&'static str),
     /// The format requires another kind of key.
-    #[error("format {format} is signed with {expected} keys, and this one is {given}")]
+    #[error("format {format} requires an {expected} key, but this is an {given} key")]
     WrongKey {
         format: &'static str,
         /// The kind of key that it requires.
@@ -150,7 +149,7 @@ pub const FORMATS: [(&str, Format); 6] = [
     ("nuix", Format::Nuix),
 ];
 
-/// A format's name.
+/// Returns a format's name.
 #[must_use]
 pub const fn format_name(format: Format) -> &'static str {
     match format {
@@ -164,11 +163,12 @@ pub const fn format_name(format: Format) -> &'static str {
     }
 }
 
-/// Parses a license document of any supported format and verifies it with the `trusted` keys. A document that mail or an
-/// editor changed is restored first, if that gives a valid signature.
+/// Parses a license document of any supported format and verifies it with the `trusted` keys. A document that mail or
+/// an editor changed is restored first, if that gives a valid signature.
 ///
 /// # Errors
-/// When it is unreadable, not signed by a trusted key, or its claims do not make a valid license.
+/// Returns an error if the input is unreadable, not signed by a trusted key, or its claims do not make a valid
+/// license.
 pub fn read_license(text: &str, trusted: &Map<Name, TrustedKey>) -> Result<License, LicenseError> {
     let read = |text: &str| Document::parse(text)?.read(trusted);
     let mut problem = match read(text) {
@@ -185,7 +185,8 @@ pub fn read_license(text: &str, trusted: &Map<Name, TrustedKey>) -> Result<Licen
     Err(named(problem, text))
 }
 
-/// The problem of a text that no format can read, or no trusted key has signed, with what the text is instead.
+/// Replaces a generic error with a more specific one if the text is recognized as something else, such as a key or a
+/// vendor's license.
 fn named(problem: LicenseError, text: &str) -> LicenseError {
     let of_vendor = || VendorLicense::recognize(text).map(|license| LicenseError::Vendor(license.format));
     match problem {
@@ -198,7 +199,8 @@ fn named(problem: LicenseError, text: &str) -> LicenseError {
 /// Signs `claims` as a document of `format`. `now` is the issue date when the claims have none.
 ///
 /// # Errors
-/// When the format cannot be signed, the key is of the wrong kind, or the claims do not make a valid license.
+/// Returns an error if the format cannot be signed, the key is of the wrong kind, or the claims do not make a valid
+/// license.
 pub fn sign(format: Format, key: &SigningKey, claims: ClaimsFile, now: Moment) -> Result<String, SignError> {
     match format {
         Format::Native => native::sign(key, claims, now),
@@ -238,7 +240,7 @@ pub struct Verdict {
 }
 
 impl Verdict {
-    /// Whether a cluster that trusts the given keys would accept it.
+    /// Returns true if a cluster that trusts the given keys would accept it.
     #[must_use]
     pub fn is_valid(&self) -> bool {
         matches!(self.signature, Signature::Valid { .. }) && self.license.is_ok()
@@ -248,7 +250,7 @@ impl Verdict {
 /// Inspects a document offline, with the given keys.
 ///
 /// # Errors
-/// When it is not a document of a known format.
+/// Returns an error if the input is not a document of a known format.
 pub fn inspect(text: &str, keys: &Map<Name, TrustedKey>) -> Result<Verdict, LicenseError> {
     let is_signed = |document: &Document| document.signer_among(keys).is_ok();
     let document = match Document::parse(text) {
@@ -262,7 +264,7 @@ pub fn inspect(text: &str, keys: &Map<Name, TrustedKey>) -> Result<Verdict, Lice
     let (key, signature) = match document.signer_among(keys) {
         Ok(key) => (key.id.clone(), Signature::Valid { label: key.label.clone() }),
         Err(LicenseError::UnknownKey { key }) => {
-            // a document that names no key was tried with every key of its algorithm
+            // A document that names no key has been tried with every key of its algorithm.
             let tried = |kind| keys.values().any(|key| key.algorithm == kind);
             let wrong = matches!(document.signer(), Signer::Any(kind) if tried(kind));
             (key, if wrong { Signature::Invalid } else { Signature::NotChecked })

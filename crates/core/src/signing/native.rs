@@ -1,4 +1,4 @@
-//! Our own license format: armored text that survives mail and copying, with one signed payload.
+//! The native license format: armored text with one signed payload, which survives mail and copying.
 //!
 //! ```text
 //! -----BEGIN QUARTERMASTER LICENSE-----
@@ -30,7 +30,7 @@ use crate::domain::license::{Format, License, Meter, SeatGrant, Term};
 use crate::domain::name::{MAX_NAME_CHARS, Name, Set, sha256};
 use crate::domain::time::{Moment, NEVER};
 
-/// How every document of this format begins.
+/// The first line of every document of this format.
 pub(super) const BEGIN: &str = "-----BEGIN QUARTERMASTER LICENSE-----";
 const END: &str = "-----END QUARTERMASTER LICENSE-----";
 /// The words in the first and the last line.
@@ -39,16 +39,16 @@ pub(super) const END_MARK: &str = "END QUARTERMASTER LICENSE";
 /// Characters of a signature in base64.
 const SIGNATURE_CHARS: usize = 88;
 
-/// Largest volume of one license, in bytes a day: an exabyte, so that thousands of them still add up in 64 bits.
+/// Maximum volume of one license, in bytes a day: an exabyte, so that thousands of them still add up in 64 bits.
 pub(super) const MAX_QUOTA_BYTES: u64 = 1 << 60;
-/// Largest `max_violations`: more than there are days in the largest window means "never".
+/// Maximum `max_violations`: more than there are days in the largest window means "never".
 pub(super) const MAX_VIOLATIONS: u32 = 1_000;
-/// Largest `window_period`, in days: the journal's day totals are kept this long.
+/// Maximum `window_period`, in days: the journal's day totals are kept this long.
 const MAX_WINDOW_DAYS: u32 = 366;
 
-/// Most seat types in one license. Each is a term, and a license has at most 64.
+/// Maximum number of seat types in one license. Each is a term, and a license has at most 64.
 const MAX_SEAT_TYPES: usize = 60;
-/// Most seats, and most workers, of one type in one license.
+/// Maximum number of seats, and of workers, of one type in one license.
 const MAX_SEATS: u32 = 1_000_000_000;
 
 /// Claims that describe a volume, and mean nothing without `quota`.
@@ -87,7 +87,7 @@ impl Envelope {
     /// Parses a document strictly: no other text is allowed before, between or after its parts.
     ///
     /// # Errors
-    /// When it does not follow the format.
+    /// Returns an error if the input does not follow the format.
     pub fn parse(text: &str) -> Result<Envelope, LicenseError> {
         let trimmed = text.trim_end_matches(['\n', '\r', ' ', '\0']);
         let mut lines = trimmed.split('\n').map(|line| line.strip_suffix('\r').unwrap_or(line));
@@ -97,14 +97,14 @@ impl Envelope {
         let key = header(lines.next(), "Key: ")?;
         let signature = base64(header(lines.next(), "Signature: ")?)?;
         if lines.next() != Some("") {
-            return Err(unreadable("an empty line is missing after the signature"));
+            return Err(unreadable("expected an empty line after the signature"));
         }
         let body: Vec<&str> = lines.collect();
         let [armor @ .., END] = body.as_slice() else {
             return Err(unreadable(format!("the last line is not `{END}`")));
         };
         if key.chars().count() > MAX_NAME_CHARS {
-            return Err(unreadable("the key's id is too long"));
+            return Err(unreadable("the key id is too long"));
         }
         Ok(Envelope { key: key.into(), signature, payload: base64(&join_armor(armor)?)?, text: text.into() })
     }
@@ -112,32 +112,32 @@ impl Envelope {
     /// Verifies the signature over the payload with `key`.
     ///
     /// # Errors
-    /// When the signature does not match, or the key is not Ed25519.
+    /// Returns an error if the signature does not match, or the key is not Ed25519.
     pub fn verify(&self, key: &PublicKey) -> Result<(), LicenseError> {
         match key.algorithm {
             Algorithm::Ed25519 if key.verifies(&self.payload, &self.signature) => Ok(()),
             Algorithm::Ed25519 => Err(LicenseError::BadSignature { key: self.key.clone() }),
             Algorithm::Rsa2048 => {
-                Err(unreadable(format!("key {} is RSA, and this format takes Ed25519 only", self.key)))
+                Err(unreadable(format!("key {} is an RSA key, but this format requires Ed25519", self.key)))
             }
         }
     }
 
-    /// The signed claims and their signature.
+    /// Returns the signed claims and their signature.
     #[must_use]
     pub fn signed(&self) -> (&[u8], &[u8]) {
         (&self.payload, &self.signature)
     }
 
-    /// The license that the signed claims describe. Its text is the document as received.
+    /// Returns the license that the signed claims describe. Its text is the document as received.
     ///
     /// # Errors
-    /// When the claims do not make a valid license.
+    /// Returns an error if the claims do not make a valid license.
     pub fn license(&self, key: &Name) -> Result<License, LicenseError> {
         let claims = match strict::parse(&self.payload) {
             Ok(Value::Object(map)) => Claims::parse(map)?,
-            Ok(_) => return Err(unreadable("the payload is JSON, but not an object")),
-            Err(error) => return Err(unreadable(format!("the payload is not the JSON of a license: {error}"))),
+            Ok(_) => return Err(unreadable("the payload is not a JSON object")),
+            Err(error) => return Err(unreadable(format!("invalid JSON in the payload: {error}"))),
         };
         let features = claims.has_own_features().then(|| Term::Features(claims.features.clone()));
         let meter = claims.quota_bytes.map(|quota_bytes| {
@@ -173,7 +173,7 @@ impl Envelope {
     }
 }
 
-/// The document as it was written, from one whose lines or surroundings were changed.
+/// Reconstructs the original document from one whose line breaks or surroundings were changed.
 pub(super) fn restore(text: &str) -> Option<String> {
     let parts = unwrap::between(text, BEGIN_MARK, END_MARK)?;
     let (key, rest) = parts.strip_prefix("Key:")?.split_once("Signature:")?;
@@ -188,7 +188,7 @@ fn document(key: &str, signature: &str, armor: &str) -> String {
 /// Signs claims. A missing id and issue date are filled in.
 ///
 /// # Errors
-/// When the key is not Ed25519, or the claims do not make a valid license.
+/// Returns an error if the key is not Ed25519, or the claims do not make a valid license.
 pub(super) fn sign(key: &SigningKey, file: ClaimsFile, now: Moment) -> Result<String, SignError> {
     if let SigningKey::Rsa2048(_) = key {
         return Err(SignError::WrongKey { format: "native", expected: "Ed25519", given: "RSA" });
@@ -196,9 +196,9 @@ pub(super) fn sign(key: &SigningKey, file: ClaimsFile, now: Moment) -> Result<St
     let ClaimsFile(mut map) = file;
     if map.contains_key("issue") {
         if !map.contains_key("id") {
-            return Err(bad("id", "missing: all issues of a license have the same one, a UUID").into());
+            return Err(bad("id", "required with `issue`: all issues of a license must share one UUID").into());
         }
-        // It cannot be installed before its start.
+        // A numbered issue cannot be installed before its start, so allow for a cluster whose clock is slightly behind.
         if !map.contains_key("issued") {
             map.entry("starts").or_insert_with(|| Value::String(rfc3339(this_minute(now))));
         }
@@ -208,7 +208,7 @@ pub(super) fn sign(key: &SigningKey, file: ClaimsFile, now: Moment) -> Result<St
     let unused = VOLUME_CLAIMS.into_iter().find(|claim| map.contains_key(*claim) && !map.contains_key("quota"));
     let payload = Claims::parse(map)?.payload();
     if let Some(claim) = unused {
-        return Err(bad(claim, "it has no effect without `quota`: add a quota, or leave it out").into());
+        return Err(bad(claim, "has no effect without `quota`; add a quota or remove this claim").into());
     }
     let id = key.public()?.id();
     let signature = STANDARD.encode(key.sign(payload.as_bytes())?);
@@ -249,7 +249,7 @@ impl Claims {
         let label = fields.line("label")?;
         let owner = fields.line("owner")?;
         let kind = match (fields.line("kind")?, fields.line("type")?) {
-            (Some(_), Some(_)) => return Err(bad("type", "the same as kind; give one of them")),
+            (Some(_), Some(_)) => return Err(bad("type", "`type` is an alias of `kind`; specify only one of them")),
             (kind, other) => kind.or(other),
         };
         let issued = fields.moment("issued", Bound::First)?;
@@ -272,11 +272,11 @@ impl Claims {
             return Err(missing("quota"));
         }
         if let Some(quota_bytes) = quota_bytes.filter(|bytes| *bytes > MAX_QUOTA_BYTES) {
-            return Err(bad("quota", format!("{quota_bytes} bytes a day, at most {MAX_QUOTA_BYTES}")));
+            return Err(bad("quota", format!("{quota_bytes} bytes per day exceeds the maximum of {MAX_QUOTA_BYTES}")));
         }
         let starts = starts.or(issued).unwrap_or_default();
         if expires <= starts {
-            return Err(bad("expires", format!("{} is not after its start, {}", rfc3339(expires), rfc3339(starts))));
+            return Err(bad("expires", format!("{} is not after the start of the license, {}", rfc3339(expires), rfc3339(starts))));
         }
         Ok(Claims {
             label: label.unwrap_or_else(|| id.clone()),
@@ -301,12 +301,12 @@ impl Claims {
         })
     }
 
-    /// Whether it has features that belong to no stack.
+    /// Returns true if it has features that belong to no stack.
     fn has_own_features(&self) -> bool {
         self.quota_bytes.is_none() && !self.features.is_empty()
     }
 
-    /// The bytes that are signed.
+    /// Returns the bytes that are signed.
     fn payload(&self) -> String {
         let names = |set: &Set<Name>| set.iter().map(|name| Value::from(name.as_str())).collect::<Vec<_>>();
         let mut payload = json!({
@@ -353,7 +353,7 @@ fn seat_grant(map: Map<String, Value>) -> Result<SeatGrant, LicenseError> {
     let seat_type = fields.name("type")?.ok_or_else(|| missing("seats.type"))?;
     let description = fields.line("description")?.unwrap_or_else(|| seat_type.clone());
     let count = fields.number("count", MAX_SEATS)?.filter(|count| *count > 0);
-    let count = u64::from(count.ok_or_else(|| bad("seats.count", "how many seats, at least 1"))?);
+    let count = u64::from(count.ok_or_else(|| bad("seats.count", "expected a number of seats of at least 1"))?);
     let workers = u64::from(fields.number("workers", MAX_SEATS)?.unwrap_or(0));
     let can_choose_workers = fields.flag("can_choose_workers")?.unwrap_or(true);
     let audited = fields.flag("audited")?.unwrap_or(false);
@@ -387,20 +387,20 @@ pub fn rfc3339(moment: Moment) -> String {
 }
 
 fn header<'a>(line: Option<&'a str>, name: &str) -> Result<&'a str, LicenseError> {
-    line.and_then(|line| line.strip_prefix(name)).ok_or_else(|| unreadable(format!("a line `{name}…` is missing")))
+    line.and_then(|line| line.strip_prefix(name)).ok_or_else(|| unreadable(format!("missing line `{name}…`")))
 }
 
 /// Joins the armor lines. All but the last must be full.
 fn join_armor(armor: &[&str]) -> Result<String, LicenseError> {
-    let Some((last, full)) = armor.split_last() else { return Err(unreadable("there is no payload")) };
+    let Some((last, full)) = armor.split_last() else { return Err(unreadable("the payload is missing")) };
     if full.iter().any(|line| line.len() != LINE_CHARS) || !(1..=LINE_CHARS).contains(&last.len()) {
-        return Err(unreadable(format!("the payload is not in lines of {LINE_CHARS} characters")));
+        return Err(unreadable(format!("the payload is not wrapped at {LINE_CHARS} characters")));
     }
     Ok(armor.concat())
 }
 
 fn base64(text: &str) -> Result<Vec<u8>, LicenseError> {
-    STANDARD.decode(text).map_err(|error| unreadable(format!("not in canonical base64: {error}")))
+    STANDARD.decode(text).map_err(|error| unreadable(format!("invalid base64: {error}")))
 }
 
 fn unreadable(why: impl Into<String>) -> LicenseError {

@@ -1,4 +1,4 @@
-//! Nuix licenses: seats of one type with their workers, and limits on their use. The claims have the product's own
+//! Nuix licenses, which grant seats of one type with their workers and usage limits. The claims use the product's own
 //! names. `expiry` is in milliseconds since 1970, as in the product's API, or in RFC 3339.
 
 use serde_json::{Map, Value, json};
@@ -16,10 +16,10 @@ use crate::domain::time::{Moment, NEVER};
 
 /// The format's name. Every license begins with it.
 pub(super) const NAME: &str = "nuix";
-/// Longest description, in characters.
+/// Maximum length of a description, in characters.
 const MAX_DESCRIPTION_CHARS: usize = 200;
 
-/// The license that the signed claims describe.
+/// Returns the license that the signed claims describe.
 pub(super) fn license(envelope: &Envelope, key: &Name) -> Result<License, LicenseError> {
     let claims = Claims::parse(envelope.claims()?)?;
     let seat_type = claims.grant.seat_type.clone();
@@ -83,7 +83,7 @@ impl Claims {
         let seat_type = fields.name("shortname")?.ok_or_else(|| missing("shortname"))?;
         let description = fields.text("description")?.unwrap_or_default();
         if description.chars().count() > MAX_DESCRIPTION_CHARS || description.chars().any(char::is_control) {
-            return Err(bad("description", format!("at most {MAX_DESCRIPTION_CHARS} characters, no control characters")));
+            return Err(bad("description", format!("expected at most {MAX_DESCRIPTION_CHARS} characters, without control characters")));
         }
         let grant = SeatGrant {
             seat_type,
@@ -108,12 +108,12 @@ impl Claims {
             return Err(bad("expiry", format!("{expiry} is not after issued, {issued}")));
         }
         if claims.grant.count == 0 || claims.users == Some(0) {
-            return Err(bad("count", "at least one seat, and one user, is needed"));
+            return Err(bad("count", "`count` and `concurrentUserLimit` must be at least 1"));
         }
         Ok(claims)
     }
 
-    /// The bytes that are signed.
+    /// Returns the bytes that are signed.
     fn payload(&self) -> String {
         let grant = &self.grant;
         let mut payload = json!({

@@ -27,12 +27,12 @@ pub(super) fn lines(ascii: &str, width: usize) -> String {
     lines
 }
 
-/// A PEM block with this label and content.
+/// Returns a PEM block with this label and content.
 pub(super) fn encode(label: &str, bytes: &[u8]) -> String {
     format!("-----BEGIN {label}-----\n{}-----END {label}-----\n", wrap(bytes))
 }
 
-/// The label and the bytes of the block in `text`; `None` if `text` does not hold exactly one block.
+/// Returns the label and the bytes of the block in `text`, or `None` if `text` does not hold exactly one block.
 pub(super) fn decode(text: &str) -> Option<(&str, Vec<u8>)> {
     let (_, block) = text.split_once(BEGIN)?;
     let (label, rest) = block.split_once("-----")?;

@@ -1,4 +1,4 @@
-//! The claims of the native format that concern a vendor's own program.
+//! The claims of the native format that restrict a vendor's own program.
 
 use quartermaster_types::duration;
 use serde_json::Value;
@@ -10,10 +10,10 @@ use crate::domain::license::program::{MAX_SITES, ProgramTerms};
 use crate::domain::name::{Hash, from_hex, hex};
 use crate::domain::time::NEVER;
 
-/// The longest grace and the longest borrow: a leap year.
+/// Maximum grace period and maximum borrow duration.
 const MAX_SPAN_MS: u64 = 366 * 86_400_000;
 
-/// Reads them; `None` for a license that is bound to no site.
+/// Reads the program's terms. Returns `None` for a license that is not bound to a site.
 pub(super) fn parse(fields: &mut Fields) -> Result<Option<ProgramTerms>, LicenseError> {
     let sites = fields.names("sites")?;
     let releases_until = fields.moment("releases_until", Bound::Last)?;
@@ -22,23 +22,23 @@ pub(super) fn parse(fields: &mut Fields) -> Result<Option<ProgramTerms>, License
         let given =
             [("releases_until", releases_until.is_some()), ("grace", grace_ms > 0), ("borrow_for", borrow_ms > 0)];
         return match given.into_iter().find(|(_, is_given)| *is_given) {
-            Some((claim, _)) => Err(bad(claim, "it has no effect without `sites`: add a site, or leave it out")),
+            Some((claim, _)) => Err(bad(claim, "has no effect without `sites`; add a site or remove this claim")),
             None => Ok(None),
         };
     };
     if !(1..=MAX_SITES).contains(&sites.len()) {
-        return Err(bad("sites", format!("1 to {MAX_SITES} sites are needed, and there are {}", sites.len())));
+        return Err(bad("sites", format!("expected 1 to {MAX_SITES} sites, found {}", sites.len())));
     }
     let sites = sites.iter().map(|text| site(text)).collect::<Result<_, _>>()?;
     Ok(Some(ProgramTerms { sites, releases_until: releases_until.unwrap_or(NEVER), grace_ms, borrow_ms }))
 }
 
 fn site(text: &str) -> Result<Hash, LicenseError> {
-    let wrong = || bad("sites", format!("`{text}` is not the 64 hex digits that `quartermaster cluster site` prints"));
+    let wrong = || bad("sites", format!("invalid site `{text}`: expected the 64 hex digits from `quartermaster cluster site`"));
     from_hex(&text.to_ascii_lowercase()).ok_or_else(wrong)
 }
 
-/// A time span in milliseconds. It is given in whole seconds or with a unit, and is 0 when absent.
+/// Reads a duration, given in whole seconds or with a unit, and returns it in milliseconds. An absent claim gives 0.
 fn span(fields: &mut Fields, claim: &'static str) -> Result<u64, LicenseError> {
     let text = match fields.take(claim) {
         None => return Ok(0),
@@ -49,11 +49,11 @@ fn span(fields: &mut Fields, claim: &'static str) -> Result<u64, LicenseError> {
     let ms = if is_zero { Ok(0) } else { duration::parse(&text).map(duration::millis) };
     match ms.map_err(|error| bad(claim, error.to_string()))? {
         ms if ms <= MAX_SPAN_MS && ms.is_multiple_of(1_000) => Ok(ms),
-        _ => Err(bad(claim, "whole seconds are needed, and at most 366 days")),
+        _ => Err(bad(claim, "expected a whole number of seconds, and at most 366 days")),
     }
 }
 
-/// Adds them to a payload, in the one spelling that programs read.
+/// Adds the terms to a payload, in the canonical form that programs parse.
 pub(super) fn write(terms: &ProgramTerms, payload: &mut Value) {
     payload["sites"] = terms.sites.iter().map(|site| hex(site)).collect();
     payload["grace"] = Value::from(terms.grace_ms / 1_000);

@@ -27,7 +27,7 @@ use crate::domain::license::{Format, License, Term};
 use crate::domain::name::{Name, Set, sha256};
 use crate::domain::time::Moment;
 
-/// How every document of this format begins.
+/// The first line of every document of this format.
 pub(super) const BEGIN: &str = "----- LICENSE START -----";
 const END: &str = "----- LICENSE END -----";
 /// The words in the first and the last line.
@@ -56,13 +56,13 @@ impl Envelope {
     pub(super) fn parse(text: &str) -> Result<Envelope, LicenseError> {
         let text = text.replace("\\r", "\r").replace("\\n", "\n");
         let inner = text.trim().strip_prefix(BEGIN).and_then(|rest| rest.strip_suffix(END));
-        let inner = inner.ok_or_else(|| unreadable(format!("it is not between `{BEGIN}` and `{END}`")))?;
+        let inner = inner.ok_or_else(|| unreadable(format!("the license is not enclosed in `{BEGIN}` and `{END}`")))?;
         let inner: String = inner.chars().filter(|letter| !letter.is_ascii_whitespace()).collect();
-        let bytes = STANDARD.decode(&inner).map_err(|error| unreadable(format!("not in canonical base64: {error}")))?;
-        let truncated = || unreadable("it ends too early");
+        let bytes = STANDARD.decode(&inner).map_err(|error| unreadable(format!("invalid base64: {error}")))?;
+        let truncated = || unreadable("the license is truncated");
         let (layout, rest) = bytes.split_first().ok_or_else(truncated)?;
         if *layout != LAYOUT {
-            return Err(unreadable(format!("layout {layout} is not known, only {LAYOUT}")));
+            return Err(unreadable(format!("unsupported layout {layout} (expected {LAYOUT})")));
         }
         let (key, rest) = rest.split_at_checked(KEY_BYTES).ok_or_else(truncated)?;
         let (signature, payload) = rest.split_at_checked(SIGNATURE_BYTES).ok_or_else(truncated)?;
@@ -74,7 +74,7 @@ impl Envelope {
         })
     }
 
-    /// The key that it names as its signer.
+    /// Returns the key that it names as its signer.
     pub(super) fn signer(&self) -> Signer {
         Signer::Named(self.key.clone())
     }
@@ -84,16 +84,16 @@ impl Envelope {
         match key.algorithm {
             Algorithm::Ed25519 if key.verifies(&self.payload, &self.signature) => Ok(()),
             Algorithm::Ed25519 => Err(LicenseError::BadSignature { key: self.key.clone() }),
-            Algorithm::Rsa2048 => Err(unreadable(format!("key {} is RSA, and this takes Ed25519 only", self.key))),
+            Algorithm::Rsa2048 => Err(unreadable(format!("key {} is an RSA key, but this format requires Ed25519", self.key))),
         }
     }
 
-    /// The license that the signed claims describe.
+    /// Returns the license that the signed claims describe.
     pub(super) fn license(&self, key: &Name) -> Result<License, LicenseError> {
         let claims = match strict::parse(&self.payload) {
             Ok(Value::Object(map)) => Claims::parse(map)?,
-            Ok(_) => return Err(unreadable("the payload is JSON, but not an object")),
-            Err(error) => return Err(unreadable(format!("the payload is not the JSON of a license: {error}"))),
+            Ok(_) => return Err(unreadable("the payload is not a JSON object")),
+            Err(error) => return Err(unreadable(format!("invalid JSON in the payload: {error}"))),
         };
         Ok(License {
             id: sha256(&[&self.payload]),
@@ -114,12 +114,12 @@ impl Envelope {
     }
 }
 
-/// The canonical block around base64 without white space.
+/// Returns the canonical block around base64 without white space.
 fn block(base64: &str) -> String {
     format!("{BEGIN}\n{}{END}\n", pem::lines(base64, LINE_CHARS))
 }
 
-/// The document as it was written, from one whose lines or surroundings were changed.
+/// Reconstructs the original document from one whose line breaks or surroundings were changed.
 pub(super) fn restore(text: &str) -> Option<String> {
     unwrap::between(text, BEGIN_MARK, END_MARK).map(|base64| block(&base64))
 }
@@ -176,17 +176,17 @@ impl Claims {
         fields.finish()?;
         for (field, moment) in [("activation_date", claims.activation), ("expiration_date", claims.expiration)] {
             if moment.0 % 1_000 != 0 {
-                return Err(bad(field, "whole seconds only: clients do not read fractions"));
+                return Err(bad(field, "must be a whole second, because clients cannot parse fractions"));
             }
         }
         if claims.expiration <= claims.activation {
             let (ends, begins) = (rfc3339(claims.expiration), rfc3339(claims.activation));
-            return Err(bad("expiration_date", format!("{ends} is not after its activation, {begins}")));
+            return Err(bad("expiration_date", format!("{ends} is not after the activation date, {begins}")));
         }
         Ok(claims)
     }
 
-    /// The shard limit of the whole cluster: as claimed, or else the sum of RAM and flash shards.
+    /// Returns the shard limit of the whole cluster: as claimed, or else the sum of RAM and flash shards.
     fn all_shards(&self) -> Option<u64> {
         let both = || Some(u64::from(self.ram_shards?) + u64::from(self.flash_shards?));
         self.shards.map(u64::from).or_else(both)
@@ -210,7 +210,7 @@ impl Claims {
         terms
     }
 
-    /// The bytes that are signed.
+    /// Returns the bytes that are signed.
     fn payload(&self) -> String {
         let mut payload = json!({
             "id": self.id.as_str(),

@@ -34,11 +34,12 @@ use crate::domain::license::{Format, License, MAX_WINDOW_DAYS, Meter, Term};
 use crate::domain::name::{MAX_NAME_CHARS, Name, Set, hex, sha256};
 use crate::domain::time::{Moment, NEVER};
 
-/// Most nodes that a document may have: a thousand features and as many sourcetypes, and white space between them.
+/// Maximum number of nodes that a document may have: a thousand features and as many sourcetypes, and white space
+/// between them.
 pub(super) const MAX_NODES: u32 = 10_000;
-/// Most quotation marks that a document may have. A license has one attribute and its declaration two. The parser
-/// compares each attribute of an element with every other one, and copies each namespace to every element below, so
-/// that 256 KiB of them would keep it busy for hours.
+/// Maximum number of quotation marks that a document may have. A license has one attribute and its declaration two.
+/// The parser compares each attribute of an element with every other one, and copies each namespace to every element
+/// below, so that 256 KiB of them would keep it busy for hours.
 pub(super) const MAX_QUOTES: usize = 200;
 /// Length of an Ed25519 signature, in bytes.
 const SIGNATURE_BYTES: usize = 64;
@@ -64,18 +65,18 @@ impl Envelope {
     /// Parses a document.
     pub(super) fn parse(text: &str) -> Result<Envelope, LicenseError> {
         if text.contains("<!") {
-            return Err(unreadable("declarations, comments and CDATA have no place in a license"));
+            return Err(unreadable("declarations, comments and CDATA are not allowed in a license"));
         }
         let quotes = text.bytes().filter(|byte| matches!(byte, b'"' | b'\'')).count();
         if quotes > MAX_QUOTES {
             return Err(unreadable(format!(
-                "it has {quotes} quotation marks, at most {MAX_QUOTES}; write &quot; and &apos;"
+                "too many quotation marks: {quotes} (maximum {MAX_QUOTES}); use &quot; and &apos; instead"
             )));
         }
         let text = text.trim_end_matches(['\0', '\n', '\r', ' ']).replace("\r\n", "\n");
         let options = ParsingOptions { allow_dtd: false, nodes_limit: MAX_NODES, ..ParsingOptions::default() };
         let document = Document::parse_with_options(text.trim_start(), options)
-            .map_err(|error| unreadable(format!("it is not the XML of a license: {error}")))?;
+            .map_err(|error| unreadable(format!("invalid XML: {error}")))?;
         let only = |node: Node<'_, '_>| node.is_element() || node.is_text();
         if !document.descendants().all(|node| only(node) || node.is_root()) {
             return Err(unreadable("processing instructions are not allowed in a license"));
@@ -83,14 +84,14 @@ impl Envelope {
         let license = document.root_element();
         check_element(license, "license", &[])?;
         let [signature, payload] = children(license)?[..] else {
-            return Err(unreadable("a license holds a signature and a payload"));
+            return Err(unreadable("<license> must contain exactly <signature> and <payload>"));
         };
         check_element(signature, "signature", &["key"])?;
         check_element(payload, "payload", &[])?;
         let key = signature.attribute("key").filter(|key| key.chars().count() <= MAX_NAME_CHARS);
         let key = key.ok_or_else(|| unreadable("<signature> has no valid attribute `key`"))?;
         let signature = content(signature)?.trim();
-        // a form that did not encode its plus signs turns them into blanks
+        // A form that does not encode plus signs turns them into spaces.
         let decoded = STANDARD.decode(signature).or_else(|error| {
             let repaired = [squeezed(signature), signature.replace(' ', "+")];
             let mut decoded = repaired.iter().filter_map(|text| STANDARD.decode(text).ok());
@@ -98,13 +99,13 @@ impl Envelope {
         });
         Ok(Envelope {
             key: key.into(),
-            signature: decoded.map_err(|error| unreadable(format!("signature: not in canonical base64: {error}")))?,
+            signature: decoded.map_err(|error| unreadable(format!("invalid base64 in the signature: {error}")))?,
             payload: document.input_text()[payload.range()].to_owned(),
             claims: claims(payload)?,
         })
     }
 
-    /// The key that it names as its signer.
+    /// Returns the key that it names as its signer.
     pub(super) fn signer(&self) -> Signer {
         Signer::Named(self.key.clone())
     }
@@ -114,11 +115,11 @@ impl Envelope {
         match key.algorithm {
             Algorithm::Ed25519 if key.verifies(self.payload.as_bytes(), &self.signature) => Ok(()),
             Algorithm::Ed25519 => Err(LicenseError::BadSignature { key: self.key.clone() }),
-            Algorithm::Rsa2048 => Err(unreadable(format!("key {} is RSA, and this takes Ed25519 only", self.key))),
+            Algorithm::Rsa2048 => Err(unreadable(format!("key {} is an RSA key, but this format requires Ed25519", self.key))),
         }
     }
 
-    /// The license that the signed claims describe.
+    /// Returns the license that the signed claims describe.
     pub(super) fn license(&self, key: &Name) -> Result<License, LicenseError> {
         let claims = Claims::parse(self.claims.clone())?;
         let meter = Meter {
@@ -148,7 +149,7 @@ impl Envelope {
         })
     }
 
-    /// The document in canonical form: the unsigned parts are always written in the same way.
+    /// Returns the document in canonical form: the unsigned parts are always written in the same way.
     fn text(&self) -> Arc<str> {
         let (key, signature, payload) = (&self.key, STANDARD.encode(&self.signature), &self.payload);
         format!(
@@ -160,8 +161,8 @@ impl Envelope {
     }
 }
 
-/// The document as it was written, from one that was formatted in another way. A payload is always written alike, so
-/// that its claims give its text.
+/// Reconstructs the original document from a reformatted one. This works because the payload's text is fully determined
+/// by its claims.
 pub(super) fn restore(text: &str) -> Option<String> {
     let mut envelope = Envelope::parse(text).ok()?;
     for (name, value) in &mut envelope.claims {
@@ -191,8 +192,8 @@ pub(super) fn sign(key: &SigningKey, file: ClaimsFile, now: Moment) -> Result<St
     let envelope =
         Envelope { key: key.public()?.id(), signature: key.sign(payload.as_bytes())?, payload, claims: claims.json() };
     let text = envelope.text().to_string();
-    // never return a document that cannot be read back, for example because XML does not allow one of its characters
-    if Envelope::parse(&text)? == envelope { Ok(text) } else { Err(unreadable("XML cannot express the claims").into()) }
+    // Never return a document that cannot be parsed again, for example because XML forbids one of its characters.
+    if Envelope::parse(&text)? == envelope { Ok(text) } else { Err(unreadable("the claims contain characters that XML does not allow").into()) }
 }
 
 /// The claims of this format, with defaults filled in.
@@ -231,10 +232,10 @@ impl Claims {
 
         let expires = if expires.seconds() == PERPETUAL { NEVER } else { expires };
         if quota_bytes > MAX_QUOTA_BYTES {
-            return Err(bad("quota", format!("{quota_bytes} bytes a day, at most {MAX_QUOTA_BYTES}")));
+            return Err(bad("quota", format!("{quota_bytes} bytes per day exceeds the maximum of {MAX_QUOTA_BYTES}")));
         }
         if expires <= created {
-            let why = format!("{} is not after its creation, {}", rfc3339(expires), rfc3339(created));
+            let why = format!("{} is not after the creation time, {}", rfc3339(expires), rfc3339(created));
             return Err(bad("expiration_time", why));
         }
         let stack = stack.map_or_else(|| stack_of(&kind, &sourcetypes), |stack| stack.to_lowercase().into());
@@ -257,7 +258,7 @@ impl Claims {
         })
     }
 
-    /// The claims as JSON values, as parsed from a document.
+    /// Returns the claims as JSON values, as parsed from a document.
     fn json(&self) -> Map<String, Value> {
         let names = |set: &Set<Name>| set.iter().map(|name| Value::from(&**name)).collect::<Vec<_>>();
         let expires = if self.expires == NEVER { PERPETUAL } else { self.expires.seconds() };
@@ -278,7 +279,7 @@ impl Claims {
         if let Value::Object(map) = fields { map } else { Map::new() }
     }
 
-    /// The bytes that are signed.
+    /// Returns the bytes that are signed.
     fn payload(&self) -> String {
         let mut out = String::from("<payload>\n");
         for (name, value) in self.json() {
@@ -297,8 +298,8 @@ impl Claims {
     }
 }
 
-/// The stack of a license kind: its own if it has one, one for each set of sourcetypes if it is `fixed-sourcetype`,
-/// else `enterprise`.
+/// Returns the stack of a license kind: its own if it has one, one for each set of sourcetypes if it is
+/// `fixed-sourcetype`, else `enterprise`.
 fn stack_of(kind: &str, sourcetypes: &Set<Name>) -> Name {
     let lower = kind.to_lowercase();
     if lower == FIXED_SOURCETYPE {
@@ -315,7 +316,7 @@ fn with_field(problem: LicenseError, field: &str) -> LicenseError {
     }
 }
 
-/// The payload's elements as JSON values.
+/// Returns the payload's elements as JSON values.
 fn claims(payload: Node<'_, '_>) -> Result<Map<String, Value>, LicenseError> {
     let mut map = Map::new();
     for element in children(payload)? {
@@ -326,7 +327,7 @@ fn claims(payload: Node<'_, '_>) -> Result<Map<String, Value>, LicenseError> {
             None => text_value(name, content(element)?),
         };
         if map.insert(name.to_owned(), value).is_some() {
-            return Err(bad(name, "occurs twice"));
+            return Err(bad(name, "duplicate element"));
         }
     }
     Ok(map)
@@ -340,7 +341,8 @@ fn items(list: Node<'_, '_>, item: &str) -> Result<Vec<Value>, LicenseError> {
     items.collect()
 }
 
-/// A number if the element is for numbers and holds one, else a string. Reading that string as a number fails later.
+/// Returns a number if the element is for numbers and holds one, else a string. Reading that string as a number fails
+/// later.
 pub(super) fn text_value(name: &str, text: &str) -> Value {
     let digits = NUMBERS.contains(&name) && text.bytes().all(|byte| byte.is_ascii_digit());
     match text.parse::<u64>() {
@@ -349,19 +351,19 @@ pub(super) fn text_value(name: &str, text: &str) -> Value {
     }
 }
 
-/// The element children; text between them must be white space.
+/// Returns the element children; text between them must be white space.
 fn children<'a, 'input>(node: Node<'a, 'input>) -> Result<Vec<Node<'a, 'input>>, LicenseError> {
     let blank = |node: &Node<'_, '_>| node.text().is_none_or(|text| text.trim().is_empty());
     match node.children().find(|child| child.is_text() && !blank(child)) {
-        Some(_) => Err(unreadable(format!("text between the elements of <{}>", node.tag_name().name()))),
+        Some(_) => Err(unreadable(format!("unexpected text between the elements of <{}>", node.tag_name().name()))),
         None => Ok(node.children().filter(Node::is_element).collect()),
     }
 }
 
-/// The text of an element that holds nothing else.
+/// Returns the text of an element that holds nothing else.
 fn content<'a>(node: Node<'a, '_>) -> Result<&'a str, LicenseError> {
     if node.children().any(|child| child.is_element()) {
-        return Err(unreadable(format!("<{}> holds elements", node.tag_name().name())));
+        return Err(unreadable(format!("<{}> must not contain elements", node.tag_name().name())));
     }
     Ok(node.text().unwrap_or_default())
 }
@@ -374,7 +376,7 @@ fn check_element(node: Node<'_, '_>, name: &str, attributes: &[&str]) -> Result<
     if tag.name() == name && plain && known {
         return Ok(());
     }
-    Err(unreadable(format!("found <{}> instead of a plain <{name}>", tag.name())))
+    Err(unreadable(format!("expected <{name}> without a namespace or extra attributes, found <{}>", tag.name())))
 }
 
 fn escaped(text: &str) -> String {

@@ -1,7 +1,8 @@
-//! Restores license documents that mail, a web form or an editor changed: quoted, indented, wrapped or joined lines,
-//! text around them, or one more encoding.
+//! Recovery of license documents that were altered by mail, a web form or an editor: quoted, indented, wrapped or
+//! joined lines, surrounding text, or an extra layer of encoding.
 //!
-//! All that comes out is a proposal. It is parsed and verified like any document, so the signature decides.
+//! The results are only candidates. Each is parsed and verified like any other document, so only the signature decides
+//! whether it is accepted.
 
 use std::borrow::Cow;
 
@@ -12,7 +13,7 @@ use serde_json::Value;
 
 use super::{LicenseError, MAX_DOCUMENT_BYTES, compact, immuta, native, nuix, redis, splunk};
 
-/// The documents from which `text` may have been made, the most likely ones first.
+/// Returns the documents from which `text` may have been made, the most likely ones first.
 pub(super) fn proposals(text: &str) -> Vec<String> {
     if text.len() > MAX_DOCUMENT_BYTES {
         return Vec::new();
@@ -31,7 +32,7 @@ pub(super) fn proposals(text: &str) -> Vec<String> {
     found
 }
 
-/// What was put into a JSON string, escaped, or encoded in base64 or for mail.
+/// Returns the candidates that result from undoing JSON quoting, escaping, base64 or quoted-printable encoding.
 fn unwrapped(text: &str) -> Vec<String> {
     let mut found = Vec::new();
     match serde_json::from_str(text) {
@@ -71,7 +72,7 @@ fn quoted_printable(text: &str) -> Vec<u8> {
     out
 }
 
-/// What may be base64 in a text: all of it, and each part of a saved mail.
+/// Returns the parts of a text that may be base64: the whole text, and each part of a saved mail.
 fn base64_parts(text: &str) -> impl Iterator<Item = String> {
     let is_base64 = |line: &&str| {
         let line = line.trim_matches(is_added);
@@ -83,23 +84,24 @@ fn base64_parts(text: &str) -> impl Iterator<Item = String> {
     std::iter::once(squeezed(text)).chain(parts)
 }
 
-/// Whether mail adds this character to a text: white space, marks of quoted lines, and characters without a width.
+/// Returns true if mail adds this character to a text: white space, marks of quoted lines, and characters without a
+/// width.
 fn is_added(letter: char) -> bool {
     letter.is_whitespace() || matches!(letter, '>' | '|' | '\u{200b}' | '\u{2060}' | '\u{feff}')
 }
 
-/// The text without what mail adds.
+/// Removes the characters that mail adds.
 pub(super) fn squeezed(text: &str) -> String {
     text.chars().filter(|letter| !is_added(*letter)).collect()
 }
 
-/// The text on one line, if its lines were broken at blanks.
+/// Returns the text on one line, if its lines were broken at whitespace.
 fn joined_words(text: &str) -> String {
     let lines: Vec<&str> = text.lines().map(|line| line.trim_start_matches(is_added).trim_end()).collect();
     lines.join(" ")
 }
 
-/// The text on one line, if its lines were broken anywhere. Quoted lines begin with `> `.
+/// Returns the text on one line, if its lines were broken anywhere. Quoted lines begin with `> `.
 fn joined_lines(text: &str) -> String {
     let is_quoted = |line: &&str| line.trim_start().starts_with('>');
     let quoted = text.lines().filter(is_quoted).count() * 2 > text.lines().count();
@@ -112,22 +114,22 @@ fn joined_lines(text: &str) -> String {
     text.lines().map(without_mark).collect()
 }
 
-/// What was found, if it is the same each time: a reply quotes the license, and mail may hold a text twice.
+/// Returns the first item if all items are equal. A reply may quote the license, so a mail can contain it twice.
 pub(super) fn the_only<T: PartialEq>(mut found: impl Iterator<Item = T>) -> Option<T> {
     let first = found.next()?;
     found.all(|other| other == first).then_some(first)
 }
 
-/// The XML of each license.
+/// Returns the XML of each license.
 fn elements(text: &str) -> impl Iterator<Item = String> {
     let ends = text.split("<license>").skip(1).filter_map(|rest| rest.split_once("</license>"));
     ends.map(|(license, _)| format!("<license>{license}</license>"))
 }
 
-/// Most texts that begin like the JSON of a license and are none: each may be read to its end.
+/// Maximum number of invalid objects that start like a license. Parsing each may scan the rest of the input.
 const MAX_FALSE_STARTS: usize = 8;
 
-/// The JSON objects that begin with a license.
+/// Returns the JSON objects that begin with a license.
 fn objects(mut text: &str) -> impl Iterator<Item = Value> {
     let mut false_starts = 0;
     std::iter::from_fn(move || {
@@ -147,8 +149,8 @@ fn objects(mut text: &str) -> impl Iterator<Item = Value> {
     })
 }
 
-/// The characters between two marks such as `BEGIN LICENSE` and `END LICENSE`, without what mail adds and without the
-/// dashes around the marks, which editors like to change.
+/// Returns the characters between two marks such as `BEGIN LICENSE` and `END LICENSE`, without what mail adds and
+/// without the dashes around the marks, which editors like to change.
 pub(super) fn between(text: &str, begin: &str, end: &str) -> Option<String> {
     let blocks = text.split(begin).skip(1).filter_map(|rest| rest.split_once(end));
     let bare = |block: &str| -> String {
@@ -157,7 +159,7 @@ pub(super) fn between(text: &str, begin: &str, end: &str) -> Option<String> {
     the_only(blocks.map(|(block, _)| bare(block))).filter(|block| block.is_ascii())
 }
 
-/// What a text is that people take for a license, or what happened to one.
+/// Returns a specific error if the text is commonly mistaken for a license, or is a damaged one.
 pub(super) fn mistake(text: &str) -> Option<LicenseError> {
     let armored = text.matches(native::BEGIN_MARK).count() + text.matches(redis::BEGIN_MARK).count();
     let keys = [immuta::NAME, nuix::NAME].iter().map(|name| text.matches(&compact::begin(name)).count());
@@ -165,15 +167,15 @@ pub(super) fn mistake(text: &str) -> Option<LicenseError> {
     let ends = text.contains(native::END_MARK) || text.contains(redis::END_MARK);
     let start: String = text.trim_start().chars().take(14).collect::<String>().to_lowercase();
     let why = if count > 1 {
-        format!("it holds {count} licenses; give one at a time")
+        format!("found {count} licenses; provide one at a time")
     } else if armored == 1 && !ends {
-        "it is cut off: its last line is missing".to_owned()
+        "the text is truncated: its last line is missing".to_owned()
     } else if text.contains("PRIVATE KEY-----") {
-        "it is a private key, not a license; keep it offline".to_owned()
+        "this is a private key, not a license; keep it offline".to_owned()
     } else if text.contains("-----BEGIN PUBLIC KEY") {
-        "it is a public key, not a license; to trust it: quartermaster key trust FILE".to_owned()
+        "this is a public key, not a license; to trust it, run: quartermaster key trust FILE".to_owned()
     } else if start.starts_with("<!doctype html") || start.starts_with("<html") {
-        "it is a web page, not a license; save the license itself".to_owned()
+        "this is a web page, not a license; download the license file itself".to_owned()
     } else {
         return None;
     };

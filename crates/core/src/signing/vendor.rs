@@ -1,5 +1,5 @@
-//! License files that a vendor has signed itself. Nothing here can verify them; they are recognized, so that their owner
-//! learns what they say and what to do.
+//! Recognition of license files that a vendor signed. They cannot be verified here, but recognizing them lets us show
+//! their terms and tell the user what to do.
 
 use roxmltree::{Document, Node, ParsingOptions};
 use serde_json::{Map, Value};
@@ -22,11 +22,11 @@ const ELASTIC_CLAIMS: &str =
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VendorLicense {
     pub format: Format,
-    /// What it says, without its signature. Redis Enterprise's say nothing that can be read.
+    /// The license's fields, without the signature. Empty for Redis Enterprise, whose licenses are opaque.
     pub fields: Map<String, Value>,
 }
 
-/// A vendor's name for its product.
+/// Returns a vendor's name for its product.
 #[must_use]
 pub const fn product(format: Format) -> &'static str {
     match format {
@@ -38,7 +38,7 @@ pub const fn product(format: Format) -> &'static str {
 }
 
 impl VendorLicense {
-    /// The license, if the text looks like a vendor's own.
+    /// Returns the license, if the text looks like a vendor's own.
     #[must_use]
     pub fn recognize(text: &str) -> Option<VendorLicense> {
         let text = Some(text.trim().trim_end_matches('\0')).filter(|text| text.len() <= MAX_DOCUMENT_BYTES)?;
@@ -50,7 +50,7 @@ impl VendorLicense {
         Some(VendorLicense { format, fields })
     }
 
-    /// Its terms as claims, and the names of the fields that have no claim here.
+    /// Returns its terms as claims, and the names of the fields that have no claim here.
     #[must_use]
     pub fn claims(&self) -> (ClaimsFile, Vec<String>) {
         let known = if self.format == Format::Splunk { SPLUNK_CLAIMS } else { ELASTIC_CLAIMS };
@@ -93,7 +93,7 @@ fn elastic(text: &str) -> Option<Map<String, Value>> {
     ELASTIC_ISSUERS.contains(&&*fields.get("issuer")?.as_str()?.to_lowercase()).then_some(fields)
 }
 
-/// Ours begin with the byte 1, also when they are damaged further on.
+/// Our own Redis licenses start with the byte 1, which identifies them even if they are damaged further on.
 fn is_redis(text: &str) -> bool {
     let inner = text
         .strip_prefix(redis::BEGIN)

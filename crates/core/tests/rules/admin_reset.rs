@@ -1,4 +1,4 @@
-//! The operator's signed request brings an administrator back, once, whatever became of the account.
+//! Resetting an administrator with the operator's signed request.
 
 use quartermaster_core::domain::account::user::{Actor, Right, TokenKind, UserCommand};
 use quartermaster_core::domain::account::{locked_until, right};
@@ -86,7 +86,7 @@ fn a_request_counts_once_and_is_remembered_by_checkpoints() {
 }
 
 #[test]
-fn no_user_asks_for_it_not_even_an_administrator() {
+fn users_cannot_reset_an_administrator() {
     let mut world = upgraded();
     let refused = |actor: Actor, world: &mut World| {
         let outcome = world.run(actor, reset(1));

@@ -1,4 +1,4 @@
-//! Report batches, which write a repeated name as a number: records and counts are the same as without that encoding.
+//! Dictionary-encoded report batches must give the same records and counts as unencoded reports.
 
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::record::{Outcome, Record};

@@ -1,4 +1,4 @@
-//! The checkpoint of a state with something of every kind: what was written once is loaded forever.
+//! Golden checkpoints of a state that has every kind of data. They must stay loadable forever.
 
 use quartermaster_core::domain::account::user::{TokenKind, UserCommand};
 use quartermaster_core::domain::checkpoint::{Loader, encode_chunks};

@@ -1,4 +1,4 @@
-//! Each account's limits, at their boundaries: only the offender is refused.
+//! Per-account limits at their boundaries. Only the offending account may be refused.
 
 use std::sync::Arc;
 
@@ -324,7 +324,7 @@ fn an_unbound_account_leaves_room_for_the_sources_of_bound_ones() {
 }
 
 #[test]
-fn a_flood_of_requests_has_no_other_accounts_request_executed_twice() {
+fn a_flood_does_not_break_deduplication_for_other_accounts() {
     for (rules, is_remembered) in [(RULES_7, false), (RULES_8, true)] {
         let mut world = world(rules);
         run(&mut world, "admin", Command::InstallLicense(Box::new(seats("seats", "review", 9, 0))));

@@ -1,5 +1,7 @@
-//! Bytes that were written once stay readable for ever: every event, records, intents and batches, a checkpoint.
-//! A file is a list of `name hex`. `UPDATE=1` adds missing lines and takes none out. A new format needs a new number.
+//! Golden bytes of events, records, intents and batches, which must stay readable forever.
+//!
+//! Each line of a golden file is `name hex`. `UPDATE=1` adds missing lines and never removes any. A new format needs a
+//! new number.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;

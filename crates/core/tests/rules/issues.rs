@@ -1,4 +1,4 @@
-//! Issues of a native license replace each other, and its vendor limits borrowing.
+//! Numbered issues of native licenses, and the vendor's limit on borrowing.
 
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::issuer_key::{Algorithm, TrustedKey, key_id};

@@ -1,5 +1,5 @@
-//! Any history: two machines agree, a replay agrees, a checkpoint in the middle agrees, the invariants hold, nothing
-//! panics, and each report counts once.
+//! Properties of arbitrary histories: replicas, replays and checkpoints agree, the invariants hold, nothing panics, and
+//! each report counts once.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Backups in the log, and a cluster that goes on from one.
+//! Recording backups in the log, and restoring a cluster from one.
 
 use quartermaster_core::domain::account::user::{TokenKind, UserCommand};
 use quartermaster_core::domain::checkpoint::{Loader, encode_chunks};
@@ -103,7 +103,7 @@ fn the_first_id_is_known_after_any_number_of_restores() {
 }
 
 #[test]
-fn one_node_at_a_time_makes_a_backup_and_the_newest_good_one_counts() {
+fn backups_do_not_overlap_and_the_newest_successful_one_counts() {
     let mut world = world();
     let schedule = |every_ms, keep| Command::ChangeSchedule {
         settings: ChangeSettings { retention_days: Some(40), ..ChangeSettings::default() },

@@ -1,5 +1,5 @@
-//! Runs the golden scripts of `tests/pure/domain/scripts`, which show one behaviour in each file. `UPDATE=1` writes the
-//! actual output into them; review it as a diff.
+//! Runs the golden scripts in `tests/rules/scripts`, each of which shows one behavior. `UPDATE=1` writes the actual
+//! output into them, to be reviewed as a diff.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Outages end no lease, dead holders go all the same, and borrow proofs count until they end.
+//! Leases across outages, the expiry of dead holders, and the lifetime of borrow proofs.
 
 use quartermaster_core::domain::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::cluster::time::SetTime;
@@ -82,7 +82,7 @@ fn left(world: &World) -> Vec<(u64, u64)> {
 }
 
 #[test]
-fn seats_and_places_get_their_own_lease_after_an_outage_and_borrowed_seats_none() {
+fn an_outage_extends_leases_and_queue_entries_but_not_borrows() {
     for ms in [PLACE - 1, LEASE - 1, 5 * HOUR, 3 * DAY_MS] {
         let mut world = with_seats(NEWEST_RULES, 2);
         (1..=3).for_each(|number| assert!(is_done(&run(&mut world, checkout(number)))));
@@ -102,7 +102,7 @@ fn under_rules_6_an_outage_ends_leases() {
 }
 
 #[test]
-fn a_dead_holder_goes_within_two_leases_however_many_outages_come() {
+fn a_dead_holder_expires_within_two_leases_despite_outages() {
     for between in [2_000, 30_000, LEASE / 2, LEASE - 1] {
         let mut world = with_seats(NEWEST_RULES, 2);
         (1..=2).for_each(|number| drop(run(&mut world, checkout(number))));
@@ -131,7 +131,7 @@ fn a_quiet_cluster_counts_the_time_between_outages_too() {
 }
 
 #[test]
-fn time_that_jumps_again_leaves_the_lease_whole() {
+fn a_second_time_jump_does_not_shorten_the_lease() {
     let mut world = with_seats(NEWEST_RULES, 1);
     run(&mut world, checkout(1));
     outage(&mut world, 10_000);
@@ -148,7 +148,7 @@ fn time_that_jumps_again_leaves_the_lease_whole() {
 }
 
 #[test]
-fn more_leases_than_one_batch_extends_are_all_kept() {
+fn leases_are_extended_over_several_batches() {
     let mut world = with_seats(NEWEST_RULES, 2_400);
     for (user, first) in [("ann", 1), ("bob", 901), ("cid", 1_801)] {
         holder(&mut world, user);

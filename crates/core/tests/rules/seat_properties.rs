@@ -1,5 +1,5 @@
-//! What holds for seats after any history. It is computed from the journal, not from the state, so that each checks the
-//! other.
+//! Properties of seats after any history. The expected values are computed from the journal, independently of the
+//! state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -106,7 +106,7 @@ fn histories_of_seats_reach_every_event() {
     }
 }
 
-/// Who holds and who waits for a seat, computed from the journal alone.
+/// The holders and waiters of seats, computed from the journal alone.
 #[derive(Default)]
 struct Holdings {
     /// By id: type, workers.

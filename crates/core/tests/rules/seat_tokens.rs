@@ -1,4 +1,4 @@
-//! A seat's token serves its seat, and disabling a user ends their logins.
+//! Restrictions on seat tokens, and the end of a disabled user's logins.
 
 use quartermaster_core::domain::account::user::{Actor, Credential, Right, TokenKind, UserCommand};
 use quartermaster_core::domain::command::Command;
@@ -30,7 +30,7 @@ fn create_token(user: &str, kind: TokenKind, hash: u8) -> Command {
     Command::User(UserCommand::CreateToken { user, hash: [hash; 32], kind, label, ttl_ms: 60_000 })
 }
 
-/// What becomes of a command that comes with the token of the first of the administrator's two seats.
+/// Returns the outcome of a command that is sent with the token of the first of the administrator's two seats.
 fn with_token(rules: u32, command: &Command) -> Outcome {
     let mut world = with_seats(rules, 3);
     (1..=2).for_each(|number| drop(world.run(world.admin(), Command::Seat(checkout(number)))));
@@ -48,7 +48,7 @@ fn about(id: u64) -> [Command; 5] {
 }
 
 #[test]
-fn it_makes_no_credential_and_touches_no_other_seat() {
+fn a_seat_token_cannot_create_credentials_or_affect_other_seats() {
     let password = Command::User(UserCommand::ChangePassword { name: "admin".into(), password: "$q".into() });
     let tokens = [TokenKind::Api, TokenKind::Session].map(|kind| create_token("admin", kind, 9));
     for command in about(2).into_iter().chain(tokens).chain([password, Command::Seat(checkout(3))]) {
@@ -58,7 +58,7 @@ fn it_makes_no_credential_and_touches_no_other_seat() {
 }
 
 #[test]
-fn it_has_all_rights_of_its_user_but_those_to_manage() {
+fn a_seat_token_has_its_users_rights_except_management() {
     for (command, needs) in [
         (Command::User(UserCommand::UnlockUser { name: "admin".into() }), Right::ManageUsers),
         (Command::TrustKey(issuer()), Right::ManageTrust),
@@ -73,7 +73,7 @@ fn it_has_all_rights_of_its_user_but_those_to_manage() {
 }
 
 #[test]
-fn disabling_ends_logins_for_good_also_if_it_was_done_before_the_upgrade() {
+fn disabling_a_user_ends_logins_even_if_done_before_the_upgrade() {
     for rules in [6, NEWEST_RULES] {
         let mut world = with_seats(rules, 1);
         holder(&mut world, "ann");

@@ -1,4 +1,4 @@
-//! Cluster time that followed a wrong clock, and is set back.
+//! Correcting cluster time after it has followed a wrong clock.
 
 use quartermaster_core::domain::account::user::{TokenKind, UserCommand};
 use quartermaster_core::domain::checkpoint::{Loader, encode_chunks};
@@ -88,7 +88,7 @@ fn quota(world: &World) -> u64 {
 }
 
 #[test]
-fn licenses_count_again_and_what_has_ended_stays_ended() {
+fn setting_time_back_revives_licenses_but_nothing_else() {
     let mut world = world();
     let today = Day(u32::try_from(START / DAY_MS).expect("a day"));
     world.run(world.admin(), token(DAY_MS, 1));
@@ -171,7 +171,7 @@ fn a_day_that_was_closed_under_a_wrong_date_opens_under_its_own() {
 }
 
 #[test]
-fn an_answered_request_is_not_done_again() {
+fn deduplication_survives_setting_time_back() {
     let mut world = world();
     world.now += YEARS;
     let key = || Some(IdempotencyKey { key: "k".into(), body: [1; 32] });
@@ -187,7 +187,7 @@ fn an_answered_request_is_not_done_again() {
 }
 
 #[test]
-fn a_stamp_from_before_does_not_bring_the_wrong_time_back() {
+fn a_stale_stamp_does_not_restore_the_wrong_time() {
     let mut world = world();
     world.now += YEARS;
     world.pass();
@@ -220,7 +220,7 @@ fn the_journal_and_checkpoints_give_the_same_state() {
 }
 
 #[test]
-fn forward_the_next_batch_closes_the_day() {
+fn setting_time_forward_closes_the_day_in_the_next_batch() {
     let mut world = world();
     set(&mut world, START + 50 * DAY_MS, START / DAY_MS + 50);
     assert_eq!(standing(&world), LicenseStatus::Expired);

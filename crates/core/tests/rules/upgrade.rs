@@ -1,5 +1,4 @@
-//! Newer rules apply from the record that adopts them, and not before: until then nodes of the first release may be
-//! members.
+//! Newer rules apply only from the record that adopts them, because until then older nodes may be members.
 
 use quartermaster_core::codec::{self, Malformed};
 use quartermaster_core::domain::account::user::UserCommand;
@@ -73,7 +72,7 @@ fn audit_records_hold_the_origin_the_reason_and_the_refused_request() {
 }
 
 #[test]
-fn no_secret_is_in_what_was_asked() {
+fn refused_requests_are_recorded_without_secrets() {
     let mut world = upgraded();
     let command = UserCommand::ChangePassword { name: "nobody".into(), password: "$argon2id$secret".into() };
     let refused = requested(&mut world, Command::User(command));
@@ -98,7 +97,7 @@ fn a_record_can_be_left_out_of_the_audit_chain_and_the_rest_still_be_checked() {
 }
 
 #[test]
-fn what_the_first_release_refused_is_refused_in_its_words() {
+fn refusals_of_the_first_release_are_unchanged() {
     let mut world = World::new();
     let asked = world.run(world.admin(), Command::AdoptRules { rules: 6 });
     assert_eq!(asked, Outcome::Refused(Refusal::RulesUnknown { asked: 6, current: 5, newest: 5 }));
@@ -106,7 +105,7 @@ fn what_the_first_release_refused_is_refused_in_its_words() {
 }
 
 #[test]
-fn rules_that_are_newer_than_this_build_stop_it_with_a_message() {
+fn unsupported_rules_stop_the_node_with_a_message() {
     let newer = |error: Malformed| assert!(error.to_string().contains("install the newer build"), "{error}");
     let command = Command::UpgradeRules { rules: NEWEST_RULES + 1 };
     let id = IntentId { node: 1, run: 2, number: 3 };
@@ -120,7 +119,7 @@ fn rules_that_are_newer_than_this_build_stop_it_with_a_message() {
 }
 
 #[test]
-fn the_first_release_can_read_no_checkpoint_of_newer_rules() {
+fn the_first_release_cannot_load_upgraded_checkpoints() {
     for (world, format) in [(World::new(), 1), (upgraded(), 2)] {
         assert!(encode_chunks(&world.ledger.state).all(|chunk| chunk[0] == format));
         let mut loader = Loader::default();

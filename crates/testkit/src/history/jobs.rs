@@ -11,7 +11,7 @@ use quartermaster_core::domain::time::Moment;
 
 use crate::world::{DAY_MS, START};
 
-/// A perpetual license for this many accounts.
+/// Returns a perpetual license for this many accounts.
 pub fn people(name: &str, seats: u64) -> License {
     let grant = AccountGrant {
         seats,
@@ -40,7 +40,7 @@ pub fn any_command() -> impl Strategy<Value = Command> {
     .prop_map(Command::Job)
 }
 
-/// Any license for accounts, or of limits.
+/// Any account license, or of limits.
 pub fn any_license() -> impl Strategy<Value = License> {
     let accounts =
         (0_u8..3, 0_u64..4, any::<bool>(), any::<bool>(), 0_u64..4).prop_map(|(number, seats, hard, gone, days)| {

@@ -1,4 +1,4 @@
-//! Generators of histories: any commands by anybody, at any time.
+//! Generators of arbitrary histories: any command, from any user, at any time.
 
 pub mod jobs;
 pub mod seats;
@@ -27,10 +27,10 @@ use crate::world::{source_description, source_reading};
 /// One step of a history.
 #[derive(Debug, Clone)]
 pub struct Step {
-    /// How the leader's clock moves, in milliseconds.
+    /// Generates steps of the leader's clock, in milliseconds.
     pub clock: i64,
     pub intents: Vec<(Who, Option<u8>, Command)>,
-    /// Whether the last intent is proposed again.
+    /// True if the last intent is proposed again.
     pub again: bool,
 }
 

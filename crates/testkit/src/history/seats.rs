@@ -26,7 +26,7 @@ fn principal() -> impl Strategy<Value = Principal> {
         .prop_map(|text| Principal::parse(text).expect("a principal"))
 }
 
-/// A license of seats, for one of two types, with or without workers, with or without an end.
+/// Returns a license of seats, for one of two types, with or without workers, with or without an end.
 pub fn license() -> impl Strategy<Value = License> {
     (0_u8..4, prop::sample::select(vec!["review", "studio"]), 1_u64..4, 0_u64..5, any::<bool>(), 0_u64..5).prop_map(
         |(number, seat_type, count, workers, choose, days)| {
@@ -112,7 +112,7 @@ pub fn command() -> impl Strategy<Value = Command> {
     seat.prop_map(Command::Seat)
 }
 
-/// A history of seats: people who may take them, licenses that come and go, time that passes by minutes.
+/// Returns a history of seats: people who may take them, licenses that come and go, time that passes by minutes.
 pub fn history() -> impl Strategy<Value = Vec<Step>> {
     let begin = || {
         let users = USERS.map(|name| {

@@ -1,9 +1,9 @@
-//! What holds for jobs and for licenses for accounts in every state.
+//! Invariants of jobs and account licenses.
 
 use quartermaster_core::domain::account::license::takes_seat;
 use quartermaster_core::domain::state::State;
 
-/// The invariants of jobs and of licenses for accounts.
+/// The invariants of jobs and of account licenses.
 pub(crate) fn check(state: &State) {
     let works = &*state.jobs;
     for work in works.jobs.values() {

@@ -1,4 +1,4 @@
-//! What is always true of a state: its sums add up, its limits hold, and its indexes agree with what they index.
+//! Invariants of the state: its sums add up, its limits hold, and its indexes match the data.
 
 mod jobs;
 mod seats;

@@ -1,5 +1,5 @@
-//! What is always true of seats: types add up to their licenses, tokens live as long as their sessions, counts and
-//! indexes agree with sessions and queue entries, and nobody waits for a seat that is free for them.
+//! Invariants of seats: types match their licenses, tokens live as long as their sessions, counts and indexes match the
+//! sessions and queue entries, and nobody waits for a seat that is available to them.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The way back for an administrator who is lost: disabled, deleted, without its role, or without its password.
+//! Recovery of an administrator account that was disabled or deleted, or has lost its role or password.
 
 use super::user::User;
 use super::{check_not_system, check_password};
@@ -8,11 +8,12 @@ use crate::domain::name::{Hash, Name, Set, check_name};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
 
-/// Most requests that a cluster carries out. It remembers each forever, and each takes a restart and the operator's key.
+/// Maximum number of resets in a cluster's lifetime. Each is remembered forever, and requires a restart and the
+/// operator's key.
 const MAX_ADMIN_RESETS: usize = 10_000;
 
-/// Gives the account a new password and all rights, and ends its tokens: nobody else gets in with what was left of it.
-/// No limit on the number of accounts or roles applies, because nobody could make room.
+/// Gives the account a new password and all rights, and revokes its tokens so that old credentials stop working. The
+/// limits on accounts and roles do not apply, because there may be no administrator left to make room.
 pub(super) fn reset(state: &State, request: &Hash, name: &Name, password: &Name) -> Result<Vec<Event>, Refusal> {
     check_name("user", name)?;
     check_not_system(name)?;

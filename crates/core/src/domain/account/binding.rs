@@ -1,4 +1,4 @@
-//! What an account may report for. It can be bound to a slave and, since rules 8, to a source.
+//! Bindings, which restrict the slave and (since rules 8) the source that an account may report for.
 //!
 //! | bound to | usage of | readings of |
 //! |---|---|---|
@@ -12,25 +12,25 @@ use crate::domain::name::{Name, SlaveId, check_new_name};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
 
-/// The only source that an account may report on; `None` if it may report on any.
+/// Returns the only source that an account may report on, or `None` if it may report on any.
 #[must_use]
 pub fn own_source<'a>(state: &'a State, user: &str) -> Option<&'a Name> {
     state.accounts.sources.get(user).or_else(|| state.accounts.users.get(user)?.slave.as_ref())
 }
 
-/// The only slave that an account may report for; `None` if it may report for any. An account that may report for
-/// none gets an empty GUID, which no slave has.
+/// Returns the only slave that an account may report for, or `None` if it may report for any. An account that may
+/// report for none gets an empty GUID, which no slave has.
 pub(in crate::domain) fn own_slave(state: &State, user: &str) -> Option<SlaveId> {
     let slave = state.accounts.users.get(user)?.slave.clone();
     slave.or_else(|| state.accounts.sources.contains_key(user).then(SlaveId::default))
 }
 
-/// Whether an account is bound to a slave or a source.
+/// Returns true if an account is bound to a slave or a source.
 pub(in crate::domain) fn is_bound(state: &State, user: &str) -> bool {
     own_source(state, user).is_some()
 }
 
-/// Adds the binding to a source, or its end, to the events that create or change a user.
+/// Appends an event for a changed source binding to the events that create or edit a user.
 pub(super) fn bind(
     state: &State,
     mut events: Vec<Event>,

@@ -1,12 +1,12 @@
-//! The hashes of tokens that have expired, since rules 8. They only serve to tell a caller why a token is refused.
+//! Hashes of expired tokens, kept since rules 8 so that a caller can be told why its token is rejected.
 
 use crate::domain::name::{Hash, Map, Set};
 use crate::domain::time::Moment;
 
-/// The maximum number of hashes in one list. The oldest is forgotten first.
+/// Maximum number of hashes in one list. The oldest is forgotten first.
 pub const MAX_EXPIRED: usize = 20_000;
 
-/// The tokens that expired last.
+/// Maximum number of recently expired tokens.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ExpiredTokens {
     by_hash: Map<Hash, Moment>,

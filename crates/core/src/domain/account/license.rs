@@ -1,8 +1,7 @@
-//! Licenses for accounts: how many people may have an account, which notices they see, and what happens when a license
-//! ends.
+//! Account licenses, which limit the number of user accounts, provide login notices, and define what happens on expiry.
 //!
-//! Without such a license there is no limit. Accounts that may manage users or install licenses never take a seat and
-//! are never shut out. The same holds for accounts that slaves report with.
+//! Without such a license, the number of accounts is unlimited. Accounts that can manage users or install licenses, and
+//! accounts that are bound to a slave, never take a seat and are never shut out.
 
 use serde::{Deserialize, Serialize};
 
@@ -17,19 +16,19 @@ use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 
-/// Most seats of one license. The sum over a thousand licenses still stays far below 64 bits.
+/// Maximum number of seats in one license. The sum over a thousand licenses still fits easily into 64 bits.
 pub const MAX_ACCOUNT_SEATS: u64 = 1 << 40;
-/// Longest notice, in characters: a few lines on a login page.
+/// Maximum length of a notice, in characters: a few lines on a login page.
 const MAX_NOTICE_CHARS: usize = 2_000;
-/// Most features, and most handlers, of one license.
+/// Maximum number of features, and of handlers, in one license.
 const MAX_SWITCHES: usize = 1_000;
-/// Most licenses for accounts that are kept, including removed ones: their numbers are never used again.
+/// Maximum number of account licenses, including removed ones, whose numbers are never reused.
 const MAX_ACCOUNT_LICENSES: usize = 100_000;
 
-/// What a license grants to accounts.
+/// The terms of an account license.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccountGrant {
-    /// People who may have an account.
+    /// Number of licensed accounts.
     pub seats: u64,
     /// How many accounts may be added beyond `seats` before the limit applies.
     pub soft_seats: u64,
@@ -39,9 +38,9 @@ pub struct AccountGrant {
     /// Kinds of data sources, and whether each is on.
     #[serde(deserialize_with = "crate::codec::collections::map")]
     pub handlers: Map<Name, bool>,
-    /// Whether people are shut out when the license ends. If not, they only see a notice.
+    /// If true, users are shut out when the license expires. Otherwise they only see a notice.
     pub hard_expiration: bool,
-    /// Whether the license can never be added again once it was removed.
+    /// True if the license can never be added again once it was removed.
     pub hard_delete: bool,
     /// The notice after a login while the license is valid.
     pub notice: Name,
@@ -49,20 +48,20 @@ pub struct AccountGrant {
     pub notice_on_expire: Name,
 }
 
-/// What is kept about a license for accounts, also after it was removed.
+/// The record of an account license, which is kept after the license is removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccountLicense {
-    /// Its number. Counts up from 1 within the cluster and is never given to another license.
+    /// A sequential number, starting at 1, that is never reused within the cluster.
     pub number: u64,
     /// When it was last added or removed.
     pub updated: Moment,
-    /// Whether it was removed.
+    /// True if it was removed.
     pub removed: bool,
-    /// Whether it can never be added again.
+    /// True if it can never be added again.
     pub hard_delete: bool,
 }
 
-/// Licenses for accounts that are or were installed, with the index of those that are.
+/// All current and removed account licenses, with an index of the installed ones.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AccountLicenses {
     by_id: Map<LicenseId, AccountLicense>,
@@ -70,7 +69,7 @@ pub struct AccountLicenses {
 }
 
 impl AccountLicenses {
-    /// All licenses, also removed ones.
+    /// Returns all licenses, including removed ones.
     #[must_use]
     pub fn by_id(&self) -> &Map<LicenseId, AccountLicense> {
         &self.by_id
@@ -82,13 +81,11 @@ impl AccountLicenses {
         &self.installed
     }
 
-    /// What is kept about a license.
     #[must_use]
     pub fn get(&self, id: LicenseId) -> Option<AccountLicense> {
         self.by_id.get(&id).copied()
     }
 
-    /// Stores what is kept about a license.
     pub fn insert(&mut self, id: LicenseId, entry: AccountLicense) {
         self.by_id.insert(id, entry);
         if entry.removed {
@@ -99,16 +96,16 @@ impl AccountLicenses {
     }
 }
 
-/// How many people may have an account.
+/// The number of licensed accounts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Seats {
     /// Seats of all valid licenses.
     pub hard: u64,
-    /// The same plus all soft seats: the limit that applies.
+    /// `hard` plus all soft seats. This is the limit that is enforced.
     pub total: u64,
 }
 
-/// Checks what a license grants to accounts.
+/// Validates the terms of an account license.
 pub(in crate::domain) fn check(state: &State, license: &License, grant: &AccountGrant) -> Result<(), Refusal> {
     check_range("seats", grant.seats, 0, MAX_ACCOUNT_SEATS)?;
     check_range("soft seats", grant.soft_seats, 0, MAX_ACCOUNT_SEATS)?;
@@ -130,7 +127,7 @@ pub(in crate::domain) fn check(state: &State, license: &License, grant: &Account
     }
 }
 
-/// Installed licenses for accounts, in the order of their numbers.
+/// Installed account licenses, in the order of their numbers.
 pub fn installed(state: &State) -> impl Iterator<Item = (AccountLicense, &License, &AccountGrant)> {
     state.accounts.licenses.installed().values().filter_map(|id| {
         let license = state.licensing.licenses.get(id)?;
@@ -139,7 +136,7 @@ pub fn installed(state: &State) -> impl Iterator<Item = (AccountLicense, &Licens
     })
 }
 
-/// How many people may have an account; `None` without a license for accounts.
+/// Returns the number of licensed accounts, or `None` if no account license is installed.
 #[must_use]
 pub fn seats(state: &State) -> Option<Seats> {
     if state.accounts.licenses.installed().is_empty() {
@@ -153,26 +150,27 @@ pub fn seats(state: &State) -> Option<Seats> {
     })
 }
 
-/// Whether an account takes a seat: it is enabled, belongs to a person, and may not manage users or install licenses.
+/// Returns true if an account takes a seat: it is enabled, belongs to a person, and may not manage users or install
+/// licenses.
 #[must_use]
 pub fn takes_seat(state: &State, name: &str, user: &User) -> bool {
     !user.disabled && is_licensed(state, name, user)
 }
 
-/// Whether an account takes a seat while it is enabled: it belongs to a person, and may not manage users or install
-/// licenses.
+/// Returns true if an account takes a seat while it is enabled: it belongs to a person, and may not manage users or
+/// install licenses.
 #[must_use]
 pub fn is_licensed(state: &State, name: &str, user: &User) -> bool {
     let runs_it = |right: &Right| matches!(right, Right::ManageUsers | Right::InstallLicenses);
     user.slave.is_none() && !right::roles_of(state, name, user).any(|role| role.rights.iter().any(runs_it))
 }
 
-/// Counts the accounts that take a seat. Walks all accounts.
+/// Counts the accounts that take a seat, in time linear in the number of accounts.
 pub(in crate::domain) fn count_taken_seats(state: &State) -> u64 {
     state.accounts.users.iter().filter(|(name, user)| takes_seat(state, name, user)).count() as u64
 }
 
-/// Applies a change of these accounts or of their rights, and updates how many of them take a seat.
+/// Applies `change`, which may affect these accounts or their rights, and updates the number of taken seats.
 pub(in crate::domain) fn recount(state: &mut State, names: &[Name], change: impl FnOnce(&mut State)) {
     let taken = |state: &State| {
         let users = names.iter().filter_map(|name| Some((name, state.accounts.users.get(name)?)));
@@ -183,8 +181,8 @@ pub(in crate::domain) fn recount(state: &mut State, names: &[Name], change: impl
     state.accounts.seats_taken = state.accounts.seats_taken + taken(state) - before;
 }
 
-/// Refuses events after which more accounts would take a seat than the licenses allow. Events that take no further seat
-/// are never refused: nobody loses an account when the number of seats shrinks.
+/// Refuses events that would take more account seats than are licensed. Events that take no additional seat are always
+/// accepted, so nobody loses an account when the licenses shrink.
 pub(in crate::domain) fn check_seats(state: &State, events: &[Event]) -> Result<(), Refusal> {
     let Some(seats) = seats(state) else { return Ok(()) };
     let mut after = state.clone();
@@ -196,7 +194,8 @@ pub(in crate::domain) fn check_seats(state: &State, events: &[Event]) -> Result<
     Err(Refusal::NoAccountSeat { taken, seats: seats.total })
 }
 
-/// Whether an account is shut out: it needs a license, one with `hard_expiration` has ended, and none is valid.
+/// Returns true if an account is shut out: it needs a license, one with `hard_expiration` has ended, and none is
+/// valid.
 #[must_use]
 pub fn is_shut_out(state: &State, name: &str, user: &User) -> bool {
     if state.accounts.licenses.installed().is_empty() {
@@ -213,7 +212,7 @@ pub fn is_shut_out(state: &State, name: &str, user: &User) -> bool {
     ended && is_licensed(state, name, user)
 }
 
-/// The notices that are shown after a login.
+/// Returns the notices that are shown after a login.
 #[must_use]
 pub fn notices(state: &State) -> Vec<Name> {
     let texts = installed(state).map(|(_, license, grant)| match license.status(state, state.now) {
@@ -224,7 +223,7 @@ pub fn notices(state: &State) -> Vec<Name> {
     texts.filter(|notice| !notice.is_empty()).collect()
 }
 
-/// Gives an installed license for accounts its number. A license that is added again gets its old number back.
+/// Gives an installed account license its number. A license that is added again gets its old number back.
 pub(in crate::domain) fn added(state: &mut State, license: &License) {
     let Some(grant) = license.account_grant() else { return };
     let number = state.accounts.licenses.get(license.id).map(|before| before.number);

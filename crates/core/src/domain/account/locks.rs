@@ -11,12 +11,12 @@ pub struct Locks {
     ends: Map<(Name, Name), Moment>,
     deadlines: Set<(Moment, Name, Name)>,
 
-    // These have chunks of their own in a checkpoint, and are empty under the rules of the first release.
+    // The fields below are checkpointed in separate chunks, and are empty under the first release's rules.
     /// When each lock-out began.
     #[serde(skip)]
     begun: Map<(Name, Name), Begun>,
-    /// The record before the one that last unlocked a user. Earlier lock-outs count no more, and neither do the failed
-    /// logins that each node has counted: however many addresses there are, nothing else has to change.
+    /// The journal position at which each user was last unlocked. Earlier lock-outs, and the failed logins that nodes
+    /// have counted, no longer apply. This makes unlocking O(1) in the number of addresses.
     #[serde(skip)]
     unlocked: Map<Name, u64>,
 }
@@ -26,48 +26,49 @@ pub struct Locks {
 pub struct Begun {
     /// Cluster time.
     pub at: Moment,
-    /// The record before that of the lock-out.
+    /// Journal position just before the lock-out was recorded.
     pub after: u64,
 }
 
-/// A lock-out that holds.
+/// An active lock-out.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LockOut {
     pub address: Name,
     /// When it began; `None` if that was under the rules of the first release.
     pub since: Option<Moment>,
-    /// When it ends.
+    /// The end time.
     pub until: Moment,
 }
 
 impl Locks {
-    /// The number of lock-outs.
+    /// Returns the number of lock-outs.
     #[must_use]
     pub fn len(&self) -> usize {
         self.ends.len()
     }
 
-    /// Whether nobody is locked out.
+    /// Returns true if nobody is locked out.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.ends.is_empty()
     }
 
-    /// When the lock-out of a user from an address ends; `None` if there is none, or the user was unlocked since.
+    /// Returns when the lock-out of a user from an address ends, or `None` if there is none, or the user was unlocked
+    /// since.
     #[must_use]
     pub fn get(&self, user: &Name, address: &Name) -> Option<Moment> {
         let lock = (user.clone(), address.clone());
         self.ends.get(&lock).copied().filter(|_| self.holds(&lock))
     }
 
-    /// Whether the user was not unlocked since the lock-out began.
+    /// Returns true if the user has not been unlocked since the lock-out began.
     fn holds(&self, lock: &(Name, Name)) -> bool {
         self.unlocked
             .get(&lock.0)
             .is_none_or(|unlocked| self.begun.get(lock).is_some_and(|begun| begun.after > *unlocked))
     }
 
-    /// The lock-outs of a user that hold at a moment, by address.
+    /// Returns a user's active lock-outs, ordered by address.
     pub fn of_user<'a>(&'a self, user: &'a Name, now: Moment) -> impl Iterator<Item = LockOut> + 'a {
         let locks = self.ends.range((user.clone(), Name::default())..).take_while(move |(lock, _)| lock.0 == *user);
         locks.filter(move |(lock, until)| **until > now && self.holds(lock)).map(|(lock, until)| LockOut {
@@ -83,7 +84,7 @@ impl Locks {
         &self.unlocked
     }
 
-    /// When lock-outs began.
+    /// Returns when lock-outs began.
     #[must_use]
     pub fn begun(&self) -> &Map<(Name, Name), Begun> {
         &self.begun
@@ -104,13 +105,13 @@ impl Locks {
         self.begun.insert((user.clone(), address.clone()), begun);
     }
 
-    /// When the next lock-out ends.
+    /// Returns when the next lock-out ends.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Moment> {
         self.deadlines.get_min().map(|due| due.0)
     }
 
-    /// The lock-outs that end up to a moment, the earliest first: (user, address).
+    /// Returns the lock-outs that end up to a moment, the earliest first: (user, address).
     pub fn due(&self, to: Moment) -> impl Iterator<Item = (Name, Name)> {
         let due = self.deadlines.iter().take_while(move |due| due.0 <= to);
         due.map(|(_, user, address)| (user.clone(), address.clone()))
@@ -124,7 +125,7 @@ impl Locks {
         self.deadlines.insert((until, user.clone(), address.clone()));
     }
 
-    /// Puts another date on a lock-out.
+    /// Adjusts the times of a lock-out after cluster time was set back.
     pub(in crate::domain) fn redate(&mut self, user: &Name, address: &Name, date: impl Fn(Moment) -> Moment) {
         let lock = (user.clone(), address.clone());
         if let Some(until) = self.ends.get(&lock).copied() {
@@ -143,7 +144,7 @@ impl Locks {
         }
     }
 
-    /// Whether the index has as many entries as there are lock-outs.
+    /// Returns true if the index has as many entries as there are lock-outs.
     #[must_use]
     pub fn is_consistent(&self) -> bool {
         self.deadlines.len() == self.ends.len() && self.begun.len() <= self.ends.len()

@@ -1,5 +1,4 @@
-//! Accounts: commands and events of users, roles, tokens and lock-outs. The types are in `user`, groups in
-//! `user_group`.
+//! Commands and events for users, roles, tokens and lock-outs. The types are in `user`, and groups are in `user_group`.
 
 mod admin_reset;
 pub mod binding;
@@ -30,23 +29,24 @@ use super::state::{FIRST_RULES, State};
 use super::time::Moment;
 use super::{evolve, seat};
 
-/// Most users: each change that could take the last administrator's right walks them all.
+/// Maximum number of users. Any change that could remove the last administrator visits all of them.
 pub const MAX_USERS: usize = 10_000;
-/// Most roles.
+/// Maximum number of roles.
 pub const MAX_ROLES: usize = 1_000;
-/// Most roles that one user has, or one group gives.
+/// Maximum number of roles of one user or group.
 pub const MAX_ROLES_PER_USER: usize = 100;
-/// Most tokens in the cluster.
+/// Maximum number of tokens in the cluster.
 pub const MAX_TOKENS: usize = 1_000_000;
-/// Most tokens of one user. A further login ends the oldest one. Deleting a user ends all of them at once.
+/// Maximum number of tokens of one user, which bounds the cost of deleting a user. At the limit, a new login evicts the
+/// oldest.
 pub const MAX_TOKENS_PER_USER: usize = 1_000;
-/// Longest life of a token: a year, as long as a machine's credential should last.
+/// Maximum lifetime of a token.
 const MAX_TOKEN_MS: u64 = 366 * 24 * 3_600_000;
-/// Most lock-outs: an attacker with many addresses must not fill the memory.
+/// Maximum number of lock-outs, so that an attacker with many addresses cannot exhaust memory.
 pub const MAX_LOCKOUTS: usize = 100_000;
-/// Longest lock-out.
+/// Maximum duration of a lock-out.
 const MAX_LOCKOUT_MS: u64 = 24 * 3_600_000;
-/// Longest password hash in PHC form.
+/// Maximum length of a password hash in PHC format.
 const MAX_PHC_CHARS: usize = 512;
 
 pub(super) fn decide(state: &State, intent: &Intent, command: &UserCommand) -> Result<Vec<Event>, Refusal> {
@@ -57,8 +57,8 @@ pub(super) fn decide(state: &State, intent: &Intent, command: &UserCommand) -> R
     Ok(events)
 }
 
-/// Whether a command may increase the number of accounts that take a seat. A change of a role or group does so when it
-/// turns administrators into ordinary accounts.
+/// Returns true if a command may increase the number of accounts that take a seat. A change of a role or group does so
+/// when it turns administrators into ordinary accounts.
 fn adds_accounts(command: &UserCommand) -> bool {
     match command {
         UserCommand::CreateUser { .. }
@@ -176,7 +176,7 @@ fn create_user(
     Ok(vec![Event::UserPut { name: name.clone(), user }])
 }
 
-/// The cluster itself acts under this name.
+/// Refuses the name `system`, which is reserved for the cluster's own actions.
 fn check_not_system(name: &Name) -> Result<(), Refusal> {
     if **name == *"system" { Err(Refusal::BadName { what: "user".into(), name: name.clone() }) } else { Ok(()) }
 }
@@ -215,7 +215,7 @@ fn edit_user(
     if user.roles != before.roles || user.disabled != before.disabled {
         user.password_version += 1;
     }
-    // Enabling ends them, too: the user may have been disabled under earlier rules.
+    // Enabling a user also ends their logins, because they may have been disabled under older rules.
     let ends_logins = state.rules.ends_logins_of_disabled_users() && user.disabled != before.disabled;
     let mut events = vec![Event::UserPut { name: name.clone(), user }];
     events.extend(end_logins(state, name, None).filter(|_| ends_logins));
@@ -252,7 +252,7 @@ fn change_password(state: &State, intent: &Intent, name: &Name, password: &Name)
     Ok(events)
 }
 
-/// Ends a user's tokens but the API tokens and `except`. Seats end with their tokens.
+/// Revokes all of a user's tokens other than API tokens and `except`. Seats end with their tokens.
 fn end_logins(state: &State, name: &Name, except: Option<u64>) -> Option<Event> {
     let logins = state.accounts.tokens.of_user(name).filter(|token| !token.kind.is_api() && Some(token.id) != except);
     let ids: Vec<u64> = logins.map(|token| token.id).collect();
@@ -377,7 +377,7 @@ fn lock_out(state: &State, user: &Name, address: &Name, for_ms: u64) -> Result<V
     check_text("address", address, MAX_NAME_CHARS)?;
     check_range("for_ms", for_ms, 1, MAX_LOCKOUT_MS)?;
     let known = state.accounts.locks.get(user, address).is_some();
-    // Anybody can make up names: they must leave room for the lock-outs that protect accounts.
+    // Anybody can try nonexistent names, so these must leave room for the lock-outs that protect real accounts.
     let max = if state.rules.has_account_limits() && !state.accounts.users.contains_key(user) {
         MAX_LOCKOUTS / 2
     } else {
@@ -389,14 +389,14 @@ fn lock_out(state: &State, user: &Name, address: &Name, for_ms: u64) -> Result<V
     Ok(vec![Event::LockedOut { user: user.clone(), address: address.clone(), until: state.now.plus_ms(for_ms) }])
 }
 
-/// Until when a user is locked out from an address; `None` if they are not.
+/// Returns the end of a user's lock-out from an address, or `None` if they are not locked out.
 #[must_use]
 pub fn locked_until(state: &State, user: &Name, address: &Name) -> Option<Moment> {
     state.accounts.locks.get(user, address).filter(|until| *until > state.now)
 }
 
 pub(super) fn user_put(state: &mut State, name: &Name, user: &User) {
-    // Lock-outs are about guesses at a password: since these rules they end with it, also for an account that is new.
+    // A lock-out protects one password against guessing, so it ends when that password is replaced or first set.
     let has_new_password = state.accounts.users.get(name).is_none_or(|before| before.password != user.password);
     if state.rules.can_unlock_users() && has_new_password {
         state.accounts.locks.unlock(name, state.heads.seq);
@@ -433,7 +433,7 @@ pub(super) fn tokens_ended(state: &mut State, ids: &[u64]) {
     debug_assert!(state.accounts.tokens.is_consistent(), "nothing is left of a token that ended");
 }
 
-/// Any account may have the changed role, so all accounts are counted again. Nobody has a role that is new.
+/// Stores a role. Any account may have an existing role, so changing one recounts all account seats.
 pub(super) fn role_put(state: &mut State, name: &Name, rights: &Set<Right>, builtin: bool) {
     let before = state.accounts.roles.insert(name.clone(), Role { rights: rights.clone(), builtin });
     if before.is_some() {

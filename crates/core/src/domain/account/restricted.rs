@@ -1,4 +1,4 @@
-//! What a restricted token may not do. It creates no credential, so access ends when it expires or is revoked.
+//! Restricted tokens. They cannot create credentials, so access ends when the token expires or is revoked.
 
 use super::user::{Credential, Token, TokenKind, UserCommand};
 use crate::domain::cluster::node::TicketCommand;
@@ -13,8 +13,8 @@ pub fn restricted_token(state: &State, credential: Credential) -> Option<&Token>
     state.accounts.tokens.get(id).filter(|token| token.kind == TokenKind::Restricted)
 }
 
-/// A new user comes with a password. The token of a seat does not count: it creates no credential either, and it ends
-/// with its seat.
+/// Creating a user counts, because it sets a password. Taking a seat does not: the seat's token cannot create
+/// credentials either, and ends with the seat.
 fn creates_credential(command: &Command) -> bool {
     matches!(
         command,

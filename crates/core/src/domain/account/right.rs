@@ -1,4 +1,4 @@
-//! Authorization: one table from command to the right that it needs. Whatever the table does not allow is refused.
+//! Authorization: a table of the right that each command requires. Anything that the table does not allow is refused.
 
 use super::user::{Actor, Credential, Right, Role, User, UserCommand};
 use super::{license, restricted, seat_token};
@@ -12,7 +12,7 @@ use crate::domain::source::SourceCommand;
 use crate::domain::rules::Rules;
 use crate::domain::state::State;
 
-/// What a command needs.
+/// The authorization that a command requires.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Needs {
     /// A node that acts on the cluster's own behalf.
@@ -21,7 +21,7 @@ enum Needs {
     RightOrSystem(Right),
     /// A right.
     Right(Right),
-    /// To be this user, or to have a right.
+    /// Being this user, or having the right.
     Self_(Name, Right),
 }
 
@@ -115,7 +115,7 @@ fn needs_of_job(state: &State, command: &JobCommand) -> Needs {
     holder.map_or(Needs::Right(Right::TakeSeats), |user| Needs::Self_(user.clone(), Right::TakeSeats))
 }
 
-/// Checks that the credential that the answering node verified is still valid at this point of the log.
+/// Checks that the credential that the accepting node verified is still valid at this position in the log.
 pub(in crate::domain) fn check_credential(state: &State, intent: &Intent) -> Result<(), Refusal> {
     let init = matches!(intent.command, Command::InitCluster(_));
     let initialized = !state.cluster_id.is_empty();
@@ -158,13 +158,13 @@ pub(in crate::domain) fn check(state: &State, intent: &Intent) -> Result<(), Ref
     }
 }
 
-/// The account, unless it is disabled or shut out by a license that ended.
+/// Returns the account, unless it is disabled or shut out by a license that ended.
 #[must_use]
 pub fn live_user<'a>(state: &'a State, name: &str) -> Option<&'a User> {
     state.accounts.users.get(name).filter(|user| !user.disabled && !license::is_shut_out(state, name, user))
 }
 
-/// The roles of an account: its own, and those of its groups.
+/// Returns the roles of an account: its own, and those of its groups.
 pub(in crate::domain) fn roles_of<'a>(
     state: &'a State,
     name: &'a str,
@@ -175,13 +175,13 @@ pub(in crate::domain) fn roles_of<'a>(
     user.roles.iter().chain(shared).filter_map(|role| state.accounts.roles.get(role))
 }
 
-/// What an account may do: the rights of all its roles.
+/// Returns what an account may do: the rights of all its roles.
 #[must_use]
 pub fn rights_of(state: &State, name: &str, user: &User) -> Set<Right> {
     roles_of(state, name, user).map(|role| role.rights.clone()).reduce(Set::union).unwrap_or_default()
 }
 
-/// Whether a user has a right now.
+/// Returns true if a user has a right now.
 #[must_use]
 pub fn has_right(state: &State, name: &str, right: Right) -> bool {
     live_user(state, name).is_some_and(|user| roles_of(state, name, user).any(|role| role.rights.contains(&right)))

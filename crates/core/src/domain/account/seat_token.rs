@@ -1,5 +1,7 @@
-//! What the token of a seat may do. It lies around in jobs, so it must not lead to the account or to other seats. It
-//! keeps its user's other rights, because some programs get no other token when they log in.
+//! Restrictions on seat tokens.
+//!
+//! A seat's token is exposed to the job that runs on the seat, so it must not give access to the account or to other
+//! seats. It keeps its user's other rights, because some programs receive no other token when they log in.
 
 use super::user::{Credential, Right, Token, UserCommand};
 use crate::domain::command::{Command, Intent};
@@ -9,10 +11,10 @@ use crate::domain::seat::{SeatCommand, Session};
 use crate::domain::rules::Rules;
 use crate::domain::state::State;
 
-/// The rights that it never has.
+/// The rights that a seat's token never has.
 pub const WITHHELD: [Right; 4] = [Right::ManageUsers, Right::ManageTrust, Right::ManageCluster, Right::ManageSeats];
 
-/// The seat to which a credential is limited. Before rules 7, none is.
+/// Returns the seat to which a credential is limited. Before rules 7, none is.
 #[must_use]
 pub fn seat_of(state: &State, credential: Credential) -> Option<&Session> {
     let id = session_of(state, credential).filter(|_| state.rules.limits_seat_tokens())?;
@@ -20,7 +22,7 @@ pub fn seat_of(state: &State, credential: Credential) -> Option<&Session> {
 }
 
 impl Token {
-    /// Whether its time is not over. That of a seat lasts as long as the seat.
+    /// Returns true if the token has not expired. A seat's token lives as long as the seat.
     #[must_use]
     pub fn is_alive(&self, state: &State) -> bool {
         let credential = Credential::Token { id: self.id, version: self.version };
@@ -28,7 +30,7 @@ impl Token {
     }
 }
 
-/// Refuses a seat's token what concerns credentials or other seats.
+/// Refuses commands from a seat's token that affect credentials or other seats.
 #[expect(clippy::wildcard_enum_match_arm, reason = "rights decide about all other commands")]
 pub(super) fn check(state: &State, intent: &Intent) -> Result<(), Refusal> {
     let Some(seat) = seat_of(state, intent.actor.credential) else { return Ok(()) };

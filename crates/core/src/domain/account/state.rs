@@ -11,28 +11,25 @@ use super::user_group::UserGroups;
 use crate::domain::name::{Hash, Map, Name, Set};
 use crate::domain::time::Moment;
 
-/// Users, and what belongs to them.
+/// Users and everything that belongs to them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Accounts {
     /// Users by name.
     pub users: Map<Name, User>,
     /// Roles by name.
     pub roles: Map<Name, Role>,
-    /// Tokens.
     pub tokens: Tokens,
     /// The next token's id.
     pub next_token: u64,
-    /// Lock-outs.
     pub locks: Locks,
 
     // These are not part of the first chunk of a checkpoint. They have chunks of their own, or are derived.
-    /// User groups.
     #[serde(skip)]
     pub user_groups: UserGroups,
-    /// Licenses for accounts that are or were installed.
+    /// Account licenses that are or were installed.
     #[serde(skip)]
     pub licenses: AccountLicenses,
-    /// The operator's requests to reset an administrator that were carried out: none counts twice.
+    /// Ids of the administrator resets that were executed, so that none can be replayed.
     #[serde(skip)]
     pub admin_resets: Set<Hash>,
     /// How many accounts take a seat of those licenses. Derived from users, roles and groups.
@@ -41,7 +38,7 @@ pub struct Accounts {
     /// API tokens that have expired.
     #[serde(skip)]
     pub expired_tokens: ExpiredTokens,
-    /// Logins that have expired. They have a list of their own, because they would displace the API tokens.
+    /// Expired logins. They are kept separately so that they do not evict the API tokens.
     #[serde(skip)]
     pub expired_logins: ExpiredTokens,
     /// The one source that a user may report on, by the user's name.

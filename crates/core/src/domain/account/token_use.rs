@@ -1,4 +1,5 @@
-//! When tokens were last used, since rules 8. Nodes collect the uses that they see, and record them in batches.
+//! Tracking of when tokens were last used, since rules 8. Nodes collect the uses that they see and record them in
+//! batches.
 
 use super::user::Token;
 use crate::domain::event::Event;
@@ -11,9 +12,9 @@ use crate::domain::time::Moment;
 const DAY_MS: u64 = 24 * 3_600_000;
 /// A use is recorded only if the previous one is at least this old, so a busy token is recorded 24 times a day.
 pub const RESOLUTION_MS: u64 = 3_600_000;
-/// The maximum number of tokens in one command.
+/// Maximum number of tokens in one command.
 pub const MAX_USES: usize = 1_000;
-/// How long before its expiry a token is announced. One that was issued for no longer than this is meant to end soon.
+/// Lead time of the warning about a token's expiry. Tokens with a shorter lifetime cause no warning.
 pub const NOTICE_MS: u64 = 30 * DAY_MS;
 /// A token is in use for this long after its last use: a little more than a month, so that monthly jobs count.
 const IN_USE_MS: u64 = 35 * DAY_MS;
@@ -25,7 +26,7 @@ pub fn last_used(state: &State, token: &Token) -> Option<Moment> {
     state.accounts.tokens.last_used().get(&token.id).copied().or(first)
 }
 
-/// Whether a use of this token would be recorded now.
+/// Returns true if a use of this token would be recorded now.
 #[must_use]
 pub fn is_due(state: &State, token: &Token) -> bool {
     state.rules.records_token_use() && last_used(state, token).is_none_or(|at| at.plus_ms(RESOLUTION_MS) <= state.now)
@@ -38,7 +39,7 @@ pub fn expiring(state: &State) -> impl Iterator<Item = &Token> {
     })
 }
 
-/// Leaves out tokens that have ended meanwhile, and those that another node has just recorded.
+/// Records the use of tokens, skipping those that have ended or whose use another node has just recorded.
 pub(super) fn record(state: &State, ids: &[u64]) -> Result<Vec<Event>, Refusal> {
     check_range("tokens", ids.len() as u64, 0, MAX_USES as u64)?;
     let is_new = |id: &u64| state.accounts.tokens.get(*id).is_some_and(|token| is_due(state, token));

@@ -26,55 +26,55 @@ pub struct Tokens {
 }
 
 impl Tokens {
-    /// The number of tokens.
+    /// Returns the number of tokens.
     #[must_use]
     pub fn len(&self) -> usize {
         self.by_id.len()
     }
 
-    /// Whether there are no tokens.
+    /// Returns true if there are no tokens.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.by_id.is_empty()
     }
 
-    /// All tokens by id.
+    /// Returns all tokens by id.
     #[must_use]
     pub fn by_id(&self) -> &Map<u64, Token> {
         &self.by_id
     }
 
-    /// The token with this id.
+    /// Returns the token with this id.
     #[must_use]
     pub fn get(&self, id: u64) -> Option<&Token> {
         self.by_id.get(&id)
     }
 
-    /// The token with this hash.
+    /// Returns the token with this hash.
     #[must_use]
     pub fn with_hash(&self, hash: &Hash) -> Option<&Token> {
         self.by_id.get(self.by_hash.get(hash)?)
     }
 
-    /// A user's tokens, oldest first.
+    /// Returns a user's tokens, oldest first.
     pub fn of_user(&self, user: &Name) -> impl Iterator<Item = &Token> {
         let ids = self.by_owner.range((user.clone(), 0)..=(user.clone(), u64::MAX));
         ids.filter_map(|(_, id)| self.by_id.get(id))
     }
 
-    /// How many tokens a user has. Seat tokens are not counted: they end with their seat.
+    /// Returns how many tokens a user has. Seat tokens are not counted: they end with their seat.
     #[must_use]
     pub fn count_of(&self, user: &Name) -> usize {
         self.counts.get(user).copied().unwrap_or(0)
     }
 
-    /// When the next token ends.
+    /// Returns when the next token ends.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Moment> {
         self.deadlines.get_min().map(|due| due.0)
     }
 
-    /// The ids of tokens that end up to a moment, the earliest first.
+    /// Returns the ids of tokens that end up to a moment, the earliest first.
     pub fn due(&self, to: Moment) -> impl Iterator<Item = u64> {
         self.deadlines.iter().take_while(move |due| due.0 <= to).map(|due| due.1)
     }
@@ -141,7 +141,7 @@ impl Tokens {
         }
     }
 
-    /// Whether each index has as many entries as there are tokens. Takes no time, so that every change can check it.
+    /// Returns true if each index has one entry per token. This is O(1), so it can be checked after every change.
     #[must_use]
     pub fn is_consistent(&self) -> bool {
         [self.by_hash.len(), self.by_owner.len(), self.deadlines.len()] == [self.len(); 3]

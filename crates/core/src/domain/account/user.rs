@@ -1,6 +1,6 @@
-//! Users, roles, rights, tokens and lock-outs: who may do what. Replicated, so that every node knows them.
+//! Users, roles, rights and tokens. They are replicated, so every node can authorize a request.
 //!
-//! Passwords and tokens come in as hashes only; this module never sees a secret.
+//! This module only handles hashes of passwords and tokens, never the secrets themselves.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,17 +8,17 @@ use crate::domain::command::CommandKind;
 use crate::domain::name::{Hash, Name, Set, SlaveId};
 use crate::domain::time::Moment;
 
-/// Who sends a command, and how they were authenticated.
+/// The sender of a command and their credential.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Actor {
-    /// The user's name; `system` for what the cluster itself does.
+    /// The user's name, or `system` for the cluster's own actions.
     #[serde(with = "crate::codec::intern")]
     pub user: Name,
-    /// How it was authenticated, with the version that was verified: `decide` checks it again.
+    /// The credential and the version of it that was verified. It is checked again when the command is applied.
     pub credential: Credential,
 }
 
-/// How an actor was authenticated. Grows only at the end.
+/// How an actor was authenticated. New variants go at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Credential {
     /// A node on its own behalf; never from a request.
@@ -37,7 +37,7 @@ pub enum Credential {
     },
 }
 
-/// What a role may allow. Grows only at the end.
+/// A permission that a role can grant. New variants go at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Right {
     /// See groups, stacks, pools, slaves, messages, usage, licenses (without their text) and the cluster's status.
@@ -83,7 +83,7 @@ impl Right {
         Right::ManageSeats,
     ];
 
-    /// The right's name in roles, as API and CLI write it.
+    /// Returns the right's name in roles, as API and CLI write it.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -106,9 +106,8 @@ impl Right {
 /// A named set of rights.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Role {
-    /// What it allows.
     pub rights: Set<Right>,
-    /// Whether it came with the cluster and can neither be changed nor deleted.
+    /// True for the built-in roles, which cannot be changed or deleted.
     pub builtin: bool,
 }
 
@@ -117,20 +116,20 @@ pub struct Role {
 pub struct User {
     /// argon2id hash in PHC form.
     pub password: Name,
-    /// Counts up with every change of password, roles or `disabled`, so that a cached verification goes stale.
+    /// Incremented whenever the password, the roles or `disabled` change, which invalidates cached verifications.
     pub password_version: u64,
     /// Names of roles.
     #[serde(deserialize_with = "crate::codec::collections::set")]
     pub roles: Set<Name>,
-    /// Whether the account is disabled: it is refused everywhere, and so are its tokens.
+    /// True if the account is disabled. Its password and tokens are then rejected.
     pub disabled: bool,
     /// If set, this user reports usage for this slave only.
     pub slave: Option<SlaveId>,
-    /// When it was created.
+    /// The creation time.
     pub created: Moment,
 }
 
-/// What a token is for. Grows only at the end.
+/// The purpose of a token. New variants go at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TokenKind {
     /// Created by a login.
@@ -144,7 +143,7 @@ pub enum TokenKind {
 }
 
 impl TokenKind {
-    /// Whether this is an API token, restricted or not.
+    /// Returns true if this is an API token, restricted or not.
     #[must_use]
     pub const fn is_api(self) -> bool {
         matches!(self, TokenKind::Api | TokenKind::Restricted)
@@ -154,25 +153,24 @@ impl TokenKind {
 /// A bearer credential. Only its hash is stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Token {
-    /// Counts up within the cluster.
+    /// A sequential id.
     pub id: u64,
     /// Counts up when its hash is rotated.
     pub version: u32,
-    /// Its owner.
+    /// The token's owner.
     pub user: Name,
     /// SHA-256 of the token.
     pub hash: Hash,
-    /// What it is for.
     pub kind: TokenKind,
     /// A label that its owner chose; may be empty.
     pub label: Name,
-    /// When it was made.
+    /// The creation time.
     pub created: Moment,
-    /// When it ends.
+    /// The end time.
     pub expires: Moment,
 }
 
-/// Commands about accounts. Grows only at the end.
+/// Commands about accounts. New variants go at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum UserCommand {
     /// Creates a user.
@@ -180,15 +178,15 @@ pub enum UserCommand {
         name: Name,
         /// argon2id hash in PHC form.
         password: Name,
-        /// Roles it has.
+        /// The user's roles.
         roles: Set<Name>,
         /// The one slave that it may report for.
         slave: Option<SlaveId>,
     },
-    /// Changes a user; absent fields stay.
+    /// Changes a user. Absent fields are left unchanged.
     EditUser {
         name: Name,
-        /// Roles it has from now on.
+        /// The user's new roles.
         roles: Option<Set<Name>>,
         /// Whether the account is disabled.
         disabled: Option<bool>,
@@ -197,7 +195,6 @@ pub enum UserCommand {
     },
     /// Changes a password: the user's own, or anybody's with [`Right::ManageUsers`].
     ChangePassword {
-        /// The user.
         name: Name,
         /// argon2id hash in PHC form.
         password: Name,
@@ -207,7 +204,6 @@ pub enum UserCommand {
     /// Creates or replaces a role.
     PutRole {
         name: Name,
-        /// What it allows.
         rights: Set<Right>,
     },
     /// Deletes a role that nobody has.
@@ -218,7 +214,6 @@ pub enum UserCommand {
         user: Name,
         /// SHA-256 of the token.
         hash: Hash,
-        /// What it is for.
         kind: TokenKind,
         /// A label that its owner chose.
         label: Name,
@@ -230,7 +225,7 @@ pub enum UserCommand {
         /// [`Token::id`]
         id: u64,
     },
-    /// Locks a user out from one address after too many failures. Only nodes ask for this.
+    /// Locks a user out from one address after too many failed logins. Only nodes send this command.
     LockOut {
         /// The user name that was tried; may not exist.
         user: Name,
@@ -244,7 +239,7 @@ pub enum UserCommand {
         name: Name,
         /// Roles that its members have besides their own.
         roles: Set<Name>,
-        /// Users in it.
+        /// The group's members.
         members: Set<Name>,
     },
     /// Adds users to a user group and removes others.
@@ -257,19 +252,19 @@ pub enum UserCommand {
     },
     /// Deletes a user group; its members stay.
     DeleteUserGroup { name: Name },
-    /// Ends all lock-outs of a user, and has every node forget the failed logins that it has counted.
+    /// Ends all lock-outs of a user, and resets the count of failed logins on every node.
     UnlockUser { name: Name },
-    /// Makes somebody an administrator with this password, whatever became of the account. Only nodes ask for this,
-    /// once they have checked the operator's signature.
+    /// Makes a user an enabled administrator with this password, creating the account if necessary. Only nodes send
+    /// this command, after verifying the operator's signature.
     ResetAdmin {
-        /// The id of the operator's request, which counts once.
+        /// The id of the operator's request, which can be used only once.
         request: Hash,
         /// The administrator's name.
         name: Name,
         /// argon2id hash in PHC form.
         password: Name,
     },
-    /// Records that tokens were used. Only nodes ask for this, and only under rules 8 or newer.
+    /// Records that tokens were used. Only nodes send this command, and only since rules 8.
     RecordTokenUse {
         /// [`Token::id`] of each.
         ids: Vec<u64>,
@@ -287,7 +282,7 @@ pub enum UserCommand {
 }
 
 impl UserCommand {
-    /// The kind of its record in the journal.
+    /// Returns the kind of its record in the journal.
     #[must_use]
     pub const fn kind(&self) -> CommandKind {
         match self {

@@ -14,13 +14,13 @@ use crate::domain::name::{Map, Name, Set, check_new_name, check_range};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::{FIRST_RULES, State};
 
-/// Most groups.
+/// Maximum number of user groups.
 pub const MAX_USER_GROUPS: usize = 1_000;
-/// Most members of a group: each is visited when the group is deleted.
+/// Maximum number of members of a group. Deleting a group visits all of them.
 pub const MAX_GROUP_MEMBERS: usize = 5_000;
-/// Most groups that one user is in: every check of the user's rights reads all of them.
+/// Maximum number of groups of one user. Every check of the user's rights reads all of them.
 const MAX_GROUPS_PER_USER: usize = 100;
-/// Most members that one command adds or removes: the rights of each are compared with the actor's.
+/// Maximum number of members that one command adds or removes. The rights of each are compared with the actor's.
 pub const MAX_MEMBER_CHANGES: usize = 1_000;
 // A membership change visits every member and every user who may manage users, so both numbers have to be limited.
 const _: () = assert!(MAX_GROUP_MEMBERS <= MAX_USERS);
@@ -30,7 +30,7 @@ const _: () = assert!(MAX_GROUP_MEMBERS <= MAX_USERS);
 pub struct UserGroup {
     /// Roles that its members have besides their own.
     pub roles: Set<Name>,
-    /// Users in it.
+    /// The group's members.
     pub members: Set<Name>,
 }
 
@@ -42,19 +42,19 @@ pub struct UserGroups {
 }
 
 impl UserGroups {
-    /// All groups by name.
+    /// Returns all groups by name.
     #[must_use]
     pub fn by_name(&self) -> &Map<Name, UserGroup> {
         &self.by_name
     }
 
-    /// The group with this name.
+    /// Returns the group with this name.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&UserGroup> {
         self.by_name.get(name)
     }
 
-    /// The names of the groups that a user is in.
+    /// Returns the names of the groups that a user is in.
     pub fn of_user(&self, user: &str) -> impl Iterator<Item = &Name> + use<'_> {
         self.by_user.get(user).into_iter().flatten()
     }
@@ -174,8 +174,8 @@ struct MemberChange {
     members_before: usize,
 }
 
-/// The event for a change of members; `None` without a change. Refused if a user who joins or leaves has rights that
-/// the actor lacks.
+/// Returns the event for a change of members, or `None` without a change. Refused if a user who joins or leaves has
+/// rights that the actor lacks.
 fn change_members(state: &State, intent: &Intent, name: &Name, change: MemberChange) -> Result<Option<Event>, Refusal> {
     let MemberChange { joined, left, members_before } = change;
     check_range("changed members", (joined.len() + left.len()) as u64, 0, MAX_MEMBER_CHANGES as u64)?;
@@ -196,7 +196,7 @@ fn change_members(state: &State, intent: &Intent, name: &Name, change: MemberCha
 fn check_managed(state: &State, name: &Name, change: Option<(&Set<Name>, &[Event])>) -> Result<(), Refusal> {
     let mut after = state.clone();
     match change {
-        // A group without roles gives its members nothing, so they need no visit.
+        // A group without roles grants nothing, so clearing the roles simulates the deletion without visiting members.
         None => after.accounts.user_groups.put_roles(name, &Set::new()),
         Some((roles, events)) => {
             put_roles(&mut after, name, roles);

@@ -1,4 +1,4 @@
-//! Backups: how often nodes make them, whose turn it is, and what became of the last ones.
+//! The backup schedule, and the results of recent backups.
 
 use std::sync::Arc;
 
@@ -11,37 +11,36 @@ use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 
-/// The shortest interval between two scheduled backups, in milliseconds.
+/// Minimum interval between scheduled backups.
 const MIN_INTERVAL_MS: u64 = 60_000;
-/// The longest one: a month.
+/// Maximum interval between scheduled backups.
 const MAX_INTERVAL_MS: u64 = 31 * 24 * 3_600_000;
-/// How many backups a node may keep.
+/// Maximum number of backups that a node can be configured to keep.
 const MAX_KEEP: u64 = 10_000;
-/// How many good scheduled backups the cluster remembers, at most.
+/// Maximum number of successful scheduled backups that the cluster remembers.
 const MAX_REMEMBERED: u32 = 64;
-/// How many backups a node keeps by default.
 const DEFAULT_KEEP: u32 = 14;
-/// The longest error that is recorded, in characters.
+/// Maximum length of a recorded error.
 const MAX_ERROR_CHARS: usize = 300;
-/// A backup that was begun longer ago than this has failed without a word: its node went down.
+/// A backup that has run for longer than this is considered failed, because its node has probably gone down.
 pub const MAX_BACKUP_MS: u64 = 6 * 3_600_000;
 
-/// When scheduled backups are made, and what became of the last ones.
+/// The backup schedule, and the results of recent backups.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Backups {
-    /// The time between two scheduled backups, in milliseconds; 0: there are none.
+    /// Interval between scheduled backups, or 0 if none are scheduled.
     pub every_ms: u64,
-    /// How many each node keeps.
+    /// Number of backups that each node keeps.
     pub keep: u32,
-    /// The node that makes one now, and since when.
+    /// The node that is making a backup, and when it started.
     pub running: Option<(u64, Moment)>,
-    /// The last one, good or not.
+    /// Maximum number of recent backup, whether or not it succeeded.
     pub last: Option<Backup>,
-    /// The last one that was scheduled.
+    /// Maximum number of recent scheduled backup.
     pub last_scheduled: Option<Backup>,
-    /// The one with the newest records that was read back without an error.
+    /// The verified backup with the newest records.
     pub good: Option<Backup>,
-    /// The newest good scheduled backups, as many as are kept: the last record and the end of each, the oldest first.
+    /// The last record and end time of each successful scheduled backup that is still kept, oldest first.
     pub kept: Vec<(u64, Moment)>,
 }
 
@@ -60,16 +59,15 @@ impl Default for Backups {
 }
 
 impl Backups {
-    /// The last record that every kept backup has, so that it is in whichever is restored. `None` while fewer were made
-    /// than are kept.
+    /// Returns the last record that is contained in every kept backup, or `None` until `keep` backups have been made.
     #[must_use]
     pub fn covered(&self) -> Option<u64> {
         let full = self.kept.len() >= self.keep.min(MAX_REMEMBERED) as usize;
         self.kept.first().filter(|_| full).map(|(seq, _)| *seq)
     }
 
-    /// When the last verified backup ended; with a schedule, the last scheduled one. A date after `now` is that of a wrong clock,
-    /// and does not count.
+    /// Returns when the last verified backup ended. If there is a schedule, only scheduled backups count. Times after
+    /// `now` come from a wrong clock and are ignored.
     #[must_use]
     pub fn last_success(&self, now: Moment) -> Option<Moment> {
         if self.every_ms > 0 {
@@ -79,7 +77,7 @@ impl Backups {
         }
     }
 
-    /// Puts other dates on all backups.
+    /// Adjusts the times of all backups after cluster time was set back.
     pub(super) fn redate(&mut self, date: impl Fn(Moment) -> Moment) {
         for backup in [&mut self.last, &mut self.last_scheduled, &mut self.good].into_iter().flatten() {
             (backup.began, backup.ended) = (date(backup.began), date(backup.ended));
@@ -89,7 +87,7 @@ impl Backups {
         }
     }
 
-    /// The node that makes a backup now; `None` if it has taken too long.
+    /// Returns the node that is making a backup, unless it has exceeded [`MAX_BACKUP_MS`].
     #[must_use]
     pub fn running(&self, now: Moment) -> Option<u64> {
         self.running.filter(|(_, began)| now < began.plus_ms(MAX_BACKUP_MS)).map(|(node, _)| node)
@@ -99,23 +97,23 @@ impl Backups {
 /// A backup that has ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Backup {
-    /// The node that it was made of.
+    /// The node that was backed up.
     pub node: u64,
-    /// When it began.
+    /// The start time.
     pub began: Moment,
-    /// When it ended.
+    /// The end time.
     pub ended: Moment,
-    /// Its last record.
+    /// The position of the last record.
     pub seq: u64,
     /// The size of its file in bytes.
     pub bytes: u64,
-    /// What went wrong; empty if nothing did.
+    /// The error message, or empty on success.
     pub error: Name,
-    /// Whether it was scheduled.
+    /// True if it was scheduled.
     pub scheduled: bool,
 }
 
-/// A change of the schedule; absent fields stay.
+/// A change of the schedule. Absent fields are left unchanged.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeSchedule {
     /// [`Backups::every_ms`]
@@ -124,16 +122,16 @@ pub struct ChangeSchedule {
     pub keep: Option<u32>,
 }
 
-/// Commands about backups. Grows only at the end.
+/// Commands about backups. New variants go at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BackupCommand {
-    /// A node begins a scheduled backup, unless another one is at it.
+    /// Starts a scheduled backup, unless another node is already making one.
     Begin { node: u64 },
     /// A backup has ended, scheduled or not. [`Backup::ended`] is set here.
     End(Backup),
 }
 
-/// An event about backups. Grows only at the end.
+/// An event about backups. New variants go at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BackupEvent {
     /// The schedule changed.
@@ -145,11 +143,11 @@ pub enum BackupEvent {
     },
     /// A node began a scheduled backup.
     Began { node: u64 },
-    /// A backup ended, well or not.
+    /// A backup succeeded or failed.
     Ended(Box<Backup>),
 }
 
-/// Decides a command. A node that finds another one at work gets no event.
+/// Decides a backup command. `Begin` produces no event while another backup is running.
 pub(in crate::domain) fn decide(state: &State, command: &BackupCommand) -> Result<Vec<Event>, Refusal> {
     match command {
         BackupCommand::Begin { .. } if state.backups.running(state.now).is_some() => Ok(vec![]),
@@ -162,10 +160,10 @@ pub(in crate::domain) fn decide(state: &State, command: &BackupCommand) -> Resul
     }
 }
 
-/// Changes settings and the schedule together. Without a change there is no event.
+/// Changes settings and the schedule together. Produces no event if nothing changes.
 ///
 /// # Errors
-/// If a value is out of its range.
+/// Returns an error if a value is out of its range.
 pub fn change(state: &State, change: &ChangeSettings, schedule: ChangeSchedule) -> Result<Vec<Event>, Refusal> {
     let mut events = settings::change(state, change)?;
     let Backups { every_ms, keep, .. } = *state.backups;

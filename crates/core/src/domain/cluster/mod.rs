@@ -29,7 +29,7 @@ use super::usage::day;
 pub struct InitCluster {
     /// A fresh UUID.
     pub cluster_id: Name,
-    /// What people call the cluster.
+    /// The cluster's display name.
     pub name: Name,
     /// The zone of its license day.
     pub zone: Name,
@@ -102,8 +102,8 @@ pub(super) fn init(state: &State, stamp: &Stamp, init: &InitCluster) -> Result<V
     Ok(events)
 }
 
-/// The commands that a new cluster submits after [`InitCluster`]: the newest rules, and the grants that products make
-/// when they first start. They are separate commands so that the outcome of [`InitCluster`] never changes.
+/// Returns the commands that a new cluster submits after [`InitCluster`]: adopting the newest rules, and installing the
+/// default built-in licenses. They are separate so that the outcome of [`InitCluster`] never changes.
 #[must_use]
 pub fn initial_commands() -> Vec<Command> {
     vec![Command::UpgradeRules { rules: NEWEST_RULES }, Command::GrantBuiltin { grant: BuiltinGrant::ElasticBasic }]
@@ -127,7 +127,7 @@ pub(super) fn initialized(
     state.nodes.next = 1;
 }
 
-/// Adopts newer rules. The answering node has checked that all members know them. Repeating the command changes
+/// Adopts newer rules. The accepting node has checked that all members know them. Repeating the command changes
 /// nothing.
 pub(super) fn upgrade(state: &State, rules: u32) -> Vec<Event> {
     if rules <= state.rules {

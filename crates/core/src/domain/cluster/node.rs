@@ -1,4 +1,4 @@
-//! The cluster's nodes: ids come from the log and are never used twice.
+//! The cluster's nodes and join tickets. Node ids are assigned by the log and never reused.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,13 +8,13 @@ use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 
-/// How long a node may repeat its join, in milliseconds. A join that is delayed by an election takes much less.
+/// Time during which a node may retry its join. A join that is delayed by an election takes much less.
 const JOIN_AGAIN_MS: u64 = 60_000;
 
 /// A node's name and addresses.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeAddress {
-    /// What people call it.
+    /// The display name.
     pub name: Name,
     /// Host and port where its peers reach it.
     pub peer: Name,
@@ -25,11 +25,10 @@ pub struct NodeAddress {
 /// A node that has joined.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Node {
-    /// Its name and addresses.
     pub address: NodeAddress,
     /// When it joined.
     pub joined: Moment,
-    /// When it was removed, for good.
+    /// When it was removed, permanently.
     pub removed: Option<Moment>,
 }
 
@@ -40,14 +39,14 @@ pub struct Ticket {
     pub node: u64,
     /// SHA-256 of the ticket's secret.
     pub hash: Hash,
-    /// When it ends.
+    /// The end time.
     pub expires: Moment,
 }
 
 /// All nodes, and the tickets for new ones.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Nodes {
-    /// Nodes by id, also removed ones.
+    /// Nodes by id, including removed ones.
     pub by_id: Map<u64, Node>,
     /// Tickets by the node id that they name.
     pub tickets: Map<u64, Ticket>,
@@ -55,7 +54,7 @@ pub struct Nodes {
     pub next: u64,
 }
 
-/// Commands about tickets. Grows only at the end.
+/// Commands about tickets. New variants go at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TicketCommand {
     /// Creates a ticket and assigns a new node id to it.
@@ -76,22 +75,19 @@ pub struct CreateTicket {
     pub ttl_ms: u64,
 }
 
-/// Commands about nodes. Grows only at the end.
+/// Commands about nodes. New variants go at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NodeCommand {
     /// Joins the cluster with a ticket. The same node may repeat the call for a short time, in case the response was
     /// lost.
     Join(JoinNode),
-    /// Removes a node for good: its id is never used again.
+    /// Removes a node permanently: its id is never used again.
     Remove {
-        /// Its id.
         node: u64,
     },
     /// Records a member's new addresses. Since rules 7.
     Update {
-        /// Its id.
         node: u64,
-        /// Its name and addresses.
         address: NodeAddress,
     },
 }
@@ -107,9 +103,9 @@ pub struct JoinNode {
     pub address: NodeAddress,
 }
 
-/// Most tickets that are open at once.
+/// Maximum number of tickets that are open at once.
 pub const MAX_TICKETS: usize = 100;
-/// Longest life of a ticket: a week.
+/// Maximum lifetime of a ticket.
 pub const MAX_TICKET_MS: u64 = 7 * 24 * 3_600_000;
 
 /// Creates a ticket for the next node id. The id is used up even if no node joins.
@@ -157,8 +153,8 @@ pub(in crate::domain) fn join(state: &State, join: &JoinNode) -> Result<Vec<Even
         return Err(Refusal::TicketExpired { node, expired: ticket.expires });
     }
     match known {
-        // The same call again, because its response was lost. After that time it is a node that lost its disk: the id
-        // is used up.
+        // This is a retry after a lost response. A later call would come from a node that has lost its disk, which must
+        // not reuse its id.
         Some(known) if known.address == join.address && state.now < known.joined.plus_ms(JOIN_AGAIN_MS) => Ok(vec![]),
         Some(_) => Err(Refusal::NoSuchTicket { node }),
         None => Ok(vec![Event::NodeJoined { node, address: join.address.clone() }]),
@@ -180,7 +176,7 @@ pub(in crate::domain) fn update(state: &State, node: u64, address: &NodeAddress)
     Ok(if known.address == *address { vec![] } else { vec![Event::NodeJoined { node, address: address.clone() }] })
 }
 
-/// Removes a node for good.
+/// Removes a node permanently.
 pub(in crate::domain) fn remove(state: &State, node: u64) -> Result<Vec<Event>, Refusal> {
     let known = state.nodes.by_id.get(&node).ok_or(Refusal::NoSuchNode { node })?;
     Ok(if known.removed.is_some() { vec![] } else { vec![Event::NodeRemoved { node }] })

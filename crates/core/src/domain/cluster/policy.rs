@@ -8,18 +8,18 @@ use crate::domain::event::Event;
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
 
-/// A policy. Grows only at the end.
+/// A policy. New variants go at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Policy {
-    /// Whether a signed license of type basic may be installed by Elasticsearch's API: its documentation shows one
-    /// accepted, the product refuses it.
+    /// Whether Elasticsearch's API accepts a signed basic license. The product's documentation says that it does, but
+    /// the product rejects it.
     SignedBasic,
-    /// How a login by Nuix' API is handled that asks for more workers than are free: its documentation grants the free
-    /// ones.
+    /// How a login through Nuix's API is handled if it requests more workers than are free. The product's documentation
+    /// grants the free ones.
     WorkersBeyondFree,
 }
 
-/// A choice of a policy. Grows only at the end.
+/// A choice of a policy. New variants go at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Choice {
     /// Accept the request.
@@ -34,7 +34,7 @@ impl Policy {
     /// All policies.
     pub const ALL: [Policy; 2] = [Policy::SignedBasic, Policy::WorkersBeyondFree];
 
-    /// Its name, as API and CLI write it.
+    /// Returns the name used in the API and the CLI.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -43,7 +43,7 @@ impl Policy {
         }
     }
 
-    /// The possible choices; the first one is the default.
+    /// Returns the possible choices; the first one is the default.
     #[must_use]
     pub const fn choices(self) -> &'static [Choice] {
         match self {
@@ -52,7 +52,7 @@ impl Policy {
         }
     }
 
-    /// The policy of that name.
+    /// Returns the policy of that name.
     #[must_use]
     pub fn named(name: &str) -> Option<Policy> {
         Policy::ALL.into_iter().find(|policy| policy.name() == name)
@@ -63,7 +63,7 @@ impl Choice {
     /// All choices.
     pub const ALL: [Choice; 3] = [Choice::Accept, Choice::Refuse, Choice::Clamp];
 
-    /// Its name, as API and CLI write it.
+    /// Returns the name used in the API and the CLI.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -73,20 +73,20 @@ impl Choice {
         }
     }
 
-    /// The choice of that name.
+    /// Returns the choice of that name.
     #[must_use]
     pub fn named(name: &str) -> Option<Choice> {
         Choice::ALL.into_iter().find(|choice| choice.name() == name)
     }
 }
 
-/// The choice in effect.
+/// Returns the choice in effect.
 #[must_use]
 pub fn current_choice(state: &State, policy: Policy) -> Choice {
     state.policies.get(&policy).copied().unwrap_or(policy.choices()[0])
 }
 
-/// Sets a policy. Without a change there is no event.
+/// Sets a policy. Produces no event if nothing changes.
 pub(in crate::domain) fn set(state: &State, policy: Policy, choice: Choice) -> Result<Vec<Event>, Refusal> {
     if !policy.choices().contains(&choice) {
         return Err(Refusal::NoSuchChoice { policy, choice });

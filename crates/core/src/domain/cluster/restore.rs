@@ -1,4 +1,4 @@
-//! A cluster that goes on from a backup, or from one surviving disk: under a new id, with one node.
+//! Restoring a cluster from a backup or a surviving disk. The restored cluster has a new id and a single node.
 
 use std::sync::Arc;
 
@@ -13,13 +13,12 @@ use crate::domain::seat;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 
-/// How many earlier clusters are remembered: the first one, and the newest.
+/// Maximum number of ancestors that are remembered: the original cluster and the most recent ones.
 const MAX_ANCESTORS: usize = 16;
 
 /// An earlier cluster, whose records this one continues.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ancestor {
-    /// Its id.
     pub cluster_id: Name,
     /// Its last record that this cluster has.
     pub seq: u64,
@@ -30,15 +29,14 @@ pub struct Ancestor {
 pub struct RestoreCluster {
     /// The id of the cluster that the records are from.
     pub from: Name,
-    /// Its last record.
+    /// The position of the last record.
     pub seq: u64,
     /// A fresh UUID.
     pub cluster_id: Name,
     /// The only node's id.
     pub node: u64,
-    /// Its name and addresses.
     pub address: NodeAddress,
-    /// Whether all tokens end, also those of logins.
+    /// True if all tokens end, also those of logins.
     pub end_tokens: bool,
     /// The time by the node's clock.
     pub now: Moment,
@@ -74,7 +72,7 @@ pub(in crate::domain) fn restored(state: &mut State, restored: &RestoreCluster) 
     }
     node::joined(state, *node, address);
 
-    // The clients could not send heartbeats: they get one more lease to do so.
+    // Clients could not send heartbeats while the cluster was down, so each gets one more full lease.
     let seats = Arc::clone(&state.seats);
     let held = seats.sessions.iter().filter(|(_, session)| !session.borrowed);
     let held = held.map(|(id, session)| (*id, session.ends, seats.rules_of(&session.seat_type).lease_ms));
@@ -85,7 +83,7 @@ pub(in crate::domain) fn restored(state: &mut State, restored: &RestoreCluster) 
         seat::evolve(state, &seat::event::SeatEvent::Kept { id, until });
     }
     if *end_tokens {
-        // Whoever holds a seat can have a new token for it.
+        // The holder of a seat can claim a new token for it.
         let tokens: Vec<u64> = state.accounts.tokens.by_id().keys().copied().collect();
         account::tokens_ended(state, &tokens);
     }

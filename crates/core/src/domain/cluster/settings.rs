@@ -1,4 +1,4 @@
-//! Cluster settings: what an operator may change for all nodes at once.
+//! Settings that apply to the whole cluster.
 
 use serde::{Deserialize, Serialize};
 
@@ -31,7 +31,7 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// The initial settings of a new cluster in `zone`.
+    /// Returns the initial settings of a new cluster in `zone`.
     #[must_use]
     pub fn new(zone: Name) -> Settings {
         Settings {
@@ -48,10 +48,10 @@ impl Settings {
     }
 }
 
-/// A change of settings; absent fields stay.
+/// A change of settings. Absent fields are left unchanged.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeSettings {
-    /// [`Settings::zone`]; the answering node has checked that the zone exists.
+    /// [`Settings::zone`]; the accepting node has checked that the zone exists.
     pub zone: Option<Name>,
     /// [`Settings::retention_days`]
     pub retention_days: Option<u32>,
@@ -77,12 +77,12 @@ impl Default for Settings {
     }
 }
 
-/// Longest retention: a little over a year, so that every window and a yearly report fit.
+/// Maximum retention. It is a little over a year, so that it spans any warning window and a yearly report.
 pub const MAX_RETENTION_DAYS: u32 = 400;
 /// A day in milliseconds: no repeating interval may be longer.
 const DAY_MS: u64 = 24 * 3_600_000;
 
-/// Changes the given settings. Without a change there is no event.
+/// Changes the given settings. Produces no event if nothing changes.
 pub(in crate::domain) fn change(state: &State, change: &ChangeSettings) -> Result<Vec<Event>, Refusal> {
     let now = &state.settings;
     let settings = Settings {

@@ -1,8 +1,8 @@
-//! Cluster time that an administrator sets anew, because it followed wrong clocks.
+//! Correction of cluster time by an administrator, after it has followed wrong clocks.
 //!
-//! Forward, deadlines that pass are handled as after an outage. Back, everything that was made under
-//! the wrong time is dated back by the same difference. So it keeps the time that it had left, and what had ended stays
-//! ended. Licenses go by the calendar, and count again.
+//! When time moves forward, deadlines that pass are handled as after an outage. When it moves back, everything that was
+//! created under the wrong time is shifted by the same amount, so it keeps its remaining lifetime and nothing that had
+//! ended is revived. Licenses are the exception: they follow the calendar, so they can become valid again.
 
 use std::sync::Arc;
 
@@ -26,14 +26,14 @@ use crate::domain::usage::day;
 /// Sets cluster time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetTime {
-    /// The right time, by the clocks of a majority.
+    /// The correct time, according to the clocks of a majority of nodes.
     pub to: Moment,
-    /// The license days around it. The open one is no closed day.
+    /// The license days around `to`. The open day is never one that has already been closed.
     pub calendar: Calendar,
 }
 
-/// Sets cluster time. Forward, the calendar stays: the next batch closes the day. Back, an open day with a wrong date is
-/// closed.
+/// Sets cluster time. Moving forward leaves the calendar unchanged, and the next batch closes the day. Moving back
+/// closes the open day if its date is wrong.
 pub(in crate::domain) fn set(state: &State, set: &SetTime) -> Result<Vec<Event>, Refusal> {
     let SetTime { to, calendar } = *set;
     check_range("time", to.0, calendar.starts[MAX_LATE_DAYS].0, calendar.ends.0.saturating_sub(1))?;
@@ -46,7 +46,7 @@ pub(in crate::domain) fn set(state: &State, set: &SetTime) -> Result<Vec<Event>,
     Ok(vec![day::close(state, &calendar), Event::TimeSet { to, calendar, wrong }])
 }
 
-/// To when time goes back, and by how much.
+/// A backward correction: the new time and the size of the shift.
 #[derive(Debug, Clone, Copy)]
 struct Back {
     to: Moment,
@@ -54,12 +54,12 @@ struct Back {
 }
 
 impl Back {
-    /// The right date of something that happened.
+    /// Returns the corrected time of a past event.
     fn moment(self, at: Moment) -> Moment {
         if at > self.to { at.minus_ms(self.ms) } else { at }
     }
 
-    /// The end of something that was made or renewed at `since`.
+    /// Returns the corrected end of something that was created or renewed at `since`.
     fn end(self, since: Moment, ends: Moment) -> Moment {
         if since > self.to && ends != NEVER { ends.minus_ms(self.ms) } else { ends }
     }
@@ -85,7 +85,7 @@ pub(in crate::domain) fn was_set(state: &mut State, to: Moment, calendar: &Calen
     source::time_back(state, |at| back.moment(at));
     job::time_back(state, |at| back.moment(at), |since, ends| back.end(since, ends));
     state.replies.redate(to, |at| back.moment(at));
-    // An id is kept under a moment that is an hour ahead.
+    // Report ids are stored with a time that is one hour ahead.
     state.report_ids.redate(to.plus_ms(REPORT_ID_MEMORY_MS), |at| at.minus_ms(back.ms));
     licenses_back(state, back);
     cover::time_back(state);
@@ -98,7 +98,8 @@ pub(in crate::domain) fn was_set(state: &mut State, to: Moment, calendar: &Calen
     }
 }
 
-/// Puts the right date on days that were closed under a wrong one. Their warnings go: no license may have counted then.
+/// Corrects the dates of days that were closed under a wrong clock. Their warnings are dropped, because the licenses
+/// may have looked expired at the time.
 fn days_back(state: &mut State, wrong: WrongDays) {
     counters_back(state, wrong);
     for uid in names(&state.pools.histories) {
@@ -131,7 +132,7 @@ fn days_back(state: &mut State, wrong: WrongDays) {
     }
 }
 
-/// Counters of a wrong day must not go on when that day comes.
+/// Resets the counters of wrongly dated days, so that they start at zero when those days really arrive.
 fn counters_back(state: &mut State, wrong: WrongDays) {
     let clear = |counter: &mut DayCounter| {
         if counter.day >= wrong.from {
@@ -171,7 +172,7 @@ fn credentials_back(state: &mut State, back: Back) {
     for (id, at) in state.accounts.tokens.last_used().clone() {
         state.accounts.tokens.set_last_used(id, back.moment(at));
     }
-    // Lock-outs and tickets are short, and keep the time that they have left.
+    // Lock-outs and tickets are short-lived, so they all keep their remaining time.
     let locks: Vec<_> = state.accounts.locks.due(NEVER).collect();
     for (user, address) in locks {
         state.accounts.locks.redate(&user, &address, |at| at.minus_ms(back.ms));
@@ -213,7 +214,7 @@ fn seats_back(state: &mut State, back: Back) {
         let Some(session) = seats.sessions.get_mut(&id).filter(|session| renewed(session) > back.to) else {
             continue;
         };
-        // a borrow that began before the wrong time keeps its end
+        // A borrow that began before the clock went wrong keeps its end.
         let kept = session.borrowed && session.ends <= back.to.plus_ms(longest);
         let ends = if kept { session.ends } else { back.end(renewed(session), session.ends) };
         seats.deadlines.remove(&(session.ends, id));
@@ -225,7 +226,7 @@ fn seats_back(state: &mut State, back: Back) {
             state.accounts.tokens.insert(Token { expires: ends, ..token });
         }
     }
-    // A place in the queue is short, too.
+    // Queue entries are short-lived, so they all keep their remaining time.
     for id in names(&seats.queue_entries) {
         let Some(entry) = seats.queue_entries.get_mut(&id) else { continue };
         let ends = entry.ends.minus_ms(back.ms);
@@ -235,7 +236,8 @@ fn seats_back(state: &mut State, back: Back) {
     }
 }
 
-/// Lets licenses count again whose end has not come yet. Built-in licenses run from their installation.
+/// Revives licenses that have not really expired yet. Built-in licenses are shifted, because they run from their
+/// installation.
 fn licenses_back(state: &mut State, back: Back) {
     state.licensing.deadlines.clear();
     let licenses: Vec<Arc<License>> = state.licensing.licenses.values().cloned().collect();

@@ -1,5 +1,5 @@
-//! Limits for each account on what all accounts share, since rules 8. They are far above real use, and exist so that a
-//! stolen password or a runaway client is refused before anybody else is.
+//! Per-account limits on shared resources, since rules 8. The limits are far above normal use. They ensure that a
+//! stolen password or a runaway client is stopped before it affects other accounts.
 //!
 //! The counters are updated from records, so a replay gives the same numbers. They begin again with each license day,
 //! and when an administrator unlocks the account. [`reports`] limits usage reports, and [`repeats`] keeps repeated
@@ -22,17 +22,18 @@ use super::rules::Rules;
 use super::state::State;
 use repeats::{RefusalCount, RefusalKey};
 
-/// The maximum number of bytes of audit records that an account adds in a day by signing in and by changing its own
+/// Maximum number of bytes of audit records that an account adds in a day by signing in and by changing its own
 /// password and tokens.
 pub const MAX_AUDIT_BYTES: u64 = 16 << 20;
-/// The same for an account that takes seats or reports for any slave, and so may be shared by many machines.
+/// Like [`MAX_AUDIT_BYTES`], for an account that takes seats or reports for any slave, and so may be shared by many
+/// machines.
 pub const MAX_SHARED_AUDIT_BYTES: u64 = 256 << 20;
-/// The maximum number of bytes of records of any kind that an account adds to the journal in a day.
+/// Maximum number of bytes of records of any kind that an account adds to the journal in a day.
 pub const MAX_JOURNAL_BYTES: u64 = 4 << 30;
-/// The same for an account that reports for any slave: 1 MiB for each of a million slaves.
+/// Like [`MAX_JOURNAL_BYTES`], for an account that reports for any slave: 1 MiB for each of a million slaves.
 pub const MAX_FLEET_JOURNAL_BYTES: u64 = 1 << 40;
 
-/// A limit that refuses an account. New variants go at the end.
+/// A per-account limit. New variants go at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Limit {
     UsageBytes,
@@ -43,7 +44,7 @@ pub enum Limit {
 }
 
 impl Limit {
-    /// What it limits, for messages.
+    /// Returns the name of the limited resource, for messages.
     #[must_use]
     pub const fn what(self) -> &'static str {
         match self {
@@ -56,7 +57,7 @@ impl Limit {
     }
 }
 
-/// What an account has used on the open day.
+/// An account's consumption on the open day.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Spent {
     /// Bytes in its usage reports, including late ones.
@@ -71,7 +72,7 @@ pub struct Spent {
     pub repeat_bytes: u64,
     /// Bytes of the audit records that describe sources.
     pub description_bytes: u64,
-    /// The limit that last refused it.
+    /// The limit that the account hit most recently.
     pub reached: Option<Limit>,
 }
 
@@ -79,11 +80,11 @@ pub struct Spent {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FairUse {
     accounts: Map<Name, Spent>,
-    /// How many audit records of the open day are alike, by account and a hash of what they have in common.
+    /// The number of similar audit records on the open day, by account and a hash of their common fields.
     repeats: Map<(Name, u64), u32>,
     /// Refusals that no audit record has counted yet.
     unlisted: Map<RefusalKey, RefusalCount>,
-    /// The hour that `ids` are of, since 1970.
+    /// The hour that `ids` refers to, counted from 1970.
     hour: u64,
     /// Report ids by account and slave. An account's total is stored under an empty GUID.
     ids: Map<(Name, SlaveId), u32>,
@@ -100,18 +101,18 @@ pub enum Entry {
 }
 
 impl FairUse {
-    /// What an account has used on the open day.
+    /// Returns what an account has used on the open day.
     #[must_use]
     pub fn spent(&self, user: &str) -> Spent {
         self.accounts.get(user).copied().unwrap_or_default()
     }
 
-    /// The refusals of the open day that only bulk records hold so far.
+    /// Returns the refusals of the open day that only bulk records hold so far.
     pub fn unlisted(&self) -> impl Iterator<Item = &RefusalCount> {
         self.unlisted.values()
     }
 
-    /// All counters, for a checkpoint.
+    /// Returns all counters, for a checkpoint.
     pub fn entries(&self) -> impl Iterator<Item = Entry> {
         let accounts = self.accounts.iter().map(|(user, spent)| Entry::Account(user.clone(), *spent));
         let repeats = self.repeats.iter().map(|(key, count)| Entry::Repeats(key.clone(), *count));
@@ -144,7 +145,8 @@ fn reports_for_any_slave(state: &State, user: &str) -> bool {
     !is_bound(state, user) && has_right(state, user, Right::ReportUsage)
 }
 
-/// Whoever manages users could create another account, and must always be able to disable an offender.
+/// User managers are exempt: they could simply create another account, and they must always be able to disable an
+/// offender.
 fn is_exempt(state: &State, user: &str) -> bool {
     !state.accounts.users.contains_key(user) || has_right(state, user, Right::ManageUsers)
 }
@@ -153,7 +155,7 @@ fn is_exempt(state: &State, user: &str) -> bool {
 /// refusal would grow the journal, too.
 ///
 /// # Errors
-/// When the account's records have reached its limit.
+/// Returns an error if the account's records have reached its limit.
 pub fn check_journal(state: &State, user: &str) -> Result<(), Refusal> {
     let written = state.fair_use.spent(user).journal_bytes;
     if written < MAX_JOURNAL_BYTES || is_exempt(state, user) {
@@ -163,8 +165,8 @@ pub fn check_journal(state: &State, user: &str) -> Result<(), Refusal> {
     if written < most { Ok(()) } else { Err(Refusal::AccountLimit { limit: Limit::JournalBytes, most }) }
 }
 
-/// Whether any account, or any holder of a seat, can cause such audit records at will. Returning a seat and revoking a
-/// token are always allowed: each ends something that was counted when it began.
+/// Returns true if any account, or any holder of a seat, can cause such audit records at will. Returning a seat and
+/// revoking a token are always allowed: each ends something that was counted when it began.
 const fn is_self_service(kind: CommandKind) -> bool {
     use CommandKind::{BorrowSeat, ChangePassword, ClaimSeat, CloseSession, CreateToken, SubmitJob, TakeSeat};
     matches!(kind, CreateToken | ChangePassword | TakeSeat | ClaimSeat | BorrowSeat | SubmitJob | CloseSession)
@@ -185,7 +187,7 @@ pub(super) fn check_audit(state: &State, intent: &Intent) -> Result<(), Refusal>
     if written < most { Ok(()) } else { Err(Refusal::AccountLimit { limit: Limit::AuditBytes, most }) }
 }
 
-/// The accounts that a limit has refused on the open day, by name.
+/// Returns the accounts that a limit has refused on the open day, by name.
 pub fn limited(state: &State) -> impl Iterator<Item = (&Name, Limit)> {
     state.fair_use.accounts.iter().filter_map(|(user, spent)| {
         let is_full = spent.journal_bytes >= MAX_JOURNAL_BYTES && check_journal(state, user).is_err();

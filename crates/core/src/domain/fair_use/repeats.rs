@@ -1,8 +1,8 @@
 //! Keeps repeated requests out of the audit chain, which is never dropped.
 //!
-//! Refusals, requests that change nothing, lock-outs and descriptions of sources can be repeated without end. The first
-//! ones of a day are audit records. Later ones get the same response, but their records are demoted: they are bulk
-//! records. Before the day closes, an audit record says how many refusals were demoted, so their numbers stay exact.
+//! Refusals, no-op requests, lock-outs and source descriptions can be repeated indefinitely. The first ones of each day
+//! become audit records. Later ones get the same response, but are demoted to bulk records. Before the day closes, an
+//! audit record states how many refusals were demoted, so the counts stay exact.
 
 use serde::{Deserialize, Serialize};
 
@@ -19,19 +19,19 @@ use crate::domain::source::SourceEvent;
 use crate::domain::rules::Rules;
 use crate::domain::state::State;
 
-/// The maximum number of audit records of an account in a day that have the same command, object and result.
+/// Maximum number of audit records of an account in a day that have the same command, object and result.
 pub const MAX_REPEATS: u32 = 100;
-/// The maximum number of bytes of such audit records of an account in a day, whether they are alike or not: about 4,000
+/// Maximum number of bytes of such audit records of an account in a day, whether they are alike or not: about 4,000
 /// refusals.
 pub const MAX_REPEAT_BYTES: u64 = 1 << 20;
-/// The maximum number of audit records of an account in a day that describe the same source.
+/// Maximum number of audit records of an account in a day that describe the same source.
 pub const MAX_DESCRIPTIONS: u32 = 10;
-/// The maximum number of bytes of audit records with descriptions that a bound account adds in a day.
+/// Maximum number of bytes of audit records with descriptions that a bound account adds in a day.
 pub const MAX_DESCRIPTION_BYTES: u64 = 1 << 20;
 /// The same for an unbound account: several times the descriptions of all sources that a cluster takes.
 pub const MAX_FLEET_DESCRIPTION_BYTES: u64 = 16 << 20;
 
-/// How often an account got a refusal that has no audit record of its own.
+/// The number of an account's refusals that have no audit records of their own.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RefusalCount {
     pub user: Name,
@@ -42,7 +42,7 @@ pub struct RefusalCount {
     pub count: u64,
 }
 
-/// What refusals that are counted together have in common: account, command, variant and seat type.
+/// The key by which refusals are counted together: account, command, variant and seat type.
 pub(super) type RefusalKey = (Name, CommandKind, u32, Name);
 
 impl RefusalCount {
@@ -52,13 +52,13 @@ impl RefusalCount {
     }
 }
 
-/// The number under which a refusal's variant is stored.
+/// Returns the number under which a refusal's variant is stored.
 fn variant(refusal: &Refusal) -> u32 {
     let bytes = codec::encode(RECORD_FORMAT, refusal);
     codec::decode_front(RECORD_FORMAT, &bytes).map_or(u32::MAX, |(variant, _)| variant)
 }
 
-/// What makes records of one command alike. Its hash is stored, so new variants go at the end.
+/// The fields that make two records of one command similar. Its hash is stored, so new variants go at the end.
 #[derive(Serialize)]
 enum Likeness<'a> {
     Refused {
@@ -68,7 +68,7 @@ enum Likeness<'a> {
     },
     Repeated,
     Unchanged,
-    /// All names without an account are alike, because anybody can make up more.
+    /// All nonexistent user names count as one, because anybody can invent more.
     LockedOut(Option<&'a Name>),
     Described(&'a Name),
 }
@@ -101,7 +101,7 @@ impl<'a> Likeness<'a> {
     }
 }
 
-/// Whether a new record goes into the bulk chain although its command belongs to the audit chain.
+/// Returns true if a new record goes into the bulk chain although its command belongs to the audit chain.
 pub(in crate::domain) fn is_demoted(state: &State, record: &Record) -> bool {
     if !state.rules.demotes_repeats() || record.kind.class() == Class::Bulk {
         return false;
@@ -133,8 +133,8 @@ pub(super) fn count(state: &mut State, record: &Record, size: u64) {
     }
 }
 
-/// The events of the next record that counts demoted refusals; `None` when all are counted. It names people, so it is
-/// not a part of the record that closes the day, which true-up reports show.
+/// Returns the events of the next record that counts demoted refusals, or `None` if all are counted. These events name
+/// users, so they are kept out of the record that closes the day, which appears in true-up reports.
 pub(in crate::domain) fn next_counts(state: &State) -> Option<Vec<Event>> {
     let counts = state.fair_use.unlisted().take(MAX_DEADLINES_PER_BATCH);
     let events: Vec<Event> = counts.map(|count| Event::RefusalsCounted(Box::new(count.clone()))).collect();

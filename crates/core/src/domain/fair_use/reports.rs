@@ -13,37 +13,39 @@ use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::usage::report::{CountedReport, ReportRef};
 
-/// The maximum number of bytes of one slave in a day: 8 PiB. Up to here, a client that reads JSON numbers as doubles
-/// gets exact values.
+/// Maximum number of bytes of one slave in a day: 8 PiB. Up to here, a client that reads JSON numbers as doubles gets
+/// exact values.
 pub const MAX_BYTES_PER_SLAVE: u64 = 1 << 53;
-/// The maximum number of bytes that an unbound account reports in a day: 1 TiB for each of a million slaves. A day
-/// takes reports for four days, so one account fills at most a quarter of its total.
+/// Maximum number of bytes that an unbound account reports in a day: 1 TiB for each of a million slaves. Each day
+/// accepts reports for four days, so one account can fill at most a quarter of the day's 64-bit total.
 pub const MAX_BYTES_PER_ACCOUNT: u64 = 1 << 60;
-/// The maximum number of report ids of one slave in an hour: ten a second.
+/// Maximum number of report ids of one slave in an hour: ten a second.
 pub const MAX_IDS_PER_SLAVE: u32 = 36_000;
-/// The maximum number of report ids of an unbound account in an hour.
+/// Maximum number of report ids of an unbound account in an hour.
 pub const MAX_IDS_PER_ACCOUNT: u32 = 1_000_000;
-/// The maximum number of report ids in the cluster. An id is kept for two hours, so one account holds those of three
-/// hours at most.
+/// Maximum number of report ids in the cluster. An id is kept for two hours, so one account holds those of three hours
+/// at most.
 pub const MAX_IDS: usize = 4 * MAX_IDS_PER_ACCOUNT as usize;
 /// Up to this many slaves in the cluster, an account may add any number.
 pub const MAX_SLAVES: u64 = 2_000_000;
-/// The maximum number of slaves that an account adds in a day beyond that.
+/// Maximum number of slaves that an account adds in a day beyond that.
 pub const MAX_EXTRA_SLAVES: u64 = 10_000;
 
 const HOUR_MS: u64 = 3_600_000;
 
-/// Admits the reports of one intent. The state changes only after all of them, so this remembers the earlier ones.
+/// Checks the reports of one intent against the account's limits. The state changes only after the last report, so this
+/// tracks what the earlier ones consumed.
 pub(in crate::domain) struct Admission<'s, 'a> {
     state: &'s State,
     user: Name,
     is_bound: bool,
     /// How many reports the intent has.
     reports: usize,
-    /// What the account could still report before this intent, and what the intent has taken of that.
+    /// The account's remaining allowance before this intent.
     bytes_left: u64,
     bytes: u64,
-    /// Bytes by slave. They are only sorted into the map when a slave may be near its limit, which real ones never are.
+    /// Bytes by slave. They are moved into the map only when a slave may be near its limit, which does not happen in
+    /// normal use.
     unsorted: Vec<(&'a str, u64)>,
     by_slave: BTreeMap<&'a str, u64>,
     /// Report ids by slave, with their total under an empty GUID.
@@ -77,14 +79,14 @@ impl<'s, 'a> Admission<'s, 'a> {
         })
     }
 
-    /// Admits a report of so many bytes that would otherwise count. `slave` is `None` for a new slave.
+    /// Admits an otherwise valid report of `bytes` bytes. `slave` is `None` for a new slave.
     pub(in crate::domain) fn admit(
         &mut self,
         slave: Option<&Slave>,
         report: &ReportRef<'a>,
         bytes: u64,
     ) -> Result<(), ReportRefusal> {
-        // Such a report will not fit on another day either.
+        // This report could never be admitted, so it must not be refused with a reason that suggests retrying.
         if bytes > MAX_BYTES_PER_SLAVE {
             return Err(ReportRefusal::Overflow);
         }
@@ -137,7 +139,7 @@ impl<'s, 'a> Admission<'s, 'a> {
     }
 }
 
-/// What the reports of a record add to their account's counters.
+/// The amounts that a record's reports add to their account's counters.
 #[derive(Debug, Clone, Copy, Default)]
 pub(in crate::domain) struct Reported {
     pub(super) bytes: u64,

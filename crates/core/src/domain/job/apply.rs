@@ -1,4 +1,4 @@
-//! Applies job events to the state. Never refuses: the decision was made when the event was written.
+//! Applies job events to the state. This cannot fail, because the decision was made when the event was written.
 
 use std::sync::Arc;
 
@@ -52,8 +52,8 @@ pub(in crate::domain) fn sessions_gone(state: &mut State, sessions: &[u64]) {
     }
 }
 
-/// Puts other dates on jobs after cluster time was set back: `date` gives the right moment of what happened, and
-/// `end` the right end of what began at a moment.
+/// Adjusts the times of jobs after cluster time was set back. `date` corrects a past time, and `end` corrects the end
+/// of something that began at a given time.
 pub(in crate::domain) fn time_back(
     state: &mut State,
     date: impl Fn(Moment) -> Moment,
@@ -80,7 +80,7 @@ fn add(counts: &mut Map<Name, u64>, name: &Name, step: i64) {
     }
 }
 
-/// When time alone changes a job: a running one ends, an ended one is forgotten. A queued job has no deadline.
+/// Returns when a running job ends, or when a finished job's result expires. A queued job has no deadline.
 fn deadline(job: &Job) -> Option<Moment> {
     match job.stage {
         Stage::Queued => None,

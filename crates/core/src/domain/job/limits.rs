@@ -16,9 +16,9 @@ use crate::domain::state::State;
 pub struct SeatLimits {
     /// The seat type.
     pub seat_type: Name,
-    /// Most users that hold a seat or wait for one at once, however many each holds.
+    /// Maximum number of users that hold a seat or wait for one at once, however many each holds.
     pub users: Option<u64>,
-    /// Most legal holds that run or wait at once.
+    /// Maximum number of legal holds that run or wait at once.
     pub holds: Option<u64>,
 }
 

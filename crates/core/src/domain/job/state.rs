@@ -34,30 +34,30 @@ pub struct Jobs {
 }
 
 impl Jobs {
-    /// Whether there were never any jobs or limits: then a checkpoint has no chunk for them.
+    /// Returns true if there were never any jobs or limits: then a checkpoint has no chunk for them.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.last == 0 && self.limits.is_empty()
     }
 
-    /// A job by its key.
+    /// Returns a job by its key.
     #[must_use]
     pub fn by_key(&self, key: &str) -> Option<&Job> {
         self.jobs.get(self.keys.get(key)?).map(AsRef::as_ref)
     }
 
-    /// A session's jobs in the order in which they were submitted, including ended ones that are still kept.
+    /// Returns a session's jobs in the order in which they were submitted, including ended ones that are still kept.
     pub fn of_session(&self, session: u64) -> impl Iterator<Item = &Job> {
         let ids = self.by_session.range((session, 0)..=(session, u64::MAX));
         ids.filter_map(|(_, id)| self.jobs.get(id)).map(AsRef::as_ref)
     }
 
-    /// A session's jobs that run or wait.
+    /// Returns a session's jobs that run or wait.
     pub fn open_of(&self, session: u64) -> impl Iterator<Item = &Job> {
         self.of_session(session).filter(|job| job.is_open())
     }
 
-    /// How many jobs of a session run.
+    /// Returns how many jobs of a session run.
     #[must_use]
     pub fn running(&self, session: u64) -> usize {
         self.of_session(session).filter(|job| job.stage == Stage::Running).count()

@@ -18,7 +18,7 @@ impl BuiltinGrant {
         BuiltinGrant::ElasticTrial,
     ];
 
-    /// Its name, as API and CLI write it.
+    /// Returns the name used in the API and the CLI.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -30,13 +30,13 @@ impl BuiltinGrant {
         }
     }
 
-    /// Its license id, which is derived from the name of its stack.
+    /// Returns its license id, which is derived from the name of its stack.
     #[must_use]
     pub fn id(self) -> LicenseId {
         sha256(&[b"quartermaster builtin grant ", self.stack().as_bytes()])
     }
 
-    /// The stack that it adds to, or a unique name if it adds to none.
+    /// Returns the stack that it adds to, or a unique name if it adds to none.
     pub(in crate::domain) const fn stack(self) -> &'static str {
         match self {
             BuiltinGrant::SplunkFree => "free",
@@ -47,7 +47,7 @@ impl BuiltinGrant {
         }
     }
 
-    /// The license, created now.
+    /// Returns the license, created now.
     #[must_use]
     pub fn license(self, now: Moment) -> License {
         const SEARCH: [&str; 7] =

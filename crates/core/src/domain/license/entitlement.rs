@@ -1,7 +1,7 @@
-//! What licenses grant for one license day, since rules 7: the quotas of stacks, seats, and accounts.
+//! The quotas, seats and accounts that licenses grant for one license day, since rules 7.
 //!
-//! A license that is removed or distrusted before its expiry does not count for the open day. After its expiry,
-//! neither changes anything.
+//! A license that is removed or distrusted before it expires does not count for the open day. Removing or distrusting
+//! it after its expiry has no effect on that day.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,8 +22,8 @@ pub struct Entitlement<'a> {
 }
 
 impl<'a> Entitlement<'a> {
-    /// For the day from `starts` up to `ends`, or up to now if that is earlier. `removed` are the licenses that were
-    /// removed after their expiry.
+    /// Collects the licenses for the day from `starts` to `ends`, or to now if that is earlier. `removed` lists the
+    /// licenses that were removed after their expiry.
     #[must_use]
     pub fn new(state: &'a State, removed: &'a [Arc<License>], starts: Moment, ends: Moment) -> Entitlement<'a> {
         let was_trusted = |license: &&License| {
@@ -38,19 +38,19 @@ impl<'a> Entitlement<'a> {
         }
     }
 
-    /// For the open day so far.
+    /// Collects the licenses for the open day so far.
     #[must_use]
     pub fn today(state: &'a State) -> Entitlement<'a> {
         Entitlement::new(state, &state.licensing.removed_today, state.calendar.starts[0], state.calendar.ends)
     }
 
-    /// The quota of one stack, in bytes.
+    /// Returns the quota of one stack, in bytes.
     #[must_use]
     pub fn quota(&self, stack: &Name) -> u64 {
         self.quotas_of(|meter| meter.stack == *stack).remove(stack).unwrap_or(0)
     }
 
-    /// The quotas of all stacks, in bytes.
+    /// Returns the quotas of all stacks, in bytes.
     #[must_use]
     pub fn quotas(&self) -> BTreeMap<Name, u64> {
         self.quotas_of(|_| true)
@@ -69,7 +69,7 @@ impl<'a> Entitlement<'a> {
         stacks.into_iter().map(|((stack, adds_up), grants)| (stack.clone(), quota(adds_up, &grants))).collect()
     }
 
-    /// The seats of all types.
+    /// Returns the seats of all types.
     #[must_use]
     pub fn seats(&self) -> BTreeMap<Name, u64> {
         let mut types: BTreeMap<&Name, Vec<Grant>> = BTreeMap::new();
@@ -81,7 +81,7 @@ impl<'a> Entitlement<'a> {
         types.into_iter().map(|(seat_type, grants)| (seat_type.clone(), self.sum(&grants))).collect()
     }
 
-    /// How many people may have an account; `None` without a license for accounts.
+    /// Returns how many people may have an account, or `None` without an account license.
     #[must_use]
     pub fn accounts(&self) -> Option<Seats> {
         let sum = |amount: fn(&AccountGrant) -> u64| {
@@ -98,7 +98,7 @@ impl<'a> Entitlement<'a> {
     }
 }
 
-/// What the open day keeps of a license that is removed now, besides the `kept` ones: nothing, unless it expired today.
+/// Returns the copy of a removed license that the open day still needs, which is `None` unless it expired today.
 #[must_use]
 pub fn kept_after_removal(state: &State, license: &License, kept: &[Arc<License>]) -> Option<Arc<License>> {
     let expired_today = license.expires <= state.now && end_of(license.expires) > state.calendar.starts[0];

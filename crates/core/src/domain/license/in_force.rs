@@ -1,9 +1,9 @@
-//! Products that have one license at a time: which one is in force, and the rules for replacing it.
+//! Products that have a single active license, and the rules for replacing it.
 //!
-//! Licenses of Elasticsearch and Redis Enterprise replace the previous one. Otherwise (keys, time, revocation) they are
-//! like any license. Whether a replacement needs an acknowledgement is decided here, in the step that installs it, so
-//! that nobody acknowledges what has changed meanwhile. Shards in use are counted by the node that accepts the request,
-//! because counting them here would visit all slaves.
+//! An Elasticsearch or Redis Enterprise license replaces the previous one. In all other respects (keys, validity,
+//! revocation) it is like any other license. Whether a replacement must be acknowledged is decided in the step that
+//! installs it, so an acknowledgement cannot go stale. Shards in use are counted by the accepting node, because
+//! counting them here would visit all slaves.
 
 use serde::{Deserialize, Serialize};
 
@@ -21,7 +21,7 @@ use crate::domain::time::{Moment, NEVER};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplaceLicense {
     pub license: Box<License>,
-    /// Whether the caller has acknowledged what is lost.
+    /// True if the caller has acknowledged the loss of features.
     pub acknowledged: bool,
     /// What is in use, as the accepting node has read it. The reading may be as old as the request. Adding it up here
     /// would take longer than applying a log entry may, if many slaves report gauges.
@@ -31,15 +31,14 @@ pub struct ReplaceLicense {
 /// Installs a built-in license in place of the license in force.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StartGrant {
-    /// Which.
     pub grant: BuiltinGrant,
     /// Its type. A trial can have one of several.
     pub kind: Name,
-    /// Whether the caller has acknowledged what is lost.
+    /// True if the caller has acknowledged the loss of features.
     pub acknowledged: bool,
 }
 
-/// What licenses of a type enable, least first. The order is the product's own.
+/// The feature level of a license type, in the product's own order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mode {
     /// No type.
@@ -48,9 +47,7 @@ pub enum Mode {
     Trial,
     /// The free features.
     Basic,
-    /// A little more.
     Standard,
-    /// More.
     Gold,
     /// Everything except the features of [`Mode::Enterprise`].
     Platinum,
@@ -58,7 +55,7 @@ pub enum Mode {
     Enterprise,
 }
 
-/// The mode of a license type, ignoring case.
+/// Returns the mode of a license type, ignoring case.
 #[must_use]
 pub fn mode_of(kind: &str) -> Option<Mode> {
     Some(match kind.to_ascii_lowercase().as_str() {
@@ -76,7 +73,7 @@ pub fn mode_of(kind: &str) -> Option<Mode> {
 /// Name prefix of gauges that report how often a feature is used.
 const FEATURE_LEVEL: &str = "feature:";
 
-/// The feature whose use a gauge reports: slaves report `feature:NAME`.
+/// Returns the feature whose use a gauge reports: slaves report `feature:NAME`.
 #[must_use]
 pub fn feature_of(level: &str) -> Option<&str> {
     level.strip_prefix(FEATURE_LEVEL).filter(|feature| !feature.is_empty())
@@ -91,7 +88,8 @@ const BASIC: &str = "basic";
 /// The types that a trial may be of.
 pub const TRIAL_KINDS: [&str; 4] = ["enterprise", "gold", "platinum", "trial"];
 
-/// The license's product, if that has one license at a time; `None` for licenses that can be installed side by side.
+/// Returns the license's product, if that has one license at a time, or `None` for licenses that can be installed side
+/// by side.
 #[must_use]
 pub fn product_of(license: &License) -> Option<Format> {
     match license.format {
@@ -104,13 +102,13 @@ pub fn product_of(license: &License) -> Option<Format> {
     }
 }
 
-/// The license in force of a product, expired or not.
+/// Returns the license in force of a product, expired or not.
 #[must_use]
 pub fn in_force(state: &State, product: Format) -> Option<&License> {
     state.licensing.licenses.values().find(|license| product_of(license) == Some(product)).map(AsRef::as_ref)
 }
 
-/// Whether the trial is still available. It can be started once in a cluster.
+/// Returns true if the trial is still available. It can be started once in a cluster.
 #[must_use]
 pub fn is_trial_available(state: &State) -> bool {
     !state.licensing.grants_used.contains(&BuiltinGrant::ElasticTrial)
@@ -171,13 +169,14 @@ fn check_signed(state: &State, license: &License, acknowledged: bool) -> Result<
     Ok(())
 }
 
-/// Whether something ends when a license of type `to` replaces one of type `from`.
+/// Returns true if replacing a license of type `from` with one of type `to` disables features.
 fn is_downgrade(from: &str, to: &str) -> bool {
     let to = mode_of(to);
     matches!(to, Some(Mode::Gold | Mode::Standard | Mode::Basic)) && mode_of(from) != to
 }
 
-/// Whether the license allows what is in use: limits first, then features, as the product's documentation has it.
+/// Returns true if the license allows what is in use: limits first, then features, as the product's documentation has
+/// it.
 fn check_in_use(license: &License, in_use: &[Level]) -> Result<(), Refusal> {
     for term in license.levels() {
         let used = in_use.iter().find(|level| level.name == term.level).map_or(0, |level| level.value);
@@ -228,15 +227,15 @@ pub(in crate::domain) fn start(state: &State, request: &StartGrant) -> Result<Ve
     }
 }
 
-/// The event that follows when a product's license in force is removed without a replacement: Elasticsearch falls back
-/// to its free license.
+/// Returns the event that follows when a product's license in force is removed without a replacement: Elasticsearch
+/// falls back to its free license.
 pub(in crate::domain) fn fall_back(state: &State, gone: &License) -> Option<Event> {
     let basic = BuiltinGrant::ElasticBasic;
     let falls = product_of(gone) == Some(Format::Elastic) && gone.id != basic.id();
     falls.then(|| Event::LicenseInstalled { license: Box::new(granted(state, basic, BASIC)) })
 }
 
-/// A built-in license of Elasticsearch, with the type that it usually has.
+/// Returns a built-in license of Elasticsearch, with the type that it usually has.
 pub(in crate::domain) fn unmetered(grant: BuiltinGrant, now: Moment) -> License {
     let trial = grant == BuiltinGrant::ElasticTrial;
     License {
@@ -257,14 +256,14 @@ pub(in crate::domain) fn unmetered(grant: BuiltinGrant, now: Moment) -> License 
     }
 }
 
-/// The limits of a built-in license of a type: the product's own numbers.
+/// Returns the limits of a built-in license of a type: the product's own numbers.
 fn limits(kind: &str) -> Vec<Term> {
     let level = if mode_of(kind) == Some(Mode::Enterprise) { "resource_units" } else { "nodes" };
     vec![Term::Level(LevelLimit { level: level.into(), limit: Some(GRANTED) })]
 }
 
-/// A built-in license with an issue id of its own. The id is derived from the journal's position, so that every node
-/// gets the same one.
+/// Returns a built-in license with an issue id of its own. The id is derived from the journal's position, so that
+/// every node gets the same one.
 fn granted(state: &State, grant: BuiltinGrant, kind: &str) -> License {
     let seed = sha256(&[state.cluster_id.as_bytes(), &grant.id(), &state.heads.seq.to_be_bytes()]);
     let digits = hex(&seed[..16]);

@@ -23,11 +23,10 @@ pub enum Algorithm {
 pub struct TrustedKey {
     /// `ed25519:` or `rsa:` and the first 16 hex digits of the SHA-256 of `public`.
     pub id: Name,
-    /// Its signature algorithm.
     pub algorithm: Algorithm,
     /// Ed25519: the 32 raw bytes; RSA: SubjectPublicKeyInfo in DER.
     pub public: Vec<u8>,
-    /// What the operator calls it.
+    /// The name that the operator chose.
     pub label: Name,
     /// When it was trusted; set by `decide`.
     pub since: Moment,
@@ -35,12 +34,12 @@ pub struct TrustedKey {
     pub distrusted: Option<Moment>,
 }
 
-/// Most keys that are kept, distrusted ones too: an operator has a handful.
+/// Maximum number of keys that are kept, distrusted ones too: an operator has a handful.
 pub const MAX_ISSUER_KEYS: usize = 1_000;
-/// Longest public key: an RSA-2048 key in DER is 294 bytes.
+/// Maximum length of a public key: an RSA-2048 key in DER is 294 bytes.
 const MAX_PUBLIC_KEY_BYTES: usize = 1_024;
 
-/// The id that a public key has.
+/// Returns the id that a public key has.
 #[must_use]
 pub fn key_id(algorithm: Algorithm, public: &[u8]) -> Name {
     let prefix = match algorithm {

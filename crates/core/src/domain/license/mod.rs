@@ -1,4 +1,4 @@
-//! Licenses: what was bought, from when to when, and whether it counts now.
+//! Licenses: their terms, validity, installation and removal.
 //!
 //! The node that accepts a license parses it and verifies its signature (module `signing`). Here a license is already a
 //! plain value.
@@ -74,7 +74,7 @@ pub enum BuiltinGrant {
 /// An installed license.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct License {
-    /// Its content hash.
+    /// The license's content hash.
     pub id: LicenseId,
     /// The document format.
     pub format: Format,
@@ -82,7 +82,7 @@ pub struct License {
     pub key: Option<Name>,
     /// The document as it was given, byte for byte. It is valuable, so only users with the right for it may see it.
     pub text: Arc<str>,
-    /// What its issuer calls it.
+    /// The name that the issuer chose.
     pub label: Name,
     /// Whom it was issued to; may be empty.
     pub owner: Name,
@@ -90,7 +90,7 @@ pub struct License {
     pub kind: Name,
     /// The issuer's own id (`guid`, `uid`, `uuid`); may be empty.
     pub issue: Name,
-    /// When it was issued.
+    /// The issue time.
     pub created: Moment,
     /// When it starts to count.
     pub starts: Moment,
@@ -100,7 +100,7 @@ pub struct License {
     pub terms: Vec<Term>,
     /// When it was installed; set by `decide`.
     pub installed: Moment,
-    /// Whether its end has been recorded. A license whose end has passed counts as expired even before that.
+    /// True if its end has been recorded. A license whose end has passed counts as expired even before that.
     pub expired: bool,
 }
 
@@ -155,13 +155,13 @@ pub struct SeatGrant {
     pub seat_type: Name,
     /// What the type is, in words.
     pub description: Name,
-    /// How many seats.
+    /// Number of seats.
     pub count: u64,
     /// How many workers they share.
     pub workers: u64,
-    /// Whether a checkout may request a number of workers. If not, each gets an even share.
+    /// True if a checkout may request a number of workers. If not, each gets an even share.
     pub can_choose_workers: bool,
-    /// Whether its use is audited.
+    /// True if its use is audited.
     pub audited: bool,
     /// From how many bytes on, if it is.
     pub audit_threshold_bytes: u64,
@@ -170,53 +170,53 @@ pub struct SeatGrant {
 /// Whether a license counts, and if not, why.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum LicenseStatus {
-    /// It counts.
+    /// The license is valid.
     Valid,
-    /// It has expired.
+    /// The license has expired.
     Expired,
-    /// It is not valid yet.
+    /// The license is not valid yet.
     NotYetValid,
-    /// Its key is no longer trusted.
+    /// The signing key is no longer trusted.
     Untrusted,
 }
 
-/// Most licenses that are installed at once, because a stack is recomputed from all of them.
+/// Maximum number of licenses that are installed at once, because a stack is recomputed from all of them.
 pub const MAX_LICENSES: usize = 1_000;
-/// Longest document, in bytes.
+/// Maximum length of a document, in bytes.
 pub const MAX_LICENSE_BYTES: usize = 256 << 10;
-/// Most terms in a license.
+/// Maximum number of terms in a license.
 const MAX_TERMS: usize = 64;
 const MAX_TERMS_BEFORE_RULES_7: usize = 16;
-/// Most features, and most sourcetypes, in a term.
+/// Maximum number of features, and of sourcetypes, in a term.
 pub(super) const MAX_NAMES_PER_TERM: usize = 1_000;
-/// Longest window of warnings, in days: a leap year.
+/// Maximum length of the warning window, in days: a leap year.
 pub const MAX_WINDOW_DAYS: u32 = 366;
 /// The feature of a license that forgives warnings.
 pub const RESET_FEATURE: &str = "ResetWarnings";
 
 impl License {
-    /// The metered volumes that it entitles to.
+    /// Returns the metered volumes that it entitles to.
     pub fn meters(&self) -> impl Iterator<Item = &Meter> {
         self.terms.iter().filter_map(|term| if let Term::Meter(meter) = term { Some(meter) } else { None })
     }
 
-    /// The seats that it entitles to.
+    /// Returns the seats that it entitles to.
     pub fn seat_grants(&self) -> impl Iterator<Item = &SeatGrant> {
         self.terms.iter().filter_map(|term| if let Term::Seats(grant) = term { Some(grant) } else { None })
     }
 
-    /// What it grants to accounts; the first such term counts.
+    /// Returns what it grants to accounts; the first such term counts.
     #[must_use]
     pub fn account_grant(&self) -> Option<&AccountGrant> {
         self.terms.iter().find_map(|term| if let Term::Accounts(grant) = term { Some(grant) } else { None })
     }
 
-    /// What it limits of seat types.
+    /// Returns what it limits of seat types.
     pub fn seat_limits(&self) -> impl Iterator<Item = &SeatLimits> {
         self.terms.iter().filter_map(|term| if let Term::SeatLimits(limits) = term { Some(limits) } else { None })
     }
 
-    /// The gauges that it limits.
+    /// Returns the gauges that it limits.
     pub fn levels(&self) -> impl Iterator<Item = &LevelLimit> {
         self.terms.iter().filter_map(|term| if let Term::Level(level) = term { Some(level) } else { None })
     }
@@ -230,7 +230,7 @@ impl License {
         lists.flatten()
     }
 
-    /// Whether its key is trusted, or it needs none.
+    /// Returns true if its key is trusted, or it needs none.
     #[must_use]
     pub fn is_trusted(&self, state: &State) -> bool {
         match &self.key {
@@ -239,7 +239,7 @@ impl License {
         }
     }
 
-    /// Whether it counts at this moment.
+    /// Returns true if it counts at this moment.
     #[must_use]
     pub fn status(&self, state: &State, at: Moment) -> LicenseStatus {
         if self.ends(state) <= at && self.expires != NEVER {
@@ -262,7 +262,7 @@ pub(super) fn install(state: &State, license: &License) -> Result<Vec<Event>, Re
         in_force::check_time(state, &license)?;
         return in_force::install(state, license);
     }
-    // An issue replaces the lower ones at once, and for good.
+    // A numbered issue immediately and permanently replaces lower ones, so it must be valid now.
     if state.rules.has_extended_licenses() && license.is_numbered() {
         in_force::check_time(state, &license)?;
     }
@@ -304,7 +304,7 @@ pub(super) fn checked(state: &State, license: &License) -> Result<License, Refus
     Ok(license)
 }
 
-/// The built-in license of a group that may be installed any number of times. The trial is not one of them.
+/// Returns the built-in license of a group that may be installed any number of times. The trial is not one of them.
 pub(super) fn free_grant(group: &str) -> Option<BuiltinGrant> {
     [BuiltinGrant::SplunkFree, BuiltinGrant::SplunkForwarder]
         .into_iter()
@@ -323,7 +323,7 @@ pub(super) fn grant(state: &State, grant: BuiltinGrant) -> Result<Vec<Event>, Re
     add(state, grant.license(state.now), 0)
 }
 
-/// The events that install a checked license, if the same record removes `leaving` others.
+/// Returns the events that install a checked license, if the same record removes `leaving` others.
 pub(super) fn add(state: &State, license: License, leaving: usize) -> Result<Vec<Event>, Refusal> {
     if state.licensing.licenses.contains_key(&license.id) {
         return Err(Refusal::LicenseExists { license: license.id });
@@ -344,8 +344,8 @@ pub(super) fn add(state: &State, license: License, leaving: usize) -> Result<Vec
     Ok(events)
 }
 
-/// The events that follow when a license starts to count. Its group is activated if the active group has no license
-/// that counts. A reset license cancels the warnings of the closed days.
+/// Returns the events that follow when a license starts to count. Its group is activated if the active group has no
+/// license that counts. A reset license cancels the warnings of the closed days.
 fn consequences(state: &State, license: &License) -> Vec<Event> {
     let mut events = Vec::new();
     if let Some(meter) = license.meters().find(|meter| meter.group != state.licensing.active_group)
@@ -385,7 +385,7 @@ pub(super) fn schedule(state: &mut State, license: &License) {
     }
 }
 
-/// Gives the installed licenses their bridged second and their last day, when rules 7 are adopted.
+/// Extends the installed licenses to their bridged second and their last day, when rules 7 are adopted.
 pub(super) fn cover_last_days(state: &mut State) {
     for (id, license) in state.licensing.licenses.clone() {
         let ends = license.ends(state);
@@ -432,7 +432,7 @@ pub(super) fn remove(state: &State, id: &LicenseId) -> Result<Vec<Event>, Refusa
     Ok(events.into_iter().chain(in_force::fall_back(state, license)).collect())
 }
 
-/// The events that remove an installed license, and the automatic pool of a stack that has no other license.
+/// Returns the events that remove an installed license, and the automatic pool of a stack that has no other license.
 pub(super) fn removal(state: &State, license: &License) -> Vec<Event> {
     let others =
         || state.licensing.licenses.values().filter(|other| other.id != license.id).flat_map(|other| other.meters());
@@ -458,7 +458,7 @@ pub(super) fn removed(state: &mut State, id: &LicenseId) {
     refresh(state, &license);
 }
 
-/// The events of the first license whose start or end is due.
+/// Returns the events of the first license whose start or end is due.
 pub(super) fn due(state: &State, to: Moment, now: Moment) -> Option<Vec<Event>> {
     let (moment, id) = *state.licensing.deadlines.get_min().filter(|due| due.0 <= to)?;
     let license = state.licensing.licenses.get(&id)?;

@@ -1,4 +1,4 @@
-//! Licenses as they will be later, for previews.
+//! The future state of licenses, for previews.
 
 use super::validity::end_of;
 use super::{due, stack};
@@ -6,7 +6,7 @@ use crate::domain::evolve;
 use crate::domain::state::State;
 use crate::domain::time::{Moment, NEVER};
 
-/// The latest start that is still to come among the licenses that a change adds or removes.
+/// Returns the latest start that is still to come among the licenses that a change adds or removes.
 #[must_use]
 pub fn later_start(before: &State, after: &State) -> Option<Moment> {
     let (old, new) = (&before.licensing.licenses, &after.licensing.licenses);
@@ -17,7 +17,7 @@ pub fn later_start(before: &State, after: &State) -> Option<Moment> {
 /// Today's use, pools and sessions under the licenses that are valid from a moment on.
 #[must_use]
 pub fn as_of(state: &State, at: Moment) -> State {
-    // Neither a bridged second nor the rest of the day may keep what has expired by then.
+    // Move past any bridged second, and start a new day, so that expired licenses no longer count.
     let at = end_of(at);
     let mut then = State { now: at, ..state.clone() };
     (then.calendar.starts[0], then.calendar.ends) = (at, NEVER);

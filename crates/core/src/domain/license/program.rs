@@ -1,7 +1,7 @@
 //! The terms under which a vendor's own program runs, since rules 7.
 //!
-//! The program checks them itself, in the proof of its seat. The site is no part of the state, so the node that accepts a
-//! license checks that.
+//! The program enforces these terms itself, using the proof of its seat. The site is not part of the state, so it is
+//! checked by the node that accepts the license.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,51 +10,52 @@ use crate::domain::name::{Hash, Name};
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 
-/// Most sites of one license.
+/// Maximum number of sites of one license.
 pub const MAX_SITES: usize = 100;
 
-/// Where and how a vendor's program may run.
+/// Restrictions on a vendor's program.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProgramTerms {
     /// The sites that may install the license: SHA-256 of the public keys of their CAs.
     pub sites: Vec<Hash>,
-    /// It covers versions that were released until then; [`crate::domain::time::NEVER`]: all.
+    /// The license covers versions released up to this time. [`crate::domain::time::NEVER`] covers all versions.
     pub releases_until: Moment,
     /// How long the program may run after a lease that was not renewed.
     pub grace_ms: u64,
-    /// The longest borrow.
+    /// Maximum duration of a borrow.
     pub borrow_ms: u64,
 }
 
 impl License {
-    /// Its terms for a vendor's program, if it is bound to sites.
+    /// Returns its terms for a vendor's program, if it is bound to sites.
     #[must_use]
     pub fn program(&self) -> Option<&ProgramTerms> {
         self.terms.iter().find_map(|term| if let Term::Program(terms) = term { Some(terms) } else { None })
     }
 
-    /// Whether it is a native license with the claim `issue`.
+    /// Returns true if it is a native license with the claim `issue`.
     #[must_use]
     pub fn is_numbered(&self) -> bool {
         let is_own = |term: &Term| matches!(term, Term::Issue(issue) if Some(&issue.series) == self.series().as_ref());
         self.terms.iter().any(is_own)
     }
 
-    /// The series of a native license. It has the key in its name, so that nobody replaces another issuer's license.
+    /// Returns the series of a native license. It has the key in its name, so that nobody replaces another issuer's
+    /// license.
     #[must_use]
     pub fn series(&self) -> Option<Name> {
         let key = self.key.as_ref().filter(|_| self.format == Format::Native)?;
         Some(format!("{key}/{}", self.issue).into())
     }
 
-    /// Whether nodes that know no rules 7 would read or decide it differently.
+    /// Returns true if nodes without rules 7 would decode or decide this license differently.
     #[must_use]
     pub fn needs_rules_7(&self) -> bool {
         self.program().is_some() || self.is_numbered() || self.terms.len() > MAX_TERMS_BEFORE_RULES_7
     }
 }
 
-/// The licenses with seats of a type that have this standing now.
+/// Returns the licenses that grant seats of a type and currently have this status.
 pub fn of_type<'a>(
     state: &'a State,
     seat_type: &'a Name,
@@ -66,7 +67,8 @@ pub fn of_type<'a>(
     })
 }
 
-/// The longest borrow that the vendor of a seat type allows; `None` if no valid license of it is bound to a site.
+/// Returns the longest borrow that the vendor of a seat type allows, or `None` if no valid license of it is bound to a
+/// site.
 #[must_use]
 pub fn longest_borrow_ms(state: &State, seat_type: &Name) -> Option<u64> {
     of_type(state, seat_type, LicenseStatus::Valid).filter_map(License::program).map(|terms| terms.borrow_ms).min()

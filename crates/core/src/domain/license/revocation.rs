@@ -8,9 +8,9 @@ use crate::domain::refusal::Refusal;
 use crate::domain::rules::Rules;
 use crate::domain::state::State;
 
-/// Most licenses that are remembered as revoked. Revoking is for an issuer's mistakes, which are few.
+/// Maximum number of revoked licenses. Revocation corrects an issuer's mistakes, so it is rare.
 const MAX_REVOKED: usize = 10_000;
-/// Most licenses whose highest issue is remembered.
+/// Maximum number of licenses whose highest issue is remembered.
 const MAX_SERIES: usize = 10_000;
 
 /// Refuses a license that was revoked, or that a higher issue has superseded.
@@ -36,7 +36,7 @@ pub(in crate::domain) fn check(state: &State, license: &License) -> Result<(), R
     Ok(())
 }
 
-/// The license's numbers among the issues of its series.
+/// Returns the license's numbers among the issues of its series.
 fn issues(license: &License) -> impl Iterator<Item = ((Format, Name), u64)> + '_ {
     license.terms.iter().filter_map(|term| match term {
         Term::Issue(issue) => Some(((license.format, issue.series.clone()), issue.number)),
@@ -45,10 +45,10 @@ fn issues(license: &License) -> impl Iterator<Item = ((Format, Name), u64)> + '_
     })
 }
 
-/// The installed licenses that this one supersedes.
+/// Returns the installed licenses that this one supersedes.
 pub(in crate::domain) fn superseded<'a>(state: &'a State, license: &License) -> Vec<&'a License> {
     let mine: Vec<_> = issues(license).collect();
-    // No higher issue is installed, and one that was signed twice must not count twice.
+    // No higher issue can be installed at this point. An issue that was signed twice must not count twice.
     let own_series = license.series().filter(|_| state.rules.has_extended_licenses() && license.is_numbered());
     let below = |other: &License| {
         if own_series.is_some() {

@@ -1,4 +1,4 @@
-//! Groups and stacks: licenses of one kind add up to a stack; stacks that may be used together form a group.
+//! Stacks and groups. Licenses of one kind add up to a stack, and stacks that can be used together form a group.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::Day;
 
-/// The groups there are, as clients know them. Exactly one is active.
+/// The license groups, by the names that clients use. Exactly one is active.
 pub const GROUPS: [&str; 6] = ["Enterprise", "Forwarder", "Free", "Lite", "Lite_Free", "Trial"];
 
 /// Bytes counted on one license day; any other day reads as 0 (nothing is reset at midnight).
@@ -26,7 +26,7 @@ pub struct DayCounter {
 }
 
 impl DayCounter {
-    /// The bytes counted on `day`.
+    /// Returns the bytes counted on `day`.
     #[must_use]
     pub fn on(self, day: Day) -> u64 {
         if self.day == day { self.bytes } else { 0 }
@@ -58,7 +58,7 @@ pub struct Stack {
     pub window_days: u32,
     /// Features of all licenses that count.
     pub features: Set<Name>,
-    /// Allowed sourcetypes; `None`: all.
+    /// Allowed sourcetypes. `None` means all.
     pub sourcetypes: Option<Set<Name>>,
     /// Bytes counted against the stack today, whatever the pool.
     pub used: DayCounter,
@@ -66,19 +66,19 @@ pub struct Stack {
     pub reset: Option<Day>,
 }
 
-/// The only group whose licenses add up, and whose stacks can be divided into pools of one's own. In the other groups
-/// the largest license counts, and pools are fixed.
+/// The only group whose licenses add up and whose stacks can be divided into custom pools. In the other groups, the
+/// largest license counts and the pools are fixed.
 pub const POOLABLE_GROUP: &str = "Enterprise";
 /// The trial's group. Once it has been left, it cannot be activated again.
 pub const TRIAL_GROUP: &str = "Trial";
 
-/// The group with this name, ignoring case, in its official spelling.
+/// Returns the group with this name, ignoring case, in its official spelling.
 #[must_use]
 pub fn find_group(group: &str) -> Option<&'static str> {
     GROUPS.into_iter().find(|known| known.eq_ignore_ascii_case(group))
 }
 
-/// The group of a stack with a well-known name.
+/// Returns the group of a stack with a well-known name.
 #[must_use]
 pub fn group_of_stack(stack: &str) -> Option<&'static str> {
     match stack {
@@ -137,8 +137,8 @@ pub(in crate::domain) fn warnings_reset(state: &mut State, stack: &Name, through
     }
 }
 
-/// Whether a license that adds to a stack of this group counts now. One in its bridged second gives way to a renewal
-/// in another group.
+/// Returns true if a license that adds to a stack of this group counts now. One in its bridged second gives way to a
+/// renewal in another group.
 pub(in crate::domain) fn group_counts(state: &State, group: &str) -> bool {
     state.licensing.licenses.values().filter(|license| license.expires > state.now).any(|license| {
         license.meters().any(|meter| *meter.group == *group)
@@ -228,7 +228,7 @@ fn clear(state: &mut State, id: &Name, quota_bytes: u64) {
     }
 }
 
-/// What a stack that was removed and is added again has already used today.
+/// Returns what a stack that was removed and is added again has already used today.
 fn used_before(state: &State, id: &Name) -> DayCounter {
     let bytes = state.usage.today.stacks.get(id).map_or(0, |used| used.used_bytes);
     DayCounter { day: state.calendar.today, bytes }

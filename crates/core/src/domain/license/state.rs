@@ -13,7 +13,7 @@ use crate::domain::time::Moment;
 /// Issuer keys, licenses and stacks.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Licensing {
-    /// Issuer keys, also distrusted ones, by id.
+    /// Issuer keys, including distrusted ones, by id.
     pub keys: Map<Name, TrustedKey>,
     /// Installed licenses of all groups, by content hash.
     pub licenses: Map<LicenseId, Arc<License>>,
@@ -21,7 +21,7 @@ pub struct Licensing {
     pub deadlines: Set<(Moment, LicenseId)>,
     /// Built-in grants that were made. Trials can be made only once in a cluster.
     pub grants_used: Set<BuiltinGrant>,
-    /// Whether the group of Splunk's trial was active and then left: it cannot be activated again. For Elasticsearch's
+    /// True if the group of Splunk's trial was active and then left: it cannot be activated again. For Elasticsearch's
     /// trial see `license::in_force::is_trial_available`.
     pub trial_was_left: bool,
     /// The active group.

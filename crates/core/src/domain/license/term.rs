@@ -1,4 +1,4 @@
-//! Checks the terms of licenses.
+//! Validation of license terms.
 
 use serde::{Deserialize, Serialize};
 
@@ -17,7 +17,7 @@ use crate::domain::state::State;
 pub struct LevelLimit {
     /// The gauge's name, such as `ram_shards` or `nodes`.
     pub level: Name,
-    /// How much; `None`: without a limit.
+    /// How much. `None` means without a limit.
     pub limit: Option<u64>,
 }
 

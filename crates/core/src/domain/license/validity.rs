@@ -1,4 +1,4 @@
-//! When licenses are valid, and what they add up to at a moment and on a license day, since rules 7.
+//! The validity of licenses, and their sums at an instant and over a license day, since rules 7.
 //!
 //! An expiry at 23:59:59 means the end of that day, so the license stays valid through that second: the *bridged
 //! second*. It closes the gap to a renewal that starts at 00:00:00, and never adds to one that starts within it.
@@ -11,25 +11,25 @@ use crate::domain::time::Moment;
 /// Midnight is at a full quarter of an hour in every time zone.
 const QUARTER_HOUR_MS: u64 = 15 * 60_000;
 
-/// The start of the second that holds this moment, if that second is 23:59:59 at some offset from UTC.
+/// Returns the start of the second that holds this moment, if that second is 23:59:59 at some offset from UTC.
 fn bridged_second(at: Moment) -> Option<Moment> {
     (at.0 % QUARTER_HOUR_MS >= QUARTER_HOUR_MS - 1_000).then(|| at.minus_ms(at.0 % 1_000))
 }
 
-/// The first moment at which a license with this expiry is no longer valid.
+/// Returns the first moment at which a license with this expiry is no longer valid.
 #[must_use]
 pub fn end_of(expires: Moment) -> Moment {
     bridged_second(expires).map_or(expires, |second| second.plus_ms(1_000))
 }
 
 impl License {
-    /// The first moment at which it is no longer valid, by the rules in force.
+    /// Returns the first moment at which it is no longer valid, by the rules in force.
     #[must_use]
     pub fn ends(&self, state: &State) -> Moment {
         if state.rules.covers_last_day() { end_of(self.expires) } else { self.expires }
     }
 
-    /// An amount that it grants, from its start or its installation, whichever is later.
+    /// Returns an amount that it grants, from its start or its installation, whichever is later.
     #[must_use]
     pub fn grant(&self, amount: u64) -> Grant {
         Grant { starts: self.starts.max(self.installed), expires: self.expires, amount }
@@ -43,12 +43,12 @@ pub struct Grant {
     pub starts: Moment,
     /// The license's expiry, as signed.
     pub expires: Moment,
-    /// How much.
+    /// The granted amount.
     pub amount: u64,
 }
 
-/// What grants add up to at a moment. In a bridged second, either those that expire in it count or those that start
-/// in it, whichever gives more.
+/// Returns what grants add up to at a moment. In a bridged second, either those that expire in it count or those that
+/// start in it, whichever gives more.
 #[must_use]
 pub fn sum_at(grants: &[Grant], at: Moment) -> u64 {
     let valid = grants.iter().filter(|grant| grant.starts <= at && at < end_of(grant.expires));
@@ -59,8 +59,8 @@ pub fn sum_at(grants: &[Grant], at: Moment) -> u64 {
     old.max(new)
 }
 
-/// What grants give for the day from `first` to `last`, both included: the largest sum at its last moment, or just
-/// before an expiry within it. For the open day, `last` is now.
+/// Returns what grants give for the day from `first` to `last`, both included: the largest sum at its last moment, or
+/// just before an expiry within it. For the open day, `last` is now.
 #[must_use]
 pub fn day_sum(grants: &[Grant], first: Moment, last: Moment) -> u64 {
     let before_expiry = grants.iter().map(|grant| end_of(grant.expires).minus_ms(1));
@@ -70,7 +70,7 @@ pub fn day_sum(grants: &[Grant], first: Moment, last: Moment) -> u64 {
     moments.into_iter().map(|at| sum_at(grants, at)).fold(sum_at(grants, last), u64::max)
 }
 
-/// What the grants of the valid licenses add up to now, by the rules in force.
+/// Returns what the grants of the valid licenses add up to now, by the rules in force.
 pub(in crate::domain) fn sum_now(state: &State, valid: impl Iterator<Item = Grant>) -> u64 {
     if state.rules.covers_last_day() {
         sum_at(&valid.collect::<Vec<_>>(), state.now)

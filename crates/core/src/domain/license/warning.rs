@@ -1,4 +1,4 @@
-//! Warnings and violations: computed on demand, from the days on which pools exceeded their quota.
+//! Warnings and violations, which are computed on demand from the days on which pools exceeded their quota.
 //!
 //! A warning belongs to the slave: it stays with it when the slave moves or another group becomes active.
 
@@ -26,7 +26,7 @@ pub static SEARCH_FEATURES: LazyLock<[Name; 5]> =
 /// Whether a feature works for a slave.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FeatureStatus {
-    /// It works.
+    /// The feature is available.
     Enabled,
     /// No license that counts has it.
     DisabledDueToLicense,
@@ -34,13 +34,13 @@ pub enum FeatureStatus {
     DisabledDueToViolation,
 }
 
-/// The days in its stack's window on which a pool, existing or deleted, exceeded its quota.
+/// Returns the days in its stack's window on which a pool, existing or deleted, exceeded its quota.
 #[must_use]
 pub fn pool_days(state: &State, pool: PoolUid) -> Vec<Day> {
     state.pools.histories.get(&pool).map(|history| counting_days(state, history).to_vec()).unwrap_or_default()
 }
 
-/// A pool's days over its quota that count: those within its stack's window, and after the last reset.
+/// Returns a pool's days over its quota that count: those within its stack's window, and after the last reset.
 #[must_use]
 pub fn counting_days<'a>(state: &State, history: &'a pool::PoolHistory) -> &'a [Day] {
     if history.over_days.is_empty() {
@@ -55,7 +55,7 @@ pub fn counting_days<'a>(state: &State, history: &'a pool::PoolHistory) -> &'a [
     &history.over_days[history.over_days.partition_point(|day| *day < first || Some(*day) <= reset)..]
 }
 
-/// The warnings of each slave with this history: the day, and the pool that exceeded its quota.
+/// Returns the warnings of each slave with this history: the day, and the pool that exceeded its quota.
 #[must_use]
 pub fn of_placement(state: &State, history: &Placement) -> Vec<(Day, PoolUid)> {
     let mut warnings = Vec::new();
@@ -70,27 +70,27 @@ pub fn of_placement(state: &State, history: &Placement) -> Vec<(Day, PoolUid)> {
     warnings
 }
 
-/// A slave's warnings.
+/// Returns a slave's warnings.
 #[must_use]
 pub fn of_slave(state: &State, slave: &Slave) -> Vec<(Day, PoolUid)> {
     state.placements.histories.get(slave.placement).map(|history| of_placement(state, history)).unwrap_or_default()
 }
 
-/// Whether this many warnings are a violation in this stack. A stack whose limit is 0 never enforces it.
+/// Returns true if this many warnings are a violation in this stack. A stack whose limit is 0 never enforces it.
 #[must_use]
 pub fn is_violation(stack: &Stack, warnings: usize) -> bool {
     stack.max_violations > 0 && warnings as u64 >= u64::from(stack.max_violations)
 }
 
-/// Whether a violation affects all slaves of a stack: one of its pools is in violation, and the whole stack exceeds its
-/// quota today. While the stack is within its quota, only the pools in violation are affected.
+/// Returns true if a violation affects all slaves of a stack: one of its pools is in violation, and the whole stack
+/// exceeds its quota today. While the stack is within its quota, only the pools in violation are affected.
 #[must_use]
 pub fn affects_all(state: &State, stack: &Stack) -> bool {
     stack.used.on(state.calendar.today) > stack.quota_bytes
         && state.pools.violating.values().any(|stack_id| *stack_id == stack.id)
 }
 
-/// Whether a pool has so many warnings that its slaves are in violation.
+/// Returns true if a pool has this many warnings that its slaves are in violation.
 fn is_violating_pool(state: &State, pool: &pool::Pool) -> bool {
     let stack = state.licensing.stacks.get(&pool.stack);
     stack.is_some_and(|stack| is_violation(stack, pool_days(state, pool.uid).len()))
@@ -146,7 +146,7 @@ pub(in crate::domain) fn refresh_after(state: &mut State, event: &Event) {
     }
 }
 
-/// The stack whose terms apply to a slave: that of its pool, else the first of the active group.
+/// Returns the stack whose terms apply to a slave: that of its pool, else the first of the active group.
 #[must_use]
 pub fn stack_of<'a>(state: &'a State, slave: &Slave) -> Option<&'a Stack> {
     match placement::pool_of(state, &slave.id, &slave.requested_pool) {
@@ -155,13 +155,13 @@ pub fn stack_of<'a>(state: &'a State, slave: &Slave) -> Option<&'a Stack> {
     }
 }
 
-/// Whether no slave with this many warnings can be in violation.
+/// Returns true if no slave with this many warnings can be in violation.
 #[must_use]
 pub fn cannot_violate(state: &State, warnings: usize) -> bool {
     state.pools.violating.is_empty() && warnings == 0
 }
 
-/// Whether a slave with this many warnings is in violation.
+/// Returns true if a slave with this many warnings is in violation.
 #[must_use]
 pub fn is_violating(state: &State, slave: &Slave, warnings: usize) -> bool {
     !cannot_violate(state, warnings)
@@ -187,13 +187,13 @@ pub struct Features {
 }
 
 impl Features {
-    /// The features of a slave that is in violation, or of one that is not.
+    /// Returns the features of a slave that is in violation, or of one that is not.
     #[must_use]
     pub fn when(state: &State, violating: bool) -> Features {
         Features { known: Arc::clone(&state.licensing.features), violating }
     }
 
-    /// All of them, in order.
+    /// Returns all of them, in order.
     pub fn iter(&self) -> impl Iterator<Item = (&Name, FeatureStatus)> {
         let status = |feature: &Name, enabled: bool| match enabled {
             false => FeatureStatus::DisabledDueToLicense,
@@ -204,7 +204,7 @@ impl Features {
     }
 }
 
-/// The warnings of the slaves that were in a pool by their last report.
+/// Returns the warnings of the slaves that were in a pool by their last report.
 #[must_use]
 pub fn of_pool(state: &State, pool: &pool::Pool) -> PoolWarnings {
     let mut found = PoolWarnings::default();
@@ -238,7 +238,7 @@ pub fn of_pools(state: &State, pools: &[&pool::Pool]) -> Vec<PoolWarnings> {
 pub struct PoolWarnings {
     /// How many slaves are in it.
     pub slaves: u64,
-    /// The most warnings that one of them has.
+    /// Maximum number of warnings that one of them has.
     pub most: usize,
     /// How many of them are in violation.
     pub violating: u64,

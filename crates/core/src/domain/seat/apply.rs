@@ -1,4 +1,4 @@
-//! Applies seat events to the state. Never refuses: the decision was made when the event was written.
+//! Applies seat events to the state. This cannot fail, because the decision was made when the event was written.
 
 use std::sync::Arc;
 
@@ -99,7 +99,7 @@ pub(in crate::domain) fn user_gone(state: &mut State, user: &Name) {
 /// Begins the history of the day that opened, and removes what is too old.
 pub(in crate::domain) fn day_closed(state: &mut State, closed: Day) {
     let today = state.calendar.today;
-    // When time is set back, the days get their right dates first.
+    // When time is set back, this happens later, after the days have been redated.
     if state.rules.has_exact_seat_history() && today > closed {
         history::carry_over(state);
     }
@@ -135,7 +135,7 @@ pub(super) fn fold(seats: &mut Seats, event: &SeatEvent, now: Moment, today: Day
         SeatEvent::OutageEnded { began, ended } => {
             seats.outages.last = Some(outage::Outage { began: *began, ended: *ended, next: Some(0) });
         }
-        // It needs the tokens, too.
+        // `evolve` handles this event, because it also changes tokens.
         SeatEvent::Extended { .. } => {}
     }
 }

@@ -1,5 +1,5 @@
-//! Checkout of a seat: one decision over seats, workers, reservations, lists and limits, so that no two nodes grant the
-//! last seat twice.
+//! Seat checkout. Seats, workers, reservations, access lists and limits are checked in one decision, so the last seat
+//! is never granted twice.
 
 use super::event::SeatEvent;
 use super::rules::{Principal, SeatRules};
@@ -57,7 +57,7 @@ fn of_any_type(state: &State, intent: &Intent, request: &Checkout) -> Result<Sea
     if refusals.is_empty() {
         return Err(Refusal::NoSuchSeatType { seat_type: Name::default() });
     }
-    // a full type can have a seat later; one that has ended, or is not for this user, will not
+    // Prefer to report a type that is merely full, because retrying can help there.
     let is_full = |refusal: &Refusal| matches!(refusal, Refusal::NoSeatLeft { .. } | Refusal::NoWorkersLeft { .. });
     let told = refusals.iter().position(is_full).unwrap_or(0);
     Err(refusals.swap_remove(told))
@@ -116,8 +116,8 @@ fn of_type(state: &State, intent: &Intent, request: &Checkout, seat_type: &SeatT
     }
 }
 
-/// The session or queue entry that an earlier attempt of the same request received. It is found by the idempotency key
-/// or, if a node proposes the request again after deduplication has dropped it, by the token.
+/// Returns the session or queue entry that an earlier attempt of the same request received. It is found by the
+/// idempotency key or, if a node proposes the request again after deduplication has dropped it, by the token.
 fn earlier_checkout(state: &State, intent: &Intent, request: &Checkout) -> Option<u64> {
     deduplication::token_of_key(state, intent).or_else(|| {
         let token = state.accounts.tokens.with_hash(&request.hash?)?;
@@ -136,7 +136,7 @@ fn check_hash(state: &State, hash: Option<Hash>) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// The requested type; without a name, under the first rules, the first one.
+/// Returns the requested type; without a name, under the first rules, the first one.
 fn kind_of<'a>(seats: &'a Seats, seat_type: Option<&Name>) -> Result<&'a SeatType, Refusal> {
     let found = match seat_type {
         Some(seat_type) => seats.types.get(seat_type),
@@ -176,7 +176,8 @@ fn check_limits(
     }
 }
 
-/// The range of workers that a checkout accepts. A type without workers gives none, one with a fixed number gives that.
+/// Returns the range of workers that a checkout accepts. A type without workers gives none, one with a fixed number
+/// gives that.
 fn need_of(seat_type: &SeatType, request: &Checkout) -> Result<Need, Refusal> {
     if let Some(asked) = request.workers {
         check_range("workers", asked, u64::from(seat_type.workers > 0), MAX_SEATS_PER_TERM)?;

@@ -7,7 +7,7 @@ use super::{QueueEntry, Session};
 use crate::domain::name::{Hash, Name};
 use crate::domain::time::Moment;
 
-/// Why a session or a queue entry ended. Grows only at the end.
+/// Why a session or a queue entry ended. New variants go at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum EndCause {
     /// Its holder returned it, or left the queue.
@@ -27,7 +27,7 @@ pub enum EndCause {
 }
 
 impl EndCause {
-    /// The cause as the API and the metrics name it.
+    /// Returns the cause as the API and the metrics name it.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -41,7 +41,7 @@ impl EndCause {
     }
 }
 
-/// An event of a seat. Grows only at the end.
+/// An event of a seat. New variants go at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SeatEvent {
     /// A seat was taken: at once or, if its id was a queue entry's, from the queue.
@@ -52,18 +52,16 @@ pub enum SeatEvent {
     },
     /// A client waits in the queue.
     Queued {
-        /// Its queue entry.
         entry: Box<QueueEntry>,
     },
     /// The lease of a session or queue entry was extended.
     Kept {
         id: u64,
-        /// When it ends now.
+        /// The new end time.
         until: Moment,
     },
     /// A session received another token, and its lease was extended.
     Claimed {
-        /// The session.
         id: u64,
         /// The token's id.
         token: u64,
@@ -75,32 +73,26 @@ pub enum SeatEvent {
     },
     /// Sessions and queue entries ended, and their tokens with them.
     Ended {
-        /// Their ids.
         ids: Vec<u64>,
-        /// Why.
         cause: EndCause,
     },
     /// A session was borrowed until a fixed time.
     Borrowed {
-        /// The session.
         id: u64,
-        /// Its end.
+        /// The end time.
         until: Moment,
     },
     /// The reservation of a user or group was set.
     Reserved {
-        /// Of which type.
         seat_type: Name,
-        /// For whom.
         principal: Principal,
         /// How many seats are reserved; 0 removes the reservation.
         seats: u64,
     },
     /// The rules of a type were set.
     RulesSet {
-        /// Which type.
         seat_type: Name,
-        /// All of them.
+        /// All variants.
         rules: Box<SeatRules>,
     },
     /// The cluster serves again, and the leases that were alive will be extended. Since rules 7.

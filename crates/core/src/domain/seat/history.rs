@@ -1,7 +1,7 @@
 //! Daily statistics of each seat type: peaks, checkouts, denials, and how the queue was served.
 //!
-//! A checkout that was later served from the queue is no denial: it counts as queued and served. The true denials are
-//! checkouts that were refused outright, and clients that left the queue unserved.
+//! A checkout that is later served from the queue is not a denial: it counts as queued and served. Denials are
+//! checkouts that were refused outright, and clients that left the queue without a seat.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use crate::domain::time::Day;
 
 /// How many days are kept: thirteen months, so that a month can be compared with the one a year before.
 pub const MAX_HISTORY_DAYS: u32 = 400;
-/// Most entries that are removed when a day closes.
+/// Maximum number of entries that are removed when a day closes.
 const MAX_EVICTIONS_PER_DAY: usize = 2 * super::MAX_SEAT_TYPES;
 
 /// One day of one type.
@@ -49,11 +49,11 @@ pub struct SeatDay {
     pub taken_away: u64,
     /// Borrows.
     pub borrowed: u64,
-    /// Most seats held at a time.
+    /// Maximum number of seats held at a time.
     pub peak_held: u64,
-    /// Most workers held at a time.
+    /// Maximum number of workers held at a time.
     pub peak_workers: u64,
-    /// Most clients in the queue at a time.
+    /// Maximum number of clients in the queue at a time.
     pub peak_waiting: u64,
     /// Seats that licenses granted for the day. On the open day, and before rules 7: at its last change.
     pub count: u64,
@@ -63,7 +63,7 @@ pub struct SeatDay {
     pub waited_ms: u64,
 }
 
-/// The entry of a day and type, with its peaks updated from current use.
+/// Returns the entry of a day and type, with its peaks updated from current use.
 pub(super) fn day_entry<'a>(seats: &'a mut Seats, today: Day, seat_type: &Name) -> &'a mut SeatDay {
     let (tally, count) = (seats.tally(seat_type), seats.types.get(seat_type).map_or(0, |seat_type| seat_type.count));
     let day = seats.days.entry((today, seat_type.clone())).or_default();
@@ -95,8 +95,9 @@ pub(in crate::domain) fn keep_counts(state: &mut State) {
     }
 }
 
-/// The entry that counts the end of a session with these `workers`, or of a queue entry (`None`). What ended before
-/// today counts on the last day that had it. It was part of each of today's peaks so far, and is taken out of them.
+/// Returns the entry that counts the end of a session with these `workers`, or of a queue entry (`None`). What ended
+/// before today counts on the last day that had it. It was part of each of today's peaks so far, and is taken out of
+/// them.
 pub(super) fn day_of_end<'a>(
     seats: &'a mut Seats,
     today: Day,
@@ -130,7 +131,7 @@ pub(super) fn count_end(day: &mut SeatDay, cause: EndCause, held_ms: u64) {
 /// Selects a counter of a day.
 type Counter = fn(&mut SeatDay) -> &mut u64;
 
-/// The seat type that a refusal is about, and its counter.
+/// Returns the seat type that a refusal is about, and its counter.
 #[expect(clippy::wildcard_enum_match_arm, reason = "other refusals are not about how many seats there are")]
 fn counter_of(refusal: &Refusal) -> Option<(&Name, Counter)> {
     let found: (&Name, Counter) = match refusal {
@@ -147,7 +148,7 @@ fn counter_of(refusal: &Refusal) -> Option<(&Name, Counter)> {
     Some(found)
 }
 
-/// The seat type for which a refusal is counted, if any.
+/// Returns the seat type for which a refusal is counted, if any.
 pub(in crate::domain) fn refused_type(refusal: &Refusal) -> Option<&Name> {
     counter_of(refusal).map(|(seat_type, _)| seat_type)
 }

@@ -1,4 +1,4 @@
-//! What happens to a seat after its checkout: heartbeats, claims, borrows, returns and releases.
+//! Operations on a seat after its checkout: heartbeats, claims, borrows, returns and releases.
 
 use std::collections::BTreeSet;
 
@@ -31,7 +31,7 @@ fn find_live(state: &State, id: u64) -> Result<Held<'_>, Refusal> {
     alive.ok_or(if (1..=seats.last).contains(&id) { Refusal::SeatEnded { id } } else { Refusal::NoSuchSeat { id } })
 }
 
-/// The session or queue entry of an id, if it is the actor's own.
+/// Returns the session or queue entry of an id, if it is the actor's own.
 fn find_own<'a>(state: &'a State, actor: &Actor, id: u64) -> Result<Held<'a>, Refusal> {
     let held = find_live(state, id)?;
     let user = match &held {
@@ -41,10 +41,10 @@ fn find_own<'a>(state: &'a State, actor: &Actor, id: u64) -> Result<Held<'a>, Re
     if *user == actor.user { Ok(held) } else { Err(Refusal::NotYourSeat { id }) }
 }
 
-/// The session of an id, if the actor holds it, and with a seat's token only that seat.
+/// Returns the session of an id, if the actor holds it, and with a seat's token only that seat.
 ///
 /// # Errors
-/// When it has ended, is somebody else's, or still waits.
+/// Returns an error if it has ended, is somebody else's, or still waits.
 pub fn own_session<'a>(state: &'a State, actor: &Actor, id: u64) -> Result<&'a Session, Refusal> {
     if let Some(own) = seat_token::seat_of(state, actor.credential).filter(|own| own.id != id) {
         return Err(Refusal::SeatTokenOnly { id: own.id });
@@ -66,7 +66,7 @@ pub(super) fn heartbeat(state: &State, actor: &Actor, id: u64) -> Result<Option<
     Ok(Some(SeatEvent::Kept { id, until }))
 }
 
-/// Answers a repeated checkout: the same seat with the new token, or the same queue entry.
+/// Decides a retried checkout, which yields the same seat with the new token, or the same queue entry.
 pub(super) fn repeat_checkout(state: &State, actor: &Actor, id: u64, hash: Option<Hash>) -> Result<SeatEvent, Refusal> {
     match (find_own(state, actor, id)?, hash) {
         (Held::Session(_), Some(hash)) => claim(state, actor, id, hash),

@@ -1,8 +1,7 @@
-//! Seats: their types, commands and limits. Never more seats are taken than were bought.
+//! Floating seats: their types, commands and limits. The cluster never grants more seats than are licensed.
 //!
-//! `product` is the name that licenses give to a seat type. A session holds one seat, and possibly workers, until it is
-//! returned or its lease ends. If no seat is free, a client may wait in a queue. No function here loops over all
-//! sessions: every query has an index.
+//! A session holds one seat, and possibly workers, until it is returned or its lease ends. If no seat is free, a client
+//! may wait in a queue. No function here loops over all sessions, because every query has an index.
 
 mod apply;
 mod checkout;
@@ -31,15 +30,16 @@ use super::refusal::Refusal;
 use super::state::State;
 use super::time::{Moment, Stamp};
 
-/// Most sessions at a time in the cluster: a quarter of a million are about 150 MB.
+/// Maximum number of sessions at a time in the cluster: a quarter of a million are about 150 MB.
 pub const MAX_SESSIONS: usize = 250_000;
-/// Most sessions and queue entries of one user: deleting a user ends them all at once.
+/// Maximum number of sessions and queue entries of one user: deleting a user ends them all at once.
 pub const MAX_SEATS_PER_USER: usize = 1_000;
-/// Most clients that wait for one seat type: a longer queue would not be served within a working day.
+/// Maximum number of clients that wait for one seat type: a longer queue would not be served within a working day.
 pub const MAX_QUEUE_LENGTH: u64 = 20_000;
-/// Most seat types: each license change recomputes those that it names.
+/// Maximum number of seat types: each license change recomputes those that it names.
 pub const MAX_SEAT_TYPES: usize = 1_000;
-/// Most seats, and most workers, that one license grants of a type: sums over all licenses stay far within 64 bits.
+/// Maximum number of seats, and of workers, that one license grants of a type: sums over all licenses stay far within
+/// 64 bits.
 pub const MAX_SEATS_PER_TERM: u64 = 1_000_000_000;
 
 /// What to do when fewer workers are free than a checkout asks for.
@@ -54,13 +54,13 @@ pub enum OverflowPolicy {
 /// A request for a seat and workers: either both are granted, or neither.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checkout {
-    /// Which type; `None`: the first one, by name, that has a free seat for the actor.
+    /// Which type. `None` means the first one, by name, that has a free seat for the actor.
     pub seat_type: Option<Name>,
-    /// How many workers; `None`: one, or the type's fixed number.
+    /// How many workers. `None` means one, or the type's fixed number.
     pub workers: Option<u64>,
     /// What to do when fewer workers are free.
     pub overflow_policy: OverflowPolicy,
-    /// SHA-256 of a new token that is valid as long as the session lives; `None`: no token is needed.
+    /// SHA-256 of a new token that is valid as long as the session lives. `None` means no token is needed.
     pub hash: Option<Hash>,
     /// Whether to wait in the queue when no seat is free.
     pub queue: bool,
@@ -70,7 +70,7 @@ pub struct Checkout {
     pub client: Name,
 }
 
-/// Commands about seats. Grows only at the end.
+/// Commands about seats. New variants go at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SeatCommand {
     /// Takes a seat, or a queue entry. Repeated with the same idempotency key, it returns the same seat, and the new
@@ -111,24 +111,20 @@ pub enum SeatCommand {
     },
     /// Reserves seats of a type for a user or a group; 0 removes the reservation.
     Reserve {
-        /// The type.
         seat_type: Name,
-        /// For whom.
         principal: Principal,
-        /// How many.
+        /// The number of seats.
         seats: u64,
     },
-    /// Changes the rules of a type; absent fields stay.
+    /// Changes the rules of a type. Absent fields are left unchanged.
     SetRules {
-        /// The type.
         seat_type: Name,
-        /// What changes.
         changes: Box<ChangeSeatRules>,
     },
 }
 
 impl SeatCommand {
-    /// The kind of its record in the journal.
+    /// Returns the kind of its record in the journal.
     #[must_use]
     pub const fn kind(&self) -> CommandKind {
         match self {
@@ -147,29 +143,29 @@ impl SeatCommand {
 /// A held seat.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Session {
-    /// Counts up within the cluster. Sessions and queue entries share one sequence.
+    /// A sequential id. Sessions and queue entries share one sequence.
     pub id: u64,
     /// The seat's type.
     pub seat_type: Name,
-    /// Who holds it.
+    /// The holder.
     pub user: Name,
-    /// From which address it was taken.
+    /// The client's address.
     pub address: Name,
-    /// What the client calls itself.
+    /// The client's self-reported name.
     pub client: Name,
     /// How many workers came with it.
     pub workers: u64,
     /// The user or group whose reservation it uses, if any.
     pub reservation: Option<Principal>,
-    /// Since when it is held.
+    /// The time at which the seat was granted.
     pub since: Moment,
-    /// How long it was waited for.
+    /// Time spent in the queue.
     pub waited_ms: u64,
     /// When its client was last heard from.
     pub last_heartbeat: Moment,
     /// When it ends unless its client is heard from again; for a borrowed seat its fixed end.
     pub ends: Moment,
-    /// Whether it is borrowed for offline use.
+    /// True if it is borrowed for offline use.
     pub borrowed: bool,
     /// The id of its token.
     pub token: Option<u64>,
@@ -187,15 +183,15 @@ pub struct Need {
 /// A client that waits in the queue of a seat type.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueEntry {
-    /// Counts up within the cluster. The session that it becomes has the same id.
+    /// A sequential id. The session that it becomes has the same id.
     pub id: u64,
     /// The requested seat type.
     pub seat_type: Name,
-    /// Who waits.
+    /// The waiting user.
     pub user: Name,
-    /// From which address.
+    /// The client's address.
     pub address: Name,
-    /// What the client calls itself.
+    /// The client's self-reported name.
     pub client: Name,
     /// How many workers it needs.
     pub need: Need,
@@ -203,7 +199,7 @@ pub struct QueueEntry {
     pub rank: u8,
     /// The user and groups whose reservations it may use, as of when it began to wait.
     pub principals: Vec<Principal>,
-    /// Since when.
+    /// The start time.
     pub since: Moment,
     /// When it expires unless its client asks again.
     pub ends: Moment,
@@ -235,14 +231,14 @@ pub(super) fn decide(
     Ok(vec![Event::Seat(event)])
 }
 
-/// The principals whose lists, priorities and reservations apply to a user: the user, and their groups.
+/// Returns the principals whose lists, priorities and reservations apply to a user: the user, and their groups.
 #[must_use]
 pub fn principals(state: &State, user: &Name) -> Vec<Principal> {
     let groups = state.accounts.user_groups.of_user(user).cloned().map(Principal::Group);
     std::iter::once(Principal::User(user.clone())).chain(groups).collect()
 }
 
-/// Whether the set contains any of these principals.
+/// Returns true if the set contains any of these principals.
 fn any_of(set: &Set<Principal>, who: &[Principal]) -> bool {
     who.iter().any(|principal| set.contains(principal))
 }

@@ -1,10 +1,12 @@
-//! An outage ends no lease, because nobody can renew one while the cluster does not serve.
+//! Extension of leases after an outage. No lease may end during an outage, because clients cannot renew it.
 //!
-//! The leader marks its first batch after an outage. Every seat and queue entry that was alive then gets a full lease.
-//! If another outage comes before its holder is heard from, it keeps the time that it had left: otherwise a cluster
-//! that restarts often would keep dead holders forever. Borrowed seats keep their end.
+//! The leader marks its first batch after an outage. Every seat and queue entry that was alive when the outage began
+//! then gets a full lease. If another outage follows before the holder is heard from, the lease only keeps its
+//! remaining time. Otherwise, a cluster that restarts often would keep dead holders forever. Borrowed seats are not
+//! extended.
 //!
-//! There may be too many leases for one batch. Until all are extended, they are judged by the outage's beginning.
+//! There may be too many leases for one batch. Until all are extended, their expiry is judged as of the start of the
+//! outage.
 
 use std::sync::Arc;
 
@@ -18,12 +20,12 @@ use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 
-/// The shortest time between two records that only show that the cluster serves.
+/// Minimum interval between ticks, which are records that only show that the cluster is running.
 const MIN_TICK_MS: u64 = 500;
-/// Later, they are this part of the time since the outage apart.
+/// The interval between ticks grows to the time since the outage divided by this number.
 const TICK_SHARE: u64 = 16;
 
-/// The last outage that found any lease.
+/// Maximum number of recent outage during which leases were held.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outage {
     /// The time of the last record before it.
@@ -33,7 +35,7 @@ pub struct Outage {
     pub next: Option<u64>,
 }
 
-/// What outages have left.
+/// The state that is kept about past outages.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Outages {
     pub last: Option<Outage>,
@@ -45,21 +47,21 @@ fn unfinished(state: &State) -> Option<(Outage, u64)> {
     state.seats.outages.last.and_then(|outage| Some((outage, outage.next?)))
 }
 
-/// The moment that leases are judged by: now, unless they are being extended.
+/// Returns the moment that leases are judged by: now, unless they are being extended.
 #[must_use]
 pub fn lease_time(state: &State) -> Moment {
     unfinished(state).map_or(state.now, |(outage, _)| outage.began)
 }
 
 impl Session {
-    /// Whether its time is not over. Its end may be recorded later.
+    /// Returns true if its time is not over. Its end may be recorded later.
     #[must_use]
     pub fn is_alive(&self, state: &State) -> bool {
         self.ends > if self.borrowed { state.now } else { lease_time(state) }
     }
 }
 
-/// The event for an outage from the last record up to `ended`, if there are leases.
+/// Returns the event for an outage from the last record up to `ended`, if there are leases.
 pub(in crate::domain) fn end(state: &State, ended: Moment) -> Option<SeatEvent> {
     let matters = state.rules.extends_leases_after_outage() && ended > state.now && !state.seats.deadlines.is_empty();
     matters.then(|| SeatEvent::OutageEnded { began: lease_time(state), ended })
@@ -87,8 +89,8 @@ pub(in crate::domain) fn extend(state: &State, budget: usize) -> Option<SeatEven
     Some(SeatEvent::Extended { leases: leases.collect(), next })
 }
 
-/// When a record is due for the sake of outages. The next outage counts from the last record, so a quiet cluster has to
-/// write some while silent holders use up their time.
+/// Returns when a record is due for the sake of outages. The next outage counts from the last record, so a quiet
+/// cluster has to write some while silent holders use up their time.
 pub(in crate::domain) fn next_deadline(state: &State) -> Option<Moment> {
     let Outages { last, silent } = &state.seats.outages;
     let Outage { ended, next, .. } = (*last)?;
@@ -106,7 +108,7 @@ pub(super) fn extended(state: &mut State, leases: &[(u64, Moment)], next: Option
     }
 }
 
-/// Gives a session and its token, or a queue entry, another end. That is no sign of life.
+/// Moves the end of a session and its token, or of a queue entry, without counting it as a heartbeat.
 fn move_end(state: &mut State, id: u64, until: Moment) {
     let seats = Arc::make_mut(&mut state.seats);
     let (ends, token) = match (seats.sessions.get_mut(&id).map(Arc::make_mut), seats.queue_entries.get_mut(&id)) {

@@ -1,5 +1,5 @@
-//! A borrow proof cannot be recalled. So it counts against the limit until it ends, also when its seat has ended or was
-//! borrowed again for a shorter time.
+//! Outstanding borrow proofs. A proof cannot be recalled, so it counts against the borrow limit until it ends, even if
+//! its seat has ended or was borrowed again for a shorter time.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use crate::domain::name::Name;
 use crate::domain::rules::Rules;
 use crate::domain::state::State;
 
-/// How many proofs of a type are valid although their seats have ended.
+/// Returns how many proofs of a type are valid although their seats have ended.
 #[must_use]
 pub fn without_seat(state: &State, seat_type: &Name) -> u64 {
     let of_type = state.seats.proofs.range((seat_type.clone(), 0)..=(seat_type.clone(), u64::MAX));

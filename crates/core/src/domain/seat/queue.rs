@@ -1,4 +1,4 @@
-//! The queue of a seat type: who is served next, and how long the wait is.
+//! The queue of a seat type: the order of service, and estimates of the wait.
 //!
 //! A seat that becomes free is granted by a record of its own in the same entry of the log, so that no other node or
 //! client can take it first.
@@ -12,7 +12,7 @@ use crate::domain::name::Name;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 
-/// The next steps of all queues, at most `budget`. Empty when no client can be served.
+/// Returns the next steps of all queues, at most `budget`. Empty when no client can be served.
 pub(in crate::domain) fn grants(state: &State, budget: usize) -> Vec<Event> {
     if state.seats.ready.is_empty() {
         return Vec::new();
@@ -28,7 +28,7 @@ pub(in crate::domain) fn grants(state: &State, budget: usize) -> Vec<Event> {
     events
 }
 
-/// The next step of a type's queue: an entry is served, or ends because it can never be served.
+/// Returns the next step of a type's queue: an entry is served, or ends because it can never be served.
 pub(super) fn next(seats: &Seats, seat_type: &Name, now: Moment) -> Option<SeatEvent> {
     let definition = seats.types.get(seat_type).filter(|seat_type| seat_type.count > 0)?;
     let candidate = candidates(seats, seat_type).into_iter().find_map(|id| {
@@ -44,7 +44,7 @@ pub(super) fn next(seats: &Seats, seat_type: &Name, now: Moment) -> Option<SeatE
     Some(SeatEvent::Taken { session: Box::new(granted(seats, entry, allocation, now)), hash: None })
 }
 
-/// The first entry of the whole queue, and the first one for each reservation with seats left.
+/// Returns the first entry of the whole queue, and the first one for each reservation with seats left.
 fn candidates(seats: &Seats, seat_type: &Name) -> Vec<u64> {
     let mut first =
         seats.queue.get_next(&(seat_type.clone(), 0, 0)).filter(|(name, ..)| name == seat_type).map(|(.., id)| *id);
@@ -62,7 +62,8 @@ fn first_of(seats: &Seats, seat_type: &Name, principal: &Principal) -> Option<u6
     (first.0 == *seat_type && first.1 == *principal).then_some(first.3)
 }
 
-/// The session that a queue entry becomes. Its client has as long to claim it as it had to renew its queue entry.
+/// Returns the session that a queue entry becomes. Its client has as long to claim it as it had to renew its queue
+/// entry.
 fn granted(seats: &Seats, entry: &QueueEntry, allocation: checkout::Allocation, now: Moment) -> Session {
     Session {
         id: entry.id,
@@ -81,15 +82,16 @@ fn granted(seats: &Seats, entry: &QueueEntry, allocation: checkout::Allocation, 
     }
 }
 
-/// The position of an entry in its queue: 1 is next. Walks the queue up to there, so it is for responses, not for
-/// rules.
+/// Returns the position of an entry in its queue: 1 is next. Walks the queue up to there, so it is for responses, not
+/// for rules.
 #[must_use]
 pub fn position(seats: &Seats, entry: &QueueEntry) -> u64 {
     let ahead = seats.queue.range((entry.seat_type.clone(), 0, 0)..(entry.seat_type.clone(), entry.rank, entry.id));
     1 + ahead.count() as u64
 }
 
-/// The estimated wait at this position, from how fast seats were returned lately; `None` if none was returned yet.
+/// Returns the estimated wait at this position, from how fast seats were returned lately, or `None` if none was
+/// returned yet.
 #[must_use]
 pub fn estimate_ms(seats: &Seats, seat_type: &str, position: u64) -> Option<u64> {
     let pace = seats.tally(seat_type).pace_ms;

@@ -15,18 +15,18 @@ pub const DEFAULT_LEASE_MS: u64 = 15 * 60_000;
 /// Default for how long a queue entry lasts unless its client asks again, and for how long a seat that was granted from
 /// the queue can be claimed, in milliseconds.
 pub const DEFAULT_QUEUE_ENTRY_MS: u64 = 60_000;
-/// Longest lease, and longest borrow: a license year and a day.
+/// Maximum duration of a lease or a borrow.
 const MAX_LEASE_MS: u64 = 366 * 24 * 3_600_000;
-/// Shortest lease: a heartbeat every third of it is still little load.
+/// Minimum duration of a lease. Heartbeats at a third of this interval still cause little load.
 const MIN_LEASE_MS: u64 = 5_000;
 /// Default for how long a seat may be borrowed: a week, the usual default of license managers.
 const DEFAULT_BORROW_MS: u64 = 7 * 24 * 3_600_000;
-/// Most names in a list of a type's rules.
+/// Maximum number of names in a list of a type's rules.
 pub const MAX_LISTED_PRINCIPALS: usize = 1_000;
-/// Most reservations of one type: each change of the free seats visits them all.
+/// Maximum number of reservations of one type: each change of the free seats visits them all.
 pub const MAX_RESERVATIONS: usize = 256;
 
-/// A user, or a group of users. Grows only at the end.
+/// A user, or a group of users. New variants go at the end.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Principal {
     /// One user.
@@ -36,13 +36,13 @@ pub enum Principal {
 }
 
 impl Principal {
-    /// The first principal in sort order.
+    /// Returns the first principal in sort order.
     #[must_use]
     pub fn first() -> Principal {
         Principal::User(Name::default())
     }
 
-    /// Its name, without its kind.
+    /// Returns its name, without its kind.
     #[must_use]
     pub const fn name(&self) -> &Name {
         match self {
@@ -73,15 +73,15 @@ impl std::fmt::Display for Principal {
 /// The rules of a seat type.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SeatRules {
-    /// Who may have seats; `None`: everybody with the right.
+    /// Who may have seats. `None` means everybody with the right.
     #[serde(deserialize_with = "crate::codec::collections::optional_set")]
     pub allow: Option<Set<Principal>>,
     /// Who may not have seats, even if `allow` names them.
     #[serde(deserialize_with = "crate::codec::collections::set")]
     pub deny: Set<Principal>,
-    /// Most seats and queue entries of one user.
+    /// Maximum number of seats and queue entries of one user.
     pub per_user: Option<u32>,
-    /// Most seats and queue entries of one address.
+    /// Maximum number of seats and queue entries of one address.
     pub per_address: Option<u32>,
     /// Priorities in the queue: 1 to 255, all others have 0. The highest priority of a user's principals counts.
     #[serde(deserialize_with = "crate::codec::collections::map")]
@@ -90,9 +90,9 @@ pub struct SeatRules {
     pub lease_ms: u64,
     /// How long a queue entry lasts unless its client asks again, in milliseconds.
     pub place_ms: u64,
-    /// Most seats that are borrowed at a time; 0: none may be.
+    /// Maximum number of seats that are borrowed at a time; 0: none may be.
     pub borrow_seats: u64,
-    /// Longest borrow, in milliseconds.
+    /// Maximum duration of a borrow, in milliseconds.
     pub borrow_ms: u64,
 }
 
@@ -113,13 +113,13 @@ impl Default for SeatRules {
 }
 
 impl SeatRules {
-    /// Whether a user with these principals may have seats.
+    /// Returns true if a user with these principals may have seats.
     #[must_use]
     pub fn admits(&self, who: &[Principal]) -> bool {
         !any_of(&self.deny, who) && self.allow.as_ref().is_none_or(|allow| any_of(allow, who))
     }
 
-    /// The rank in the queue of a user with these principals: a lower rank is served first.
+    /// Returns the rank in the queue of a user with these principals: a lower rank is served first.
     #[must_use]
     pub fn rank(&self, who: &[Principal]) -> u8 {
         let priority = who.iter().filter_map(|principal| self.priorities.get(principal)).max().copied().unwrap_or(0);
@@ -136,7 +136,7 @@ impl SeatRules {
     }
 }
 
-/// A change of a type's rules; absent fields stay.
+/// A change of a type's rules. Absent fields are left unchanged.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeSeatRules {
     /// [`SeatRules::allow`]
@@ -159,7 +159,7 @@ pub struct ChangeSeatRules {
     pub borrow_ms: Option<u64>,
 }
 
-/// Changes the given rules. Without a change there is no event.
+/// Changes the given rules. Produces no event if nothing changes.
 pub(super) fn change(state: &State, seat_type: &Name, changes: &ChangeSeatRules) -> Result<Vec<Event>, Refusal> {
     check_type_exists(state, seat_type)?;
     let now = state.seats.rules_of(seat_type);
@@ -183,7 +183,7 @@ pub(super) fn change(state: &State, seat_type: &Name, changes: &ChangeSeatRules)
 /// Checks the names and the ranges.
 ///
 /// # Errors
-/// If one is not valid.
+/// Returns an error if one is not valid.
 pub fn check(rules: &SeatRules) -> Result<(), Refusal> {
     let listed = rules.allow.iter().flatten().chain(&rules.deny).chain(rules.priorities.keys());
     let mut count = 0;

@@ -42,7 +42,7 @@ pub struct Reservation {
 }
 
 impl Reservation {
-    /// How many reserved seats are not held yet, and so not available to others.
+    /// Returns how many reserved seats are not held yet, and so not available to others.
     #[must_use]
     pub const fn left(self) -> u64 {
         self.seats.saturating_sub(self.used)
@@ -96,39 +96,39 @@ pub struct Seats {
 }
 
 impl Seats {
-    /// A type's rules, or the defaults.
+    /// Returns a type's rules, or the defaults.
     #[must_use]
     pub fn rules_of(&self, seat_type: &str) -> Arc<SeatRules> {
         self.rules.get(seat_type).cloned().unwrap_or_default()
     }
 
-    /// How much of a type is in use.
+    /// Returns how much of a type is in use.
     #[must_use]
     pub fn tally(&self, seat_type: &str) -> Tally {
         self.tallies.get(seat_type).copied().unwrap_or_default()
     }
 
-    /// Whether there was never any data about seats: then a checkpoint has no chunk for them.
+    /// Returns true if there was never any data about seats: then a checkpoint has no chunk for them.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.last == 0 && self.types.is_empty() && self.rules.is_empty() && self.days.is_empty()
     }
 
-    /// The user of a session or queue entry.
+    /// Returns the user of a session or queue entry.
     #[must_use]
     pub fn holder_of(&self, id: u64) -> Option<&Name> {
         let session = self.sessions.get(&id).map(|session| &session.user);
         session.or_else(|| self.queue_entries.get(&id).map(|entry| &entry.user))
     }
 
-    /// How many sessions and queue entries a user has of all types.
+    /// Returns how many sessions and queue entries a user has of all types.
     #[must_use]
     pub fn count_of_user(&self, user: &Name) -> usize {
         let mine = self.per_user.range((user.clone(), Name::default())..);
         mine.take_while(|((name, _), _)| name == user).map(|(_, count)| *count as usize).sum()
     }
 
-    /// The ids of a user's sessions and queue entries.
+    /// Returns the ids of a user's sessions and queue entries.
     pub fn ids_of_user<'a>(&'a self, user: &Name) -> impl Iterator<Item = u64> + 'a {
         self.by_user.range((user.clone(), 0)..=(user.clone(), u64::MAX)).map(|(_, id)| *id)
     }

@@ -24,20 +24,21 @@ pub struct SeatType {
     pub count: u64,
     /// Workers of all valid licenses.
     pub workers: u64,
-    /// Whether a checkout chooses its number of workers; otherwise each gets the same number.
+    /// True if a checkout chooses its number of workers; otherwise each gets the same number.
     pub can_choose_workers: bool,
-    /// Whether a valid license is audited.
+    /// True if a valid license is audited.
     pub audited: bool,
     /// The largest audit threshold of the valid licenses, in bytes.
     pub audit_threshold_bytes: u64,
     /// When the last of its licenses ends, or ended.
     pub expires: Moment,
-    /// Whether a license names it. If none does, the type is removed with its last session and queue entry.
+    /// True if a license names it. If none does, the type is removed with its last session and queue entry.
     pub licensed: bool,
 }
 
 impl SeatType {
-    /// The workers of each seat if a checkout cannot choose: an even share, and at least one if the type has any.
+    /// Returns the workers of each seat if a checkout cannot choose: an even share, and at least one if the type has
+    /// any.
     #[must_use]
     pub fn fixed_workers(&self) -> u64 {
         if self.workers == 0 { 0 } else { (self.workers / self.count.max(1)).max(1) }

@@ -25,7 +25,7 @@ struct Entry {
     slot: u32,
 }
 
-/// A name's tag, which is the same on every node and in every run.
+/// Returns a name's tag, which is the same on every node and in every run.
 fn tag(name: &str) -> u32 {
     (text_hash(name) >> TAG_BITS) as u32
 }
@@ -35,7 +35,7 @@ impl LookupCache {
         (tag >> (TAG_BITS - self.buckets.len().trailing_zeros())) as usize
     }
 
-    /// The slots where this name may be.
+    /// Returns the slots where this name may be.
     pub fn get(&self, name: &str) -> impl Iterator<Item = usize> {
         let (tag, bucket) = if self.buckets.is_empty() {
             (0, &[][..])

@@ -1,4 +1,4 @@
-//! Slaves, and the usage reports that they send. How a report is counted: see [`super::usage`].
+//! Slaves and their usage reports. See [`super::usage`] for how a report is counted.
 
 pub mod lookup_cache;
 pub(super) mod pending;
@@ -19,15 +19,15 @@ use super::refusal::Refusal;
 use super::state::State;
 use super::time::{Day, Moment};
 
-/// Most reports in one intent, so that applying it takes well under 20 ms.
+/// Maximum number of reports in one intent, so that applying it takes well under 20 ms.
 pub const MAX_REPORTS_PER_INTENT: usize = 2_500;
-/// Most rows in one report.
+/// Maximum number of rows in one report.
 pub const MAX_ROWS_PER_REPORT: usize = 10_000;
-/// Most bytes in one row: up to here, a client that reads JSON numbers as doubles gets exact values.
+/// Maximum number of bytes in one row. Clients that parse JSON numbers as doubles get exact values up to this limit.
 pub const MAX_ROW_BYTES: u64 = 1 << 53;
-/// Longest sourcetype, host, source or index, in bytes: what a file system allows for a path.
+/// Maximum length of a sourcetype, host, source or index. It matches the usual limit for a file path.
 pub const MAX_ROW_NAME_BYTES: usize = 4_096;
-/// Most gauges in one report.
+/// Maximum number of gauges in one report.
 pub const MAX_LEVELS_PER_REPORT: usize = 64;
 /// How many missing ranges are kept per slave and epoch before the oldest closes; as many closed ones are remembered.
 pub const MAX_MISSING_RANGES: usize = 32;
@@ -40,21 +40,16 @@ pub const REPORT_ID_MEMORY_MS: u64 = 3_600_000;
 /// How many report ids are remembered in the whole cluster before rules 8.
 pub const MAX_REPORT_IDS_BEFORE_RULES_8: usize = 1_000_000;
 
-/// Some bytes that a slave indexed. Only `bytes` is required; empty names were not given.
+/// An amount of data that a slave indexed. Only `bytes` is required, and an empty name means that none was given.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Row {
-    /// How many.
     pub bytes: u64,
-    /// Of which sourcetype.
     #[serde(with = "crate::codec::intern")]
     pub sourcetype: Name,
-    /// From which host.
     #[serde(with = "crate::codec::intern")]
     pub host: Name,
-    /// From which source.
     #[serde(with = "crate::codec::intern")]
     pub source: Name,
-    /// Into which index.
     #[serde(with = "crate::codec::intern")]
     pub index: Name,
 }
@@ -77,7 +72,6 @@ pub struct Level {
 /// One usage report, as its slave sent it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
-    /// Who reports.
     #[serde(with = "crate::codec::intern")]
     pub slave: SlaveId,
     /// Counts up within the slave's epoch; the first may be any number.
@@ -93,25 +87,23 @@ pub struct Report {
     pub pool: Name,
     /// When the bytes were indexed; absent means now.
     pub time: Option<Moment>,
-    /// What was indexed.
     #[serde(deserialize_with = "rows")]
     pub rows: Rows,
-    /// Gauges.
     pub levels: Vec<Level>,
 }
 
-/// Why a report was not counted. A refused report does not use up its sequence. New variants go at the end.
+/// The reason why a report was not counted. A refused report does not use up its sequence. New variants go at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReportRefusal {
-    /// Its day closed too long ago.
+    /// The report's day closed too long ago.
     TooOld,
-    /// It falls into a missing range that has been closed.
+    /// The sequence is in a gap that has been closed.
     GapClosed,
-    /// Its epoch has been closed.
+    /// The report's epoch has been closed.
     EpochClosed,
-    /// It has neither a sequence nor a time for which report ids are still remembered.
+    /// The report has no sequence, and its time is missing or too far from now for its id to be remembered.
     TimeRequired,
-    /// It has neither a sequence nor a report id.
+    /// The report has neither a sequence nor a report id.
     Unidentified,
     /// The report's bytes overflow 64 bits, or exceed the limit for a row or for a slave's day.
     Overflow,
@@ -159,8 +151,8 @@ pub struct Epoch {
     pub missing: Vec<Range>,
     /// Missing ranges that were closed, oldest first: refused as [`ReportRefusal::GapClosed`].
     pub closed: Vec<Range>,
-    /// Up to here it is no longer known what was counted, and everything that is not in `missing` is refused like a
-    /// closed range. `None`: all is known.
+    /// Up to this sequence, it is no longer known what was counted, so anything that is not in `missing` is refused as
+    /// if it were in a closed range. `None` if nothing has been forgotten.
     pub closed_to: Option<u64>,
     /// When its last report arrived.
     pub last: Moment,
@@ -174,9 +166,8 @@ pub type PoolBytes = SmallVec<[(Option<PoolUid>, u64); 1]>;
 /// A slave: an instance that has reported, whether it is in a pool or not.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Slave {
-    /// Its GUID.
     pub id: SlaveId,
-    /// What people call it; its GUID until it gets the name of its host, or an operator changes it.
+    /// The display name. It is the GUID until the slave is labeled with its host name or an operator changes it.
     pub label: Name,
     /// When it first reported.
     pub first_report: Moment,
@@ -199,7 +190,7 @@ pub struct Slave {
     pub epochs: Epochs,
     /// Hashes of its closed epochs.
     pub closed_epochs: Vec<u64>,
-    /// Its gauges.
+    /// The last reported gauges.
     pub levels: Vec<Level>,
 }
 
@@ -213,12 +204,11 @@ pub struct Placement {
     pub slaves: u64,
 }
 
-/// What an operator may change about a slave; absent fields stay.
+/// What an operator may change about a slave. Absent fields are left unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EditSlave {
-    /// Its GUID.
     pub slave: SlaveId,
-    /// What people call it.
+    /// The display name.
     pub label: Option<Name>,
 }
 

@@ -23,18 +23,18 @@ pub(in crate::domain) struct PendingCounts<'a> {
 }
 
 impl<'a> PendingCounts<'a> {
-    /// An empty table for this many slaves.
+    /// Returns an empty table for this many slaves.
     pub(in crate::domain) fn new(slaves: usize) -> PendingCounts<'a> {
         let room = if slaves > 1 { (2 * slaves).next_power_of_two() } else { 0 };
         PendingCounts { known: std::iter::repeat_with(|| None).take(room).collect(), new: BTreeMap::new() }
     }
 
-    /// The index of a known slave's entry, or of the free entry where it would go.
+    /// Returns the index of a known slave's entry, or of the free entry where it would go.
     fn entry_of(&self, number: usize) -> usize {
         // The length is a power of two, so that no division is needed.
         let last = self.known.len() - 1;
         let taken = |at: &usize| self.known[at & last].as_ref().is_some_and(|(by, _)| *by != number);
-        // the journal would hold this text: it must be the same in all versions
+        // A panic message is stored in the journal, so this text must be the same in all versions.
         (number..).find(|at| !taken(at)).expect("half of the room is free") & last
     }
 

@@ -21,7 +21,7 @@ impl Node {
     }
 }
 
-/// Which entry of a node at this height leads to the slot.
+/// Returns which entry of a node at this height leads to the slot.
 fn branch(number: usize, height: u32) -> usize {
     (number >> (BITS * height)) % WIDTH
 }
@@ -45,7 +45,7 @@ impl SlotArray {
         }
     }
 
-    /// The content of a slot, to be changed. Copies the nodes on the path to it that a frozen view shares.
+    /// Returns the content of a slot, to be changed. Copies the nodes on the path to it that a frozen view shares.
     pub(super) fn get_mut(&mut self, number: usize) -> &mut Option<Arc<Slave>> {
         while number >> (BITS * (self.height + 1)) > 0 {
             let below = self.root.take();

@@ -1,5 +1,5 @@
-//! GUIDs that are spelled in different ways: in capitals, without hyphens, in braces. Since rules 6 they are one
-//! slave, under the spelling that it was first known by.
+//! GUIDs with different spellings: in upper case, without hyphens, or in braces. Since rules 6, all spellings refer to
+//! one slave, which keeps the spelling that was seen first.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ const DIGITS: usize = 32;
 /// Where a UUID has hyphens, in hex digits from its start.
 const HYPHENS: [usize; 4] = [8, 12, 16, 20];
 
-/// A UUID in lower case with hyphens; `None` if `id` is no UUID.
+/// Returns a UUID in lower case with hyphens, or `None` if `id` is not a UUID.
 fn uuid(id: &str) -> Option<String> {
     let id = id.trim();
     let bare = id.strip_prefix('{').and_then(|id| id.strip_suffix('}')).unwrap_or(id);
@@ -36,25 +36,25 @@ fn uuid(id: &str) -> Option<String> {
     (bare.len() == DIGITS || bare.eq_ignore_ascii_case(&text)).then_some(text)
 }
 
-/// Whether a slave's id is a UUID, and so says nothing to people.
+/// Returns true if a slave's id is a UUID, and so says nothing to people.
 #[must_use]
 pub fn is_uuid(id: &str) -> bool {
     uuid(id).is_some()
 }
 
-/// One text for all spellings of a GUID, for comparing them.
+/// Returns one text for all spellings of a GUID, for comparing them.
 #[must_use]
 pub fn canonical(id: &str) -> String {
     uuid(id).unwrap_or_else(|| id.trim().to_owned())
 }
 
-/// Whether two GUIDs mean the same slave.
+/// Returns true if two GUIDs mean the same slave.
 pub fn is_same(one: &str, other: &str) -> bool {
     one == other || uuid(one).is_some_and(|one| uuid(other) == Some(one))
 }
 
-/// The spelling under which a slave is known, as a slave or as a member of a pool. An unknown one keeps its spelling, if
-/// that is usual.
+/// Returns the spelling under which a GUID is known, either as a slave or as a pool member. An unknown GUID keeps its
+/// spelling if that is a conventional one.
 #[must_use]
 pub fn known_as(state: &State, id: &str) -> SlaveId {
     if !state.rules.normalizes_guids() || state.slaves.contains_key(id) {
@@ -72,13 +72,13 @@ pub fn known_as(state: &State, id: &str) -> SlaveId {
     as_slave.or_else(as_member).or_else(as_usual).unwrap_or(&lower).into()
 }
 
-/// The members of a pool, under the spellings by which they are known.
+/// Returns the members of a pool, under the spellings by which they are known.
 pub(in crate::domain) fn members(state: &State, members: &Members) -> Members {
     Members { all: members.all, named: members.named.iter().map(|slave| known_as(state, slave)).collect() }
 }
 
-/// The reports of a batch with the spellings by which their slaves are known; `None` if they have them already. Only a
-/// slave that was not found can have another one.
+/// Returns the reports of a batch with the spellings by which their slaves are known, or `None` if they have them
+/// already. Only a slave that was not found can have another one.
 pub(in crate::domain) fn respelled(
     state: &State,
     reports: &ReportBatch,
@@ -87,7 +87,7 @@ pub(in crate::domain) fn respelled(
     if !state.rules.normalizes_guids() {
         return None;
     }
-    // the first report of a new slave decides its spelling for the others
+    // The first report of a new slave determines the spelling for the others.
     let mut new: BTreeMap<String, SlaveId> = BTreeMap::new();
     let mut names: Vec<(usize, SlaveId)> = Vec::new();
     for (at, counted) in counted.iter().enumerate().filter(|(_, counted)| counted.slot.number().is_none()) {

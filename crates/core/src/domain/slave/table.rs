@@ -24,7 +24,7 @@ use crate::domain::usage::report::CountedReport;
 /// Bytes of a GUID that the index itself holds. GUIDs differ within them, so a lookup reads no other memory.
 const HEAD: usize = 8;
 
-/// How many slaves are prefetched together. What is read of so many stays in the nearest CPU cache until it is used.
+/// How many slaves are prefetched together. What is read of this many stays in the nearest CPU cache until it is used.
 pub(in crate::domain) const PREFETCHED: usize = 64;
 
 /// A GUID with a copy of its first bytes. Ordered and serialized like the GUID.
@@ -36,7 +36,6 @@ pub struct SlaveKey {
 }
 
 impl SlaveKey {
-    /// The GUID.
     #[must_use]
     pub fn id(&self) -> &SlaveId {
         &self.id
@@ -61,7 +60,8 @@ struct LookupKey<'a> {
     id: &'a str,
 }
 
-/// The first bytes as one number; a shorter GUID is padded with zeros. Different numbers are ordered like their GUIDs.
+/// Returns the first bytes as one number; a shorter GUID is padded with zeros. Different numbers are ordered like
+/// their GUIDs.
 fn head(id: &str) -> u64 {
     let mut head = [0; HEAD];
     let length = id.len().min(HEAD);
@@ -92,12 +92,12 @@ impl Comparable<SlaveKey> for LookupKey<'_> {
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Slot {
     number: Option<usize>,
-    /// Whether the lookup cache had it.
+    /// True if the lookup cache had it.
     cached: bool,
 }
 
 impl Slot {
-    /// The slot's number, which no other slave has in the same state; `None` if the slave was not found.
+    /// Returns the slot's number, which no other slave has in the same state, or `None` if the slave was not found.
     pub fn number(self) -> Option<usize> {
         self.number
     }
@@ -130,19 +130,19 @@ pub struct Slaves {
 }
 
 impl Slaves {
-    /// An empty table.
+    /// Returns an empty table.
     #[must_use]
     pub fn new() -> Slaves {
         Slaves::default()
     }
 
-    /// The number of slaves.
+    /// Returns the number of slaves.
     #[must_use]
     pub fn len(&self) -> usize {
         self.index.len()
     }
 
-    /// Whether there are no slaves.
+    /// Returns true if there are no slaves.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.index.is_empty()
@@ -158,24 +158,24 @@ impl Slaves {
         self.find_slot(id).number
     }
 
-    /// The slave in this slot, if it has this GUID.
+    /// Returns the slave in this slot, if it has this GUID.
     fn get_if(&self, number: usize, id: &str) -> Option<&Arc<Slave>> {
         self.slots.get(number).filter(|slave| std::ptr::eq(&*slave.id, id) || *slave.id == *id)
     }
 
-    /// Whether there is a slave with this GUID.
+    /// Returns true if there is a slave with this GUID.
     #[must_use]
     pub fn contains_key(&self, id: &str) -> bool {
         self.slot_number(id).is_some()
     }
 
-    /// The slave with this GUID.
+    /// Returns the slave with this GUID.
     #[must_use]
     pub fn get(&self, id: &str) -> Option<&Arc<Slave>> {
         self.slots.get(self.slot_number(id)?)
     }
 
-    /// The slave with this GUID, and its slot. Tries the given slot first.
+    /// Returns the slave with this GUID, and its slot. Tries the given slot first.
     pub fn find(&self, slot: Slot, id: &str) -> SlaveLookup<'_> {
         let slave = slot.number.and_then(|number| self.get_if(number, id));
         if slave.is_some() {
@@ -221,19 +221,19 @@ impl Slaves {
         }
     }
 
-    /// The slave of a counted report.
+    /// Returns the slave of a counted report.
     #[must_use]
     pub fn reporter(&self, counted: &CountedReport<'_>) -> Option<&Arc<Slave>> {
         self.find(counted.slot, counted.report.slave).slave
     }
 
-    /// The slave of a counted report, to be changed.
+    /// Returns the slave of a counted report, to be changed.
     pub(in crate::domain) fn reporter_mut(&mut self, counted: &CountedReport<'_>) -> Option<&mut Arc<Slave>> {
         self.get_mut_from(counted.slot, counted.report.slave)
     }
 
-    /// The slave with this GUID, to be changed. Tries the given slot first. The lookup cache remembers the slot,
-    /// because a slave that reports will report again.
+    /// Returns the slave with this GUID, to be changed. Tries the given slot first. The lookup cache remembers the
+    /// slot, because a slave that reports will report again.
     pub fn get_mut_from(&mut self, slot: Slot, id: &str) -> Option<&mut Arc<Slave>> {
         let Slot { number, cached } = self.find(slot, id).slot;
         let number = number?;
@@ -243,7 +243,7 @@ impl Slaves {
         self.slots.get_mut(number).as_mut()
     }
 
-    /// The slave with this GUID, to be changed.
+    /// Returns the slave with this GUID, to be changed.
     pub fn get_mut(&mut self, id: &str) -> Option<&mut Arc<Slave>> {
         let number = self.slot_number(id)?;
         self.slots.get_mut(number).as_mut()
@@ -278,12 +278,12 @@ impl Slaves {
         self.slots.get(number).expect("every slave in the index is in its slot")
     }
 
-    /// All slaves, ordered by GUID.
+    /// Returns all slaves, ordered by GUID.
     pub fn values(&self) -> impl Iterator<Item = &Arc<Slave>> {
         self.index.values().map(|number| self.at(*number))
     }
 
-    /// The slaves between two GUIDs, in order.
+    /// Returns the slaves between two GUIDs, in order.
     pub fn range<'a>(&'a self, from: Bound<&str>, to: Bound<&str>) -> impl Iterator<Item = &'a Arc<Slave>> + use<'a> {
         let bounds = (from.map(LookupKey::new), to.map(LookupKey::new));
         self.index.range::<_, LookupKey<'_>>(bounds).map(|(_, number)| self.at(*number))

@@ -1,4 +1,4 @@
-//! Applies counted reports to the state: to their slaves, the day, the pools, and the indexes between them.
+//! Applies counted reports to the state: to their slaves, the day, the pools, and the related indexes.
 
 use std::sync::Arc;
 
@@ -15,18 +15,18 @@ use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::{Day, Moment};
 
-/// What a counted report changes besides the slave itself.
+/// The effects of a counted report outside the slave itself.
 #[derive(Default)]
 struct SlaveChange {
     /// Pools that the slave used on an earlier day and that its bytes are no longer in.
     left_pools: Vec<Option<PoolUid>>,
-    /// Whether these are its first bytes in this pool today.
+    /// True if these are the slave's first bytes in this pool today.
     is_new_in_pool: bool,
     /// The number of the slave's placement history before the report; `None` for a new slave.
     placement: Option<u64>,
-    /// Whether the slave is in another pool than before, or for the first time in any.
+    /// True if the slave is in another pool than before, or for the first time in any.
     changed_pool: bool,
-    /// Whether these are its first bytes today.
+    /// True if these are the slave's first bytes today.
     is_first_today: bool,
 }
 
@@ -92,12 +92,12 @@ impl Slave {
         }
     }
 
-    /// Whether this is the epoch of its last report.
+    /// Returns true if this is the epoch of the slave's last report.
     pub(in crate::domain) fn is_latest(&self, epoch: &str) -> bool {
         self.epochs.last().is_some_and(|latest| latest.is(epoch))
     }
 
-    /// Adds a counted report to the slave: at this time, on this day, and whether that is the open day.
+    /// Adds a counted report to the slave. `open` is true if `day` is the open day.
     fn add_report(
         &mut self,
         counted: &CountedReport<'_>,
@@ -119,7 +119,8 @@ impl Slave {
         if open || change.placement.is_none() {
             change.changed_pool |= self.pool != counted.pool;
             self.pool = counted.pool;
-            // Most request none, and comparing empty texts is slow on some CPUs: their pointers lead nowhere.
+            // Most slaves request no pool, and comparing empty strings is slow on some CPUs, because their pointers
+            // dangle.
             let is_none = requested.is_empty() && self.requested_pool.is_empty();
             if !is_none && *self.requested_pool != **requested {
                 self.requested_pool = requested.text().into();
@@ -151,7 +152,8 @@ impl Slave {
 /// Labels a slave that is known only by a UUID with its host, if the report has exactly one.
 #[cold]
 fn label_by_host(state: &mut State, report: &ReportRef<'_>) {
-    // A report that is squashed loses its hosts, but not in the record that a replay reads.
+    // A squashed report loses its hosts here, but not in the record that a replay reads. It is skipped so that both
+    // agree.
     let is_whole = report.rows.len() <= state.settings.squash_threshold as usize;
     let Some(host) = report.rows.first().map(|row| row.host.text()).filter(|host| is_whole && is_name(host)) else {
         return;
@@ -189,7 +191,7 @@ fn update_pool(state: &mut State, slave: &str, pool: Option<PoolUid>, day: Day, 
     }
 }
 
-/// Remembers when the slave last reported: a duplicate also shows that it is alive.
+/// Updates the time of the slave's last report. Even a duplicate shows that the slave is alive.
 fn touch(state: &mut State, counted: &CountedReport<'_>) {
     let now = state.now;
     if let Some(slave) = state.slaves.reporter_mut(counted)

@@ -1,7 +1,7 @@
-//! Batches of usage reports as bytes. A name that repeats within a batch is written once.
+//! The binary encoding of report batches. A name that repeats within a batch is written only once.
 //!
-//! The log and the journal use the same encoding, for reports and for their results. A report is encoded when it is
-//! read from the socket, and stays encoded until it is answered.
+//! The log and the journal use the same encoding for reports and their results. A report is encoded when it is read
+//! from the socket, and stays encoded until its response is sent.
 
 use std::fmt;
 
@@ -24,7 +24,7 @@ pub const BATCH_FORMAT: u8 = 2;
 /// result.
 pub const UNIFORM_FORMAT: u8 = 3;
 
-/// The optional parts of a report, one bit each. Slave and rows are always there.
+/// Flags for the optional parts of a report. The slave and the rows are always present.
 const SEQUENCE: u8 = 1;
 /// An epoch, a report id or a requested pool.
 const NAMES: u8 = 1 << 1;
@@ -32,7 +32,7 @@ const TIME: u8 = 1 << 2;
 const LEVELS: u8 = 1 << 3;
 /// Exactly one row, as in nearly every report: the number of rows is not written.
 const LONE_ROW: u8 = 1 << 4;
-/// It was counted on the open day. Any other status is written out.
+/// The report was counted on the open day. Any other status is written in full.
 const ACCEPTED: u8 = 1 << 5;
 const POOL: u8 = 1 << 6;
 const DISALLOWED: u8 = 1 << 7;
@@ -164,7 +164,7 @@ struct EncodedReports {
 }
 
 impl EncodedReports {
-    /// Appends everything after a header.
+    /// Appends the count and the reports, which follow a header.
     fn put(&self, to: &mut Vec<u8>) {
         Writer::new(to, 0).number(self.count as u64);
         to.extend_from_slice(&self.bytes);
@@ -189,11 +189,12 @@ impl EncodedReports {
     }
 }
 
-/// Why decoding cannot fail. If it did, the journal would hold this text: it must be the same in all versions.
+/// The panic message for a batch that cannot be decoded. It would be stored in the journal, so it must be the same in
+/// all versions.
 const DECODABLE: &str = "it was written line by line";
 
 fn malformed() -> Malformed {
-    Malformed::Value("the bytes are not a batch of reports".to_owned())
+    Malformed::Value("invalid report batch".to_owned())
 }
 
 /// Usage reports as slaves sent them, in encoded form.
@@ -215,34 +216,32 @@ impl<'a> BatchWriter<'a, '_> {
 }
 
 impl ReportBatch {
-    /// A writer, with memory for about this many reports.
+    /// Returns a writer, reserving memory for about this many reports.
     pub fn write<'a>(&mut self, reports: usize) -> BatchWriter<'a, '_> {
         self.0.bytes.reserve(reports * REPORT_BYTES);
         BatchWriter { reports: &mut self.0.count, to: Writer::new(&mut self.0.bytes, reports * NAMES_PER_REPORT) }
     }
 
-    /// How many reports there are.
     #[must_use]
     pub const fn len(&self) -> usize {
         self.0.count
     }
 
-    /// Whether there is no report.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The slave of the report, if there is exactly one report.
+    /// Returns the slave of the report, if there is exactly one report.
     pub(in crate::domain) fn only_slave(&self) -> Option<&str> {
         let mut from = Reader::new(&self.0.bytes);
         (self.len() == 1 && from.byte().is_some()).then(|| from.text())?
     }
 
-    /// Its reports, decoded, with room for their results.
+    /// Decodes the reports, leaving their results at the default.
     ///
     /// # Panics
-    /// Never, unless memory is damaged: the reports were encoded in this module.
+    /// Panics if the batch is malformed, which cannot happen for a batch that this module encoded.
     #[must_use]
     pub fn reports(&self) -> CountedReports<'_> {
         self.0.read(|counted, from| counted.report.read(from).map(|_flags| ())).expect(DECODABLE)
@@ -352,10 +351,10 @@ impl CountedBatch {
         CountedBatch { written, uniform, slots: counted.iter().map(|counted| counted.slot).collect() }
     }
 
-    /// The reports and their results, in order.
+    /// Returns the reports and their results, in order.
     ///
     /// # Panics
-    /// Never: the reports were encoded in this module, or have been decoded once before.
+    /// Does not panic in practice, because the reports were encoded by this module or have been decoded before.
     #[must_use]
     pub fn reports(&self) -> CountedReports<'_> {
         let mut reports = self.read().expect(DECODABLE);
@@ -370,7 +369,7 @@ impl CountedBatch {
         }
     }
 
-    /// The format number of a record that holds this batch.
+    /// Returns the format number of a record that holds this batch.
     pub(in crate::domain) const fn format(&self) -> u8 {
         if self.uniform.is_some() { UNIFORM_FORMAT } else { BATCH_FORMAT }
     }

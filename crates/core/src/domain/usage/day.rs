@@ -1,6 +1,7 @@
-//! License days: what is counted on the open day, and what is recorded for good when it closes.
+//! License days: the usage of the open day, and the totals that are recorded when it closes.
 //!
-//! Closing is O(pools), however many slaves there are: each counter holds its day, and reads as 0 on any other.
+//! Closing a day is O(pools), regardless of the number of slaves, because each counter stores its day and reads as 0 on
+//! any other.
 
 use std::sync::Arc;
 
@@ -22,23 +23,23 @@ use crate::domain::time::{Calendar, Day};
 pub struct Usage {
     /// Slaves that report gauges.
     pub slaves_with_gauges: Set<SlaveId>,
-    /// Today's usage, except what existing pools and stacks count themselves. [`totals`] adds that.
+    /// Today's usage, excluding the counters of existing pools and stacks, which [`totals`] adds.
     pub today: DayTotals,
-    /// Closed days, as many as the settings retain.
+    /// Closed days within the retention period.
     pub days: Map<Day, DayTotals>,
-    /// The quotas of the days that take late reports, if they were closed under rules 7 or later.
+    /// The quotas of the days that accept late reports, if they were closed under rules 7 or later.
     #[serde(skip)]
     pub late_quotas: Map<Day, Arc<DayQuotas>>,
 }
 
-/// The first day that is kept, or that still takes late reports.
+/// Returns the first day that is kept, or that still accepts late reports.
 #[must_use]
 pub fn first_kept(state: &State) -> Day {
     let oldest = state.calendar.oldest();
     state.usage.days.get_min().map_or(oldest, |(day, _)| oldest.min(*day))
 }
 
-/// The usage of the open day so far, including existing pools and stacks.
+/// Returns the usage of the open day so far, including existing pools and stacks.
 #[must_use]
 pub fn totals(state: &State) -> DayTotals {
     let today = state.calendar.today;
@@ -76,7 +77,7 @@ pub(in crate::domain) fn close(state: &State, calendar: &Calendar) -> Event {
     }))
 }
 
-/// Settles the closed days that take late reports now, and none under the next calendar.
+/// Returns the final totals of the closed days that stop accepting late reports under the `next` calendar.
 pub(in crate::domain) fn final_totals(state: &State, next: &Calendar) -> Vec<Event> {
     if !state.rules.records_final_totals() {
         return Vec::new();
@@ -85,8 +86,8 @@ pub(in crate::domain) fn final_totals(state: &State, next: &Calendar) -> Vec<Eve
     days.map(final_totals_event).collect()
 }
 
-/// Settles all kept days that take no more late reports. The first rules settled none, so their late reports would be
-/// lost with the usage records.
+/// Returns the final totals of all kept days that no longer accept late reports. The first rules did not record these,
+/// so late reports would be lost when the usage records are dropped.
 pub(in crate::domain) fn backfill_final_totals(state: &State) -> impl Iterator<Item = Event> {
     state.usage.days.range(..state.calendar.oldest()).map(final_totals_event)
 }
@@ -110,7 +111,7 @@ pub(in crate::domain) fn closed(state: &mut State, closed: &DayClosed) {
     forget_before(state, horizon);
     state.usage.days.insert(closed.day, closed.totals.clone());
     let oldest = closed.calendar.today.back(state.settings.retention_days);
-    // a wrong clock must not delete what was used before
+    // Keep a minimum number of days, so that a clock that jumps ahead cannot delete the history.
     let kept = if state.rules.retains_days_by_count() { state.settings.retention_days as usize } else { 0 };
     while state.usage.days.len() > kept
         && let Some(day) = state.usage.days.get_min().map(|(day, _)| *day).filter(|day| *day < oldest)
@@ -132,7 +133,7 @@ pub(in crate::domain) fn closed(state: &mut State, closed: &DayClosed) {
     }
 }
 
-/// Forgets warnings that no window reaches any more, and deleted pools that have none left and no kept day.
+/// Drops warnings that are outside every window, and deleted pools that no warning or kept day refers to.
 fn forget_before(state: &mut State, horizon: Day) {
     let stale = |over: &[Day]| over.first().is_some_and(|day| *day < horizon);
     let is_needed = |uid: &PoolUid| state.pools.names.contains_key(uid) || state.pools.deleted_on.contains_key(uid);

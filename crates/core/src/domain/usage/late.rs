@@ -1,4 +1,4 @@
-//! Late reports: they count on their closed day, against the quotas that this day had.
+//! Late reports, which count on their closed day and against the quotas of that day.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,8 +21,8 @@ pub struct DayQuotas {
     pools: BTreeMap<PoolUid, u64>,
 }
 
-/// Keeps the quotas of the days that take late reports under the next calendar. Those that an outage skipped had the
-/// licenses and pools of the open day.
+/// Stores the quotas of the days that accept late reports under the `next` calendar. Days that an outage skipped are
+/// given the licenses and pools of the open day.
 pub(super) fn keep_quotas(state: &mut State, next: &Calendar) {
     let (sized, mut kept) = (pool::sized_sums(state), Map::new());
     for (day, starts, ends) in next.late_days() {
@@ -38,7 +38,8 @@ pub(super) fn keep_quotas(state: &mut State, next: &Calendar) {
     state.usage.late_quotas = kept;
 }
 
-/// The pool with this number, if it takes late reports for a day. A deleted one does only if it had a quota then.
+/// Returns the pool with this number if it accepts late reports for `day`. A deleted pool does only if it had a quota
+/// on that day.
 pub(super) fn pool_on(state: &State, uid: PoolUid, day: Day) -> Option<&PoolHistory> {
     let takes_reports = !state.rules.keeps_late_quotas()
         || state.pools.names.contains_key(&uid)
@@ -75,8 +76,8 @@ pub(super) fn count(state: &mut State, day: Day, pool: Option<PoolUid>, stack: &
     }
 }
 
-/// The quotas of a pool and its stack on a closed day. A pool that was created later has its share of that day's
-/// stack. A day from before the cluster, or before rules 7, has today's quotas.
+/// Returns the quotas of a pool and its stack on a closed day. A pool that was created later gets its share of that
+/// day's stack. A day that predates the cluster or rules 7 uses today's quotas.
 fn quotas(state: &State, day: Day, uid: PoolUid, stack: &str) -> (u64, u64) {
     let kept = state.usage.late_quotas.get(&day);
     let stack_quota = match kept {

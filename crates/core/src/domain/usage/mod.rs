@@ -1,4 +1,4 @@
-//! Usage reports are counted here: each byte exactly once, on its day, in its pool.
+//! Counting of usage reports. Each byte is counted exactly once, on its day and in its pool.
 //!
 //! A report is counted in two steps:
 //!
@@ -46,18 +46,18 @@ use super::rules::Rules;
 use super::state::State;
 use super::time::{Day, Moment};
 
-/// Counts the reports of one intent. The state changes only after all of them, so this remembers what earlier ones
+/// Counts the reports of one intent. The state changes only after the last report, so this tracks what the earlier ones
 /// counted.
 struct BatchCounter<'s, 'a> {
     state: &'s State,
-    /// The pool of slaves that no pool names and that request none: nearly all slaves.
+    /// The pool for slaves that no pool lists and that request none, which is nearly all of them.
     default_pool: Option<CountingPool<'s>>,
-    /// The only slave that the actor may report for; `None`: any.
+    /// The only slave that the actor may report for. `None` means any.
     own_slave: Option<SlaveId>,
     /// The actor's limits; `None` before rules 8.
     admission: Option<Admission<'s, 'a>>,
     pending: PendingCounts<'a>,
-    /// Whether there are several reports. If not, nothing needs to be remembered.
+    /// True if the intent has several reports. A single report needs no tracking.
     many: bool,
     ids: BTreeSet<u64>,
     /// Total bytes by day. There are only a few days, because older reports are refused.
@@ -69,7 +69,7 @@ struct BatchCounter<'s, 'a> {
 struct CountingPool<'a> {
     uid: PoolUid,
     stack: &'a Name,
-    /// The sourcetypes that the stack allows; `None`: all.
+    /// The sourcetypes that the stack allows. `None` means all.
     sourcetypes: Option<&'a Set<Name>>,
 }
 
@@ -90,7 +90,7 @@ pub fn squash(reports: &mut [CountedReport<'_>], threshold: u32) {
     reports.iter_mut().for_each(|counted| shape::squash(&mut counted.report.rows, threshold));
 }
 
-/// Counts reports in their order. One bad report never causes the others to be refused.
+/// Counts reports in order. An invalid report never causes the others to be refused.
 pub(super) fn count_reports<'a>(
     state: &State,
     actor: &Actor,
@@ -101,18 +101,21 @@ pub(super) fn count_reports<'a>(
     }
     let mut counted = reports.reports();
     let closed = count_all(state, actor, &mut counted);
+    // Unknown slaves may be known under another spelling. That is rare, so it is checked afterwards and the batch is
+    // then counted again.
     if let Some(reports) = respelled(state, reports, &counted) {
         let mut counted = reports.reports();
         let closed = count_all(state, actor, &mut counted);
         return Ok(events(&counted, closed).into());
     }
+    // In the common case there are no other events, so the record can keep the compact batch encoding.
     if closed.is_empty() && !reports.is_empty() {
         return Ok(Decided { outcome: Outcome::Counted(CountedBatch::new(reports, &counted)), reports: counted });
     }
     Ok(events(&counted, closed).into())
 }
 
-/// An event for each report, followed by those of the gaps and epochs that close because of it.
+/// Returns an event for each report, followed by those of the gaps and epochs that close because of it.
 fn events(counted: &[CountedReport<'_>], closed: Vec<(usize, Event)>) -> Vec<Event> {
     let mut closed = closed.into_iter().peekable();
     let mut events = Vec::with_capacity(counted.len());
@@ -123,8 +126,8 @@ fn events(counted: &[CountedReport<'_>], closed: Vec<(usize, Event)>) -> Vec<Eve
     events
 }
 
-/// Sets the result of each report in place. Returns the events of gaps and epochs that close because there are too
-/// many, each with the number of the report that it follows.
+/// Sets the result of each report in place. Returns the events for gaps and epochs that were closed to stay within
+/// their limits, each with the index of the report that caused it.
 fn count_all(state: &State, actor: &Actor, reports: &mut [CountedReport<'_>]) -> Vec<(usize, Event)> {
     let own_slave = binding::own_slave(state, &actor.user);
     let mut counter = BatchCounter {
@@ -152,7 +155,8 @@ fn count_all(state: &State, actor: &Actor, reports: &mut [CountedReport<'_>]) ->
 }
 
 impl<'s, 'a> BatchCounter<'s, 'a> {
-    /// Sets the result of one report. Returns the events of gaps and epochs that close because there are too many.
+    /// Sets the result of one report. Returns the events for gaps and epochs that were closed to stay within their
+    /// limits.
     fn count_report(&mut self, counted: &mut CountedReport<'a>) -> Vec<Event> {
         let found = self.state.slaves.find(counted.slot, counted.report.slave);
         let (status, counts) = match self.day_and_bytes(found, &counted.report) {
@@ -184,7 +188,7 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         closed
     }
 
-    /// The day that a report counts on and its bytes; `None` if it was counted before.
+    /// Returns the day that a report counts on and its bytes, or `None` if it was counted before.
     fn day_and_bytes(
         &mut self,
         found: SlaveLookup<'_>,
@@ -211,13 +215,13 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         Ok(Some((day, bytes)))
     }
 
-    /// Whether two GUIDs mean one slave by the rules in force.
+    /// Returns true if two GUIDs mean one slave by the rules in force.
     fn is_same(&self, one: &str, other: &str) -> bool {
         self.state.rules.normalizes_guids() && is_same(one, other)
     }
 
-    /// All bytes of a day, including this intent's so far. Every other sum is a part of this one: if it does not
-    /// overflow, none does.
+    /// Returns the total bytes of a day, including this intent's so far. Every other sum is part of this one, so it is
+    /// the only one that needs an overflow check.
     fn bytes_on(&self, day: Day) -> u64 {
         let stored = || {
             let today = day == self.state.calendar.today;
@@ -257,8 +261,8 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         }
     }
 
-    /// Whether a report without a sequence was counted before. Its id is remembered for an hour, so its own time must
-    /// lie within that hour.
+    /// Returns true if a report without a sequence was counted before. Its id is remembered for an hour, so its own
+    /// time must lie within that hour.
     fn is_id_known(&self, report: &ReportRef<'_>) -> Result<bool, ReportRefusal> {
         if report.report_id.is_empty() {
             return Err(ReportRefusal::Unidentified);
@@ -301,13 +305,13 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         }
     }
 
-    /// Whether no pool names the slave, and it requests none.
+    /// Returns true if no pool names the slave, and it requests none.
     fn uses_default_pool(&self, report: &ReportRef<'_>) -> bool {
         report.pool.is_empty() && !self.state.pools.by_slave.contains_key(report.slave)
     }
 
-    /// Remembers within the intent that a report was counted. Returns the events of gaps and epochs that close because
-    /// there are too many.
+    /// Marks a report as counted for the rest of the intent. Returns the events for gaps and epochs that were closed to
+    /// stay within their limits.
     fn mark_counted(&mut self, found: SlaveLookup<'_>, report: &ReportRef<'a>) -> Vec<Event> {
         let slave = report.slave;
         let Some(sequence) = report.sequence else {
@@ -351,7 +355,7 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
     }
 }
 
-/// Closes gaps and epochs until there are no longer too many.
+/// Closes gaps and epochs until their numbers are within the limits.
 fn close_surplus(report: &ReportRef<'_>, (epochs, closed): &mut (Epochs, Vec<u64>)) -> Vec<Event> {
     let (slave, mut events) = (SlaveId::from(report.slave), Vec::new());
     while let Some(surplus) = sequence::surplus(epochs) {
@@ -369,13 +373,13 @@ fn close_surplus(report: &ReportRef<'_>, (epochs, closed): &mut (Epochs, Vec<u64
     events
 }
 
-/// The hash by which a report without a sequence is remembered.
+/// Returns the hash by which a report without a sequence is remembered.
 pub(super) fn id_hash(slave: &str, id: &str) -> u64 {
     let hash = sha256(&[&(slave.len() as u64).to_be_bytes(), slave.as_bytes(), id.as_bytes()]);
     u64::from_be_bytes(*hash.first_chunk::<8>().expect("a SHA-256 has 32 bytes"))
 }
 
-/// The gauges of slaves that are not silent, summed by name.
+/// Returns the gauges of slaves that are not silent, summed by name.
 #[must_use]
 pub fn levels(state: &State) -> BTreeMap<&str, u64> {
     let mut sums = BTreeMap::new();
@@ -388,7 +392,7 @@ pub fn levels(state: &State) -> BTreeMap<&str, u64> {
     sums
 }
 
-/// All shards among these [`levels`]. If no slave reports `shards`, it is the sum of RAM and flash shards.
+/// Returns all shards among these [`levels`]. If no slave reports `shards`, it is the sum of RAM and flash shards.
 #[must_use]
 pub fn shards(levels: &BTreeMap<&str, u64>) -> u64 {
     let level = |name| levels.get(name).copied();
@@ -400,9 +404,9 @@ fn live<'a>(state: &'a State, slaves: &'a Set<SlaveId>) -> impl Iterator<Item = 
     slaves.iter().filter_map(|id| state.slaves.get(id)).filter(|slave| !is_silent(state, slave))
 }
 
-/// Whether a slave has not reported for longer than settings allow.
+/// Returns true if a slave has not reported for longer than settings allow.
 #[must_use]
 pub fn is_silent(state: &State, slave: &Slave) -> bool {
-    // A report after now is from before cluster time was set back.
+    // A last report in the future predates a correction of cluster time.
     slave.last_report > state.now || slave.last_report.plus_ms(state.settings.silent_after_ms) < state.now
 }

@@ -1,4 +1,4 @@
-//! Which pool a slave's bytes are counted in, and the history of its pools, from which warnings are computed.
+//! The placement of slaves in pools, and its history, from which warnings are computed.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +10,7 @@ use crate::domain::slave::table::SlaveKey;
 use crate::domain::state::State;
 use crate::domain::time::{Day, WrongDays};
 
-/// Which slave is or was in which pool.
+/// The current and past pools of all slaves.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Placements {
     /// The slaves of each pool (`None`: no pool) on the slave's last day of use. May still hold entries of earlier
@@ -30,11 +30,11 @@ pub struct Histories {
     next: u64,
 }
 
-/// How many steps of a history are kept: a slave that moves more often loses the oldest.
+/// Maximum number of steps in a history. A slave that moves more often loses the oldest.
 const MAX_STEPS: usize = 64;
 
-/// The pool that a slave is in: a pool that names it, else the pool that it requests if that is for all slaves, else
-/// the pool for all slaves. If several match, the one with the lowest stack id.
+/// Returns the pool that a slave is in: a pool that names it, else the pool that it requests if that is for all
+/// slaves, else the pool for all slaves. If several match, the one with the lowest stack id.
 #[must_use]
 pub fn pool_of<'a>(state: &'a State, slave: &str, requested: &str) -> Option<&'a Pool> {
     let in_group = |pool: &&Pool| state.licensing.active_stacks.binary_search(&pool.stack).is_ok();
@@ -55,27 +55,27 @@ pub fn pool_of<'a>(state: &'a State, slave: &str, requested: &str) -> Option<&'a
         .or_else(|| pool_for_all(state))
 }
 
-/// The pool of slaves that no pool names and that request none.
+/// Returns the pool of slaves that no pool names and that request none.
 #[must_use]
 pub fn pool_for_all(state: &State) -> Option<&Pool> {
     state.licensing.active_stacks.iter().find_map(|stack| state.pools.by_name.get(state.pools.catch_all.get(stack)?))
 }
 
 impl Placement {
-    /// The pool at the end of a day; `None` if the history begins later.
+    /// Returns the pool at the end of a day, or `None` if the history begins later.
     #[must_use]
     pub fn on(&self, day: Day) -> Option<Option<PoolUid>> {
         self.steps.iter().rev().find(|(from, _)| *from <= day).map(|(_, pool)| *pool)
     }
 
-    /// The last pool of the history.
+    /// Returns the last pool of the history.
     #[must_use]
     pub fn last(&self) -> Option<PoolUid> {
         self.steps.last().and_then(|(_, pool)| *pool)
     }
 }
 
-/// The steps after a slave was in `pool` on `day`; `None` if nothing changes.
+/// Returns the steps after a slave was in `pool` on `day`, or `None` if nothing changes.
 fn steps_after(
     before: &[(Day, Option<PoolUid>)],
     day: Day,
@@ -100,13 +100,13 @@ fn steps_after(
 }
 
 impl Histories {
-    /// All histories by number.
+    /// Returns all histories by number.
     #[must_use]
     pub fn by_number(&self) -> &Map<u64, Placement> {
         &self.by_number
     }
 
-    /// The history with this number.
+    /// Returns the history with this number.
     #[must_use]
     pub fn get(&self, number: u64) -> Option<&Placement> {
         self.by_number.get(&number)
@@ -148,7 +148,7 @@ impl Histories {
         }
     }
 
-    /// Puts the right dates on steps. Two histories may become alike: new slaves then join the first.
+    /// Corrects the dates of steps. If two histories become equal, new slaves join the first.
     pub(in crate::domain) fn redate(&mut self, wrong: WrongDays) {
         let is_wrong = |placement: &Placement| placement.steps.iter().any(|(day, _)| *day >= wrong.from);
         let numbers: Vec<u64> =
@@ -165,14 +165,14 @@ impl Histories {
         }
     }
 
-    /// Whether the index has an entry for each history, or fewer if some are alike.
+    /// Returns true if the index has an entry for each history, or fewer if some are alike.
     #[must_use]
     pub fn is_consistent(&self) -> bool {
         self.numbers.len() <= self.by_number.len()
     }
 }
 
-/// The pool that a slave was in at the end of a closed day, if it was known then.
+/// Returns the pool that a slave was in at the end of a closed day, if it was known then.
 #[must_use]
 pub fn pool_on(state: &State, slave: &str, day: Day) -> Option<Option<PoolUid>> {
     let slave = state.slaves.get(slave)?;

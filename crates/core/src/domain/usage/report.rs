@@ -1,5 +1,5 @@
-//! Usage reports with borrowed texts, and their results: the rules work on these. The owned types are [`Report`] and
-//! [`ReportCounted`].
+//! Usage reports with borrowed strings, and their results. The rules operate on these types. Their owned counterparts
+//! are [`Report`] and [`ReportCounted`].
 
 use std::ops::Deref;
 
@@ -17,15 +17,10 @@ use crate::domain::time::Moment;
 /// A [`Row`] with borrowed texts, which are empty if not given.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RowRef<'a> {
-    /// How many bytes.
     pub bytes: u64,
-    /// Of which sourcetype.
     pub sourcetype: CodedText<'a>,
-    /// From which host.
     pub host: CodedText<'a>,
-    /// From which source.
     pub source: CodedText<'a>,
-    /// Into which index.
     pub index: CodedText<'a>,
 }
 
@@ -76,9 +71,8 @@ impl<'a> FromIterator<RowRef<'a>> for RowRefs<'a> {
 /// A [`Report`] with borrowed texts, which are empty if not given.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ReportRef<'a> {
-    /// Who reports.
     pub slave: &'a str,
-    /// Its number within the epoch.
+    /// The report's number within its epoch.
     pub sequence: Option<u64>,
     /// The slave's epoch.
     pub epoch: CodedText<'a>,
@@ -88,7 +82,7 @@ pub struct ReportRef<'a> {
     pub pool: CodedText<'a>,
     /// When the bytes were indexed; `None` in the result of a report.
     pub time: Option<Moment>,
-    /// What was indexed; empty in the result of a report that was not counted.
+    /// The indexed data. Empty in the result of a report that was not counted.
     pub rows: RowRefs<'a>,
     /// Gauges by name.
     pub levels: Vec<(CodedText<'a>, u64)>,
@@ -105,7 +99,7 @@ pub struct CountedReport<'a> {
     pub stack: Name,
     /// Bytes counted; the sum of the rows.
     pub bytes: u64,
-    /// Of these, bytes of sourcetypes that the stack does not allow.
+    /// The part of `bytes` whose sourcetypes the stack does not allow.
     pub disallowed: u64,
     /// The slave's slot, if the slave was found.
     pub(in crate::domain) slot: Slot,

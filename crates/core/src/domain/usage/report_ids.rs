@@ -1,4 +1,4 @@
-//! The table of remembered report ids, by which a report without a sequence is recognized when it is sent again.
+//! The table of recent report ids, which detects retries of reports that have no sequence.
 
 use serde::{Deserialize, Serialize};
 
@@ -19,18 +19,18 @@ impl ReportIds {
         self.by_id.len()
     }
 
-    /// Whether this id is still remembered at `now`.
+    /// Returns true if this id is still remembered at `now`.
     #[must_use]
     pub fn is_known(&self, id: u64, now: Moment) -> bool {
         self.by_id.get(&id).is_some_and(|at| is_alive(*at, now))
     }
 
-    /// Whether the oldest id is too old at `now`, so that there is room for another one.
+    /// Returns true if the oldest id is too old at `now`, so that there is room for another one.
     pub(in crate::domain) fn has_stale(&self, now: Moment) -> bool {
         self.by_time.get_min().is_some_and(|(at, _)| !is_alive(*at, now))
     }
 
-    /// All ids by time, oldest first.
+    /// Returns all ids by time, oldest first.
     #[must_use]
     pub fn by_time(&self) -> &Set<(Moment, u64)> {
         &self.by_time
@@ -44,7 +44,7 @@ impl ReportIds {
         self.by_time.insert((at, id));
     }
 
-    /// Forgets up to `most` ids that are too old at `now`.
+    /// Removes up to `max` ids that have expired at `now`.
     pub(in crate::domain) fn forget_stale(&mut self, now: Moment, max: usize) {
         for _ in 0..most {
             let Some(&(at, id)) = self.by_time.get_min().filter(|(at, _)| !is_alive(*at, now)) else { break };
@@ -53,13 +53,13 @@ impl ReportIds {
         }
     }
 
-    /// Puts other dates on the ids after a moment. Takes a second for a million of them.
+    /// Adjusts the times of ids later than `after`. This takes about a second for a million ids.
     pub(in crate::domain) fn redate(&mut self, after: Moment, date: impl Fn(Moment) -> Moment) {
         let wrong: Vec<(Moment, u64)> = self.by_time.iter().rev().take_while(|(at, _)| *at > after).copied().collect();
         wrong.into_iter().for_each(|(at, id)| self.insert(id, date(at)));
     }
 
-    /// Whether the index has as many entries as there are ids.
+    /// Returns true if the index has as many entries as there are ids.
     #[must_use]
     pub fn is_consistent(&self) -> bool {
         self.by_time.len() == self.by_id.len()

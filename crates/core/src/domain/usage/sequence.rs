@@ -1,4 +1,4 @@
-//! Which sequences of a slave's epoch were counted: stores the highest one, and the few missing ranges below it.
+//! Tracks which sequences of a slave's epoch were counted, as the highest sequence and the few gaps below it.
 
 use crate::codec::intern::interned;
 use crate::domain::name::{Name, sha256};
@@ -18,29 +18,29 @@ pub enum SequenceStatus {
     Refused(ReportRefusal),
 }
 
-/// A gap or an epoch that must close, because there are too many.
+/// A gap or an epoch that must be closed to stay within the limits.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Surplus {
     /// The oldest range of missing sequences.
     Gap(Range),
-    /// The epoch that was silent for longest.
+    /// The least recently used epoch.
     Epoch(Name),
 }
 
-/// The hash by which a closed epoch is remembered.
+/// Returns the hash by which a closed epoch is remembered.
 pub(in crate::domain) fn epoch_hash(epoch: &str) -> u64 {
     let hash = sha256(&[epoch.as_bytes()]);
     u64::from_be_bytes(*hash.first_chunk::<8>().expect("a SHA-256 has 32 bytes"))
 }
 
 impl Epoch {
-    /// Whether it has this name. Most slaves give no name, and an empty one needs no comparison.
+    /// Returns true if the epoch has this name. Most slaves give no name, and empty strings need no comparison.
     pub(in crate::domain) fn is(&self, name: &str) -> bool {
         self.name.len() == name.len() && (name.is_empty() || *self.name == *name)
     }
 }
 
-/// Whether a sequence was counted already.
+/// Returns true if a sequence was counted already.
 pub fn status(epochs: &[Epoch], closed: &[u64], name: &str, sequence: u64) -> SequenceStatus {
     let Some(epoch) = epochs.iter().find(|epoch| epoch.is(name)) else {
         let gone = !closed.is_empty() && closed.contains(&epoch_hash(name));
@@ -99,7 +99,7 @@ fn remove_missing(missing: &mut Vec<Range>, sequence: u64) {
     missing.splice(index..=index, [below, above].into_iter().flatten());
 }
 
-/// The gap or epoch that must close, if there are too many.
+/// Returns the gap or epoch that must close, if there are too many.
 pub fn surplus(epochs: &[Epoch]) -> Option<Surplus> {
     if epochs.len() > MAX_OPEN_EPOCHS {
         return epochs.first().map(|epoch| Surplus::Epoch(epoch.name.clone()));

@@ -1,4 +1,4 @@
-//! Checks and sums of a single report, without the state.
+//! Stateless validation and sums of a single report.
 
 use std::collections::{BTreeMap, BTreeSet};
 

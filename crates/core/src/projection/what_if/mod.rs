@@ -1,4 +1,4 @@
-//! What if: holds the use of past days against the pools and licenses as they would be after a change.
+//! What-if analysis, which replays past usage against the pools and licenses as they would be after a change.
 
 pub mod seats;
 pub mod volume;

@@ -1,4 +1,4 @@
-//! Which of the seats that were granted would have been refused with fewer seats or workers.
+//! Finds the granted seats that would have been refused with fewer seats or workers.
 //!
 //! Sessions begin and end as they really did. One that is refused holds nothing, and does not try again.
 
@@ -14,7 +14,7 @@ use crate::domain::state::State;
 use crate::domain::time::Day;
 use crate::projection::trail::Trail;
 
-/// Most refused seats that are listed: the newest. All are counted.
+/// Maximum number of refused seats that are listed: the newest. All are counted.
 pub const MAX_LISTED_REFUSALS: usize = 1_000;
 
 /// A seat that would have been refused.
@@ -25,7 +25,7 @@ pub struct Refused {
     /// Its license day.
     pub day: Day,
     pub session: Session,
-    /// Whether a seat would have been free, but not its workers.
+    /// True if a seat would have been free, but not its workers.
     pub lacks_workers: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Which days would have been over quota.
+//! Finds the days that would have been over quota after a change.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +26,7 @@ pub struct OverDay {
     pub day: Day,
     /// Use and quota after the change.
     pub used: DayUse,
-    /// Whether it really was over, with the quota and the slaves of then.
+    /// True if it really was over, with the quota and the slaves of then.
     pub was_over: bool,
 }
 
@@ -76,7 +76,7 @@ pub fn replay(before: &State, after: &State, slaves: &SlaveDays, from: Day) -> R
     replayed
 }
 
-/// The first of a pool's days on which its warnings would have been enough for a violation.
+/// Returns the first of a pool's days on which its warnings would have been enough for a violation.
 #[must_use]
 pub fn violation(state: &State, pool: &str, days: &[OverDay]) -> Option<Day> {
     let stack = state.licensing.stacks.get(&state.pools.by_name.get(pool)?.stack)?;
@@ -103,7 +103,7 @@ enum Source<'a> {
 }
 
 impl Source<'_> {
-    /// The pool of this state that would have counted them.
+    /// Returns the pool of this state that would have counted them.
     fn pool(self, state: &State) -> Option<&Pool> {
         match self {
             Source::Slave(id) => pool_of(state, id, state.slaves.get(id).map_or("", |slave| &slave.requested_pool)),
@@ -144,7 +144,7 @@ struct Counter<'a> {
     states: [&'a State; 2],
     /// Those after the change, sorted.
     meters: &'a [&'a Meter],
-    /// In each state; `None`: in no pool.
+    /// In each state. `None` means in no pool.
     places: BTreeMap<Source<'a>, [Option<Place>; 2]>,
 }
 

@@ -3,7 +3,7 @@
 use quartermaster_core::codec::blake3::blake3;
 
 #[test]
-fn parts_are_hashed_as_one() {
+fn parts_are_concatenated() {
     // The first expected hash is from the algorithm's own test vectors (empty input). The other input is three
     // bytes that count up.
     let (nothing, three) = (blake3(&[]), blake3(&[&[0], &[], &[1, 2]]));

@@ -3,7 +3,7 @@
 use quartermaster_core::codec::dictionary::{Reader, Writer};
 
 #[test]
-fn numbers_come_back_and_longer_ones_are_refused() {
+fn numbers_round_trip_and_overlong_ones_are_rejected() {
     let mut bytes = Vec::new();
     let numbers = [0, 1, 127, 128, 300, u64::from(u32::MAX), u64::MAX - 1, u64::MAX];
     numbers.iter().for_each(|number| Writer::new(&mut bytes, 0).number(*number));
@@ -60,7 +60,7 @@ fn more_texts_than_slots_or_numbers_are_read_back() {
 }
 
 #[test]
-fn what_no_writer_wrote_is_refused() {
+fn malformed_input_is_rejected() {
     for bytes in [&[2][..], &[1, 3, b'a'], &[1, 1, 0xFF], &[1, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0x7F]] {
         assert_eq!(Reader::new(bytes).coded(), None, "{bytes:?}");
     }

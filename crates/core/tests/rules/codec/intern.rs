@@ -3,7 +3,7 @@
 use quartermaster_core::codec::intern::interned;
 
 #[test]
-fn equal_texts_share_and_different_ones_do_not() {
+fn equal_strings_share_an_allocation() {
     let (one, other) = (interned("/var/log/nginx/access.log"), interned("/var/log/nginx/access.log"));
     assert!(std::ptr::eq(&*one, &*other));
     assert!(!interned(&"x".repeat(23)).is_heap_allocated());

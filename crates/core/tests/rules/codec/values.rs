@@ -3,7 +3,7 @@
 use quartermaster_core::codec::{Malformed, decode, encode};
 
 #[test]
-fn a_value_comes_back_and_anything_else_is_refused() {
+fn values_round_trip_and_malformed_input_is_rejected() {
     let bytes = encode(3, &(7_u64, "seven".to_owned()));
     assert_eq!(decode::<(u64, String)>(3, &bytes), Ok((7, "seven".to_owned())));
     assert_eq!(decode::<(u64, String)>(4, &bytes), Err(Malformed::Format { found: 3, known: 4 }));
@@ -14,7 +14,7 @@ fn a_value_comes_back_and_anything_else_is_refused() {
 }
 
 #[test]
-fn a_hostile_length_is_refused_without_taking_memory() {
+fn a_forged_length_is_rejected_without_allocating() {
     let hostile = [1, 253, 255, 255, 255, 255, 255, 255, 255, 127];
     assert!(matches!(decode::<Vec<u8>>(1, &hostile), Err(Malformed::Value(_))));
 }

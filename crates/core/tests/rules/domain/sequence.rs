@@ -36,7 +36,7 @@ fn a_closed_gap_is_refused_and_never_counted() {
 }
 
 #[test]
-fn the_greatest_sequence_there_is_does_not_overflow() {
+fn the_largest_sequence_does_not_overflow() {
     let mut epochs = Epochs::new();
     mark_counted(&mut epochs, "", 3, Moment(1));
     mark_counted(&mut epochs, "", u64::MAX, Moment(1));

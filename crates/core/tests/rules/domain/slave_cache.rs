@@ -3,7 +3,7 @@
 use quartermaster_core::domain::slave::lookup_cache::LookupCache;
 
 #[test]
-fn nearly_all_are_found_and_a_clone_has_none() {
+fn the_cache_finds_most_entries_and_clones_are_empty() {
     let mut cache = LookupCache::default();
     let name = |number: usize| format!("slave-{number}");
     let is_found = |cache: &LookupCache, number: usize| cache.get(&name(number)).any(|slot| slot == number);

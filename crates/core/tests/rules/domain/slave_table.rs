@@ -33,7 +33,7 @@ fn assert_same(slaves: &Slaves, model: &BTreeMap<String, Arc<Slave>>) {
 }
 
 #[test]
-fn it_is_an_ordered_map_and_clones_are_frozen() {
+fn the_table_behaves_like_a_persistent_ordered_map() {
     let (mut slaves, mut model, mut frozen) = (Slaves::new(), BTreeMap::new(), Vec::new());
     let mut random = 1_u64;
     for turn in 0..6_000 {
@@ -106,7 +106,7 @@ fn prefetched_slaves_may_be_unknown_or_removed() {
 }
 
 #[test]
-fn a_range_has_both_ends_as_asked() {
+fn ranges_respect_their_bounds() {
     let mut slaves = Slaves::new();
     for id in ["a", "b", "b\0", "b-and-much-longer", "c"] {
         slaves.insert(id.into(), slave(id, 0));
@@ -118,7 +118,7 @@ fn a_range_has_both_ends_as_asked() {
 }
 
 #[test]
-fn it_is_written_as_any_map() {
+fn the_table_is_encoded_like_a_map() {
     let (mut slaves, mut map) = (Slaves::new(), Map::new());
     for number in 0..100 {
         let id = name(number);

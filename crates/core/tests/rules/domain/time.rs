@@ -10,7 +10,7 @@ fn a_day_prints_as_its_calendar_date() {
 }
 
 #[test]
-fn what_comes_after_the_year_9999_is_written_as_its_end() {
+fn times_after_the_year_9999_are_clamped() {
     assert_eq!(Moment(253_402_300_800_000).to_string(), "9999-12-31T23:59:59.999Z");
     assert_eq!(NEVER.to_string(), "9999-12-31T23:59:59.999Z");
     assert_eq!(

@@ -1,4 +1,4 @@
-//! The shortcuts of projections give what the plain way gives, in any history.
+//! Optimized projections must agree with their straightforward definitions for any history.
 
 use std::collections::BTreeMap;
 

@@ -37,7 +37,7 @@ fn read(text: &str) -> Result<License, LicenseError> {
 }
 
 #[test]
-fn what_was_signed_is_read_again() {
+fn signed_licenses_round_trip() {
     let [immuta, nuix] = CLAIMS.map(|(format, claims)| read(&signed(format, claims)).expect("is a license"));
     let Some(Term::Accounts(grant)) = immuta.terms.first() else { panic!("{immuta:?}") };
     assert_eq!((grant.seats, grant.soft_seats, grant.hard_expiration), (20, 3, true));
@@ -80,7 +80,7 @@ fn a_signature_of_one_format_is_invalid_in_another() {
 }
 
 #[test]
-fn claims_that_make_no_license_are_not_signed() {
+fn invalid_claims_are_not_signed() {
     let none = |format, claims: &str| {
         let claims = ClaimsFile::parse(claims).expect("are claims");
         assert!(sign(format, &issuer().0, claims, Moment(1)).is_err());

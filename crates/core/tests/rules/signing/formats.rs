@@ -58,7 +58,7 @@ fn mutate(text: &str, keys: &Map<Name, TrustedKey>) -> usize {
 }
 
 #[test]
-fn a_signed_elastic_license_says_what_its_claims_do() {
+fn an_elastic_license_matches_its_claims() {
     let key = key(Algorithm::Rsa2048);
     for number in 2..=5 {
         let text = signed(Format::Elastic, &key, &version(number)).expect("good claims");
@@ -78,7 +78,7 @@ fn a_signed_elastic_license_says_what_its_claims_do() {
 }
 
 #[test]
-fn the_signed_text_is_the_products_own() {
+fn the_canonical_elastic_text_matches_the_product() {
     let cases = [
         (
             r#"{"uid":"u-1","type":"gold","issue_date_in_millis":1767225600000,"expiry_date_in_millis":1830297599999,"max_nodes":5,"issued_to":"Harbour","issuer":"operator","version":4}"#,
@@ -147,7 +147,7 @@ fn a_redis_license_survives_mail_and_shells() {
 }
 
 #[test]
-fn each_format_takes_its_own_kind_of_key() {
+fn each_format_requires_its_key_algorithm() {
     let (rsa, ed25519) = (key(Algorithm::Rsa2048), key(Algorithm::Ed25519));
     for (format, claims, wrong) in [(Format::Elastic, ELASTIC, &ed25519), (Format::Redis, REDIS, &rsa)] {
         assert!(matches!(signed(format, wrong, claims), Err(SignError::WrongKey { .. })));
@@ -180,7 +180,7 @@ fn keys_rotate() {
 }
 
 #[test]
-fn claims_of_elastic_are_refused_in_the_products_words() {
+fn invalid_elastic_claims_get_the_products_messages() {
     let key = key(Algorithm::Rsa2048);
     let with = |from: &str, to: &str| ELASTIC.replacen(from, to, 1);
     for (claims, field, word) in [
@@ -247,7 +247,7 @@ fn crafted_elastic_signatures_are_refused_in_time() {
 }
 
 #[test]
-fn documents_that_are_no_license_say_so() {
+fn malformed_documents_are_rejected() {
     for text in [
         "",
         "{",

@@ -3,7 +3,7 @@
 use quartermaster_core::signing::json::parse;
 
 #[test]
-fn a_doubled_key_is_refused_at_any_depth() {
+fn duplicate_keys_are_rejected_at_any_depth() {
     assert!(parse(br#"{"a":1,"b":[{"c":1}]}"#).is_ok());
     let doubled = parse(br#"{"a":1,"b":[{"c":1,"c":2}]}"#).expect_err("c stands twice");
     assert!(doubled.to_string().contains("`c` stands twice"));
@@ -11,7 +11,7 @@ fn a_doubled_key_is_refused_at_any_depth() {
 }
 
 #[test]
-fn what_is_deep_or_left_over_is_refused() {
+fn deep_nesting_and_trailing_data_are_rejected() {
     assert!(parse(b"{} x").is_err());
     assert!(parse("[".repeat(100_000).as_bytes()).is_err());
 }

@@ -30,7 +30,7 @@ fn keys_that_openssl_made_are_read() {
 }
 
 #[test]
-fn what_is_no_public_key_is_refused_with_a_reason() {
+fn invalid_public_keys_are_rejected_with_a_reason() {
     let private = SigningKey::generate(Algorithm::Ed25519).and_then(|key| key.to_pem()).expect("a key");
     let problem = PublicKey::parse(&private).expect_err("a private key");
     assert!(problem.to_string().contains("private key"));

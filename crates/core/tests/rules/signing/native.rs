@@ -59,7 +59,7 @@ fn a_signed_document_becomes_the_license_that_its_claims_describe() {
 }
 
 #[test]
-fn a_license_of_seats_needs_no_volume_and_one_of_both_has_both() {
+fn a_license_can_have_seats_a_quota_or_both() {
     let key = key();
     let seats = "[[seats]]\ntype = \"review\"\ncount = 10\nworkers = 6\naudited = true\naudit_threshold = \"1GB\"\n";
     let of = |claims: &str| {
@@ -168,7 +168,7 @@ fn the_algorithm_comes_from_the_trusted_key() {
 }
 
 #[test]
-fn claims_that_make_no_license_are_named() {
+fn errors_name_the_invalid_claim() {
     let key = key();
     for (claims, field) in [
         ("", "quota"),
@@ -198,7 +198,7 @@ fn claims_that_make_no_license_are_named() {
 }
 
 #[test]
-fn a_format_that_is_not_built_says_so() {
+fn the_builtin_format_cannot_be_signed() {
     let problem = sign(Format::Builtin, &key(), ClaimsFile::default(), NOW).expect_err("not built");
     assert_eq!(problem.to_string(), "format builtin cannot be signed by this release");
 }
@@ -218,7 +218,7 @@ fn an_inspection_reports_the_state_of_the_signature() {
 }
 
 #[test]
-fn claims_are_read_as_people_write_them() {
+fn claims_accept_common_spellings() {
     let key = key();
     let read = |claims: &str| {
         let text = signed(&key, claims).unwrap_or_else(|problem| panic!("{claims}: {problem}"));

@@ -8,7 +8,7 @@ SigningKey::generate(algorithm).and_then(|key| key.public()).expect("a key")
 }
 
 #[test]
-fn a_block_comes_back_and_lines_are_of_one_length() {
+fn pem_round_trips_and_tolerates_reformatting() {
     let key = public_key(Algorithm::Rsa2048);
 let text = key.to_pem();
     assert!(text.lines().all(|line| line.len() <= 64));
@@ -24,7 +24,7 @@ let text = key.to_pem();
 }
 
 #[test]
-fn two_blocks_or_another_end_are_no_block() {
+fn multiple_or_mismatched_blocks_are_rejected() {
     let text = public_key(Algorithm::Ed25519).to_pem();
     assert!(PublicKey::parse(&format!("{text}{text}")).is_err());
     assert!(PublicKey::parse(&text.replace("END PUBLIC KEY", "END OTHER")).is_err());

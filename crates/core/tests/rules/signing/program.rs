@@ -36,7 +36,7 @@ fn claims_are_signed_in_canonical_form() {
 }
 
 #[test]
-fn a_claim_that_would_not_do_what_it_says_is_refused() {
+fn invalid_program_claims_are_rejected() {
     for (claims, wrong) in [
         ("grace = \"1h\"", "grace"),
         ("releases_until = 2027-12-31", "releases_until"),

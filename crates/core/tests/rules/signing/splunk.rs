@@ -39,7 +39,7 @@ guid = "7B1F0E1C-9E0A-4C39-8F11-1D2E3F405162"
 "#;
 
 #[test]
-fn what_is_signed_is_read_back() {
+fn signed_licenses_round_trip() {
     let text = signed(CLAIMS);
     let license = read_license(&text, &trusted()).expect("is a license");
     assert_eq!((license.format, &*license.kind, &*license.text), (Format::Splunk, "enterprise", text.as_str()));
@@ -52,7 +52,7 @@ fn what_is_signed_is_read_back() {
 }
 
 #[test]
-fn what_claims_leave_out_is_filled_in() {
+fn omitted_claims_get_defaults() {
     let license = read_license(&signed("quota = 1"), &trusted()).expect("is a license");
     assert_eq!((license.created, license.expires, license.issue.len()), (NOW, NEVER, 36));
     let meter = license.meters().next().expect("has a volume");
@@ -150,7 +150,7 @@ fn hostile_xml_is_refused_in_bounded_time() {
 }
 
 #[test]
-fn however_many_quotation_marks_claims_have_their_license_is_read() {
+fn claims_with_many_quotes_round_trip() {
     let features: Vec<String> = (0..400).map(|at| format!(r#""it's \"{at}\"""#)).collect();
     let claims = format!("quota = 1\nfeatures = [{}]", features.join(", "));
     let license = read_license(&signed(&claims), &trusted()).expect("is a license");
@@ -158,7 +158,7 @@ fn however_many_quotation_marks_claims_have_their_license_is_read() {
 }
 
 #[test]
-fn claims_that_make_no_license_are_not_signed() {
+fn invalid_claims_are_not_signed() {
     for claims in [
         "",
         "quota = -1",

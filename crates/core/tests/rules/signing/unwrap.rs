@@ -148,7 +148,7 @@ fn a_splunk_license_survives_another_layout_and_a_form() {
 }
 
 #[test]
-fn what_cannot_be_restored_is_named() {
+fn unrecoverable_documents_get_a_specific_error() {
     let issuer = Issuer::new();
     let text = issuer.sign(Format::Native, CLAIMS[0].1);
     let public = issuer.keys[0].public().expect("its public half").to_pem();

@@ -1,4 +1,4 @@
-//! What the proof of a seat says about its licenses.
+//! The license data that goes into the proof of a seat.
 
 use super::held_by_others;
 use super::holds::Amount;

@@ -1,4 +1,4 @@
-//! How much of each license is set aside for proofs.
+//! Holds, which track how much of each license is set aside for proofs.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,8 +6,7 @@ use crate::domain::license::LicenseId;
 use crate::domain::name::{Map, Name, Set};
 use crate::domain::time::Moment;
 
-/// The maximum number of holds that are remembered after their saved proofs have ended, in case cluster time is set
-/// back.
+/// Maximum number of holds that are remembered after their saved proofs have ended, in case cluster time is set back.
 pub const MAX_ENDED_HOLDS: usize = 50_000;
 
 /// A number of seats and workers.

@@ -1,4 +1,4 @@
-//! Which licenses cover which sessions of a vendor's program, since rules 8.
+//! The assignment of licenses to the sessions of a vendor's program, since rules 8.
 //!
 //! A proof cannot be recalled, and its verifier sees no other proof. So the cluster sets a seat and workers of
 //! particular licenses aside for each session (*holds*), for as long as any of its proofs can be valid, and a proof
