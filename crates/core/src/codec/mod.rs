@@ -32,10 +32,7 @@ pub enum Malformed {
     Empty,
     /// The format number is not supported by this build.
     #[error("unsupported format {found} (expected {known})")]
-    Format {
-        found: u8,
-        known: u8,
-    },
+    Format { found: u8, known: u8 },
     /// The value is invalid.
     #[error("{0}")]
     Value(String),

@@ -95,7 +95,7 @@ pub enum Command {
     },
     /// Activates a group.
     ActivateGroup {
-        /// Its name, in any case.
+        /// The group's name, compared case-insensitively.
         group: Name,
     },
     /// Creates a pool.

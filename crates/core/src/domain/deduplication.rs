@@ -3,15 +3,15 @@
 //! Old entries are evicted only while a record is applied, so that a replay evicts exactly the same entries.
 
 use super::account::user::UserCommand;
-use super::replies::KeyReply;
 use super::command::{Class, Command, Intent, IntentId};
 use super::event::Event;
 use super::name::Name;
 use super::record::{Outcome, Record};
 use super::refusal::Refusal;
+use super::replies::KeyReply;
+use super::rules::Rules;
 use super::seat::SeatCommand;
 use super::seat::event::SeatEvent;
-use super::rules::Rules;
 use super::state::State;
 
 /// Time for which an intent's id is remembered. It is longer than any node retries a proposal.

@@ -39,38 +39,23 @@ pub enum Event {
         settings: Settings,
     },
     /// Newer rules were adopted.
-    RulesAdopted {
-        rules: u32,
-    },
+    RulesAdopted { rules: u32 },
     /// An issuer key became trusted.
     KeyTrusted { key: TrustedKey },
     /// A key is no longer trusted.
-    KeyDistrusted {
-        key: Name,
-    },
+    KeyDistrusted { key: Name },
     /// A license was installed.
     LicenseInstalled { license: Box<License> },
     /// A license was removed.
-    LicenseRemoved {
-        license: LicenseId,
-    },
+    LicenseRemoved { license: LicenseId },
     /// A license that was installed before its start date became valid.
-    LicenseStarted {
-        license: LicenseId,
-    },
+    LicenseStarted { license: LicenseId },
     /// A license expired.
-    LicenseExpired {
-        license: LicenseId,
-    },
+    LicenseExpired { license: LicenseId },
     /// A stack's warnings were cleared, up to and including a day.
-    WarningsReset {
-        stack: Name,
-        through: Day,
-    },
+    WarningsReset { stack: Name, through: Day },
     /// A group was activated.
-    GroupActivated {
-        group: Name,
-    },
+    GroupActivated { group: Name },
     /// A pool was created.
     PoolCreated {
         uid: PoolUid,
@@ -83,12 +68,7 @@ pub enum Event {
         fixed: bool,
     },
     /// A pool was edited. The fields hold its new values.
-    PoolEdited {
-        name: Name,
-        quota: Quota,
-        members: Members,
-        description: Name,
-    },
+    PoolEdited { name: Name, quota: Quota, members: Members, description: Name },
     /// A pool was deleted.
     PoolDeleted { name: Name },
     /// A usage report was processed.
@@ -102,14 +82,9 @@ pub enum Event {
         label: Name,
     },
     /// A slave was forgotten.
-    SlaveForgotten {
-        slave: SlaveId,
-    },
+    SlaveForgotten { slave: SlaveId },
     /// A user was created or changed.
-    UserPut {
-        name: Name,
-        user: User,
-    },
+    UserPut { name: Name, user: User },
     /// A user was deleted.
     UserDeleted { name: Name },
     /// A role was created or changed.
@@ -150,14 +125,9 @@ pub enum Event {
         nodes: Vec<u64>,
     },
     /// A node joined, or its addresses changed.
-    NodeJoined {
-        node: u64,
-        address: NodeAddress,
-    },
+    NodeJoined { node: u64, address: NodeAddress },
     /// A node was removed permanently.
-    NodeRemoved {
-        node: u64,
-    },
+    NodeRemoved { node: u64 },
     /// Every node computes the digest of its state as it was before this record.
     StateMarked,
     /// One epoch of a slave had too many gaps. The oldest gap was closed: reports that fall into it will be refused.
@@ -210,9 +180,7 @@ pub enum Event {
     /// All lock-outs of a user ended, and earlier failed logins no longer count.
     UserUnlocked { name: Name },
     /// An administrator reset was executed. Its request cannot be used again.
-    AdminReset {
-        request: Hash,
-    },
+    AdminReset { request: Hash },
     /// An administrator set cluster time. The record itself still carries the old time.
     TimeSet {
         /// The correct time.

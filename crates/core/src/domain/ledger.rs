@@ -15,8 +15,8 @@ use super::name::{Hash, Name};
 use super::origin::Details;
 use super::record::{Decided, Outcome, Record, Stored};
 use super::refusal::Refusal;
-use super::slave::table::PREFETCHED;
 use super::rules::Rules;
+use super::slave::table::PREFETCHED;
 use super::state::{NEWEST_RULES, State};
 use super::time::{Moment, Stamp};
 use super::usage::report::CountedReport;
@@ -139,8 +139,11 @@ impl Ledger {
             return Stamp { at: now, calendar, times_set, after_outage: false };
         }
         let at = stamp.at.max(now);
-        let calendar =
-            if self.state.rules.defers_zone_changes() { calendar.continued(at, &stamp.calendar) } else { stamp.calendar };
+        let calendar = if self.state.rules.defers_zone_changes() {
+            calendar.continued(at, &stamp.calendar)
+        } else {
+            stamp.calendar
+        };
         Stamp { at, calendar, ..*stamp }
     }
 

@@ -10,7 +10,6 @@
 #![warn(clippy::wildcard_enum_match_arm)]
 
 pub mod account;
-pub mod replies;
 pub mod checkpoint;
 pub mod cluster;
 pub mod command;
@@ -28,6 +27,7 @@ pub mod pool;
 pub mod proposal;
 pub mod record;
 pub mod refusal;
+pub mod replies;
 pub mod rules;
 pub mod seat;
 pub mod slave;

@@ -15,8 +15,8 @@ use super::job::JobCommand;
 use super::name::{Name, hex, shortened};
 use super::pool::Quota;
 use super::record::Outcome;
-use super::seat::SeatCommand;
 use super::rules::Rules;
+use super::seat::SeatCommand;
 
 /// Maximum length of a reason that a person may give, in characters.
 pub const MAX_REASON_CHARS: usize = 500;
@@ -31,7 +31,7 @@ pub fn client_address(rules: u32, address: IpAddr) -> Name {
     address.to_string().into()
 }
 
-/// Where a request came from, and why.
+/// The origin and reason of a request.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Origin {
     /// The request id, as returned in the response.

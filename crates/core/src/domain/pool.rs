@@ -8,8 +8,8 @@ use super::event::{DayUse, Event};
 use super::license::stack::{DayCounter, POOLABLE_GROUP, group_of_stack};
 use super::name::{Map, Name, Set, SlaveId, check_name, check_new_name, check_range, check_text, shortened};
 use super::refusal::Refusal;
-use super::slave::spelling;
 use super::rules::Rules;
+use super::slave::spelling;
 use super::state::State;
 use super::time::{Day, Moment};
 use super::usage::placement;
@@ -26,7 +26,7 @@ pub enum Quota {
     Bytes(u64),
 }
 
-/// Which slaves are in a pool.
+/// The membership of a pool.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Members {
     /// `*`: every slave that no pool of the stack names.
@@ -40,7 +40,7 @@ pub struct Members {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pool {
     pub uid: PoolUid,
-    /// Its name; unique in the cluster.
+    /// The pool's name, which is unique in the cluster.
     pub name: Name,
     /// The stack whose volume it uses.
     pub stack: Name,
@@ -62,18 +62,19 @@ pub struct Pools {
     pub by_name: Map<Name, Pool>,
     /// Names of existing pools by number.
     pub names: Map<PoolUid, Name>,
-    /// What is kept of all pools, including deleted ones, by number.
+    /// The histories of all pools, including deleted ones, by number.
     pub histories: Map<PoolUid, PoolHistory>,
     /// By stack: the closed days on which it exceeded its quota, oldest first. Nothing reads them, but checkpoints and
     /// state digests contain them.
     pub stack_over_days: Map<Name, Vec<Day>>,
     /// The next pool's number.
     pub next: PoolUid,
-    /// For each slave that pools name: those pools.
+    /// Maps each listed slave to the pools that list it.
     pub by_slave: Map<SlaveId, Set<Name>>,
-    /// For each stack: its pool for all slaves.
+    /// Maps each stack to its catch-all pool.
     pub catch_all: Map<Name, Name>,
-    /// When pools were deleted, since rules 7. Their history stays for as long as a kept day may name them.
+    /// The days on which pools were deleted, since rules 7. A pool's history is kept as long as a kept day may refer
+    /// to it.
     #[serde(skip)]
     pub deleted_on: Map<PoolUid, Day>,
     /// Existing pools with enough warnings for a violation, and their stacks. Derived from pools, stacks and days.
@@ -99,7 +100,7 @@ pub struct PoolHistory {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CreatePool {
     pub pool: Name,
-    /// Its stack, in any case.
+    /// The stack's name, compared case-insensitively.
     pub stack: Name,
     pub quota: Quota,
     pub members: Members,
@@ -361,7 +362,7 @@ pub fn sized_sums(state: &State) -> Map<Name, u64> {
     sums
 }
 
-/// Returns what a pool may use today.
+/// Returns a pool's quota for today, in bytes.
 #[must_use]
 pub fn effective_quota(state: &State, pool: &Pool, sized: &Map<Name, u64>) -> u64 {
     pool.share_of(state.licensing.stacks.get(&pool.stack).map_or(0, |stack| stack.quota_bytes), sized)

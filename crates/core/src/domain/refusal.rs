@@ -19,9 +19,7 @@ pub enum Refusal {
         what: Name,
     },
     /// The cluster is not initialized yet, or is being initialized twice.
-    ClusterState {
-        initialized: bool,
-    },
+    ClusterState { initialized: bool },
     /// The credential is no longer valid: the password or token changed or expired, or the user is disabled.
     CredentialStale,
     /// The actor's roles do not allow the command.
@@ -58,30 +56,17 @@ pub enum Refusal {
         newest: u32,
     },
     /// No trusted key has this id.
-    NoSuchKey {
-        key: Name,
-    },
+    NoSuchKey { key: Name },
     /// The key is trusted already.
-    KeyExists {
-        key: Name,
-    },
+    KeyExists { key: Name },
     /// The license's key was distrusted.
-    KeyDistrusted {
-        key: Name,
-        since: Moment,
-    },
+    KeyDistrusted { key: Name, since: Moment },
     /// No installed license has this id.
-    NoSuchLicense {
-        license: Name,
-    },
+    NoSuchLicense { license: Name },
     /// The license is installed already.
-    LicenseExists {
-        license: LicenseId,
-    },
+    LicenseExists { license: LicenseId },
     /// The license has expired.
-    LicenseExpired {
-        expired: Moment,
-    },
+    LicenseExpired { expired: Moment },
     /// The last license of the active group cannot be removed.
     LastLicenseOfActiveGroup { group: Name },
     /// A license names a group that does not exist, or a stack that is in another group.
@@ -93,25 +78,15 @@ pub enum Refusal {
     /// The trial was already granted once in this cluster.
     TrialUsed,
     /// The license group does not exist.
-    NoSuchGroup {
-        group: Name,
-    },
+    NoSuchGroup { group: Name },
     /// The group cannot be activated, because it has no stack or is a trial that was left.
-    GroupUnavailable {
-        group: Name,
-    },
+    GroupUnavailable { group: Name },
     /// The stack does not exist.
-    NoSuchStack {
-        stack: Name,
-    },
+    NoSuchStack { stack: Name },
     /// The pool does not exist.
-    NoSuchPool {
-        pool: Name,
-    },
+    NoSuchPool { pool: Name },
     /// The pool already exists.
-    PoolExists {
-        pool: Name,
-    },
+    PoolExists { pool: Name },
     /// The pool belongs to a stack whose pools are fixed.
     PoolIsFixed { pool: Name, stack: Name },
     /// Pools can be created only in stacks of the Enterprise group.
@@ -145,27 +120,17 @@ pub enum Refusal {
         limit: u64,
     },
     /// The slave does not exist.
-    NoSuchSlave {
-        slave: Name,
-    },
+    NoSuchSlave { slave: Name },
     /// The user does not exist.
-    NoSuchUser {
-        user: Name,
-    },
+    NoSuchUser { user: Name },
     /// The user already exists.
-    UserExists {
-        user: Name,
-    },
+    UserExists { user: Name },
     /// The last enabled user that may manage users cannot lose that right.
     LastAdministrator { user: Name },
     /// The role does not exist.
-    NoSuchRole {
-        role: Name,
-    },
+    NoSuchRole { role: Name },
     /// A built-in role cannot be changed or deleted.
-    RoleIsBuiltin {
-        role: Name,
-    },
+    RoleIsBuiltin { role: Name },
     /// The role is assigned to a user.
     RoleInUse {
         role: Name,
@@ -177,26 +142,15 @@ pub enum Refusal {
     /// The token does not exist.
     NoSuchToken { id: u64 },
     /// There is no ticket for the node, or the secret is wrong.
-    NoSuchTicket {
-        node: u64,
-    },
+    NoSuchTicket { node: u64 },
     /// The ticket has expired.
-    TicketExpired {
-        node: u64,
-        expired: Moment,
-    },
+    TicketExpired { node: u64, expired: Moment },
     /// The node does not exist.
-    NoSuchNode {
-        node: u64,
-    },
+    NoSuchNode { node: u64 },
     /// The node was removed permanently.
-    NodeWasRemoved {
-        node: u64,
-    },
+    NodeWasRemoved { node: u64 },
     /// The slave has usage on the open day, and cannot be forgotten until that day is closed.
-    SlaveReportedToday {
-        slave: Name,
-    },
+    SlaveReportedToday { slave: Name },
     /// No license grants this seat type.
     NoSuchSeatType {
         /// Empty if the checkout named no type and no type exists.
@@ -230,22 +184,11 @@ pub enum Refusal {
         workers: u64,
     },
     /// The seat type's allow or deny list excludes the user.
-    SeatNotAllowed {
-        seat_type: Name,
-        user: Name,
-    },
+    SeatNotAllowed { seat_type: Name, user: Name },
     /// The user has as many seats and queue entries of the type as its rules allow.
-    SeatsPerUser {
-        seat_type: Name,
-        user: Name,
-        limit: u32,
-    },
+    SeatsPerUser { seat_type: Name, user: Name, limit: u32 },
     /// The address has as many seats and queue entries of the type as its rules allow.
-    SeatsPerAddress {
-        seat_type: Name,
-        address: Name,
-        limit: u32,
-    },
+    SeatsPerAddress { seat_type: Name, address: Name, limit: u32 },
     /// No session or queue entry has ever had this id.
     NoSuchSeat { id: u64 },
     /// The session or queue entry has ended.
@@ -258,11 +201,7 @@ pub enum Refusal {
         id: u64,
     },
     /// The seat is borrowed for offline use.
-    SeatIsBorrowed {
-        id: u64,
-        user: Name,
-        until: Moment,
-    },
+    SeatIsBorrowed { id: u64, user: Name, until: Moment },
     /// The seat type's limit on borrowed seats has been reached.
     BorrowBeyondLimit {
         seat_type: Name,
@@ -281,9 +220,7 @@ pub enum Refusal {
         count: u64,
     },
     /// The user group does not exist.
-    NoSuchUserGroup {
-        group: Name,
-    },
+    NoSuchUserGroup { group: Name },
     /// The role is assigned to a user group.
     RoleInGroup {
         role: Name,
@@ -298,27 +235,15 @@ pub enum Refusal {
         seats: u64,
     },
     /// The license was removed, and its terms forbid installing it again.
-    LicenseRemovedForGood {
-        license: LicenseId,
-    },
+    LicenseRemovedForGood { license: LicenseId },
     /// The session is closing, and accepts no more jobs.
-    SessionClosing {
-        session: u64,
-    },
+    SessionClosing { session: u64 },
     /// No job has that key, or its result is no longer remembered.
     NoSuchJob { key: Name },
     /// The licensed number of concurrent users of the seat type has been reached.
-    ConcurrentUsers {
-        seat_type: Name,
-        users: u64,
-        limit: u64,
-    },
+    ConcurrentUsers { seat_type: Name, users: u64, limit: u64 },
     /// The licensed number of concurrent legal holds has been reached.
-    LegalHolds {
-        seat_type: Name,
-        holds: u64,
-        limit: u64,
-    },
+    LegalHolds { seat_type: Name, holds: u64, limit: u64 },
     /// An audited job would read more on this license day than the threshold allows.
     AuditThreshold {
         seat_type: Name,
@@ -331,9 +256,7 @@ pub enum Refusal {
     /// The policy does not have this choice.
     NoSuchChoice { policy: Policy, choice: Choice },
     /// The license was revoked.
-    LicenseRevoked {
-        license: LicenseId,
-    },
+    LicenseRevoked { license: LicenseId },
     /// A higher issue of the license was installed before.
     LicenseSuperseded {
         /// The number of this issue.
@@ -343,7 +266,7 @@ pub enum Refusal {
     },
     /// The license is not valid yet, and installing it would put it in force at once.
     NotYetValid {
-        /// When it becomes valid.
+        /// The start of the validity period.
         starts: Moment,
     },
     /// The license is for another cluster.

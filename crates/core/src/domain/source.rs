@@ -25,13 +25,13 @@ pub const MAX_SOURCE_ITEMS: usize = 20_000;
 /// Since rules 8, bound accounts may go on to this multiple of [`MAX_SOURCES`] and [`MAX_SOURCE_ITEMS`], so that an
 /// unbound account cannot leave them without room.
 const BOUND_FACTOR: usize = 2;
-/// For how many days a meter's values are kept.
+/// Number of days for which a meter's values are kept.
 pub const MAX_METER_DAYS: u32 = 400;
 /// Maximum length of a meter's name or a license's text, in characters.
 pub const MAX_TEXT_CHARS: usize = 2 * MAX_NAME_CHARS;
-/// How many days a source's date can be from the cluster's: time zones span 26 hours.
+/// Maximum difference between a source's date and the cluster's. Time zones span 26 hours.
 const MAX_ZONE_DAYS: u32 = 2;
-/// How many meters that a source no longer has keep their history.
+/// Maximum number of removed meters whose history is kept.
 const MAX_FORMER_METERS: usize = 20;
 
 /// A command about a source. Only since rules 7.
@@ -45,19 +45,17 @@ pub enum SourceCommand {
         reading: Reading,
     },
     /// Forgets it, with its history.
-    Forget {
-        source: Name,
-    },
+    Forget { source: Name },
 }
 
 /// An event about a source.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SourceEvent {
-    /// It has other licenses or limits from now on.
+    /// The source's licenses or limits changed.
     Described { source: Name, description: Arc<Description> },
-    /// It was read, or could not be.
+    /// An agent read the source, or failed to.
     Read { source: Name, reading: Reading },
-    /// It was forgotten.
+    /// The source was removed.
     Forgotten { source: Name },
 }
 
@@ -71,16 +69,16 @@ pub struct Description {
 /// A license that a source has.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceLicense {
-    /// The same on all sources that have it.
+    /// The license's id, which is the same on every source that has the license.
     pub id: Name,
     pub label: Name,
-    /// Its type, in the vendor's words.
+    /// The license type, as the vendor names it.
     pub kind: Name,
     pub starts: Moment,
     pub expires: Moment,
     /// The meter whose limit it gives. If the source has no such meter, the license is not in use there.
     pub meter: Name,
-    /// How much it gives, in this unit; `None` if that is unlimited or unknown.
+    /// The licensed amount in `unit`, or `None` if it is unlimited or unknown.
     pub amount: Option<u64>,
     pub unit: Name,
 }
@@ -104,7 +102,7 @@ pub struct Reading {
     pub day: Option<Day>,
     /// The meters that were read, and their values.
     pub values: Vec<(Name, u64)>,
-    /// What went wrong, as a word; empty if nothing did.
+    /// An error code, or empty on success.
     pub problem: Name,
 }
 
@@ -114,11 +112,11 @@ pub struct Source {
     /// The product.
     pub kind: Name,
     pub description: Arc<Description>,
-    /// When an agent last reported on it.
+    /// Time of an agent's last report.
     pub tried: Moment,
-    /// What went wrong then; empty if nothing did.
+    /// The error code of that report, or empty on success.
     pub problem: Name,
-    /// When it was last read without a problem.
+    /// Time of the last successful reading.
     pub read: Option<Moment>,
     /// The values of its meters.
     pub series: BTreeMap<Name, Series>,

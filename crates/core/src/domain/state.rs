@@ -5,7 +5,6 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::account::state::Accounts;
-use super::replies::Replies;
 use super::cluster::backup::Backups;
 use super::cluster::node::Nodes;
 use super::cluster::policy::{Choice, Policy};
@@ -16,6 +15,7 @@ use super::job::state::Jobs;
 use super::license::state::Licensing;
 use super::name::{Hash, Map, Name};
 use super::pool::Pools;
+use super::replies::Replies;
 use super::seat::state::Seats;
 use super::slave::table::Slaves;
 use super::source::Source;
@@ -71,7 +71,7 @@ pub struct State {
     pub pools: Pools,
     /// Slaves by GUID.
     pub slaves: Slaves,
-    /// Which slave is or was in which pool.
+    /// The current and past pools of all slaves.
     pub placements: Placements,
     /// Remembered ids of usage reports.
     pub report_ids: ReportIds,
@@ -94,7 +94,7 @@ pub struct State {
     /// The policies that operators set. Any other policy has its first choice.
     #[serde(skip)]
     pub policies: Map<Policy, Choice>,
-    /// How often an administrator has set cluster time.
+    /// Number of times that an administrator has set cluster time.
     #[serde(skip)]
     pub times_set: u32,
     /// The backup schedule, and the results of recent backups.

@@ -8,7 +8,7 @@ use std::fmt;
 use quartermaster_types::api::{Date, Timestamp};
 use serde::{Deserialize, Serialize};
 
-/// How many closed days back a late report is still counted.
+/// Maximum number of closed days for which a late report is still counted.
 pub const MAX_LATE_DAYS: usize = 3;
 
 /// A moment of cluster time: milliseconds since 1970-01-01T00:00:00Z. Never goes back within a log.
@@ -102,7 +102,7 @@ impl Day {
 pub struct WrongDays {
     /// All closed days from here on have a wrong date: this day is open now.
     pub from: Day,
-    /// How many days too late the dates are.
+    /// Number of days by which the dates are too late.
     pub by: u32,
 }
 
@@ -140,9 +140,9 @@ const fn date(days: u64) -> (u64, u64, u64) {
 pub struct Calendar {
     /// The day that holds the batch's moment.
     pub today: Day,
-    /// When `today` began, when the day before began, and so on back.
+    /// The start times of `today` and the preceding days, most recent first.
     pub starts: [Moment; MAX_LATE_DAYS + 1],
-    /// When `today` ends: the cluster's next midnight.
+    /// The end of `today`, which is the cluster's next midnight.
     pub ends: Moment,
 }
 
@@ -190,8 +190,8 @@ pub struct Stamp {
     pub at: Moment,
     /// The license days around it.
     pub calendar: Calendar,
-    /// How often cluster time had been set when the leader made the stamp. A stamp from before the last time is void.
-    /// Encoded beside the other fields, and only if it is not 0.
+    /// Number of times that cluster time had been set when the leader made the stamp. A stamp with an outdated count
+    /// is ignored. It is encoded separately from the other fields, and only if it is not 0.
     #[serde(skip)]
     pub times_set: u32,
     /// True if the cluster has not served for a while before this batch. Encoded beside the other fields, and only if

@@ -8,10 +8,10 @@ use super::account::user::UserCommand;
 use super::command::Command;
 use super::name::{Name, blake3, shortened};
 use super::refusal::Refusal;
+use super::rules::Rules;
 use super::seat::SeatCommand;
 use super::slave::Slave;
 use super::slave::spelling::known_as;
-use super::rules::Rules;
 use super::state::State;
 use crate::codec;
 
@@ -39,11 +39,11 @@ pub enum Object<'a> {
 /// A precondition on an object. New variants go at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Condition {
-    /// It has one of these versions.
+    /// The object has one of these versions.
     OneOf(Vec<Version>),
-    /// It exists.
+    /// The object exists.
     Exists,
-    /// It does not exist.
+    /// The object does not exist.
     Absent,
 }
 

@@ -28,7 +28,7 @@ pub enum Allowance<'a> {
 }
 
 impl<'a> Allowance<'a> {
-    /// Returns its kind and its name, which may be empty.
+    /// Returns the resource's kind and name. The name may be empty.
     #[must_use]
     pub const fn labels(self) -> [&'a str; 2] {
         match self {

@@ -13,7 +13,7 @@ use crate::domain::pool::PoolUid;
 use crate::domain::state::State;
 use crate::domain::time::Day;
 
-/// What usage is grouped by.
+/// A way to group usage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum By {
     Pool,
@@ -54,7 +54,7 @@ impl By {
 pub struct Row<'a> {
     pub used_bytes: Reverse<u64>,
     pub name: Cow<'a, str>,
-    /// What was allowed; for pools and stacks.
+    /// The quota, for pools and stacks.
     pub quota_bytes: Option<u64>,
 }
 
@@ -118,7 +118,7 @@ impl<'a> Breakdown<'a> {
         };
         match self.by {
             By::Pool => {
-                // both are ordered by number
+                // Both are ordered by number.
                 let mut known = self.state.pools.histories.iter().peekable();
                 Box::new(totals.pools.iter().map(move |(uid, used)| {
                     while known.next_if(|(number, _)| *number < uid).is_some() {}

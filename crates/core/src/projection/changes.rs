@@ -26,14 +26,14 @@ pub enum Value<'a> {
 pub struct Change<'a> {
     /// The kind of object.
     pub kind: &'static str,
-    /// Its name; a license's label.
+    /// The object's name, or a license's label.
     pub name: &'a str,
     /// A license's id.
     pub license: Option<&'a LicenseId>,
     pub field: &'static str,
-    /// Its value in the first state; `None` if that does not have the object.
+    /// The value in the first state, or `None` if the object does not exist there.
     pub before: Option<Value<'a>>,
-    /// Its value in the second state.
+    /// The value in the second state.
     pub after: Option<Value<'a>>,
 }
 

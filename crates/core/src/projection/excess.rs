@@ -18,9 +18,9 @@ const MAX_FEATURES: usize = 100;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Excess<'a> {
     pub of: Allowance<'a>,
-    /// How much is in use.
+    /// The amount in use.
     pub used: u64,
-    /// How much licenses allow.
+    /// The licensed amount.
     pub limit: u64,
 }
 
@@ -68,7 +68,11 @@ fn of_seats(state: &State) -> impl Iterator<Item = Excess<'_>> {
         [
             excess(Allowance::Seats(name), tally.held, Some(seat_type.count)),
             // A fixed share is at least one worker, even if there are fewer workers than seats.
-            excess(Allowance::Workers(name), tally.workers, Some(seat_type.workers).filter(|_| seat_type.can_choose_workers)),
+            excess(
+                Allowance::Workers(name),
+                tally.workers,
+                Some(seat_type.workers).filter(|_| seat_type.can_choose_workers),
+            ),
             excess(Allowance::Users(name), users, limits.and_then(|limits| limits.users)),
             excess(Allowance::Holds(name), holds, limits.and_then(|limits| limits.holds)),
             excess(Allowance::Audited(name), audited(state, name), threshold),

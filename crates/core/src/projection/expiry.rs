@@ -17,9 +17,9 @@ const MAX_FEATURES: usize = 5;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Loss<'a> {
     pub of: Allowance<'a>,
-    /// What all licenses gave just before.
+    /// The licensed amount just before the expiry.
     pub before: u64,
-    /// What they give afterwards.
+    /// The licensed amount after the expiry.
     pub after: u64,
 }
 
@@ -36,7 +36,7 @@ impl Loss<'_> {
     }
 }
 
-/// What the installed licenses grant over time.
+/// The grants of the installed licenses over time.
 pub struct Coverage<'a> {
     state: &'a State,
     timelines: BTreeMap<Allowance<'a>, Timeline>,
@@ -105,8 +105,8 @@ impl<'a> Coverage<'a> {
     }
 }
 
-/// Returns what a license gives while it is valid: nothing if its key is distrusted, and no volume outside the active
-/// group.
+/// Returns the grants of a license while it is valid. A distrusted key grants nothing, and volume counts only in the
+/// active group.
 fn granted<'a>(state: &State, license: &'a License) -> BTreeMap<Allowance<'a>, u64> {
     let mut all = BTreeMap::new();
     let mut add = |of, amount: u64| {

@@ -16,7 +16,7 @@ use crate::domain::time::{Day, Moment};
 
 /// Maximum number of items of one kind, so that thousands of pools do not hide a license.
 pub const MAX_ITEMS_PER_KIND: usize = 20;
-/// How many days ahead warnings and seats are projected.
+/// Number of days ahead for which warnings and seats are projected.
 const HORIZON_DAYS: u32 = 90;
 const WEEK: u32 = 7;
 const DAY_MS: u64 = 24 * HOUR_MS;
@@ -27,11 +27,11 @@ pub struct Item<'a> {
     pub at: Moment,
     /// The stack, pool or seat type; a license's label.
     pub name: &'a str,
-    /// What runs out, and why then.
+    /// The resource, and the numbers behind the forecast.
     pub basis: Basis<'a>,
 }
 
-/// What runs out, and the numbers that say when.
+/// A resource that runs out, and the numbers behind the forecast.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Basis<'a> {
     /// A stack's quota of today.
@@ -40,27 +40,27 @@ pub enum Basis<'a> {
     Pool(Quota),
     /// The warnings that a pool may get.
     Warnings {
-        /// How many it has.
+        /// The current number of warnings.
         count: usize,
-        /// How many are a violation.
+        /// The number of warnings that constitutes a violation.
         limit: u32,
         /// On how many of the last seven days it is over its quota, today included.
         days_over: usize,
     },
     /// No seat of a type is free.
     NoSeats {
-        /// How many licenses grant.
+        /// Number of licensed seats.
         count: u64,
-        /// How many clients wait.
+        /// Number of waiting clients.
         waiting: u64,
     },
     /// The peak of a seat type grows.
     Seats {
-        /// How many licenses grant.
+        /// Number of licensed seats.
         count: u64,
         /// Most held at a time in the last seven days.
         peak: u64,
-        /// The same in the seven days before those.
+        /// The peak in the seven days before that.
         peak_before: u64,
     },
     /// A license ends, and something drops.
@@ -97,7 +97,7 @@ fn pace(bytes: u64, since: Moment, state: &State) -> u64 {
     scaled(bytes, HOUR_MS, state.now.0.saturating_sub(since.0).max(HOUR_MS)).unwrap_or_default()
 }
 
-/// Returns what runs out, the soonest first.
+/// Returns everything that is forecast to run out, soonest first.
 #[must_use]
 pub fn forecast<'a>(state: &'a State, usage: &UsageHistory) -> Vec<Item<'a>> {
     let stacks = stack_quotas(state, &usage.hours);
@@ -195,11 +195,8 @@ fn seats(state: &State) -> impl Iterator<Item = Item<'_>> {
 
 fn licenses(state: &State) -> impl Iterator<Item = Item<'_>> {
     let coverage = Coverage::new(state);
-    let coming = state
-        .licensing
-        .licenses
-        .values()
-        .filter(|license| license.status(state, state.now) != LicenseStatus::Expired);
+    let coming =
+        state.licensing.licenses.values().filter(|license| license.status(state, state.now) != LicenseStatus::Expired);
     let ending = coming.filter(move |license| !coverage.losses(license).is_empty());
     ending.map(|license| Item { at: license.expires, name: &license.label, basis: Basis::License(&license.id) })
 }

@@ -20,7 +20,7 @@ pub fn groups(state: &State) -> Vec<GroupView> {
     GROUPS.into_iter().map(|name| view(state, name)).collect()
 }
 
-/// Returns one group, by its name in any case.
+/// Returns the group with this name, ignoring case.
 #[must_use]
 pub fn group(state: &State, name: &str) -> Option<GroupView> {
     find_group(name).map(|name| view(state, name))

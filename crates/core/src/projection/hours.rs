@@ -9,12 +9,12 @@ use serde::{Deserialize, Serialize};
 use crate::domain::event::{DayTotals, Event};
 use crate::domain::name::{Map, Name};
 use crate::domain::record::{Outcome, Record};
-use crate::domain::slave::ReportStatus;
 use crate::domain::rules::Rules;
+use crate::domain::slave::ReportStatus;
 use crate::domain::state::State;
 use crate::domain::time::{Day, Moment};
 
-/// How many hours are shown, the open one included.
+/// Number of hours that are shown, including the current one.
 pub const HOURS: u64 = 48;
 /// An hour in milliseconds.
 pub const HOUR_MS: u64 = 3_600_000;
@@ -80,7 +80,7 @@ struct Counted {
     open: (Moment, Day),
     /// The day's counters when that hour or day began.
     reading: Volume,
-    /// What was used before that reading, by the start of its hour.
+    /// The usage before that sample, by the start of its hour.
     hours: Map<Moment, Volume>,
 }
 

@@ -15,14 +15,14 @@ use crate::domain::pool::{self, Pool, PoolHistory};
 use crate::domain::state::State;
 use crate::domain::time::{Day, Moment, NEVER};
 
-/// How long a warning is shown as a message, in days.
+/// Number of days for which a warning is shown as a message.
 pub const MESSAGE_DAYS: u32 = 14;
-/// How many days before its end a license causes a message. The first alert comes at the same time.
+/// Number of days before a license's expiry at which a message appears. The first alert fires at the same time.
 pub const EXPIRY_DAYS: u64 = 30;
 /// A day in milliseconds.
 const DAY_MS: u64 = 24 * 3_600_000;
 
-/// What a message is about: the six categories that clients know, and three of our own.
+/// The category of a message: the six that vendor clients know, and three of our own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Category {
     /// A warning for a day that was closed.
@@ -75,7 +75,7 @@ impl Category {
         }
     }
 
-    /// Returns its severity. What can still be corrected before midnight is `INFO`.
+    /// Returns the severity. Anything that can still be corrected before midnight is `INFO`.
     #[must_use]
     pub const fn severity(self) -> &'static str {
         match self {
@@ -111,9 +111,8 @@ impl Category {
 pub struct MessageView {
     /// 32 hexadecimal digits, the same for the same message on all nodes.
     pub id: String,
-    /// What it is about.
     pub category: Category,
-    /// Since when it applies.
+    /// Time from which the message applies.
     pub created: Moment,
     /// The text in the wording that vendor clients expect. Some texts only make sense next to their pool or stack.
     pub description: String,
@@ -171,14 +170,14 @@ pub fn by_category(state: &State, categories: &[Category], most: usize) -> Vec<(
     ranks.into_iter().filter(|(_, total)| *total > 0).collect()
 }
 
-/// Returns one message.
+/// Returns the message with this id.
 #[must_use]
 pub fn message(state: &State, id: &str) -> Option<MessageView> {
     let id = from_hex(id)?;
     causes(state, &Category::ALL).find(|cause| cause.id(state) == id).map(|cause| cause.view(state))
 }
 
-/// Why there is a message. There may be hundreds of thousands, so ids and texts are made only when they are needed.
+/// The cause of a message. There may be hundreds of thousands, so ids and texts are built only when needed.
 enum Cause<'a> {
     Warned(&'a PoolHistory, Day),
     PoolOver { pool: &'a Pool, quota: u64 },
@@ -215,7 +214,7 @@ impl<'a> Cause<'a> {
         }
     }
 
-    /// Returns its pool, slave and stack; empty where it has none.
+    /// Returns the message's pool, slave and stack, each of which may be empty.
     fn names(&self) -> [&'a str; 3] {
         match *self {
             Cause::Warned(history, _) => [&history.name, "", &history.stack],
@@ -235,7 +234,7 @@ impl<'a> Cause<'a> {
         if let Cause::Expiring(license, _) | Cause::Expired(license, _) = self { Some(license.id) } else { None }
     }
 
-    /// Returns its id. That of a license's message is derived from the license's id, the only property that is always
+    /// Returns the message's id. For a license, it is derived from the license's id, the only property that is always
     /// unique.
     fn id(&self, state: &State) -> [u8; 16] {
         let category = self.category().name().as_bytes();
@@ -359,7 +358,7 @@ fn open_day(state: &State) -> impl Iterator<Item = Cause<'_>> {
     pools.chain(over.map(Cause::StackOver))
 }
 
-/// From when a license's end causes a message.
+/// Returns the time from which a license's expiry causes a message.
 const fn ends_soon(license: &License) -> Moment {
     license.expires.minus_ms(EXPIRY_DAYS * DAY_MS)
 }

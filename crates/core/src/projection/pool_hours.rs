@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::hours::{HOUR_MS, closed_day, start_of_hour};
 use crate::domain::pool::{Pool, PoolUid};
 use crate::domain::record::Record;
-use crate::domain::slave::ReportStatus;
 use crate::domain::rules::Rules;
+use crate::domain::slave::ReportStatus;
 use crate::domain::state::State;
 use crate::domain::time::{Day, Moment};
 
@@ -28,7 +28,7 @@ struct Counted {
     open: (Moment, Day),
     /// The pools' counters when that hour or day began.
     reading: Bytes,
-    /// What was used before that reading, with the start of its hour. An hour in which a day ends occurs twice.
+    /// The usage before that sample, with the start of its hour. An hour in which a day ends occurs twice.
     hours: Vec<(Moment, Bytes)>,
 }
 
@@ -76,7 +76,8 @@ impl PoolHours {
         self.0.is_some()
     }
 
-    /// Returns what a pool used in this hour and the one before, and since when, or `None` if counting has not begun.
+    /// Returns a pool's usage in the current and the previous hour, and the start of that period. Returns `None` if
+    /// counting has not begun.
     pub(super) fn recent(&self, pool: &Pool, state: &State) -> Option<(u64, Moment)> {
         let (counted, from) = (self.0.as_ref()?, start_of_hour(state.now).minus_ms(HOUR_MS));
         let open = (counted.open.0, counted.gain(pool.uid, pool.used.on(counted.open.1)));

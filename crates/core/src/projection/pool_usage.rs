@@ -16,13 +16,13 @@ use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::Day;
 
-/// How many closed days are kept.
+/// Maximum number of closed days that are kept.
 pub const MAX_CLOSED_DAYS: usize = 35;
 /// Maximum number of sourcetypes of all pools on the open day. One pool has at most [`MAX_NAMES_PER_DAY`].
 const MAX_OPEN_NAMES: usize = 20_000;
 /// Maximum number of sourcetypes, and of slaves, that a closed day keeps of one pool.
 const MAX_NAMES_PER_POOL: usize = 100;
-/// The same of all pools. With many pools, each has fewer.
+/// Like [`MAX_NAMES_PER_POOL`], for all pools together. With many pools, each keeps fewer names.
 const MAX_NAMES_OF_ALL_POOLS: usize = 20_000;
 /// Maximum number of known slaves that are searched for the largest ones, because the search delays the end of a day.
 const MAX_SEARCHED_SLAVES: usize = 250_000;
@@ -34,7 +34,7 @@ type Bytes = Map<(PoolUid, Name), u64>;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Largest {
     bytes: Bytes,
-    /// How many a pool may have. One with fewer has lost none.
+    /// Maximum number of names per pool. A pool with fewer has lost none.
     room: usize,
 }
 
@@ -51,7 +51,7 @@ pub struct PoolUsage {
     since: Option<Day>,
     /// The sourcetypes of the open day. Its slaves are in the state.
     open: Bytes,
-    /// How many of them each pool has.
+    /// Number of those sourcetypes in each pool.
     counts: Map<PoolUid, usize>,
     closed: Map<Day, Closed>,
 }
@@ -75,7 +75,10 @@ impl Largest {
         let key = (pool, Name::from(name));
         if let Some(sum) = self.bytes.get_mut(&key) {
             *sum = sum.saturating_add(bytes);
-        } else if is_short(name) && self.bytes.len() < MAX_NAMES_OF_ALL_POOLS && of_pool(&self.bytes, pool).count() < self.room {
+        } else if is_short(name)
+            && self.bytes.len() < MAX_NAMES_OF_ALL_POOLS
+            && of_pool(&self.bytes, pool).count() < self.room
+        {
             self.bytes.insert(key, bytes);
         }
     }
@@ -150,7 +153,8 @@ impl PoolUsage {
                 .filter(|(_, bytes)| *bytes > 0)
                 .filter_map(|(pool, bytes)| Some(((*pool)?, &slave.id, *bytes)))
         });
-        let slaves = if state.slaves.len() <= MAX_SEARCHED_SLAVES { Largest::of(slaves, room) } else { Largest::default() };
+        let slaves =
+            if state.slaves.len() <= MAX_SEARCHED_SLAVES { Largest::of(slaves, room) } else { Largest::default() };
         self.closed.insert(day, Closed { sourcetypes, slaves });
         // Days that an outage skipped take late reports, too.
         for (skipped, ..) in state.calendar.late_days().filter(|(late, ..)| *late > day) {

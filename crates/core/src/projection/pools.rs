@@ -37,13 +37,13 @@ pub fn pools(state: &State) -> impl Iterator<Item = PoolView<'_>> {
     views(state, state.pools.by_name.values().collect())
 }
 
-/// Returns these pools, in their order.
+/// Returns views of these pools, in the same order.
 pub fn views<'a>(state: &'a State, pools: Vec<&'a Pool>) -> impl Iterator<Item = PoolView<'a>> {
     let (sized, warnings) = (pool::sized_sums(state), warning::of_pools(state, &pools));
     pools.into_iter().zip(warnings).map(move |(pool, warnings)| view(state, pool, &sized, warnings))
 }
 
-/// Returns those of these pools that have used the largest part of their quota today, the fullest first.
+/// Returns the pools that have used the largest share of their quota today, fullest first.
 #[must_use]
 pub fn fullest<'a>(state: &State, pools: &[&'a Pool], most: usize) -> Vec<&'a Pool> {
     let sized = pool::sized_sums(state);
@@ -56,7 +56,7 @@ pub fn fullest<'a>(state: &State, pools: &[&'a Pool], most: usize) -> Vec<&'a Po
     fullest.into_iter().map(|(_, at)| pools[at]).collect()
 }
 
-/// Returns one pool.
+/// Returns the pool with this name.
 #[must_use]
 pub fn pool<'a>(state: &'a State, name: &str) -> Option<PoolView<'a>> {
     let pool = state.pools.by_name.get(name)?;
@@ -82,7 +82,7 @@ fn view<'a>(state: &'a State, pool: &'a Pool, sized: &Map<Name, u64>, warnings: 
     }
 }
 
-/// Returns what each slave has used of a pool today, ordered by GUID and starting after `after`.
+/// Returns each slave's usage of a pool today, ordered by GUID and starting after `after`.
 pub fn slaves_used<'a>(
     state: &'a State,
     pool: &Pool,
@@ -91,7 +91,7 @@ pub fn slaves_used<'a>(
     slaves_used_of(state, pool.uid, after).map(|(slave, bytes)| (slave.clone(), bytes))
 }
 
-/// Returns the same by the pool's number, also after it was deleted.
+/// Like [`slaves_used`], but by the pool's number, so it also works for a deleted pool.
 pub(super) fn slaves_used_of<'a>(
     state: &'a State,
     pool: PoolUid,

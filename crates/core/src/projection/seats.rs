@@ -2,12 +2,12 @@
 
 use crate::domain::license::entitlement::Entitlement;
 use crate::domain::name::Name;
+use crate::domain::rules::Rules;
 use crate::domain::seat::history::SeatDay;
 use crate::domain::seat::rules::Principal;
 use crate::domain::seat::state::{Reservation, Tally};
 use crate::domain::seat::types::SeatType;
 use crate::domain::seat::{QueueEntry, Session, queue};
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::Day;
 
@@ -16,13 +16,13 @@ use crate::domain::time::Day;
 pub struct TypeView<'a> {
     /// The sums of its licenses.
     pub kind: &'a SeatType,
-    /// What is in use.
+    /// The current use.
     pub tally: Tally,
     /// Seats that nobody holds. Free and held seats are all seats, unless licenses now grant fewer than are held.
     pub free: u64,
     /// Workers that nobody holds.
     pub free_workers: u64,
-    /// How long the next client in the queue would wait, in milliseconds, if that is known.
+    /// The estimated wait of the next client to join the queue, if known.
     pub estimate_ms: Option<u64>,
 }
 
@@ -36,7 +36,7 @@ pub enum SeatView<'a> {
         entry: &'a QueueEntry,
         /// 1 is next.
         position: u64,
-        /// How long it will wait, in milliseconds, if that is known.
+        /// The estimated wait, if known.
         estimate_ms: Option<u64>,
     },
 }
@@ -46,7 +46,7 @@ pub fn types(state: &State) -> impl Iterator<Item = TypeView<'_>> {
     state.seats.types.values().map(move |seat_type| view(state, seat_type))
 }
 
-/// Returns one type.
+/// Returns the seat type with this name.
 #[must_use]
 pub fn of_type<'a>(state: &'a State, seat_type: &str) -> Option<TypeView<'a>> {
     state.seats.types.get(seat_type).map(|seat_type| view(state, seat_type))

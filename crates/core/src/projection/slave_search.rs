@@ -15,26 +15,26 @@ use crate::domain::slave::Slave;
 use crate::domain::state::State;
 use crate::domain::usage::{self, placement};
 
-/// Which slaves are wanted.
+/// A filter on slaves.
 #[derive(Debug, Clone, Default)]
 pub struct SlaveFilter {
-    /// Those that are in this pool.
+    /// Matches slaves in this pool.
     pub pool: Option<Name>,
-    /// Those whose status has this name.
+    /// Matches slaves with this status.
     pub status: Option<Name>,
-    /// Those that have this in their GUID or label.
+    /// Matches slaves whose GUID or label contains this text.
     pub search: Search,
-    /// Those whose GUID or label is one of these; any if there are none.
+    /// Matches slaves whose GUID or label is one of these. An empty list matches all.
     pub names: BTreeSet<Name>,
 }
 
-/// What slaves can be sorted by, besides their GUID.
+/// A sort order for slaves, other than by GUID.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SlaveOrder {
     Label,
     /// Bytes today.
     Used,
-    /// How many warnings count.
+    /// The number of current warnings.
     Warnings,
     LastReport,
 }
@@ -102,7 +102,7 @@ impl SlaveFilter {
     }
 }
 
-/// Returns those of these slaves whose status has this name.
+/// Returns the slaves that have this status.
 fn with_status<'a>(state: &'a State, name: &str, slaves: impl Iterator<Item = &'a Arc<Slave>> + 'a) -> Slaves<'a> {
     let reports = |slave: &&Arc<Slave>| !usage::is_silent(state, slave);
     let (mut is_orphan, mut is_violating) = (orphans(state), violating(state));

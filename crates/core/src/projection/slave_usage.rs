@@ -21,7 +21,9 @@ pub struct SlaveDays(Map<Day, Map<SlaveId, u64>>);
 impl SlaveDays {
     /// Copies a day that closed, from the slaves as they were then. Keeps at most this many days.
     pub fn close(&mut self, day: Day, state: &State, most: usize) {
-        if state.slaves.len() <= if state.rules.ignores_idle_slaves() { MAX_SEARCHED_SLAVES } else { MAX_SLAVES_PER_DAY } {
+        if state.slaves.len()
+            <= if state.rules.ignores_idle_slaves() { MAX_SEARCHED_SLAVES } else { MAX_SLAVES_PER_DAY }
+        {
             let active = state.slaves.values().filter(|slave| slave.used.on(day) > 0).take(MAX_SLAVES_PER_DAY + 1);
             let used: Map<SlaveId, u64> = active.map(|slave| (slave.id.clone(), slave.used.on(day))).collect();
             if (1..=MAX_SLAVES_PER_DAY).contains(&used.len()) {

@@ -18,11 +18,11 @@ use crate::domain::usage::{self, placement};
 pub enum SlaveStatus {
     /// The slave is reporting.
     Active,
-    /// It has not reported for longer than settings allow.
+    /// The slave has not reported for longer than the settings allow.
     Silent,
-    /// It is in no pool of the active group.
+    /// The slave is not in any pool of the active group.
     Orphan,
-    /// It has too many warnings.
+    /// The slave has too many warnings.
     Violating,
 }
 
@@ -58,11 +58,11 @@ pub struct SlaveView<'a> {
     /// Bytes today by the name of the pool, in order. Deleted pools have their last name; usage in no pool has an empty
     /// one.
     pub used_by_pool: InlineVec<(Name, u64)>,
-    /// Its warnings that count: day, and the pool that was over.
+    /// The current warnings: the day, and the pool that exceeded its quota.
     pub warnings: Vec<(Day, PoolUid)>,
-    /// Its pool in the active group, if any.
+    /// The slave's pool in the active group, if any.
     pub active_pool: Option<&'a Name>,
-    /// Its pools, one per stack, also in groups that are not active.
+    /// The slave's pool in each stack, including stacks of inactive groups.
     pub pools: InlineVec<&'a Name>,
     pub status: SlaveStatus,
     /// True if it has too many warnings.
@@ -76,7 +76,7 @@ pub fn slaves<'a>(state: &'a State, after: Option<&str>) -> impl Iterator<Item =
     state.slaves.range(from, Bound::Unbounded).map(|slave| view(state, slave))
 }
 
-/// Returns one slave, by its GUID in any case.
+/// Returns the slave with this GUID, in any spelling.
 #[must_use]
 pub fn slave<'a>(state: &'a State, id: &str) -> Option<SlaveView<'a>> {
     state.slaves.get(id).map(|slave| view(state, slave))
@@ -129,7 +129,7 @@ pub struct LocalView {
     pub id: Name,
     /// The display name.
     pub label: Name,
-    /// How many warnings count.
+    /// The number of current warnings.
     pub warnings: usize,
     /// The features that it may use.
     pub features: Features,

@@ -51,7 +51,7 @@ pub fn expiries(source: &Source, now: Moment) -> impl Iterator<Item = &SourceLic
     })
 }
 
-/// What the licenses of one meter give together over time.
+/// The combined limit of one meter's licenses over time.
 struct Timeline {
     /// The limit from each moment on at which a license starts or expires, in order.
     steps: Vec<(Moment, i128)>,

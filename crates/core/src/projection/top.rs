@@ -21,7 +21,7 @@ pub struct TopRow {
 }
 
 impl TopRow {
-    /// Returns its average on the earlier days.
+    /// Returns the average usage on the earlier days.
     #[must_use]
     pub fn average_bytes(&self) -> Option<u64> {
         let sum: u128 = self.earlier.iter().map(|(_, bytes)| u128::from(*bytes)).sum();
@@ -34,7 +34,7 @@ impl TopRow {
         self.earlier.iter().copied().max_by_key(|(_, bytes)| *bytes).filter(|(_, bytes)| *bytes > 0)
     }
 
-    /// Returns what it used on the same weekday a week before `day`.
+    /// Returns the usage one week before `day`.
     #[must_use]
     pub fn week_before(&self, day: Day) -> Option<u64> {
         self.earlier.iter().find(|(earlier, _)| *earlier == day.back(WEEK)).map(|(_, bytes)| *bytes)

@@ -13,8 +13,8 @@ use crate::domain::event::{DayTotals, Event};
 use crate::domain::name::{Map, Name, text_hash};
 use crate::domain::pool::PoolUid;
 use crate::domain::record::{Outcome, Record};
-use crate::domain::slave::ReportStatus;
 use crate::domain::rules::Rules;
+use crate::domain::slave::ReportStatus;
 use crate::domain::state::State;
 use crate::domain::time::{Day, WrongDays};
 use crate::domain::usage::report::{CodedText, CountedReport, RowRef};
@@ -72,7 +72,7 @@ impl Dimension {
 pub struct UsageHistory {
     /// The open day.
     today: Day,
-    /// How many days are kept.
+    /// Number of days that are kept.
     retention_days: u32,
     /// Bytes of other days by day and dimension, then by name.
     days: Map<(Day, Dimension), Map<Name, u64>>,
@@ -82,7 +82,7 @@ pub struct UsageHistory {
     pub slaves: SlaveDays,
     /// Bytes of the last hours, in chunks of their own, too.
     pub hours: Hours,
-    /// The same by pool.
+    /// Bytes of the last hours by pool.
     pub pool_hours: PoolHours,
     /// The largest sourcetypes and slaves of each pool, in chunks of their own, too.
     pub pools: PoolUsage,
@@ -93,7 +93,7 @@ pub struct UsageHistory {
 struct Written {
     /// The open day.
     today: Day,
-    /// How many days are kept.
+    /// Number of days that are kept.
     retention_days: u32,
     /// Bytes by day and dimension, then by name.
     days: Map<(Day, Dimension), Map<Name, u64>>,
@@ -168,10 +168,13 @@ impl UsageHistory {
         let Outcome::Done(events) = &record.outcome else { return };
         self.pools.follow(events, state);
         if let [Event::DayClosed(closed)] | [Event::DayClosed(closed), Event::DaySettled { .. }, ..] = &events[..] {
-            let most = if state.rules.keeps_slave_usage_with_totals() { usize::MAX } else { self.retention_days as usize };
+            let most =
+                if state.rules.keeps_slave_usage_with_totals() { usize::MAX } else { self.retention_days as usize };
             self.slaves.close(closed.day, state, most);
         }
-        if state.rules.keeps_slave_usage_with_totals() && matches!(events[..], [Event::DayClosed(_) | Event::RulesAdopted { .. }, ..]) {
+        if state.rules.keeps_slave_usage_with_totals()
+            && matches!(events[..], [Event::DayClosed(_) | Event::RulesAdopted { .. }, ..])
+        {
             self.slaves.keep_days_of(state);
         }
     }
@@ -262,7 +265,7 @@ struct NameSums {
     names: Vec<(Name, u64)>,
     /// The lookup cache. For each hash: the index of the last name that had it.
     slots: Vec<u16>,
-    /// For each number that a text has in this record's dictionary: the index of its name plus one, or 0.
+    /// Maps each index in this record's dictionary to the index of its name plus one, or to 0.
     numbers: Vec<u16>,
 }
 
@@ -335,7 +338,7 @@ fn add(names: &mut Map<Name, u64>, name: &str, bytes: u64) {
     }
 }
 
-/// Returns what was used on a day, closed or open, by pool and stack, or `None` for days that are not kept.
+/// Returns the usage of a closed or open day by pool and stack, or `None` if the day is not kept.
 #[must_use]
 pub fn totals_on(state: &State, date: Day) -> Option<DayTotals> {
     if date == state.calendar.today { Some(day::totals(state)) } else { state.usage.days.get(&date).cloned() }

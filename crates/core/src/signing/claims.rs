@@ -253,7 +253,9 @@ impl Fields {
         let items = match self.take(field) {
             None => return Ok(Vec::new()),
             Some(Value::Array(items)) if items.len() <= max => items,
-            Some(Value::Array(items)) => return Err(bad(field, format!("too many entries: {} (maximum {max})", items.len()))),
+            Some(Value::Array(items)) => {
+                return Err(bad(field, format!("too many entries: {} (maximum {max})", items.len())));
+            }
             Some(other) => return Err(bad(field, format!("expected a list, found {}", kind(&other)))),
         };
         let table = |item| match item {
@@ -288,7 +290,8 @@ impl Fields {
         };
         let mut switches = crate::domain::name::Map::new();
         for (text, entry) in entries {
-            let on = on(&entry).ok_or_else(|| bad(field, format!("`{text}` must be true, false or {{\"enabled\": true}}")))?;
+            let on = on(&entry)
+                .ok_or_else(|| bad(field, format!("`{text}` must be true, false or {{\"enabled\": true}}")))?;
             switches.insert(line(field, text, MAX_NAME_CHARS)?, on);
         }
         Ok(switches)

@@ -60,7 +60,8 @@ pub fn parse_one(text: &str) -> Result<Envelope, LicenseError> {
 /// # Errors
 /// Returns an error if the input is not such JSON, or a license in it is not valid. The messages follow the product's.
 pub fn parse_all(text: &str) -> Result<Vec<Envelope>, LicenseError> {
-    let parse = |text: &str| strict::parse(text.as_bytes()).map_err(|error| unreadable(format!("invalid JSON: {error}")));
+    let parse =
+        |text: &str| strict::parse(text.as_bytes()).map_err(|error| unreadable(format!("invalid JSON: {error}")));
     let mut value = parse(text)?;
     // The example in the product's documentation sends the document as a JSON string.
     if let Value::String(document) = &value {
@@ -191,7 +192,9 @@ pub(super) fn sign(key: &SigningKey, file: ClaimsFile, now: Moment) -> Result<St
         _older => STANDARD.encode(&public).into_bytes(),
     };
     let mut magic = [0; MAGIC_BYTES];
-    SystemRandom::new().fill(&mut magic).map_err(|_unspecified| KeyError::Failed("used because no randomness is available"))?;
+    SystemRandom::new()
+        .fill(&mut magic)
+        .map_err(|_unspecified| KeyError::Failed("used because no randomness is available"))?;
     let signature = key.sign(spec.canonical().as_bytes())?;
     let mut bytes = spec.version.to_be_bytes().to_vec();
     for part in [&magic[..], &fingerprint, &signature] {

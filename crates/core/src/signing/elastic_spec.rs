@@ -46,13 +46,13 @@ pub struct Spec {
     pub version: u32,
     /// The id that its issuer gave it.
     pub uid: String,
-    /// Its type, as written.
+    /// The license type, as written.
     pub kind: String,
     /// The issue time.
     pub issue_ms: i64,
-    /// When it ends. `None` means never.
+    /// The expiry, or `None` for a perpetual license.
     pub expiry_ms: Option<i64>,
-    /// When it begins; -1: when it was issued.
+    /// The start time. -1 means the issue time.
     pub start_ms: i64,
     /// Maximum number of nodes.
     pub max_nodes: Option<i64>,
@@ -94,7 +94,9 @@ impl Spec {
                 .as_u64()
                 .and_then(|version| u32::try_from(version).ok())
                 .filter(|version| (2..=LATEST_VERSION).contains(version))
-                .ok_or_else(|| bad("version", format!("expected a version from 2 to {LATEST_VERSION}, found {value}")))?,
+                .ok_or_else(|| {
+                    bad("version", format!("expected a version from 2 to {LATEST_VERSION}, found {value}"))
+                })?,
         };
         if let Some(field) = map.keys().find(|field| !CLAIMS.contains(&field.as_str())) {
             return Err(bad(field, format!("unknown claim; expected one of version, {}", CLAIMS.join(", "))));
@@ -128,7 +130,7 @@ impl Spec {
         Spec::parse(map, version)
     }
 
-    /// Returns the checks that the product makes before it verifies the signature, with its messages.
+    /// Performs the checks that the product makes before it verifies the signature, and uses the product's messages.
     fn check(&self) -> Result<(), LicenseError> {
         for (field, name, text) in
             [("issuer", "issuer", &self.issuer), ("issued_to", "issuedTo", &self.issued_to), ("uid", "uid", &self.uid)]
@@ -302,7 +304,7 @@ impl Fields {
             Some(Value::String(text)) => Ok(Some(text.clone())),
             Some(Value::Number(number)) => Ok(Some(number.to_string())),
             Some(Value::Bool(yes)) => Ok(Some(yes.to_string())),
-            // the product ignores lists and objects
+            // The product ignores lists and objects.
             Some(Value::Array(_) | Value::Object(_)) => Ok(None),
         }
     }

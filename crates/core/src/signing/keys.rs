@@ -27,13 +27,13 @@ const RSA_MODULUS_BYTES: usize = 2048 / 8;
 /// The prefix of the 32 bytes of an Ed25519 key in a SubjectPublicKeyInfo (RFC 8410).
 const ED25519_SPKI: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
 
-/// How many hex digits of its hash identify a key.
+/// Number of hex digits of a key's hash that identify the key.
 const KEY_ID_HEX: usize = 16;
 
 /// An error in reading or using a key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
-    /// It is not an Ed25519 or RSA-2048 key in a supported encoding.
+    /// The input is not an Ed25519 or RSA-2048 key in a supported encoding.
     #[error("{0}")]
     Unreadable(String),
     /// The cryptography library failed. It gives no reason.
@@ -92,8 +92,9 @@ impl SigningKey {
                 return Err(unreadable("the key is encrypted; decrypt it first: openssl pkcs8 -in KEY -out PLAIN"));
             }
             Some((label, _)) => {
-                let why =
-                    format!("PEM block `{label}` is not a PKCS#8 private key; convert it with: openssl pkcs8 -topk8 -nocrypt");
+                let why = format!(
+                    "PEM block `{label}` is not a PKCS#8 private key; convert it with: openssl pkcs8 -topk8 -nocrypt"
+                );
                 return Err(KeyError::Unreadable(why));
             }
             None => return Err(unreadable("not a private key in PKCS#8 PEM")),
@@ -120,7 +121,7 @@ impl SigningKey {
         Ok(pem::encode("PRIVATE KEY", der.map_err(|_unspecified| KeyError::Failed("encoded"))?.as_ref()))
     }
 
-    /// Returns its public key.
+    /// Returns the corresponding public key.
     ///
     /// # Errors
     /// Returns an error if the library refuses to encode it.
@@ -158,7 +159,7 @@ impl SigningKey {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PublicKey {
     pub algorithm: Algorithm,
-    /// Its bytes, encoded as in [`TrustedKey::public`].
+    /// The key's bytes, encoded as in [`TrustedKey::public`].
     pub bytes: Vec<u8>,
 }
 
@@ -185,9 +186,9 @@ impl PublicKey {
             Some((label, _)) => {
                 return Err(KeyError::Unreadable(format!("PEM block `{label}` is not a public key (`PUBLIC KEY`)")));
             }
-            None => STANDARD
-                .decode(text.trim())
-                .map_err(|_unspecified| unreadable("not a public key in PEM or base64"))?,
+            None => {
+                STANDARD.decode(text.trim()).map_err(|_unspecified| unreadable("not a public key in PEM or base64"))?
+            }
         };
         if let Some(key) = der.strip_prefix(&ED25519_SPKI).filter(|key| key.len() == 32) {
             return Ok(PublicKey { algorithm: Algorithm::Ed25519, bytes: key.to_vec() });
@@ -198,7 +199,7 @@ impl PublicKey {
         rsa(der)
     }
 
-    /// Returns its id: the algorithm, and the beginning of the hash of its bytes.
+    /// Returns the key's id, which consists of the algorithm and a prefix of the key's hash.
     #[must_use]
     pub fn id(&self) -> Name {
         key_id(self.algorithm, &sha256(&[&self.bytes]))
@@ -254,7 +255,10 @@ fn rsa(der: Vec<u8>) -> Result<PublicKey, KeyError> {
 }
 
 fn wrong_size(modulus_bytes: usize) -> KeyError {
-    KeyError::Unreadable(format!("the RSA key has {} bits, but the Elasticsearch format requires 2048", modulus_bytes * 8))
+    KeyError::Unreadable(format!(
+        "the RSA key has {} bits, but the Elasticsearch format requires 2048",
+        modulus_bytes * 8
+    ))
 }
 
 fn unreadable(why: &str) -> KeyError {

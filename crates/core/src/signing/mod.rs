@@ -38,7 +38,7 @@ pub const MAX_DOCUMENT_BYTES: usize = 256 << 10;
 /// The reason why a license document is rejected. New variants go at the end.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LicenseError {
-    /// It is too large, of no known format, or not valid in its format.
+    /// The document is too large, in an unknown format, or malformed.
     #[error("cannot read the license: {0}")]
     Unreadable(String),
     /// The signing key is not trusted.
@@ -54,14 +54,12 @@ pub enum LicenseError {
         key: Name,
     },
     /// The signature does not match the signed bytes.
-    #[error(
-        "invalid signature for key {key}: the license was modified or reformatted, or signed by another key"
-    )]
+    #[error("invalid signature for key {key}: the license was modified or reformatted, or signed by another key")]
     BadSignature {
         /// The key's id.
         key: Name,
     },
-    /// It is signed, but its claims do not make a valid license.
+    /// The signature is valid, but the claims are not.
     #[error("claim {field}: {why}")]
     BadClaims {
         /// The claim's name.
@@ -71,7 +69,7 @@ pub enum LicenseError {
     /// The document was signed by the product's vendor.
     #[error("this license was issued by the vendor of {}, and only that product can verify it", vendor::product(*.0))]
     Vendor(Format),
-    /// It is bound to other sites.
+    /// The license is bound to other sites.
     #[error("the license is for another site; this site is {site}")]
     OtherSite {
         /// The site of the node that received the license.

@@ -276,7 +276,10 @@ impl Claims {
         }
         let starts = starts.or(issued).unwrap_or_default();
         if expires <= starts {
-            return Err(bad("expires", format!("{} is not after the start of the license, {}", rfc3339(expires), rfc3339(starts))));
+            return Err(bad(
+                "expires",
+                format!("{} is not after the start of the license, {}", rfc3339(expires), rfc3339(starts)),
+            ));
         }
         Ok(Claims {
             label: label.unwrap_or_else(|| id.clone()),

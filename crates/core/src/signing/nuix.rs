@@ -83,7 +83,10 @@ impl Claims {
         let seat_type = fields.name("shortname")?.ok_or_else(|| missing("shortname"))?;
         let description = fields.text("description")?.unwrap_or_default();
         if description.chars().count() > MAX_DESCRIPTION_CHARS || description.chars().any(char::is_control) {
-            return Err(bad("description", format!("expected at most {MAX_DESCRIPTION_CHARS} characters, without control characters")));
+            return Err(bad(
+                "description",
+                format!("expected at most {MAX_DESCRIPTION_CHARS} characters, without control characters"),
+            ));
         }
         let grant = SeatGrant {
             seat_type,

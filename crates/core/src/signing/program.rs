@@ -34,7 +34,8 @@ pub(super) fn parse(fields: &mut Fields) -> Result<Option<ProgramTerms>, License
 }
 
 fn site(text: &str) -> Result<Hash, LicenseError> {
-    let wrong = || bad("sites", format!("invalid site `{text}`: expected the 64 hex digits from `quartermaster cluster site`"));
+    let wrong =
+        || bad("sites", format!("invalid site `{text}`: expected the 64 hex digits from `quartermaster cluster site`"));
     from_hex(&text.to_ascii_lowercase()).ok_or_else(wrong)
 }
 

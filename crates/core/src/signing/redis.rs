@@ -37,7 +37,7 @@ pub(super) const END_MARK: &str = "LICENSE END";
 const LINE_CHARS: usize = 60;
 /// The format number: the first byte in the base64.
 const LAYOUT: u8 = 1;
-/// How many bytes of its hash identify the key.
+/// Number of bytes of a key's hash that identify the key.
 const KEY_BYTES: usize = 8;
 /// Length of an Ed25519 signature, in bytes.
 const SIGNATURE_BYTES: usize = 64;
@@ -84,7 +84,9 @@ impl Envelope {
         match key.algorithm {
             Algorithm::Ed25519 if key.verifies(&self.payload, &self.signature) => Ok(()),
             Algorithm::Ed25519 => Err(LicenseError::BadSignature { key: self.key.clone() }),
-            Algorithm::Rsa2048 => Err(unreadable(format!("key {} is an RSA key, but this format requires Ed25519", self.key))),
+            Algorithm::Rsa2048 => {
+                Err(unreadable(format!("key {} is an RSA key, but this format requires Ed25519", self.key)))
+            }
         }
     }
 

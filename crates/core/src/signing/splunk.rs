@@ -115,7 +115,9 @@ impl Envelope {
         match key.algorithm {
             Algorithm::Ed25519 if key.verifies(self.payload.as_bytes(), &self.signature) => Ok(()),
             Algorithm::Ed25519 => Err(LicenseError::BadSignature { key: self.key.clone() }),
-            Algorithm::Rsa2048 => Err(unreadable(format!("key {} is an RSA key, but this format requires Ed25519", self.key))),
+            Algorithm::Rsa2048 => {
+                Err(unreadable(format!("key {} is an RSA key, but this format requires Ed25519", self.key)))
+            }
         }
     }
 
@@ -193,7 +195,11 @@ pub(super) fn sign(key: &SigningKey, file: ClaimsFile, now: Moment) -> Result<St
         Envelope { key: key.public()?.id(), signature: key.sign(payload.as_bytes())?, payload, claims: claims.json() };
     let text = envelope.text().to_string();
     // Never return a document that cannot be parsed again, for example because XML forbids one of its characters.
-    if Envelope::parse(&text)? == envelope { Ok(text) } else { Err(unreadable("the claims contain characters that XML does not allow").into()) }
+    if Envelope::parse(&text)? == envelope {
+        Ok(text)
+    } else {
+        Err(unreadable("the claims contain characters that XML does not allow").into())
+    }
 }
 
 /// The claims of this format, with defaults filled in.

@@ -11,7 +11,7 @@ use crate::domain::license::Format;
 
 /// Our signatures of Splunk licenses have 88 characters, and Splunk's 344.
 const OWN_SIGNATURE_CHARS: usize = 100;
-/// What Elastic writes as the issuer.
+/// The issuer names in Elastic's own licenses.
 const ELASTIC_ISSUERS: [&str; 4] = ["api", "web form", "elasticsearch", "elastic"];
 /// The fields that `license sign` takes.
 const SPLUNK_CLAIMS: &str = "type group_id stack_id quota max_violations window_period creation_time label expiration_time features sourcetypes guid";
@@ -50,7 +50,7 @@ impl VendorLicense {
         Some(VendorLicense { format, fields })
     }
 
-    /// Returns its terms as claims, and the names of the fields that have no claim here.
+    /// Returns the license's terms as claims, and the names of the fields that have no corresponding claim.
     #[must_use]
     pub fn claims(&self) -> (ClaimsFile, Vec<String>) {
         let known = if self.format == Format::Splunk { SPLUNK_CLAIMS } else { ELASTIC_CLAIMS };

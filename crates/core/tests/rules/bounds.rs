@@ -114,12 +114,12 @@ fn many_tokens_expire_in_bounded_steps_and_are_refused_before_that() {
     assert_eq!(left, [1_500, 500, 0]);
 }
 
-/// How many slaves `scripts/test` uses in [`many_slaves_survive_a_checkpoint`].
+/// How many slaves `scripts/test` uses in [`a_crowd_survives_a_checkpoint`].
 const SLAVES: u64 = 20_000;
 
 /// Prints how long `apply` takes with many slaves; `scripts/campaign crowd` runs it with a million.
 #[test]
-fn many_slaves_survive_a_checkpoint() {
+fn a_crowd_survives_a_checkpoint() {
     let slaves = std::env::var("QM_SLAVES").map_or(SLAVES, |slaves| slaves.parse().expect("QM_SLAVES is a number"));
     let begun = Instant::now();
     let mut world = world_with(slaves, 1_000);

@@ -32,7 +32,12 @@ fn types(state: &State) {
         }
     }
     for seat_type in state.seats.types.values() {
-        assert_eq!((seat_type.count, seat_type.workers), sums.remove(&seat_type.name).unwrap_or_default(), "seats of {}", seat_type.name);
+        assert_eq!(
+            (seat_type.count, seat_type.workers),
+            sums.remove(&seat_type.name).unwrap_or_default(),
+            "seats of {}",
+            seat_type.name
+        );
     }
     assert!(sums.is_empty(), "every license has its type: {sums:?}");
 }

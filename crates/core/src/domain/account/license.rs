@@ -30,7 +30,7 @@ const MAX_ACCOUNT_LICENSES: usize = 100_000;
 pub struct AccountGrant {
     /// Number of licensed accounts.
     pub seats: u64,
-    /// How many accounts may be added beyond `seats` before the limit applies.
+    /// Number of accounts that may be added beyond `seats` before the limit applies.
     pub soft_seats: u64,
     /// Features, and whether each is on.
     #[serde(deserialize_with = "crate::codec::collections::map")]
@@ -53,7 +53,7 @@ pub struct AccountGrant {
 pub struct AccountLicense {
     /// A sequential number, starting at 1, that is never reused within the cluster.
     pub number: u64,
-    /// When it was last added or removed.
+    /// Time at which the license was last installed or removed.
     pub updated: Moment,
     /// True if it was removed.
     pub removed: bool,
@@ -142,8 +142,7 @@ pub fn seats(state: &State) -> Option<Seats> {
     if state.accounts.licenses.installed().is_empty() {
         return None;
     }
-    let valid =
-        || installed(state).filter(|(_, license, _)| license.status(state, state.now) == LicenseStatus::Valid);
+    let valid = || installed(state).filter(|(_, license, _)| license.status(state, state.now) == LicenseStatus::Valid);
     Some(Seats {
         hard: sum_now(state, valid().map(|(_, license, grant)| license.grant(grant.seats))),
         total: sum_now(state, valid().map(|(_, license, grant)| license.grant(grant.seats + grant.soft_seats))),

@@ -21,7 +21,7 @@ pub struct Locks {
     unlocked: Map<Name, u64>,
 }
 
-/// When a lock-out began.
+/// The start of a lock-out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Begun {
     /// Cluster time.
@@ -34,7 +34,7 @@ pub struct Begun {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LockOut {
     pub address: Name,
-    /// When it began; `None` if that was under the rules of the first release.
+    /// The start time, or `None` if the lock-out began under the first release's rules.
     pub since: Option<Moment>,
     /// The end time.
     pub until: Moment,

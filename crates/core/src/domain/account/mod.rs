@@ -23,8 +23,8 @@ use super::deduplication;
 use super::event::Event;
 use super::name::{Hash, MAX_NAME_CHARS, Name, Set, SlaveId, check_new_name, check_range, check_text, is_name};
 use super::refusal::Refusal;
-use super::slave::spelling::known_as;
 use super::rules::Rules;
+use super::slave::spelling::known_as;
 use super::state::{FIRST_RULES, State};
 use super::time::Moment;
 use super::{evolve, seat};
@@ -345,7 +345,8 @@ fn create_token(state: &State, intent: &Intent, request: &TokenRequest<'_>) -> R
     // Seat tokens are not counted here: they end with their seat, and seats have a limit of their own.
     if state.accounts.tokens.count_of(request.user) >= MAX_TOKENS_PER_USER {
         let oldest = state.accounts.tokens.of_user(request.user).find(|token| token.kind == TokenKind::Session);
-        let oldest = oldest.filter(|_| request.kind == TokenKind::Session || state.rules.evicts_logins_for_api_tokens());
+        let oldest =
+            oldest.filter(|_| request.kind == TokenKind::Session || state.rules.evicts_logins_for_api_tokens());
         let Some(oldest) = oldest else {
             return Err(Refusal::TooMany { what: "tokens of one user".into(), limit: MAX_TOKENS_PER_USER as u64 });
         };
@@ -426,7 +427,8 @@ pub(super) fn token_put(state: &mut State, token: Token) {
 pub(super) fn tokens_ended(state: &mut State, ids: &[u64]) {
     for id in ids {
         let token = state.accounts.tokens.remove(*id);
-        if let Some(token) = token.filter(|token| state.rules.remembers_expired_tokens() && token.expires <= state.now) {
+        if let Some(token) = token.filter(|token| state.rules.remembers_expired_tokens() && token.expires <= state.now)
+        {
             state.accounts.remember_expired(&token);
         }
     }

@@ -7,9 +7,9 @@ use crate::domain::command::{Command, Intent};
 use crate::domain::job::{self, JobCommand};
 use crate::domain::name::{Name, Set};
 use crate::domain::refusal::Refusal;
+use crate::domain::rules::Rules;
 use crate::domain::seat::SeatCommand;
 use crate::domain::source::SourceCommand;
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
 
 /// The authorization that a command requires.
@@ -175,7 +175,7 @@ pub(in crate::domain) fn roles_of<'a>(
     user.roles.iter().chain(shared).filter_map(|role| state.accounts.roles.get(role))
 }
 
-/// Returns what an account may do: the rights of all its roles.
+/// Returns the union of the rights of an account's roles.
 #[must_use]
 pub fn rights_of(state: &State, name: &str, user: &User) -> Set<Right> {
     roles_of(state, name, user).map(|role| role.rights.clone()).reduce(Set::union).unwrap_or_default()

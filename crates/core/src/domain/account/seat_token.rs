@@ -7,8 +7,8 @@ use super::user::{Credential, Right, Token, UserCommand};
 use crate::domain::command::{Command, Intent};
 use crate::domain::job::{JobCommand, session_of};
 use crate::domain::refusal::Refusal;
-use crate::domain::seat::{SeatCommand, Session};
 use crate::domain::rules::Rules;
+use crate::domain::seat::{SeatCommand, Session};
 use crate::domain::state::State;
 
 /// The rights that a seat's token never has.

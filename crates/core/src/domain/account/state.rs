@@ -32,7 +32,7 @@ pub struct Accounts {
     /// Ids of the administrator resets that were executed, so that none can be replayed.
     #[serde(skip)]
     pub admin_resets: Set<Hash>,
-    /// How many accounts take a seat of those licenses. Derived from users, roles and groups.
+    /// Number of accounts that take a licensed seat. Derived from users, roles and groups.
     #[serde(skip)]
     pub seats_taken: u64,
     /// API tokens that have expired.

@@ -14,7 +14,7 @@ pub struct Tokens {
     by_hash: Map<Hash, u64>,
     by_owner: Set<(Name, u64)>,
     deadlines: Set<(Moment, u64)>,
-    /// For each user that has tokens: how many, without seat tokens.
+    /// Number of tokens per user, excluding seat tokens.
     #[serde(skip)]
     counts: Map<Name, usize>,
     /// The deadlines of the API tokens that were issued for longer than [`NOTICE_MS`].

@@ -18,7 +18,7 @@ pub struct Actor {
     pub credential: Credential,
 }
 
-/// How an actor was authenticated. New variants go at the end.
+/// The credential with which an actor authenticated. New variants go at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Credential {
     /// A node on its own behalf; never from a request.
@@ -202,10 +202,7 @@ pub enum UserCommand {
     /// Deletes a user and its tokens.
     DeleteUser { name: Name },
     /// Creates or replaces a role.
-    PutRole {
-        name: Name,
-        rights: Set<Right>,
-    },
+    PutRole { name: Name, rights: Set<Right> },
     /// Deletes a role that nobody has.
     DeleteRole { name: Name },
     /// Creates a token: a login for oneself, or an API token.
@@ -217,7 +214,7 @@ pub enum UserCommand {
         kind: TokenKind,
         /// A label that its owner chose.
         label: Name,
-        /// How long it is valid, in milliseconds.
+        /// The token's lifetime.
         ttl_ms: u64,
     },
     /// Ends a token.
@@ -231,7 +228,7 @@ pub enum UserCommand {
         user: Name,
         /// The address that tried.
         address: Name,
-        /// For how long, in milliseconds.
+        /// The duration of the lock-out.
         for_ms: u64,
     },
     /// Creates or replaces a user group.

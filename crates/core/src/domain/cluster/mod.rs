@@ -18,8 +18,8 @@ use super::event::Event;
 use super::license::{self, BuiltinGrant};
 use super::name::{Name, Set, check_name};
 use super::refusal::Refusal;
-use super::seat::{cover, history};
 use super::rules::Rules;
+use super::seat::{cover, history};
 use super::state::{FIRST_RULES, NEWEST_RULES, State};
 use super::time::{Calendar, Stamp};
 use super::usage::day;
@@ -37,7 +37,7 @@ pub struct InitCluster {
     pub node: NodeAddress,
     /// The first administrator's name.
     pub admin: Name,
-    /// Its password's argon2id hash in PHC form.
+    /// The argon2id hash of the administrator's password, in PHC format.
     pub password: Name,
 }
 

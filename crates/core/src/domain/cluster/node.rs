@@ -26,9 +26,9 @@ pub struct NodeAddress {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Node {
     pub address: NodeAddress,
-    /// When it joined.
+    /// Time at which the node joined.
     pub joined: Moment,
-    /// When it was removed, permanently.
+    /// Time at which the node was removed, which is permanent.
     pub removed: Option<Moment>,
 }
 
@@ -71,7 +71,7 @@ pub enum TicketCommand {
 pub struct CreateTicket {
     /// SHA-256 of the ticket's secret.
     pub hash: Hash,
-    /// How long it is valid, in milliseconds.
+    /// The ticket's lifetime.
     pub ttl_ms: u64,
 }
 
@@ -82,14 +82,9 @@ pub enum NodeCommand {
     /// lost.
     Join(JoinNode),
     /// Removes a node permanently: its id is never used again.
-    Remove {
-        node: u64,
-    },
+    Remove { node: u64 },
     /// Records a member's new addresses. Since rules 7.
-    Update {
-        node: u64,
-        address: NodeAddress,
-    },
+    Update { node: u64, address: NodeAddress },
 }
 
 /// Uses a ticket.

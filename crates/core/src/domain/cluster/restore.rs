@@ -20,7 +20,7 @@ const MAX_ANCESTORS: usize = 16;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ancestor {
     pub cluster_id: Name,
-    /// Its last record that this cluster has.
+    /// The position of the last record that this cluster inherited.
     pub seq: u64,
 }
 

@@ -12,11 +12,11 @@ use crate::domain::state::State;
 pub struct Settings {
     /// The IANA zone whose midnight ends the license day, such as `Europe/Berlin`.
     pub zone: Name,
-    /// How many days of bulk journal are kept.
+    /// Number of days of bulk records that are kept.
     pub retention_days: u32,
-    /// How many bytes of bulk journal are kept; the limit that is reached first applies.
+    /// Number of bytes of bulk records that are kept. Whichever limit is reached first applies.
     pub retention_bytes: u64,
-    /// How often a slave should report, in milliseconds.
+    /// Interval at which slaves should report.
     pub report_interval_ms: u64,
     /// A slave that has not reported for longer than this counts as silent, in milliseconds.
     pub silent_after_ms: u64,
@@ -24,9 +24,9 @@ pub struct Settings {
     pub squash_threshold: u32,
     /// Failed logins of one user from one address before a lock-out.
     pub lockout_failures: u32,
-    /// How long a lock-out lasts, in milliseconds.
+    /// Duration of a lock-out.
     pub lockout_ms: u64,
-    /// How long a login's token is valid, in milliseconds.
+    /// Lifetime of a login's token.
     pub session_ms: u64,
 }
 

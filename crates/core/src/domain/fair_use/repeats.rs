@@ -14,9 +14,9 @@ use crate::domain::event::Event;
 use crate::domain::name::{Name, blake3};
 use crate::domain::record::{Outcome, RECORD_FORMAT, Record};
 use crate::domain::refusal::Refusal;
+use crate::domain::rules::Rules;
 use crate::domain::seat::history::refused_type;
 use crate::domain::source::SourceEvent;
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
 
 /// Maximum number of audit records of an account in a day that have the same command, object and result.
@@ -28,7 +28,8 @@ pub const MAX_REPEAT_BYTES: u64 = 1 << 20;
 pub const MAX_DESCRIPTIONS: u32 = 10;
 /// Maximum number of bytes of audit records with descriptions that a bound account adds in a day.
 pub const MAX_DESCRIPTION_BYTES: u64 = 1 << 20;
-/// The same for an unbound account: several times the descriptions of all sources that a cluster takes.
+/// Like [`MAX_DESCRIPTION_BYTES`], for an unbound account. It is several times the size of all descriptions that a
+/// cluster accepts.
 pub const MAX_FLEET_DESCRIPTION_BYTES: u64 = 16 << 20;
 
 /// The number of an account's refusals that have no audit records of their own.

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Limit;
 use crate::domain::name::{Map, Name, SlaveId};
 use crate::domain::record::{Outcome, Record};
-use crate::domain::slave::{ReportRefusal, ReportStatus, Slave};
 use crate::domain::rules::Rules;
+use crate::domain::slave::{ReportRefusal, ReportStatus, Slave};
 use crate::domain::state::State;
 use crate::domain::usage::report::{CountedReport, ReportRef};
 
@@ -39,7 +39,7 @@ pub(in crate::domain) struct Admission<'s, 'a> {
     state: &'s State,
     user: Name,
     is_bound: bool,
-    /// How many reports the intent has.
+    /// Number of reports in the intent.
     reports: usize,
     /// The account's remaining allowance before this intent.
     bytes_left: u64,

@@ -81,7 +81,9 @@ pub(super) fn check(state: &State, session: &Session, new_job: &NewJob) -> Resul
         let has_room = holds < limit;
         return if has_room { Ok(()) } else { Err(Refusal::LegalHolds { seat_type: seat_type.clone(), holds, limit }) };
     }
-    let Some(definition) = state.seats.types.get(seat_type).filter(|seat_type| seat_type.audited) else { return Ok(()) };
+    let Some(definition) = state.seats.types.get(seat_type).filter(|seat_type| seat_type.audited) else {
+        return Ok(());
+    };
     check_range("bytes of audited work", new_job.bytes, 1, u64::MAX / 2)?;
     let (read, threshold) = (audited(state, seat_type), definition.audit_threshold_bytes);
     if threshold > 0 && read.saturating_add(new_job.bytes) > threshold {

@@ -16,9 +16,9 @@ use super::command::CommandKind;
 use super::event::Event;
 use super::name::{MAX_NAME_CHARS, Name, check_name, check_range, check_text};
 use super::refusal::Refusal;
+use super::rules::Rules;
 use super::seat::Session;
 use super::seat::event::{EndCause, SeatEvent};
-use super::rules::Rules;
 use super::state::State;
 use super::time::Moment;
 
@@ -31,7 +31,7 @@ pub const MAX_JOBS_PER_ACCOUNT: usize = 100_000;
 pub const MAX_JOBS: usize = 2 * MAX_JOBS_PER_ACCOUNT;
 /// Maximum run time of a job.
 pub const MAX_RUN_MS: u64 = 24 * 3_600_000;
-/// How long the result of an ended job is kept, in milliseconds. The time is from the product's documentation.
+/// Time for which the result of a finished job is kept, as specified in the product's documentation.
 pub const RESULT_MS: u64 = 5 * 60_000;
 
 /// The kind of a job. New variants go at the end.
@@ -76,11 +76,11 @@ pub struct Job {
     pub bytes: u64,
     /// The job's run time.
     pub run_ms: u64,
-    /// When it was submitted.
+    /// Time at which the job was submitted.
     pub asked: Moment,
     /// The start time.
     pub begun: Option<Moment>,
-    /// When it ends or, once it has ended, when it did.
+    /// The scheduled end of a running job, or the actual end of a finished one.
     pub ends: Option<Moment>,
     pub stage: Stage,
 }

@@ -25,11 +25,11 @@ pub struct Jobs {
     pub keys: Map<Name, u64>,
     /// Jobs by session.
     pub by_session: Set<(u64, u64)>,
-    /// When a running job ends, and when an ended one is forgotten.
+    /// The times at which running jobs end and the results of finished jobs expire.
     pub deadlines: Set<(Moment, u64)>,
     /// By seat type: legal holds that run or wait.
     pub holds: Map<Name, u64>,
-    /// For each user: how many jobs, including those whose result is still remembered.
+    /// Number of jobs per user, including finished jobs whose result is still kept.
     pub per_user: Map<Name, u64>,
 }
 

@@ -5,7 +5,7 @@ use super::{BuiltinGrant, Format, License, LicenseId, Meter, Term};
 use crate::domain::name::{Name, Set, sha256};
 use crate::domain::time::{Moment, NEVER};
 
-/// How long the trial lasts.
+/// Duration of the trial.
 const TRIAL_MS: u64 = 60 * 24 * 3_600_000;
 
 impl BuiltinGrant {
@@ -30,7 +30,7 @@ impl BuiltinGrant {
         }
     }
 
-    /// Returns its license id, which is derived from the name of its stack.
+    /// Returns the license id, which is derived from the name of the stack.
     #[must_use]
     pub fn id(self) -> LicenseId {
         sha256(&[b"quartermaster builtin grant ", self.stack().as_bytes()])

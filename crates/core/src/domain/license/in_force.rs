@@ -23,8 +23,8 @@ pub struct ReplaceLicense {
     pub license: Box<License>,
     /// True if the caller has acknowledged the loss of features.
     pub acknowledged: bool,
-    /// What is in use, as the accepting node has read it. The reading may be as old as the request. Adding it up here
-    /// would take longer than applying a log entry may, if many slaves report gauges.
+    /// Current use, as read by the accepting node, so it may be as old as the request. Summing it here would make
+    /// applying the entry too slow if many slaves report gauges.
     pub in_use: Vec<Level>,
 }
 
@@ -32,7 +32,7 @@ pub struct ReplaceLicense {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StartGrant {
     pub grant: BuiltinGrant,
-    /// Its type. A trial can have one of several.
+    /// The license type. A trial can have one of several types.
     pub kind: Name,
     /// True if the caller has acknowledged the loss of features.
     pub acknowledged: bool,
@@ -79,9 +79,9 @@ pub fn feature_of(level: &str) -> Option<&str> {
     level.strip_prefix(FEATURE_LEVEL).filter(|feature| !feature.is_empty())
 }
 
-/// How long a trial lasts: 30 days.
+/// Duration of the trial.
 const TRIAL_MS: u64 = 30 * 24 * 3_600_000;
-/// How many nodes, or resource units, a built-in license allows.
+/// Number of nodes, or resource units, that a built-in license allows.
 const GRANTED: u64 = 1_000;
 /// The type that a basic license has, signed or not.
 const BASIC: &str = "basic";

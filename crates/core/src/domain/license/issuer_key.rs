@@ -28,9 +28,9 @@ pub struct TrustedKey {
     pub public: Vec<u8>,
     /// The name that the operator chose.
     pub label: Name,
-    /// When it was trusted; set by `decide`.
+    /// Time at which the key became trusted. Set by `decide`.
     pub since: Moment,
-    /// Since when it is no longer trusted.
+    /// Time at which the key was distrusted, if it was.
     pub distrusted: Option<Moment>,
 }
 

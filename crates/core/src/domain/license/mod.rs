@@ -92,13 +92,14 @@ pub struct License {
     pub issue: Name,
     /// The issue time.
     pub created: Moment,
-    /// When it starts to count.
+    /// The start of the validity period.
     pub starts: Moment,
-    /// Its expiry as signed; [`super::time::NEVER`] for perpetual ones. It is valid until [`License::ends`].
+    /// The signed expiry, or [`super::time::NEVER`] for a perpetual license. The license is valid until
+    /// [`License::ends`].
     pub expires: Moment,
-    /// What it entitles to.
+    /// The entitlements that the license grants.
     pub terms: Vec<Term>,
-    /// When it was installed; set by `decide`.
+    /// The installation time. Set by `decide`.
     pub installed: Moment,
     /// True if its end has been recorded. A license whose end has passed counts as expired even before that.
     pub expired: bool,
@@ -121,9 +122,9 @@ pub enum Term {
     Features(#[serde(deserialize_with = "crate::codec::collections::set")] Set<Name>),
     /// The name of the only cluster that may install it.
     Cluster(Name),
-    /// Its number among the issues of one license.
+    /// The license's number among the issues of its series.
     Issue(IssueOrder),
-    /// Where and how its vendor's program may run. Since rules 7.
+    /// Restrictions on the vendor's program. Since rules 7.
     Program(ProgramTerms),
 }
 
@@ -136,7 +137,7 @@ pub struct Meter {
     pub stack: Name,
     /// Bytes a day.
     pub quota_bytes: u64,
-    /// How many warnings within the window make a violation.
+    /// Number of warnings within the window that constitute a violation.
     pub max_violations: u32,
     /// The window in days.
     pub window_days: u32,
@@ -153,17 +154,17 @@ pub struct Meter {
 pub struct SeatGrant {
     /// The short name of the type that it adds to.
     pub seat_type: Name,
-    /// What the type is, in words.
+    /// A description of the seat type.
     pub description: Name,
     /// Number of seats.
     pub count: u64,
-    /// How many workers they share.
+    /// Number of workers that the seats share.
     pub workers: u64,
     /// True if a checkout may request a number of workers. If not, each gets an even share.
     pub can_choose_workers: bool,
     /// True if its use is audited.
     pub audited: bool,
-    /// From how many bytes on, if it is.
+    /// The audit threshold, if use is audited.
     pub audit_threshold_bytes: u64,
 }
 
@@ -205,13 +206,13 @@ impl License {
         self.terms.iter().filter_map(|term| if let Term::Seats(grant) = term { Some(grant) } else { None })
     }
 
-    /// Returns what it grants to accounts; the first such term counts.
+    /// Returns the license's first term for accounts, if any.
     #[must_use]
     pub fn account_grant(&self) -> Option<&AccountGrant> {
         self.terms.iter().find_map(|term| if let Term::Accounts(grant) = term { Some(grant) } else { None })
     }
 
-    /// Returns what it limits of seat types.
+    /// Returns the license's limits on seat types.
     pub fn seat_limits(&self) -> impl Iterator<Item = &SeatLimits> {
         self.terms.iter().filter_map(|term| if let Term::SeatLimits(limits) = term { Some(limits) } else { None })
     }

@@ -20,14 +20,14 @@ pub struct ProgramTerms {
     pub sites: Vec<Hash>,
     /// The license covers versions released up to this time. [`crate::domain::time::NEVER`] covers all versions.
     pub releases_until: Moment,
-    /// How long the program may run after a lease that was not renewed.
+    /// Time for which the program may keep running after a lease was not renewed.
     pub grace_ms: u64,
     /// Maximum duration of a borrow.
     pub borrow_ms: u64,
 }
 
 impl License {
-    /// Returns its terms for a vendor's program, if it is bound to sites.
+    /// Returns the restrictions on a vendor's program, if the license is bound to sites.
     #[must_use]
     pub fn program(&self) -> Option<&ProgramTerms> {
         self.terms.iter().find_map(|term| if let Term::Program(terms) = term { Some(terms) } else { None })
@@ -56,14 +56,9 @@ impl License {
 }
 
 /// Returns the licenses that grant seats of a type and currently have this status.
-pub fn of_type<'a>(
-    state: &'a State,
-    seat_type: &'a Name,
-    status: LicenseStatus,
-) -> impl Iterator<Item = &'a License> {
+pub fn of_type<'a>(state: &'a State, seat_type: &'a Name, status: LicenseStatus) -> impl Iterator<Item = &'a License> {
     state.licensing.licenses.values().map(AsRef::as_ref).filter(move |license: &&License| {
-        license.seat_grants().any(|grant| grant.seat_type == *seat_type)
-            && license.status(state, state.now) == status
+        license.seat_grants().any(|grant| grant.seat_type == *seat_type) && license.status(state, state.now) == status
     })
 }
 

@@ -141,8 +141,7 @@ pub(in crate::domain) fn warnings_reset(state: &mut State, stack: &Name, through
 /// renewal in another group.
 pub(in crate::domain) fn group_counts(state: &State, group: &str) -> bool {
     state.licensing.licenses.values().filter(|license| license.expires > state.now).any(|license| {
-        license.meters().any(|meter| *meter.group == *group)
-            && license.status(state, state.now) == LicenseStatus::Valid
+        license.meters().any(|meter| *meter.group == *group) && license.status(state, state.now) == LicenseStatus::Valid
     })
 }
 
@@ -228,7 +227,7 @@ fn clear(state: &mut State, id: &Name, quota_bytes: u64) {
     }
 }
 
-/// Returns what a stack that was removed and is added again has already used today.
+/// Returns today's earlier usage of a stack that was removed and is being added again.
 fn used_before(state: &State, id: &Name) -> DayCounter {
     let bytes = state.usage.today.stacks.get(id).map_or(0, |used| used.used_bytes);
     DayCounter { day: state.calendar.today, bytes }

@@ -17,7 +17,7 @@ pub struct Licensing {
     pub keys: Map<Name, TrustedKey>,
     /// Installed licenses of all groups, by content hash.
     pub licenses: Map<LicenseId, Arc<License>>,
-    /// When the next license starts or ends: (moment, license).
+    /// The upcoming starts and ends of licenses.
     pub deadlines: Set<(Moment, LicenseId)>,
     /// Built-in grants that were made. Trials can be made only once in a cluster.
     pub grants_used: Set<BuiltinGrant>,

@@ -17,7 +17,7 @@ use crate::domain::state::State;
 pub struct LevelLimit {
     /// The gauge's name, such as `ram_shards` or `nodes`.
     pub level: Name,
-    /// How much. `None` means without a limit.
+    /// The limit, or `None` for unlimited.
     pub limit: Option<u64>,
 }
 

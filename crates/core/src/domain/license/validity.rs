@@ -39,7 +39,7 @@ impl License {
 /// An amount that a license grants for a time: bytes a day, seats or workers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Grant {
-    /// Its first moment.
+    /// The time from which the grant counts.
     pub starts: Moment,
     /// The license's expiry, as signed.
     pub expires: Moment,
@@ -47,8 +47,8 @@ pub struct Grant {
     pub amount: u64,
 }
 
-/// Returns what grants add up to at a moment. In a bridged second, either those that expire in it count or those that
-/// start in it, whichever gives more.
+/// Returns the sum of the grants at an instant. Within a bridged second, either the expiring or the starting grants
+/// count, whichever sum is larger.
 #[must_use]
 pub fn sum_at(grants: &[Grant], at: Moment) -> u64 {
     let valid = grants.iter().filter(|grant| grant.starts <= at && at < end_of(grant.expires));
@@ -59,8 +59,8 @@ pub fn sum_at(grants: &[Grant], at: Moment) -> u64 {
     old.max(new)
 }
 
-/// Returns what grants give for the day from `first` to `last`, both included: the largest sum at its last moment, or
-/// just before an expiry within it. For the open day, `last` is now.
+/// Returns the amount granted for the day from `first` to `last`, inclusive. This is the largest of the sums at `last`
+/// and just before each expiry within the day. For the open day, `last` is now.
 #[must_use]
 pub fn day_sum(grants: &[Grant], first: Moment, last: Moment) -> u64 {
     let before_expiry = grants.iter().map(|grant| end_of(grant.expires).minus_ms(1));
@@ -70,7 +70,7 @@ pub fn day_sum(grants: &[Grant], first: Moment, last: Moment) -> u64 {
     moments.into_iter().map(|at| sum_at(grants, at)).fold(sum_at(grants, last), u64::max)
 }
 
-/// Returns what the grants of the valid licenses add up to now, by the rules in force.
+/// Returns the current sum of the valid licenses' grants, under the rules in force.
 pub(in crate::domain) fn sum_now(state: &State, valid: impl Iterator<Item = Grant>) -> u64 {
     if state.rules.covers_last_day() {
         sum_at(&valid.collect::<Vec<_>>(), state.now)

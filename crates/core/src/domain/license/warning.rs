@@ -10,13 +10,13 @@ use crate::domain::event::Event;
 use crate::domain::name::{Map, Name};
 use crate::domain::pool;
 use crate::domain::pool::PoolUid;
-use crate::domain::slave::{Placement, Slave};
 use crate::domain::rules::Rules;
+use crate::domain::slave::{Placement, Slave};
 use crate::domain::state::State;
 use crate::domain::time::Day;
 use crate::domain::usage::placement;
 
-/// For how many days a warning counts after its stack is gone: the default of licenses.
+/// Number of days for which a warning counts after its stack was removed. It matches the default window of licenses.
 const WINDOW_WITHOUT_STACK: u32 = 30;
 
 /// Features that a violation switches off: everything that searches. Indexing continues.
@@ -236,11 +236,11 @@ pub fn of_pools(state: &State, pools: &[&pool::Pool]) -> Vec<PoolWarnings> {
 /// Warnings of a pool's slaves.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct PoolWarnings {
-    /// How many slaves are in it.
+    /// Number of slaves in the pool.
     pub slaves: u64,
     /// Maximum number of warnings that one of them has.
     pub most: usize,
-    /// How many of them are in violation.
+    /// Number of those slaves that are in violation.
     pub violating: u64,
 }
 

@@ -222,7 +222,12 @@ fn allocate_behind_queue(
 }
 
 /// Finds a free seat of a type and its workers: on a reservation of one of these principals, or an unreserved seat.
-pub(super) fn allocate(seats: &Seats, seat_type: &SeatType, who: &[Principal], need: Need) -> Result<Allocation, Refusal> {
+pub(super) fn allocate(
+    seats: &Seats,
+    seat_type: &SeatType,
+    who: &[Principal],
+    need: Need,
+) -> Result<Allocation, Refusal> {
     let tally = seats.tally(&seat_type.name);
     if tally.held >= seat_type.count {
         return Err(no_seat(seats, seat_type));

@@ -7,22 +7,22 @@ use super::{QueueEntry, Session};
 use crate::domain::name::{Hash, Name};
 use crate::domain::time::Moment;
 
-/// Why a session or a queue entry ended. New variants go at the end.
+/// The reason why a session or queue entry ended. New variants go at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum EndCause {
-    /// Its holder returned it, or left the queue.
+    /// The holder returned the seat or left the queue.
     Returned,
-    /// Its client sent no heartbeat for a whole lease, or the time of a borrowed seat is over.
+    /// The client sent no heartbeat for a whole lease, or a borrow ended.
     LeaseEnded,
     /// A user with the right to manage seats released it.
     Released,
-    /// Its token was revoked, or its holder's password changed.
+    /// The seat's token was revoked, or the holder's password changed.
     CredentialEnded,
-    /// Its holder's account was deleted.
+    /// The holder's account was deleted.
     HolderGone,
     /// The queue entry can never be served: the type now has fewer workers than it needs.
     Hopeless,
-    /// Its lease ended before the open day began, usually during an outage. Since rules 7.
+    /// The lease ended before the open day began, usually during an outage. Since rules 7.
     LeaseEndedEarlier,
 }
 
@@ -51,9 +51,7 @@ pub enum SeatEvent {
         hash: Option<Hash>,
     },
     /// A client waits in the queue.
-    Queued {
-        entry: Box<QueueEntry>,
-    },
+    Queued { entry: Box<QueueEntry> },
     /// The lease of a session or queue entry was extended.
     Kept {
         id: u64,
@@ -68,14 +66,11 @@ pub enum SeatEvent {
         /// The token's version.
         version: u32,
         hash: Hash,
-        /// When the session ends now.
+        /// The session's new end time.
         until: Moment,
     },
     /// Sessions and queue entries ended, and their tokens with them.
-    Ended {
-        ids: Vec<u64>,
-        cause: EndCause,
-    },
+    Ended { ids: Vec<u64>, cause: EndCause },
     /// A session was borrowed until a fixed time.
     Borrowed {
         id: u64,
@@ -86,7 +81,7 @@ pub enum SeatEvent {
     Reserved {
         seat_type: Name,
         principal: Principal,
-        /// How many seats are reserved; 0 removes the reservation.
+        /// Number of reserved seats. 0 removes the reservation.
         seats: u64,
     },
     /// The rules of a type were set.

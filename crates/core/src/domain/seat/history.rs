@@ -17,7 +17,7 @@ use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::Day;
 
-/// How many days are kept: thirteen months, so that a month can be compared with the one a year before.
+/// Number of days that are kept. Thirteen months allow comparing a month with the same month a year earlier.
 pub const MAX_HISTORY_DAYS: u32 = 400;
 /// Maximum number of entries that are removed when a day closes.
 const MAX_EVICTIONS_PER_DAY: usize = 2 * super::MAX_SEAT_TYPES;
@@ -29,9 +29,9 @@ pub struct SeatDay {
     pub granted: u64,
     /// Checkouts that had to wait.
     pub queued: u64,
-    /// Those that waited and got a seat.
+    /// Checkouts that got a seat after waiting.
     pub served: u64,
-    /// Those that left the queue without a seat, or lost their queue entry.
+    /// Checkouts that left the queue without a seat, or whose queue entry expired.
     pub unserved: u64,
     /// Refused: no seat was free, or a license allowed no more users at once.
     pub no_seats: u64,
@@ -57,9 +57,9 @@ pub struct SeatDay {
     pub peak_waiting: u64,
     /// Seats that licenses granted for the day. On the open day, and before rules 7: at its last change.
     pub count: u64,
-    /// How long the sessions that ended were held, together, in milliseconds.
+    /// Total time for which the ended sessions were held.
     pub held_ms: u64,
-    /// How long those that were served had waited, together, in milliseconds.
+    /// Total waiting time of the served checkouts.
     pub waited_ms: u64,
 }
 
@@ -155,7 +155,9 @@ pub(in crate::domain) fn refused_type(refusal: &Refusal) -> Option<&Name> {
 
 /// Counts refusals of this kind of command, if they are refused checkouts. A refusal has no events that could do it.
 pub fn count_refusals(state: &mut State, kind: CommandKind, refusal: &Refusal, count: u64) {
-    if kind != CommandKind::TakeSeat || (!state.rules.has_exact_seat_history() && matches!(refusal, Refusal::ConcurrentUsers { .. })) {
+    if kind != CommandKind::TakeSeat
+        || (!state.rules.has_exact_seat_history() && matches!(refusal, Refusal::ConcurrentUsers { .. }))
+    {
         return;
     }
     if let Some((seat_type, counter)) = counter_of(refusal) {

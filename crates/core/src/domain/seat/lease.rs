@@ -169,7 +169,11 @@ fn licensed_until(state: &State, session: &Session, from: Moment, wanted: Moment
     let is_rival = |other: &Session| other.borrowed && other.seat_type == session.seat_type && other.id != session.id;
     let has_room = |at: Moment| {
         let seats = sum_at(&seat_grants, at);
-        let workers = if state.rules.checks_borrows_at_each_expiry() && session.workers > 0 { sum_at(&worker_grants, at) } else { u64::MAX };
+        let workers = if state.rules.checks_borrows_at_each_expiry() && session.workers > 0 {
+            sum_at(&worker_grants, at)
+        } else {
+            u64::MAX
+        };
         if seats > tally.borrowed && workers >= tally.workers {
             return true;
         }

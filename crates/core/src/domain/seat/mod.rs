@@ -42,7 +42,7 @@ pub const MAX_SEAT_TYPES: usize = 1_000;
 /// 64 bits.
 pub const MAX_SEATS_PER_TERM: u64 = 1_000_000_000;
 
-/// What to do when fewer workers are free than a checkout asks for.
+/// The handling of a checkout that requests more workers than are free.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OverflowPolicy {
     /// Take the free ones, at least one.
@@ -54,11 +54,10 @@ pub enum OverflowPolicy {
 /// A request for a seat and workers: either both are granted, or neither.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checkout {
-    /// Which type. `None` means the first one, by name, that has a free seat for the actor.
+    /// The seat type. `None` selects the first type, by name, that has a free seat for the actor.
     pub seat_type: Option<Name>,
-    /// How many workers. `None` means one, or the type's fixed number.
+    /// Number of workers. `None` means one, or the type's fixed number.
     pub workers: Option<u64>,
-    /// What to do when fewer workers are free.
     pub overflow_policy: OverflowPolicy,
     /// SHA-256 of a new token that is valid as long as the session lives. `None` means no token is needed.
     pub hash: Option<Hash>,
@@ -66,7 +65,7 @@ pub struct Checkout {
     pub queue: bool,
     /// The client's address.
     pub address: Name,
-    /// What the client calls itself, such as a host or a job; may be empty.
+    /// The client's self-reported name, such as a host or a job. May be empty.
     pub client: Name,
 }
 
@@ -106,7 +105,7 @@ pub enum SeatCommand {
     Borrow {
         /// [`Session::id`]
         id: u64,
-        /// For how long, in milliseconds.
+        /// The duration of the borrow.
         for_ms: u64,
     },
     /// Reserves seats of a type for a user or a group; 0 removes the reservation.
@@ -117,10 +116,7 @@ pub enum SeatCommand {
         seats: u64,
     },
     /// Changes the rules of a type. Absent fields are left unchanged.
-    SetRules {
-        seat_type: Name,
-        changes: Box<ChangeSeatRules>,
-    },
+    SetRules { seat_type: Name, changes: Box<ChangeSeatRules> },
 }
 
 impl SeatCommand {
@@ -153,7 +149,7 @@ pub struct Session {
     pub address: Name,
     /// The client's self-reported name.
     pub client: Name,
-    /// How many workers came with it.
+    /// Number of workers that the session holds.
     pub workers: u64,
     /// The user or group whose reservation it uses, if any.
     pub reservation: Option<Principal>,
@@ -161,9 +157,9 @@ pub struct Session {
     pub since: Moment,
     /// Time spent in the queue.
     pub waited_ms: u64,
-    /// When its client was last heard from.
+    /// Time of the client's last heartbeat.
     pub last_heartbeat: Moment,
-    /// When it ends unless its client is heard from again; for a borrowed seat its fixed end.
+    /// The end of the lease, or the fixed end of a borrow.
     pub ends: Moment,
     /// True if it is borrowed for offline use.
     pub borrowed: bool,
@@ -193,7 +189,7 @@ pub struct QueueEntry {
     pub address: Name,
     /// The client's self-reported name.
     pub client: Name,
-    /// How many workers it needs.
+    /// The acceptable number of workers.
     pub need: Need,
     /// The order in the queue: a lower rank is served first, and within a rank the lower id.
     pub rank: u8,
@@ -201,7 +197,7 @@ pub struct QueueEntry {
     pub principals: Vec<Principal>,
     /// The start time.
     pub since: Moment,
-    /// When it expires unless its client asks again.
+    /// Time at which the entry expires unless the client renews it.
     pub ends: Moment,
 }
 

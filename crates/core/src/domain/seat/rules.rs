@@ -42,7 +42,7 @@ impl Principal {
         Principal::User(Name::default())
     }
 
-    /// Returns its name, without its kind.
+    /// Returns the user or group name, without a prefix.
     #[must_use]
     pub const fn name(&self) -> &Name {
         match self {
@@ -73,10 +73,10 @@ impl std::fmt::Display for Principal {
 /// The rules of a seat type.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SeatRules {
-    /// Who may have seats. `None` means everybody with the right.
+    /// The principals that may take seats. `None` allows everybody with the right to take seats.
     #[serde(deserialize_with = "crate::codec::collections::optional_set")]
     pub allow: Option<Set<Principal>>,
-    /// Who may not have seats, even if `allow` names them.
+    /// The principals that may not take seats, even if `allow` lists them.
     #[serde(deserialize_with = "crate::codec::collections::set")]
     pub deny: Set<Principal>,
     /// Maximum number of seats and queue entries of one user.
@@ -86,9 +86,9 @@ pub struct SeatRules {
     /// Priorities in the queue: 1 to 255, all others have 0. The highest priority of a user's principals counts.
     #[serde(deserialize_with = "crate::codec::collections::map")]
     pub priorities: Map<Principal, u8>,
-    /// How long a session lives without a heartbeat, in milliseconds.
+    /// Lifetime of a session without a heartbeat.
     pub lease_ms: u64,
-    /// How long a queue entry lasts unless its client asks again, in milliseconds.
+    /// Lifetime of a queue entry that its client does not renew.
     pub place_ms: u64,
     /// Maximum number of seats that are borrowed at a time; 0: none may be.
     pub borrow_seats: u64,

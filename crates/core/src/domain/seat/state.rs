@@ -13,7 +13,7 @@ use super::{QueueEntry, Session};
 use crate::domain::name::{Map, Name, Set};
 use crate::domain::time::{Day, Moment};
 
-/// How much of a type is in use.
+/// The current use of a seat type.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tally {
     /// Seats held.
@@ -26,7 +26,7 @@ pub struct Tally {
     pub held_back: u64,
     /// Clients in the queue.
     pub waiting: u64,
-    /// When a seat was last given back.
+    /// Time at which a seat was last freed.
     pub last_freed: Moment,
     /// The average time between two returned seats, in milliseconds, over the most recent ones; 0: not known yet.
     pub pace_ms: u64,
@@ -35,9 +35,9 @@ pub struct Tally {
 /// Seats reserved for a user or a group.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reservation {
-    /// How many seats are reserved.
+    /// Number of reserved seats.
     pub seats: u64,
-    /// How many of them are held.
+    /// Number of reserved seats that are held.
     pub used: u64,
 }
 
@@ -60,7 +60,7 @@ pub struct Seats {
     pub rules: Map<Name, Arc<SeatRules>>,
     /// Reservations by type and principal.
     pub reservations: Map<(Name, Principal), Reservation>,
-    /// How much of each type is in use.
+    /// The current use of each type.
     pub tallies: Map<Name, Tally>,
     /// Held seats.
     pub sessions: Map<u64, Arc<Session>>,
@@ -68,26 +68,26 @@ pub struct Seats {
     pub queue_entries: Map<u64, Arc<QueueEntry>>,
     /// Daily statistics by day and type.
     pub days: Map<(Day, Name), SeatDay>,
-    /// Until when the proof of a session is valid, by type and session, where that is after the session's end.
+    /// The ends of borrow proofs that outlast their sessions, by type and session.
     pub proofs: Map<(Name, u64), Moment>,
-    /// Which licenses cover which sessions.
+    /// The licenses that cover each session.
     pub covers: Covers,
     pub outages: Outages,
 
     /// The order of all queues: type, rank, id of the queue entry. This field and those below are derived from the ones
     /// above.
     pub queue: Set<(Name, u8, u64)>,
-    /// The same for each principal whose reservation a queue entry may use.
+    /// Like `queue`, for each principal whose reservation a queue entry may use.
     pub reservation_queues: Set<(Name, Principal, u8, u64)>,
     /// Sessions and queue entries by user.
     pub by_user: Set<(Name, u64)>,
-    /// How many sessions and queue entries a user has of a type.
+    /// Number of sessions and queue entries by user and type.
     pub per_user: Map<(Name, Name), u32>,
-    /// How many users have sessions or queue entries of a type.
+    /// Number of users with sessions or queue entries, by type.
     pub user_counts: Map<Name, u64>,
-    /// How many sessions and queue entries an address has of a type.
+    /// Number of sessions and queue entries by type and address.
     pub per_address: Map<(Name, Name), u32>,
-    /// When sessions and queue entries end.
+    /// The end times of sessions and queue entries.
     pub deadlines: Set<(Moment, u64)>,
     /// Sessions by the id of their token.
     pub tokens: Map<u64, u64>,

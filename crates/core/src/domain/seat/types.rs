@@ -16,7 +16,6 @@ use crate::domain::time::Moment;
 /// A type of seat.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SeatType {
-    /// Its short name.
     pub name: Name,
     /// The description in its first license.
     pub description: Name,
@@ -30,7 +29,7 @@ pub struct SeatType {
     pub audited: bool,
     /// The largest audit threshold of the valid licenses, in bytes.
     pub audit_threshold_bytes: u64,
-    /// When the last of its licenses ends, or ended.
+    /// The latest expiry among the type's licenses.
     pub expires: Moment,
     /// True if a license names it. If none does, the type is removed with its last session and queue entry.
     pub licensed: bool,

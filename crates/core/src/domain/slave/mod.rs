@@ -29,15 +29,16 @@ pub const MAX_ROW_BYTES: u64 = 1 << 53;
 pub const MAX_ROW_NAME_BYTES: usize = 4_096;
 /// Maximum number of gauges in one report.
 pub const MAX_LEVELS_PER_REPORT: usize = 64;
-/// How many missing ranges are kept per slave and epoch before the oldest closes; as many closed ones are remembered.
+/// Maximum number of gaps per slave and epoch, beyond which the oldest is closed. The same number of closed gaps is
+/// remembered.
 pub const MAX_MISSING_RANGES: usize = 32;
-/// How many epochs are kept open per slave.
+/// Maximum number of open epochs per slave.
 pub const MAX_OPEN_EPOCHS: usize = 4;
-/// How many closed epochs are remembered per slave, so that none opens again.
+/// Maximum number of closed epochs that are remembered per slave, to prevent them from reopening.
 pub const MAX_CLOSED_EPOCHS: usize = 64;
-/// How long a `report_id` is remembered, in milliseconds of cluster time.
+/// Time for which a `report_id` is remembered.
 pub const REPORT_ID_MEMORY_MS: u64 = 3_600_000;
-/// How many report ids are remembered in the whole cluster before rules 8.
+/// Maximum number of report ids in the whole cluster before rules 8.
 pub const MAX_REPORT_IDS_BEFORE_RULES_8: usize = 1_000_000;
 
 /// An amount of data that a slave indexed. Only `bytes` is required, and an empty name means that none was given.
@@ -85,7 +86,7 @@ pub struct Report {
     /// The pool that the slave requests; empty if it gave none.
     #[serde(with = "crate::codec::intern")]
     pub pool: Name,
-    /// When the bytes were indexed; absent means now.
+    /// Time at which the bytes were indexed. `None` means now.
     pub time: Option<Moment>,
     #[serde(deserialize_with = "rows")]
     pub rows: Rows,
@@ -139,7 +140,7 @@ pub struct Range {
     pub last: u64,
 }
 
-/// Which sequences of one epoch were counted: all up to `highest`, except those in `missing`.
+/// The counted sequences of one epoch: all up to `highest`, except those in `missing`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Epoch {
     /// The epoch's name.
@@ -154,7 +155,7 @@ pub struct Epoch {
     /// Up to this sequence, it is no longer known what was counted, so anything that is not in `missing` is refused as
     /// if it were in a closed range. `None` if nothing has been forgotten.
     pub closed_to: Option<u64>,
-    /// When its last report arrived.
+    /// Time of the epoch's last report.
     pub last: Moment,
 }
 
@@ -169,9 +170,7 @@ pub struct Slave {
     pub id: SlaveId,
     /// The display name. It is the GUID until the slave is labeled with its host name or an operator changes it.
     pub label: Name,
-    /// When it first reported.
     pub first_report: Moment,
-    /// When it last reported.
     pub last_report: Moment,
     /// Bytes today, in all pools and in none.
     pub used: DayCounter,
@@ -186,7 +185,7 @@ pub struct Slave {
     pub requested_pool: Name,
     /// Number of its placement history: slaves with the same history share it.
     pub placement: u64,
-    /// Its open epochs, the most recent last.
+    /// The open epochs, most recent last.
     pub epochs: Epochs,
     /// Hashes of its closed epochs.
     pub closed_epochs: Vec<u64>,
@@ -198,13 +197,13 @@ pub struct Slave {
 /// so that warnings of a million slaves are counted once.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Placement {
-    /// From which day in which pool, oldest first.
+    /// Each pool and the first day in it, oldest first.
     pub steps: Vec<(Day, Option<PoolUid>)>,
-    /// How many slaves have this history.
+    /// Number of slaves that share this history.
     pub slaves: u64,
 }
 
-/// What an operator may change about a slave. Absent fields are left unchanged.
+/// A change to a slave. Absent fields are left unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EditSlave {
     pub slave: SlaveId,

@@ -8,9 +8,9 @@ use super::table::Slot;
 
 /// The sequences of one slave that are counted so far, including those of the intent.
 pub(in crate::domain) enum PendingCount {
-    /// Its latest epoch is counted up to here, without a new gap.
+    /// The slave's latest epoch is counted up to this sequence, without a new gap.
     UpTo(u64),
-    /// Its open epochs, and its closed ones.
+    /// The slave's open epochs, and the hashes of its closed ones.
     Epochs(Box<(Epochs, Vec<u64>)>),
 }
 

@@ -21,7 +21,7 @@ impl Node {
     }
 }
 
-/// Returns which entry of a node at this height leads to the slot.
+/// Returns the index of the child that leads to the slot, in a node of this height.
 fn branch(number: usize, height: u32) -> usize {
     (number >> (BITS * height)) % WIDTH
 }

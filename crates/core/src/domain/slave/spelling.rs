@@ -13,7 +13,7 @@ use crate::domain::usage::report::CountedReport;
 
 /// Hex digits of a UUID.
 const DIGITS: usize = 32;
-/// Where a UUID has hyphens, in hex digits from its start.
+/// The positions of a UUID's hyphens, counted in hex digits.
 const HYPHENS: [usize; 4] = [8, 12, 16, 20];
 
 /// Returns a UUID in lower case with hyphens, or `None` if `id` is not a UUID.
@@ -42,7 +42,7 @@ pub fn is_uuid(id: &str) -> bool {
     uuid(id).is_some()
 }
 
-/// Returns one text for all spellings of a GUID, for comparing them.
+/// Returns a canonical spelling of a GUID, for comparisons.
 #[must_use]
 pub fn canonical(id: &str) -> String {
     uuid(id).unwrap_or_else(|| id.trim().to_owned())

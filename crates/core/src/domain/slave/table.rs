@@ -24,7 +24,7 @@ use crate::domain::usage::report::CountedReport;
 /// Bytes of a GUID that the index itself holds. GUIDs differ within them, so a lookup reads no other memory.
 const HEAD: usize = 8;
 
-/// How many slaves are prefetched together. What is read of this many stays in the nearest CPU cache until it is used.
+/// Number of slaves that are prefetched together. Their data fits into the L1 cache until it is used.
 pub(in crate::domain) const PREFETCHED: usize = 64;
 
 /// A GUID with a copy of its first bytes. Ordered and serialized like the GUID.
@@ -87,8 +87,8 @@ impl Comparable<SlaveKey> for LookupKey<'_> {
     }
 }
 
-/// Where a slave was found. The next lookup tries this slot first, which saves a search in the index. The slave there
-/// is always checked. A slot is neither stored nor compared.
+/// A hint about where a slave is stored. The next lookup tries this slot first, which saves a search of the index, but
+/// always checks the slave that it finds there. Slots are neither stored nor compared.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Slot {
     number: Option<usize>,
@@ -111,7 +111,7 @@ impl PartialEq for Slot {
 
 impl Eq for Slot {}
 
-/// What a lookup found: the slave, if it is known, and its slot.
+/// The result of a lookup: the slave, if it is known, and its slot.
 #[derive(Clone, Copy)]
 pub struct SlaveLookup<'a> {
     pub slave: Option<&'a Arc<Slave>>,
@@ -125,7 +125,7 @@ pub struct Slaves {
     slots: SlotArray,
     /// Slots of slaves that were forgotten.
     free_slots: Set<usize>,
-    /// Where slaves that report were last found.
+    /// The slots in which reporting slaves were last found.
     lookup_cache: LookupCache,
 }
 

@@ -35,6 +35,7 @@ use super::name::{Name, Set, SlaveId, sha256};
 use super::pool::{Pool, PoolUid};
 use super::record::{Decided, Outcome};
 use super::refusal::Refusal;
+use super::rules::Rules;
 use super::slave::pending::{PendingCount, PendingCounts};
 use super::slave::spelling::{is_same, respelled};
 use super::slave::table::{PREFETCHED, SlaveLookup};
@@ -42,7 +43,6 @@ use super::slave::{
     Epochs, MAX_REPORT_IDS_BEFORE_RULES_8, MAX_REPORTS_PER_INTENT, REPORT_ID_MEMORY_MS, ReportRefusal, ReportStatus,
     Slave,
 };
-use super::rules::Rules;
 use super::state::State;
 use super::time::{Day, Moment};
 

@@ -80,7 +80,7 @@ pub struct ReportRef<'a> {
     pub report_id: CodedText<'a>,
     /// The pool that the slave requests.
     pub pool: CodedText<'a>,
-    /// When the bytes were indexed; `None` in the result of a report.
+    /// Time at which the bytes were indexed. `None` in the result of a report.
     pub time: Option<Moment>,
     /// The indexed data. Empty in the result of a report that was not counted.
     pub rows: RowRefs<'a>,

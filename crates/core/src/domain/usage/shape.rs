@@ -11,7 +11,8 @@ use crate::domain::slave::{
 /// Checks that a report is within its limits. The name of a known slave was already checked with its first report.
 pub(in crate::domain) fn check_shape(is_known: bool, report: &ReportRef<'_>) -> Result<(), ReportRefusal> {
     let short = |name: CodedText<'_>| name.len() <= MAX_ROW_NAME_BYTES;
-    let is_short_label = |label: CodedText<'_>| label.len() <= MAX_NAME_CHARS || label.chars().count() <= MAX_NAME_CHARS;
+    let is_short_label =
+        |label: CodedText<'_>| label.len() <= MAX_NAME_CHARS || label.chars().count() <= MAX_NAME_CHARS;
     let row = |row: &RowRef<'_>| [row.sourcetype, row.host, row.source, row.index].into_iter().all(short);
     let is_valid = (is_known || is_name(report.slave))
         && report.rows.len() <= MAX_ROWS_PER_REPORT

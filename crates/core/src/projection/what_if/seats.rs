@@ -22,7 +22,7 @@ pub const MAX_LISTED_REFUSALS: usize = 1_000;
 pub struct Refused {
     /// The record that granted it.
     pub seq: u64,
-    /// Its license day.
+    /// The license day of the checkout.
     pub day: Day,
     pub session: Session,
     /// True if a seat would have been free, but not its workers.
@@ -32,13 +32,13 @@ pub struct Refused {
 /// A seat type that shrinks.
 #[derive(Debug, Default)]
 pub struct Shrunk {
-    /// Its seats after the change.
+    /// Number of seats after the change.
     pub seats: u64,
-    /// How many were granted in the replayed days.
+    /// Number of seats that were granted in the replayed days.
     pub granted: u64,
-    /// How many of these would have been refused.
+    /// Number of those seats that would have been refused.
     pub refused: u64,
-    /// Its workers after the change; `None` if it has none, or each seat has its share.
+    /// Number of workers after the change. `None` if the type has none, or each seat has a fixed share.
     workers: Option<u64>,
     /// The workers of the refused sessions that are really held now, by id.
     absent: BTreeMap<u64, u64>,

@@ -11,7 +11,7 @@ use crate::domain::usage::placement::{pool_for_all, pool_of};
 use crate::projection::slave_usage::SlaveDays;
 use crate::projection::usage::totals_on;
 
-/// What has a quota.
+/// A stack or pool with a quota.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Meter {
     /// A stack.
@@ -35,7 +35,7 @@ pub struct OverDay {
 pub struct Replayed {
     /// The pools and stacks whose quota or use it changes, with their days in order.
     pub meters: BTreeMap<Meter, Vec<OverDay>>,
-    /// How many more bytes would have been in no pool.
+    /// The additional bytes that would not have been in any pool.
     pub unpooled_bytes: u64,
     /// Days whose bytes are not known by slave. These stay in the pool that they were counted in, if it remains.
     pub days_without_slaves: u32,
@@ -94,7 +94,7 @@ fn quotas_of(state: &State) -> BTreeMap<Meter, u64> {
     stacks.chain(state.pools.by_name.values().map(quota)).collect()
 }
 
-/// Where bytes came from, as far as that is still known.
+/// The origin of some usage, as far as it is still known.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Source<'a> {
     Slave(&'a Name),
@@ -142,7 +142,7 @@ type Place = [Option<usize>; 2];
 /// Counts bytes before and after the change. It places each source once, not once a day.
 struct Counter<'a> {
     states: [&'a State; 2],
-    /// Those after the change, sorted.
+    /// The stacks and pools after the change, sorted.
     meters: &'a [&'a Meter],
     /// In each state. `None` means in no pool.
     places: BTreeMap<Source<'a>, [Option<Place>; 2]>,

@@ -15,7 +15,7 @@ fn a_uuid_has_many_spellings() {
         format!(" {LOWER} "),
     ] {
         assert!(is_uuid(&id), "{id}");
-assert_eq!(canonical(&id), LOWER, "{id}");
+        assert_eq!(canonical(&id), LOWER, "{id}");
         assert!(is_same(&id, LOWER));
     }
     for id in ["", "web-1", &LOWER[1..], &LOWER.replace('4', "g"), "4f2cab190d3e-4a51-8f0e-1d4a753fc5a0"] {

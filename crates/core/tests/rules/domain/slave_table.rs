@@ -75,15 +75,13 @@ fn a_slot_is_only_a_hint() {
     assert_eq!(slaves.find(slot, "a").slave, None);
     slaves.insert("c".into(), slave("c", 0));
     assert_eq!(slaves.find(slot, "c").slot.number(), slot.number(), "the slot was reused");
-let mut larger = Slaves::new();
-for number in 0..=1_000 {
-larger.insert(name(number).into(), slave(&name(number), 0));
-}
-let beyond_end = larger.find(Slot::default(), &name(1_000)).slot;
-assert_eq!(beyond_end.number(), Some(1_000));
-    for (id, from) in
-        [("b", slot), ("c", slot), ("b", beyond_end), ("c", Slot::default())]
-    {
+    let mut larger = Slaves::new();
+    for number in 0..=1_000 {
+        larger.insert(name(number).into(), slave(&name(number), 0));
+    }
+    let beyond_end = larger.find(Slot::default(), &name(1_000)).slot;
+    assert_eq!(beyond_end.number(), Some(1_000));
+    for (id, from) in [("b", slot), ("c", slot), ("b", beyond_end), ("c", Slot::default())] {
         assert_eq!(slaves.find(from, id).slave.map(|slave| slave.id.to_string()).as_deref(), Some(id));
         assert_eq!(slaves.get_mut_from(from, id).map(|slave| slave.id.to_string()).as_deref(), Some(id));
     }

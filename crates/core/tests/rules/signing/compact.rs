@@ -45,10 +45,7 @@ fn signed_licenses_round_trip() {
     let [Term::Seats(grant), Term::SeatLimits(limits)] = nuix.terms.as_slice() else { panic!("{nuix:?}") };
     assert_eq!((&*grant.seat_type, grant.count, grant.workers), ("enterprise-workstation", 10, 8));
     assert_eq!((limits.users, limits.holds, nuix.expires), (Some(2), Some(0), Moment(7_226_582_400_000)));
-    assert_eq!(
-        read(&format!("  {}\r\n\n", signed(CLAIMS[0].0, CLAIMS[0].1).trim())).expect("blanks").id,
-        immuta.id
-    );
+    assert_eq!(read(&format!("  {}\r\n\n", signed(CLAIMS[0].0, CLAIMS[0].1).trim())).expect("blanks").id, immuta.id);
 }
 
 #[test]

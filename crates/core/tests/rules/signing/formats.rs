@@ -8,8 +8,8 @@ use proptest::prelude::*;
 use quartermaster_core::domain::license::issuer_key::{Algorithm, TrustedKey};
 use quartermaster_core::domain::license::{Format, License, Term};
 use quartermaster_core::domain::name::{Map, Name};
-use quartermaster_core::signing::claims::ClaimsFile;
 use quartermaster_core::domain::time::{Moment, NEVER};
+use quartermaster_core::signing::claims::ClaimsFile;
 use quartermaster_core::signing::keys::SigningKey;
 use quartermaster_core::signing::{LicenseError, SignError, Signature, elastic, inspect, read_license, sign};
 

@@ -4,13 +4,13 @@ use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::signing::keys::{PublicKey, SigningKey};
 
 fn public_key(algorithm: Algorithm) -> PublicKey {
-SigningKey::generate(algorithm).and_then(|key| key.public()).expect("a key")
+    SigningKey::generate(algorithm).and_then(|key| key.public()).expect("a key")
 }
 
 #[test]
 fn pem_round_trips_and_tolerates_reformatting() {
     let key = public_key(Algorithm::Rsa2048);
-let text = key.to_pem();
+    let text = key.to_pem();
     assert!(text.lines().all(|line| line.len() <= 64));
     assert_eq!(PublicKey::parse(&text).as_ref(), Ok(&key));
     for changed in [

@@ -1,7 +1,7 @@
 //! The claims that restrict a vendor's program.
 
-use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::domain::license::Format;
+use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::domain::license::program::ProgramTerms;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::claims::ClaimsFile;
@@ -46,6 +46,9 @@ fn invalid_program_claims_are_rejected() {
         ("SITE\ngrace = \"1500ms\"", "grace"),
         ("SITE\nborrow_for = \"367d\"", "borrow_for"),
     ] {
-        assert!(matches!(signed(claims), Err(SignError::Claims(LicenseError::BadClaims { field, .. })) if field == wrong), "{claims}");
+        assert!(
+            matches!(signed(claims), Err(SignError::Claims(LicenseError::BadClaims { field, .. })) if field == wrong),
+            "{claims}"
+        );
     }
 }

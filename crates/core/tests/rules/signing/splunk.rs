@@ -1,10 +1,10 @@
 //! Splunk's license format: signing, parsing, tampering and hostile XML.
 
-use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::license::Format;
+use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::name::{Map, Name};
-use quartermaster_core::signing::claims::ClaimsFile;
 use quartermaster_core::domain::time::{Moment, NEVER};
+use quartermaster_core::signing::claims::ClaimsFile;
 use quartermaster_core::signing::keys::SigningKey;
 use quartermaster_core::signing::{read_license, sign};
 

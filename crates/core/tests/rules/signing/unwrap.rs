@@ -2,11 +2,11 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quartermaster_core::domain::license::issuer_key::{Algorithm, TrustedKey};
 use quartermaster_core::domain::license::Format;
+use quartermaster_core::domain::license::issuer_key::{Algorithm, TrustedKey};
 use quartermaster_core::domain::name::{Map, Name};
-use quartermaster_core::signing::claims::ClaimsFile;
 use quartermaster_core::domain::time::Moment;
+use quartermaster_core::signing::claims::ClaimsFile;
 use quartermaster_core::signing::keys::SigningKey;
 use quartermaster_core::signing::{LicenseError, inspect, read_license, sign};
 use serde_json::{Value, json};

@@ -5,8 +5,8 @@ use super::holds::Amount;
 use super::plan::{Offers, Planner, Stage};
 use crate::domain::license::program::of_type;
 use crate::domain::license::{License, LicenseStatus};
-use crate::domain::seat::{Session, proofs};
 use crate::domain::rules::Rules;
+use crate::domain::seat::{Session, proofs};
 use crate::domain::state::State;
 use crate::domain::time::{Moment, NEVER};
 
@@ -19,7 +19,7 @@ pub struct Basis<'a> {
     pub renewals: Vec<&'a License>,
     /// The seats that `licenses` grant.
     pub count: u64,
-    /// How much of them is held.
+    /// The seats and workers that are held of those licenses.
     pub held: Amount,
     /// When the seat ends.
     pub ends: Moment,
@@ -27,7 +27,7 @@ pub struct Basis<'a> {
     pub until: Option<Moment>,
 }
 
-/// Returns what a proof of this session says now.
+/// Returns the current contents of a proof for this session.
 #[must_use]
 pub fn basis<'a>(state: &'a State, session: &'a Session) -> Basis<'a> {
     let (covers, seat_type) = (&state.seats.covers, &session.seat_type);

@@ -29,7 +29,7 @@ impl Amount {
 /// A seat type, a session, and a license.
 pub type HoldKey = (Name, u64, LicenseId);
 
-/// What the proofs of one session take from one license.
+/// The share of one license that is set aside for the proofs of one session.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hold {
     pub amount: Amount,

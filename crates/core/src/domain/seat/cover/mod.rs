@@ -129,7 +129,8 @@ pub(super) fn session_changed(state: &mut State, event: &SeatEvent) {
         |license: &License, seat_type: &Name| license.seat_grants().any(|grant| grant.seat_type == *seat_type);
     let id = match event {
         SeatEvent::Taken { session, .. }
-            if state.rules.has_covers() && bound_licenses(state).any(|license| has_type(license, &session.seat_type)) =>
+            if state.rules.has_covers()
+                && bound_licenses(state).any(|license| has_type(license, &session.seat_type)) =>
         {
             session.id
         }
@@ -275,7 +276,8 @@ fn held_by_others(state: &State, holds: &Holds, session: &Session) -> Amount {
 
 fn no_room(state: &State, holds: &Holds, session: &Session) -> Refusal {
     let (seat_type, held) = (session.seat_type.clone(), held_by_others(state, holds, session));
-    let (count, workers) = state.seats.types.get(&seat_type).map_or((0, 0), |seat_type| (seat_type.count, seat_type.workers));
+    let (count, workers) =
+        state.seats.types.get(&seat_type).map_or((0, 0), |seat_type| (seat_type.count, seat_type.workers));
     let free = workers.saturating_sub(held.workers);
     if held.seats < count && free < session.workers {
         return Refusal::NoWorkersLeft { seat_type, asked: session.workers, free, workers };

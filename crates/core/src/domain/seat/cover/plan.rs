@@ -15,7 +15,7 @@ use crate::domain::time::Moment;
 /// follow only if that one has too few workers.
 pub(super) type Stage = Vec<(LicenseId, Amount)>;
 
-/// What a license allows, or what several licenses all allow.
+/// The terms of a license, or the intersection of the terms of several.
 #[derive(Debug, Clone)]
 pub(super) struct Terms {
     starts: Moment,
@@ -48,7 +48,7 @@ impl Terms {
     }
 }
 
-/// What one license grants of a seat type.
+/// The seats and workers of one type that one license grants.
 pub(super) struct Offer {
     pub(super) series: Name,
     pub(super) amount: Amount,
@@ -186,7 +186,7 @@ impl<'a> Planner<'a> {
         (missing == Amount::default()).then_some(stage)
     }
 
-    /// Returns what other sessions leave of a license.
+    /// Returns the part of a license that other sessions do not hold.
     fn room(&self, license: LicenseId) -> Amount {
         if self.offers.is_exceeded(self.holds, license) {
             return Amount::default();
