@@ -1,7 +1,7 @@
 //! Reads the claims of a license field by field, with a specific error for each. Unknown claims are rejected, so that a
 //! misspelled limit never results in an unlimited license.
 
-use quartermaster_types::quantity;
+use quartermaster_types::{quantity, text};
 use serde_json::{Map, Value};
 
 use super::{LicenseError, json};
@@ -44,10 +44,9 @@ impl ClaimsFile {
 
 /// Returns the error for invalid TOML, with a hint about the most common cause.
 fn not_toml(text: &str, error: &toml::de::Error) -> LicenseError {
-    let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
-    let line = before.matches('\n').count() + 1;
     let what = error.message().lines().next().unwrap_or_default();
-    LicenseError::Unreadable(format!("claims in TOML, line {line}: {what}; {QUOTING_HINT}"))
+    let what = text::parse_error(text, error.span().map(|span| span.start), what);
+    LicenseError::Unreadable(format!("invalid TOML claims: {what}; {QUOTING_HINT}"))
 }
 
 /// Word processors often replace straight quotes with typographic ones.

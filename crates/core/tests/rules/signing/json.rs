@@ -5,8 +5,8 @@ use quartermaster_core::signing::json::parse;
 #[test]
 fn duplicate_keys_are_rejected_at_any_depth() {
     assert!(parse(br#"{"a":1,"b":[{"c":1}]}"#).is_ok());
-    let doubled = parse(br#"{"a":1,"b":[{"c":1,"c":2}]}"#).expect_err("c stands twice");
-    assert!(doubled.to_string().contains("`c` stands twice"));
+    let doubled = parse(br#"{"a":1,"b":[{"c":1,"c":2}]}"#).expect_err("a duplicate key");
+    assert!(doubled.to_string().contains("duplicate key `c`"));
     assert!(parse(br#"{"a":1,"\u0061":2}"#).is_err());
 }
 

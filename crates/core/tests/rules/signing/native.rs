@@ -239,7 +239,7 @@ fn claims_accept_common_spellings() {
         ("quota = 5\nlabel = \u{201c}Acme\u{201d}", "line 2"),
         ("quota = 5\nexpires = '31.12.2027'", "a date such as 2027-12-31"),
         ("quota = '1,5GB'", "invalid size"),
-        ("quota = 1.5", "a number of bytes or a text such as \"10TB\""),
+        ("quota = 1.5", "a number of bytes or a string such as \"10TB\""),
     ] {
         let problem = signed(&key, claims).expect_err(claims).to_string();
         assert!(problem.contains(why), "{problem}");

@@ -154,11 +154,11 @@ fn unrecoverable_documents_get_a_specific_error() {
     let public = issuer.keys[0].public().expect("its public half").to_pem();
     let cut: String = text.lines().take(5).map(|line| format!("{line}\n")).collect();
     for (text, why) in [
-        (format!("{text}{}", issuer.sign(Format::Native, "label = \"b\"\nquota = 5")), "it holds 2 licenses"),
-        (issuer.sign(Format::Splunk, CLAIMS[1].1) + &issuer.sign(Format::Splunk, CLAIMS[1].1), "it holds 2 licenses"),
-        (issuer.sign(Format::Immuta, CLAIMS[4].1) + &issuer.sign(Format::Immuta, CLAIMS[4].1), "it holds 2 licenses"),
-        (issuer.sign(Format::Elastic, CLAIMS[2].1) + &issuer.sign(Format::Elastic, CLAIMS[2].1), "it holds 2 licenses"),
-        (cut, "it is cut off"),
+        (format!("{text}{}", issuer.sign(Format::Native, "label = \"b\"\nquota = 5")), "found 2 licenses"),
+        (issuer.sign(Format::Splunk, CLAIMS[1].1) + &issuer.sign(Format::Splunk, CLAIMS[1].1), "found 2 licenses"),
+        (issuer.sign(Format::Immuta, CLAIMS[4].1) + &issuer.sign(Format::Immuta, CLAIMS[4].1), "found 2 licenses"),
+        (issuer.sign(Format::Elastic, CLAIMS[2].1) + &issuer.sign(Format::Elastic, CLAIMS[2].1), "found 2 licenses"),
+        (cut, "truncated"),
         (public, "a public key"),
         (issuer.keys[0].to_pem().expect("pem"), "a private key"),
         ("<!DOCTYPE html><html></html>".to_owned(), "a web page"),
