@@ -41,7 +41,8 @@ impl<R: Read> Reader<R> {
     /// Advances to the next entry. The previous entry must have been read completely. Fails with `InvalidData` or
     /// `UnexpectedEof` if there is no further entry.
     pub fn entry(&mut self) -> io::Result<Entry> {
-        let (padding, mut header) = (padding(self.end), Header::new_old());
+        let padding = padding(self.end);
+        let mut header = Header::new_old();
         let found = &mut [0; BLOCK][..padding.len()];
         self.from.read_exact(found)?;
         self.is_exact &= found == padding;
@@ -72,7 +73,8 @@ impl<R: Read> Reader<R> {
     /// Reads the rest of the archive. Returns true if all headers, the padding and the end marker were exactly as
     /// expected.
     pub fn finish(self) -> io::Result<bool> {
-        let (expected, mut rest) = ([padding(self.end), &END].concat(), Vec::new());
+        let expected = [padding(self.end), &END].concat();
+        let mut rest = Vec::new();
         self.from.take(expected.len() as u64 + 1).read_to_end(&mut rest)?;
         Ok(self.is_exact && rest == expected)
     }

@@ -70,7 +70,8 @@ impl Ledger {
         let mut stamp = self.valid_stamp(stamp);
         let budget = self
             .handle_deadlines(&stamp, deadline::MAX_DEADLINES_PER_BATCH, |state, applied| each(state, applied, &[]));
-        let (mut intents, mut chunk) = (intents.into_iter(), Vec::new());
+        let mut intents = intents.into_iter();
+        let mut chunk = Vec::new();
         while take_chunk(&mut intents, &mut chunk) {
             self.state.slaves.prefetch(chunk.iter().filter_map(only_slave_of));
             for intent in chunk.drain(..) {
@@ -85,8 +86,11 @@ impl Ledger {
                 let Decided { outcome, reports: counted } = self.decide_once(&stamp, &intent);
                 let details = Details::for_intent(self.state.rules, &intent, &outcome);
                 let Intent { id, actor, key, command, origin: _ } = &intent;
-                let (seq, actor, key) = (self.state.heads.seq + 1, actor.clone(), key.clone());
-                let (at, kind) = (stamp.at, command.kind());
+                let seq = self.state.heads.seq + 1;
+                let actor = actor.clone();
+                let key = key.clone();
+                let at = stamp.at;
+                let kind = command.kind();
                 let mut record = Record { seq, at, actor, intent: *id, key, kind, outcome, details, is_demoted: false };
                 record.is_demoted = repeats::is_demoted(&self.state, &record);
                 let applied = self.commit(record, &counted);
@@ -224,8 +228,10 @@ impl Ledger {
 
     /// Returns the next record, for events that no intent caused.
     fn system_record(&self, at: Moment, kind: CommandKind, events: Vec<Event>) -> Record {
-        let (seq, outcome) = (self.state.heads.seq + 1, Outcome::Done(events));
-        let (actor, intent) = (system(), IntentId::NONE);
+        let seq = self.state.heads.seq + 1;
+        let outcome = Outcome::Done(events);
+        let actor = system();
+        let intent = IntentId::NONE;
         Record { seq, at, actor, intent, key: None, kind, outcome, details: None, is_demoted: false }
     }
 
@@ -238,7 +244,8 @@ impl Ledger {
     /// Applies a record to the state, in the same way for new and for replayed records.
     fn apply_record(&mut self, record: &Record, reports: &[CountedReport<'_>], bytes: Bytes) -> Stored {
         let state = &mut self.state;
-        let (class, slaves) = (record.class(), state.slaves.len());
+        let class = record.class();
+        let slaves = state.slaves.len();
         state.now = record.at;
         let mut closed = false;
         if let Outcome::Done(events) = &record.outcome {

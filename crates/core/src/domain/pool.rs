@@ -254,7 +254,8 @@ pub(super) fn move_slaves(state: &State, request: &MoveSlaves) -> Result<Vec<Eve
     let (mut sources, mut members) = (BTreeMap::<&Name, Members>::new(), target.members.clone());
     for asked in &request.slaves {
         let id = spelling::known_as(state, asked);
-        let (slave, named_by) = (state.slaves.get(&id), state.pools.by_slave.get(&id));
+        let slave = state.slaves.get(&id);
+        let named_by = state.pools.by_slave.get(&id);
         if slave.is_none() && named_by.is_none() {
             return Err(Refusal::NoSuchSlave { slave: shortened(asked) });
         }

@@ -171,7 +171,8 @@ impl SourceEvent {
 }
 
 pub(super) fn decide(state: &State, actor: &Actor, command: &SourceCommand) -> Result<Vec<Event>, Refusal> {
-    let (source, exists) = (command.source().clone(), state.sources.contains_key(command.source()));
+    let source = command.source().clone();
+    let exists = state.sources.contains_key(command.source());
     let SourceCommand::Report { description, reading, .. } = command else {
         if !exists {
             return Err(Refusal::NoSuchSource { source: shortened(&source) });
@@ -233,7 +234,8 @@ fn check_description(state: &State, name: &Name, description: &Description, most
 }
 
 pub(super) fn evolve(state: &mut State, event: &SourceEvent) {
-    let (now, today) = (state.now, state.calendar.today);
+    let now = state.now;
+    let today = state.calendar.today;
     let source = Arc::make_mut(state.sources.entry(event.source().clone()).or_default());
     match event {
         SourceEvent::Described { description, .. } => source.described(description),

@@ -67,7 +67,9 @@ impl fmt::Display for Moment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ms = self.0.min(MAX_FORMATTED.0);
         let (year, month, day) = date(ms / DAY_MS);
-        let (hour, minute, second) = (ms / 3_600_000 % 24, ms / 60_000 % 60, ms / 1_000 % 60);
+        let hour = ms / 3_600_000 % 24;
+        let minute = ms / 60_000 % 60;
+        let second = ms / 1_000 % 60;
         let mut text = *b"0000-00-00T00:00:00.000Z";
         // Optimized for this one format, because each read request writes two moments.
         for (end, mut number) in
@@ -125,7 +127,8 @@ impl fmt::Display for Day {
 /// Year, month and day, this many days after 1970-01-01 (civil-from-days).
 const fn date(days: u64) -> (u64, u64, u64) {
     let days = days + 719_468;
-    let (era, day_of_era) = (days / 146_097, days % 146_097);
+    let era = days / 146_097;
+    let day_of_era = days % 146_097;
     let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
     let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
     let shifted = (5 * day_of_year + 2) / 153;

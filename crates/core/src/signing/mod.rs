@@ -70,7 +70,7 @@ pub enum LicenseError {
     #[error("this license was issued by the vendor of {}, and only that product can verify it", vendor::product(*.0))]
     Vendor(Format),
     /// The license is bound to other sites.
-    #[error("the license is for another site; this site is {site}")]
+    #[error("the license is for another site; this one is {site}")]
     OtherSite {
         /// The site of the node that received the license.
         site: String,

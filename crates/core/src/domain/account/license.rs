@@ -186,7 +186,8 @@ pub(in crate::domain) fn check_seats(state: &State, events: &[Event]) -> Result<
     let Some(seats) = seats(state) else { return Ok(()) };
     let mut after = state.clone();
     events.iter().for_each(|event| evolve(&mut after, event));
-    let (taken, taken_after) = (state.accounts.seats_taken, after.accounts.seats_taken);
+    let taken = state.accounts.seats_taken;
+    let taken_after = after.accounts.seats_taken;
     if taken_after <= taken.max(seats.total) {
         return Ok(());
     }

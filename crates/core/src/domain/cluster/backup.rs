@@ -167,7 +167,8 @@ pub(in crate::domain) fn decide(state: &State, command: &BackupCommand) -> Resul
 pub fn change(state: &State, change: &ChangeSettings, schedule: ChangeSchedule) -> Result<Vec<Event>, Refusal> {
     let mut events = settings::change(state, change)?;
     let Backups { every_ms, keep, .. } = *state.backups;
-    let (new_every, new_keep) = (schedule.every_ms.unwrap_or(every_ms), schedule.keep.unwrap_or(keep));
+    let new_every = schedule.every_ms.unwrap_or(every_ms);
+    let new_keep = schedule.keep.unwrap_or(keep);
     if new_every != 0 {
         check_range("backup_every_ms", new_every, MIN_INTERVAL_MS, MAX_INTERVAL_MS)?;
     }

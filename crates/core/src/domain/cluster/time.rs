@@ -219,7 +219,8 @@ fn seats_back(state: &mut State, back: Back) {
         let ends = if kept { session.ends } else { back.end(renewed(session), session.ends) };
         seats.deadlines.remove(&(session.ends, id));
         seats.deadlines.insert((ends, id));
-        let (since, last_heartbeat) = (back.moment(session.since), back.moment(session.last_heartbeat));
+        let since = back.moment(session.since);
+        let last_heartbeat = back.moment(session.last_heartbeat);
         *session = Arc::new(Session { since, last_heartbeat, ends, ..Session::clone(session) });
         let token = session.token.and_then(|token| state.accounts.tokens.get(token));
         if let Some(token) = token.filter(|token| token.kind == TokenKind::Seat).cloned() {

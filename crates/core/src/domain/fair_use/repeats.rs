@@ -108,8 +108,10 @@ pub(in crate::domain) fn is_demoted(state: &State, record: &Record) -> bool {
         return false;
     }
     let Some(likeness) = Likeness::of(state, record) else { return false };
-    let (user, counts) = (&record.actor.user, &state.fair_use);
-    let (alike, spent) = (counts.repeats.get(&likeness.key(record)).copied().unwrap_or(0), counts.spent(user));
+    let user = &record.actor.user;
+    let counts = &state.fair_use;
+    let alike = counts.repeats.get(&likeness.key(record)).copied().unwrap_or(0);
+    let spent = counts.spent(user);
     if matches!(likeness, Likeness::Described(_)) {
         let most = if is_bound(state, user) { MAX_DESCRIPTION_BYTES } else { MAX_FLEET_DESCRIPTION_BYTES };
         return alike >= MAX_DESCRIPTIONS || spent.description_bytes >= most;

@@ -186,7 +186,8 @@ pub(in crate::domain) fn count(
 }
 
 fn count_ids(state: &mut State, user: &Name, slave: &str, ids: u32) {
-    let (counts, hour) = (&mut state.fair_use, state.now.0 / HOUR_MS);
+    let counts = &mut state.fair_use;
+    let hour = state.now.0 / HOUR_MS;
     if counts.hour != hour {
         (counts.hour, counts.ids) = (hour, Map::new());
     }

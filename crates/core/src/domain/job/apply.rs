@@ -15,7 +15,8 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &JobEvent) {
         && job.kind == Kind::Processing
         && state.seats.types.get(&job.seat_type).is_some_and(|seat_type| seat_type.audited)
     {
-        let (today, read) = (state.calendar.today, limits::audited(state, &job.seat_type));
+        let today = state.calendar.today;
+        let read = limits::audited(state, &job.seat_type);
         let read = read.saturating_add(job.bytes);
         Arc::make_mut(&mut state.jobs).audited.insert(job.seat_type.clone(), (today, read));
     }

@@ -41,7 +41,8 @@ pub(in crate::domain) fn refresh(state: &mut State, license: &License) {
         let of_type = valid.flat_map(|license| license.seat_limits()).filter(|limits| limits.seat_type == seat_type);
         let all: Vec<&SeatLimits> = of_type.collect();
         let least = |limit: fn(&SeatLimits) -> Option<u64>| all.iter().filter_map(|limits| limit(limits)).min();
-        let (users, holds) = (least(|limits| limits.users), least(|limits| limits.holds));
+        let users = least(|limits| limits.users);
+        let holds = least(|limits| limits.holds);
         let jobs = Arc::make_mut(&mut state.jobs);
         if users.is_none() && holds.is_none() {
             jobs.limits.remove(&seat_type);
@@ -74,7 +75,8 @@ pub(in crate::domain) fn check_user(state: &State, seat_type: &Name, user: &Name
 /// Refuses a legal hold beyond the limit. For an audited seat type it also refuses jobs that do not say how much they
 /// read, and jobs that would exceed the audit threshold of the open license day.
 pub(super) fn check(state: &State, session: &Session, new_job: &NewJob) -> Result<(), Refusal> {
-    let (jobs, seat_type) = (&*state.jobs, &session.seat_type);
+    let jobs = &*state.jobs;
+    let seat_type = &session.seat_type;
     if new_job.kind == Kind::LegalHold {
         let Some(limit) = jobs.limits.get(seat_type).and_then(|limits| limits.holds) else { return Ok(()) };
         let holds = jobs.holds.get(seat_type).copied().unwrap_or(0);
@@ -85,7 +87,8 @@ pub(super) fn check(state: &State, session: &Session, new_job: &NewJob) -> Resul
         return Ok(());
     };
     check_range("bytes of audited work", new_job.bytes, 1, u64::MAX / 2)?;
-    let (read, threshold) = (audited(state, seat_type), definition.audit_threshold_bytes);
+    let read = audited(state, seat_type);
+    let threshold = definition.audit_threshold_bytes;
     if threshold > 0 && read.saturating_add(new_job.bytes) > threshold {
         return Err(Refusal::AuditThreshold { seat_type: seat_type.clone(), read, asked: new_job.bytes, threshold });
     }

@@ -9,7 +9,8 @@ use crate::domain::time::{Moment, NEVER};
 /// Returns the latest start that is still to come among the licenses that a change adds or removes.
 #[must_use]
 pub fn later_start(before: &State, after: &State) -> Option<Moment> {
-    let (old, new) = (&before.licensing.licenses, &after.licensing.licenses);
+    let old = &before.licensing.licenses;
+    let new = &after.licensing.licenses;
     let changed = old.iter().chain(new).filter(|(id, _)| old.contains_key(*id) != new.contains_key(*id));
     changed.map(|(_, license)| license.starts).max().filter(|starts| *starts > after.now)
 }

@@ -49,7 +49,8 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &SeatEvent) {
         | SeatEvent::RulesSet { .. }
         | SeatEvent::OutageEnded { .. } => {}
     }
-    let (now, today) = (state.now, state.calendar.today);
+    let now = state.now;
+    let today = state.calendar.today;
     let seats = Arc::make_mut(&mut state.seats);
     if let SeatEvent::Ended { ids, cause: cause @ (EndCause::LeaseEnded | EndCause::LeaseEndedEarlier) } = event
         && state.rules.has_exact_seat_history()
@@ -174,7 +175,8 @@ fn taken(seats: &mut Seats, session: &Session, today: Day) {
 }
 
 fn queued(seats: &mut Seats, entry: &QueueEntry, today: Day) {
-    let (seat_type, id) = (&entry.seat_type, entry.id);
+    let seat_type = &entry.seat_type;
+    let id = entry.id;
     count_in(seats, &entry.user, seat_type, &entry.address, id);
     seats.queue.insert((seat_type.clone(), entry.rank, id));
     for principal in &entry.principals {
@@ -189,7 +191,8 @@ fn queued(seats: &mut Seats, entry: &QueueEntry, today: Day) {
 }
 
 fn leave_queue(seats: &mut Seats, entry: &QueueEntry) {
-    let (seat_type, id) = (&entry.seat_type, entry.id);
+    let seat_type = &entry.seat_type;
+    let id = entry.id;
     seats.queue_entries.remove(&id);
     seats.outages.silent.remove(&id);
     seats.deadlines.remove(&(entry.ends, id));
@@ -283,7 +286,8 @@ fn reserved(seats: &mut Seats, seat_type: &Name, principal: &Principal, kept: u6
     let reservation = seats.reservations.entry(key.clone()).or_default();
     let before = reservation.left();
     reservation.seats = kept;
-    let (after, gone) = (reservation.left(), kept == 0 && reservation.used == 0);
+    let after = reservation.left();
+    let gone = kept == 0 && reservation.used == 0;
     if gone {
         seats.reservations.remove(&key);
     }

@@ -66,8 +66,10 @@ fn of_any_type(state: &State, intent: &Intent, request: &Checkout) -> Result<Sea
 /// Decides a checkout of this type.
 fn of_type(state: &State, intent: &Intent, request: &Checkout, seat_type: &SeatType) -> Result<SeatEvent, Refusal> {
     let seats = &*state.seats;
-    let (name, user) = (&seat_type.name, &intent.actor.user);
-    let (who, rules) = (principals(state, user), seats.rules_of(name));
+    let name = &seat_type.name;
+    let user = &intent.actor.user;
+    let who = principals(state, user);
+    let rules = seats.rules_of(name);
     if seat_type.count == 0 {
         return Err(Refusal::SeatTypeExpired { seat_type: name.clone(), expired: seat_type.expires });
     }
@@ -82,8 +84,10 @@ fn of_type(state: &State, intent: &Intent, request: &Checkout, seat_type: &SeatT
     let allocation = allocate_behind_queue(seats, seat_type, &who, need, rank);
     let id = seats.last + 1;
     let can_wait = request.queue && need.least <= seat_type.workers;
-    let (seat_type, user) = (name.clone(), user.clone());
-    let (address, client) = (request.address.clone(), request.client.clone());
+    let seat_type = name.clone();
+    let user = user.clone();
+    let address = request.address.clone();
+    let client = request.client.clone();
     match allocation {
         Ok(Allocation { workers, reservation }) => {
             let session = Session {

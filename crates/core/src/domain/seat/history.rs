@@ -65,7 +65,8 @@ pub struct SeatDay {
 
 /// Returns the entry of a day and type, with its peaks updated from current use.
 pub(super) fn day_entry<'a>(seats: &'a mut Seats, today: Day, seat_type: &Name) -> &'a mut SeatDay {
-    let (tally, count) = (seats.tally(seat_type), seats.types.get(seat_type).map_or(0, |seat_type| seat_type.count));
+    let tally = seats.tally(seat_type);
+    let count = seats.types.get(seat_type).map_or(0, |seat_type| seat_type.count);
     let day = seats.days.entry((today, seat_type.clone())).or_default();
     day.count = count;
     day.peak_held = day.peak_held.max(tally.held);

@@ -164,7 +164,8 @@ fn licensed_until(state: &State, session: &Session, from: Moment, wanted: Moment
         }
         grants
     };
-    let (seat_grants, worker_grants) = (grants(|grant| grant.count), grants(|grant| grant.workers));
+    let seat_grants = grants(|grant| grant.count);
+    let worker_grants = grants(|grant| grant.workers);
     let tally = state.seats.tally(&session.seat_type);
     let is_rival = |other: &Session| other.borrowed && other.seat_type == session.seat_type && other.id != session.id;
     let has_room = |at: Moment| {
@@ -189,7 +190,8 @@ fn licensed_until(state: &State, session: &Session, from: Moment, wanted: Moment
 
 /// Ends sessions and queue entries whose time has passed, at most `budget`.
 pub(in crate::domain) fn due(state: &State, at: crate::domain::time::Moment, budget: usize) -> Option<SeatEvent> {
-    let (first, midnight) = (state.seats.deadlines.get_min()?.0, state.calendar.starts[0]);
+    let first = state.seats.deadlines.get_min()?.0;
+    let midnight = state.calendar.starts[0];
     let is_earlier = state.rules.has_exact_seat_history() && (first..=at).contains(&midnight);
     let (until, cause) = if is_earlier { (midnight, EndCause::LeaseEndedEarlier) } else { (at, EndCause::LeaseEnded) };
     let due = state.seats.deadlines.iter().take_while(|due| due.0 <= until).take(budget);

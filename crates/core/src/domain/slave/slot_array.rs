@@ -35,7 +35,8 @@ pub(super) struct SlotArray {
 
 impl SlotArray {
     pub(super) fn get(&self, number: usize) -> Option<&Arc<Slave>> {
-        let (mut node, mut height) = (self.root.as_ref()?, self.height);
+        let mut node = self.root.as_ref()?;
+        let mut height = self.height;
         loop {
             match &**node {
                 Node::Leaf(slaves) => return slaves[branch(number, 0)].as_ref(),

@@ -260,7 +260,8 @@ impl ReportBatch {
 
 impl<R: AsRef<[Report]>> From<R> for ReportBatch {
     fn from(reports: R) -> ReportBatch {
-        let (reports, mut batch) = (reports.as_ref(), ReportBatch::default());
+        let reports = reports.as_ref();
+        let mut batch = ReportBatch::default();
         let mut writer = batch.write(reports.len());
         reports.iter().for_each(|report| writer.put(&report.into()));
         batch

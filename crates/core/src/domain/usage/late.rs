@@ -24,7 +24,8 @@ pub struct DayQuotas {
 /// Stores the quotas of the days that accept late reports under the `next` calendar. Days that an outage skipped are
 /// given the licenses and pools of the open day.
 pub(super) fn keep_quotas(state: &mut State, next: &Calendar) {
-    let (sized, mut kept) = (pool::sized_sums(state), Map::new());
+    let sized = pool::sized_sums(state);
+    let mut kept = Map::new();
     for (day, starts, ends) in next.late_days() {
         if let Some(quotas) = state.usage.late_quotas.get(&day) {
             kept.insert(day, Arc::clone(quotas));

@@ -140,7 +140,8 @@ fn count_all(state: &State, actor: &Actor, reports: &mut [CountedReport<'_>]) ->
         ids: BTreeSet::new(),
         bytes: Vec::new(),
     };
-    let (mut closed, mut number) = (Vec::new(), 0);
+    let mut closed = Vec::new();
+    let mut number = 0;
     for chunk in reports.chunks_mut(PREFETCHED) {
         if counter.many {
             let slots = state.slaves.prefetch(chunk.iter().map(|counted| counted.report.slave));
@@ -267,7 +268,8 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         if report.report_id.is_empty() {
             return Err(ReportRefusal::Unidentified);
         }
-        let (state, id) = (self.state, id_hash(report.slave, &report.report_id));
+        let state = self.state;
+        let id = id_hash(report.slave, &report.report_id);
         if self.ids.contains(&id) || state.report_ids.is_known(id, state.now) {
             return Ok(true);
         }
@@ -357,7 +359,8 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
 
 /// Closes gaps and epochs until their numbers are within the limits.
 fn close_surplus(report: &ReportRef<'_>, (epochs, closed): &mut (Epochs, Vec<u64>)) -> Vec<Event> {
-    let (slave, mut events) = (SlaveId::from(report.slave), Vec::new());
+    let slave = SlaveId::from(report.slave);
+    let mut events = Vec::new();
     while let Some(surplus) = sequence::surplus(epochs) {
         match surplus {
             Surplus::Gap(range) => {

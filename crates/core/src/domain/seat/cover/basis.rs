@@ -30,7 +30,8 @@ pub struct Basis<'a> {
 /// Returns the current contents of a proof for this session.
 #[must_use]
 pub fn basis<'a>(state: &'a State, session: &'a Session) -> Basis<'a> {
-    let (covers, seat_type) = (&state.seats.covers, &session.seat_type);
+    let covers = &state.seats.covers;
+    let seat_type = &session.seat_type;
     let whole = of_whole_type(state, session);
     if !state.rules.has_covers() || whole.licenses.iter().all(|license| license.program().is_none()) {
         return whole;
@@ -66,7 +67,8 @@ pub fn basis<'a>(state: &'a State, session: &'a Session) -> Basis<'a> {
 
 /// Returns the basis of a seat that counts against all valid licenses of its type together, as before rules 8.
 fn of_whole_type<'a>(state: &'a State, session: &'a Session) -> Basis<'a> {
-    let (seat_type, tally) = (&session.seat_type, state.seats.tally(&session.seat_type));
+    let seat_type = &session.seat_type;
+    let tally = state.seats.tally(&session.seat_type);
     let licenses: Vec<&License> = of_type(state, seat_type, LicenseStatus::Valid).collect();
     let grace_ms = licenses.iter().filter_map(|license| Some(license.program()?.grace_ms)).min().unwrap_or(0);
     let renewals = of_type(state, seat_type, LicenseStatus::NotYetValid)

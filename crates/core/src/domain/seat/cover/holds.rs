@@ -76,7 +76,8 @@ impl Holds {
     /// Adds a hold, or widens the one that has this key so that it covers both.
     pub fn add(&mut self, key: HoldKey, hold: Hold) {
         let old = self.active.get(&key).cloned().unwrap_or_default();
-        let (seats, workers) = (old.amount.seats.max(hold.amount.seats), old.amount.workers.max(hold.amount.workers));
+        let seats = old.amount.seats.max(hold.amount.seats);
+        let workers = old.amount.workers.max(hold.amount.workers);
         let hold = Hold {
             amount: Amount { seats, workers },
             series: hold.series,
@@ -96,7 +97,8 @@ impl Holds {
     pub(super) fn remove(&mut self, key: &HoldKey) -> Option<Hold> {
         let hold = self.active.remove(key)?;
         self.deadlines.remove(&(hold.until(), key.clone()));
-        let (used, license) = (self.used(&key.0, key.2).minus(hold.amount), (key.0.clone(), key.2));
+        let used = self.used(&key.0, key.2).minus(hold.amount);
+        let license = (key.0.clone(), key.2);
         if used == Amount::default() {
             self.used.remove(&license);
         } else {

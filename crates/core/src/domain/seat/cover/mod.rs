@@ -155,7 +155,9 @@ pub(in crate::domain) fn license_changed(state: &mut State, license: &License) {
 
 /// Covers the sessions and the saved proofs that exist when rules 8 are adopted.
 pub(in crate::domain) fn adopt(state: &mut State) {
-    let (now, seats, seat_types) = (state.now, Arc::clone(&state.seats), bound_types(state));
+    let now = state.now;
+    let seats = Arc::clone(&state.seats);
+    let seat_types = bound_types(state);
     for seat_type in &seat_types {
         let offers = Offers::new(state, seat_type);
         let holds = &mut covers_mut(state).holds;
@@ -245,8 +247,11 @@ pub(super) fn decides_borrows(state: &State, seat_type: &Name) -> bool {
 
 /// Returns until when licenses can cover a borrow, at most until `wanted`.
 pub(super) fn borrow_until(state: &State, session: &Session, wanted: Moment) -> Result<Moment, Refusal> {
-    let (covers, seat_type) = (&state.seats.covers, &session.seat_type);
-    let (offers, mut holds, mut ends) = (Offers::new(state, seat_type), covers.holds.clone(), wanted);
+    let covers = &state.seats.covers;
+    let seat_type = &session.seat_type;
+    let offers = Offers::new(state, seat_type);
+    let mut holds = covers.holds.clone();
+    let mut ends = wanted;
     holds.expire(state.now);
     // A shorter borrow may be planned differently, and the event has to lead to the plan that was checked here.
     loop {
@@ -275,7 +280,8 @@ fn held_by_others(state: &State, holds: &Holds, session: &Session) -> Amount {
 }
 
 fn no_room(state: &State, holds: &Holds, session: &Session) -> Refusal {
-    let (seat_type, held) = (session.seat_type.clone(), held_by_others(state, holds, session));
+    let seat_type = session.seat_type.clone();
+    let held = held_by_others(state, holds, session);
     let (count, workers) =
         state.seats.types.get(&seat_type).map_or((0, 0), |seat_type| (seat_type.count, seat_type.workers));
     let free = workers.saturating_sub(held.workers);

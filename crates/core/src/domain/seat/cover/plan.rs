@@ -124,7 +124,10 @@ pub(super) struct Planner<'a> {
 
 impl<'a> Planner<'a> {
     pub(super) const fn new(offers: &'a Offers, holds: &'a Holds, session: &Session) -> Planner<'a> {
-        let (id, workers, ends, borrowed) = (session.id, session.workers, session.ends, session.borrowed);
+        let id = session.id;
+        let workers = session.workers;
+        let ends = session.ends;
+        let borrowed = session.borrowed;
         Planner { offers, holds, id, workers, ends, borrowed }
     }
 
@@ -145,7 +148,8 @@ impl<'a> Planner<'a> {
     /// Returns a cover that lasts as long as the session's proofs can, or as long as licenses have room. It is empty if
     /// none has room now. A session keeps its licenses while they last, so that its features do not change.
     pub(super) fn plan(&self, stages: &[Stage]) -> Vec<Stage> {
-        let (now, mut stages) = (self.offers.now, self.keep(stages));
+        let now = self.offers.now;
+        let mut stages = self.keep(stages);
         if stages.is_empty() {
             stages.extend(self.fill(|terms| terms.is_valid_at(now)));
         }
@@ -175,7 +179,8 @@ impl<'a> Planner<'a> {
         let mut rooms: Vec<(LicenseId, Amount)> = suitable.map(|id| (*id, self.room(*id))).collect();
         let with_seat = rooms.iter().position(|(_, room)| room.seats > 0)?;
         rooms[..=with_seat].rotate_right(1);
-        let (mut missing, mut stage) = (Amount { seats: 1, workers: self.workers }, Stage::new());
+        let mut missing = Amount { seats: 1, workers: self.workers };
+        let mut stage = Stage::new();
         for (id, room) in rooms {
             let taken = Amount { seats: missing.seats, workers: missing.workers.min(room.workers) };
             if taken != Amount::default() {
