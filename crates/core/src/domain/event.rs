@@ -223,7 +223,7 @@ pub struct ReportCounted {
     /// The id that the slave gave the report.
     pub report_id: Name,
     pub status: ReportStatus,
-    /// The pool that it was counted in; `None` if it was in no pool, or was not counted.
+    /// The pool that the report was counted in; `None` if it was in no pool, or was not counted.
     pub pool: Option<PoolUid>,
     /// The stack of that pool.
     pub stack: Name,

@@ -96,7 +96,7 @@ impl From<Vec<Event>> for Outcome {
 pub struct Record {
     /// The record's position in the journal. Positions start at 1 and have no gaps.
     pub seq: u64,
-    /// Cluster time at which it was applied.
+    /// Cluster time at which the record was applied.
     pub at: Moment,
     pub actor: Actor,
     /// The intent that the record replies to, or [`IntentId::NONE`].

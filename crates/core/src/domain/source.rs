@@ -37,14 +37,14 @@ const MAX_FORMER_METERS: usize = 20;
 /// A command about a source. Only since rules 7.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SourceCommand {
-    /// An agent has read it, or tried to.
+    /// Reports an agent's attempt to read the source.
     Report {
         source: Name,
         /// Only if that has changed.
         description: Option<Arc<Description>>,
         reading: Reading,
     },
-    /// Forgets it, with its history.
+    /// Removes the source and its history.
     Forget { source: Name },
 }
 

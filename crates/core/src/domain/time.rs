@@ -191,7 +191,7 @@ impl Calendar {
 pub struct Stamp {
     /// Cluster time of the batch; `apply` uses the later of this and the last one.
     pub at: Moment,
-    /// The license days around it.
+    /// The license days around `at`.
     pub calendar: Calendar,
     /// Number of times that cluster time had been set when the leader made the stamp. A stamp with an outdated count
     /// is ignored. It is encoded separately from the other fields, and only if it is not 0.

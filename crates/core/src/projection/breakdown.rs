@@ -31,7 +31,7 @@ impl By {
         all.find(|by| by.name() == name)
     }
 
-    /// Returns true if it is known for each pool.
+    /// Returns true if this grouping is available within a pool.
     #[must_use]
     pub const fn is_in_pools(self) -> bool {
         matches!(self, By::Slave | By::Dimension(Dimension::Sourcetype))

@@ -44,7 +44,7 @@ pub enum Basis<'a> {
         count: usize,
         /// The number of warnings that constitutes a violation.
         limit: u32,
-        /// On how many of the last seven days it is over its quota, today included.
+        /// Number of the last seven days, including today, on which the pool was over its quota.
         days_over: usize,
     },
     /// No seat of a type is free.

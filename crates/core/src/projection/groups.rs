@@ -10,7 +10,7 @@ pub struct GroupView {
     pub name: &'static str,
     /// True if it is the active one.
     pub is_active: bool,
-    /// Ids of its stacks, in order.
+    /// Ids of the group's stacks, in order.
     pub stacks: Vec<Name>,
 }
 

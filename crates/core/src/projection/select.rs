@@ -14,13 +14,13 @@ impl Search {
         Search(part.trim().to_uppercase())
     }
 
-    /// Returns true if it finds everything.
+    /// Returns true if the search matches everything.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Returns true if it is a part of this text.
+    /// Returns true if the search matches this text.
     #[must_use]
     pub fn is_in(&self, text: &str) -> bool {
         let part = self.0.as_bytes();

@@ -119,7 +119,7 @@ fn with_status<'a>(state: &'a State, name: &str, slaves: impl Iterator<Item = &'
     }
 }
 
-/// Tells whether one of the pools that count names a slave. It must be asked in the order of GUIDs.
+/// Returns a predicate for slaves that an active pool lists. It must be called in GUID order.
 fn named_by<'a>(state: &'a State, counts: impl Fn(&Pool) -> bool + 'a) -> impl FnMut(&Name) -> bool + 'a {
     let others = state.pools.by_name.values().filter(|pool| !pool.members.named.is_empty() && !counts(pool));
     let others: BTreeSet<&Name> = others.map(|pool| &pool.name).collect();
@@ -132,14 +132,14 @@ fn named_by<'a>(state: &'a State, counts: impl Fn(&Pool) -> bool + 'a) -> impl F
     }
 }
 
-/// Tells whether a slave is in no pool of the active group. It must be asked in the order of GUIDs.
+/// Returns a predicate for slaves in no pool of the active group. It must be called in GUID order.
 pub(super) fn orphans(state: &State) -> impl FnMut(&Name) -> bool + '_ {
     let is_active = |pool: &Pool| state.licensing.active_stacks.binary_search(&pool.stack).is_ok();
     let mut is_named = placement::pool_for_all(state).is_none().then(|| named_by(state, is_active));
     move |id| is_named.as_mut().is_some_and(|is_named| !is_named(id))
 }
 
-/// Tells whether a slave is in violation. Its pool is looked up only if the active stacks judge its warnings
+/// Returns a predicate for slaves in violation. Its pool is looked up only if the active stacks judge its warnings
 /// differently.
 fn violating(state: &State) -> impl FnMut(&Slave) -> bool + '_ {
     let stacks = state.licensing.active_stacks.iter().filter_map(|id| state.licensing.stacks.get(id));

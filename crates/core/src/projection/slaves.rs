@@ -131,7 +131,7 @@ pub struct LocalView {
     pub label: Name,
     /// The number of current warnings.
     pub warnings: usize,
-    /// The features that it may use.
+    /// The features that the instance may use.
     pub features: Features,
 }
 

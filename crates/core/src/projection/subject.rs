@@ -11,7 +11,7 @@ use crate::domain::seat::event::SeatEvent;
 use crate::domain::slave::spelling::known_as;
 use crate::domain::state::State;
 
-/// A name, and how else records refer to what has it.
+/// A name, and the other ways in which records refer to the object with that name.
 #[derive(Debug, Clone)]
 pub struct Subject {
     name: Name,

@@ -7,11 +7,11 @@ use super::select::smallest;
 use super::usage::{OTHER, totals_on};
 use crate::domain::time::Day;
 
-/// Over how many days before it averages and peaks are taken.
+/// Number of preceding days over which averages and peaks are computed.
 pub const DAYS: u32 = 30;
 const WEEK: u32 = 7;
 
-/// One name on a day, and on those before it. A day on which it may be among [`OTHER`] does not count.
+/// One name's usage on a day and the days before. Days on which it may be part of [`OTHER`] are ignored.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TopRow {
     pub name: String,

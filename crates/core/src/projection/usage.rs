@@ -27,7 +27,7 @@ pub const MAX_NAMES_PER_DAY: usize = 2_000;
 const SLOTS: usize = 1_024;
 /// With fewer names than this, there is no lookup cache.
 const TABLE_THRESHOLD: usize = 4;
-/// Among how many of the last pairs of pool and sourcetype a row looks for its own.
+/// Number of recent pairs of pool and sourcetype that are searched for a row's pair.
 const RECENT_PAIRS: usize = 16;
 /// The name under which the rest is summed up.
 pub const OTHER: &str = "(other)";
@@ -80,11 +80,11 @@ pub struct UsageHistory {
     open: [Map<Name, u64>; Dimension::ALL.len()],
     /// Bytes of closed days by slave. A checkpoint has them in chunks of their own.
     pub slaves: SlaveDays,
-    /// Bytes of the last hours, in chunks of their own, too.
+    /// Bytes of the last hours. Checkpointed in separate chunks.
     pub hours: Hours,
     /// Bytes of the last hours by pool.
     pub pool_hours: PoolHours,
-    /// The largest sourcetypes and slaves of each pool, in chunks of their own, too.
+    /// The largest sourcetypes and slaves of each pool. Checkpointed in separate chunks.
     pub pools: PoolUsage,
 }
 

@@ -28,7 +28,7 @@ impl ClaimsFile {
     /// Reads a claims file: JSON when it begins with `{`, else TOML.
     ///
     /// # Errors
-    /// Returns an error if the input is neither.
+    /// Returns an error if the input is not valid JSON or TOML.
     pub fn parse(text: &str) -> Result<ClaimsFile, LicenseError> {
         if !text.trim_start().starts_with('{') {
             let table: toml::Table = toml::from_str(text).map_err(|error| not_toml(text, &error))?;
@@ -180,7 +180,7 @@ impl Fields {
     /// Reads a date or an RFC 3339 time, which must not be before 1970.
     ///
     /// # Errors
-    /// Returns an error if the input is neither.
+    /// Returns an error if the input is not valid JSON or TOML.
     pub fn moment(&mut self, field: &'static str, bound: Bound) -> Result<Option<Moment>, LicenseError> {
         let Some(text) = self.text(field)? else { return Ok(None) };
         let wanted = || {
@@ -196,7 +196,7 @@ impl Fields {
     /// Reads a time as whole seconds since 1970, as a date, or in RFC 3339.
     ///
     /// # Errors
-    /// Returns an error if the claim is none of these.
+    /// Returns an error if the claim is not a valid time.
     pub fn seconds(&mut self, field: &'static str, bound: Bound) -> Result<Option<Moment>, LicenseError> {
         if !self.map.get(field).is_some_and(Value::is_number) {
             return self.moment(field, bound);

@@ -34,7 +34,7 @@ impl Envelope {
     /// Parses a license key of the format `name`; `None` when it is not of that format.
     ///
     /// # Errors
-    /// Returns an error if the input begins like one but is not valid.
+    /// Returns an error if the input has the format's prefix but is malformed.
     pub fn parse(name: &'static str, text: &str) -> Option<Result<Envelope, LicenseError>> {
         let text = text.trim();
         let rest = text.strip_prefix(name)?.strip_prefix('.')?;

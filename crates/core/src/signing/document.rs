@@ -14,7 +14,7 @@ pub enum Document {
     Native(native::Envelope),
     /// Immuta's license key.
     Immuta(Envelope),
-    /// Nuix' license.
+    /// Nuix's license.
     Nuix(Envelope),
     /// Splunk's XML.
     Splunk(Box<splunk::Envelope>),
@@ -89,7 +89,7 @@ impl Document {
         }
     }
 
-    /// Returns the key that it names as its signer.
+    /// Returns the key that the document names as its signer.
     #[must_use]
     pub fn signer(&self) -> Signer {
         match self {
@@ -133,7 +133,7 @@ impl Document {
     /// Returns the trusted key that signed it.
     ///
     /// # Errors
-    /// Returns an error if there is none, or it is no longer trusted.
+    /// Returns an error if no currently trusted key signed the document.
     pub fn signer_among<'k>(&self, trusted: &'k Map<Name, TrustedKey>) -> Result<&'k TrustedKey, LicenseError> {
         let signer = self.signer();
         let found = match &signer {
@@ -153,7 +153,7 @@ impl Document {
     /// Verifies the signature with the `trusted` keys, then returns the license.
     ///
     /// # Errors
-    /// Returns an error if no trusted key signed it, or its claims do not make a valid license.
+    /// Returns an error if no trusted key signed the document, or its claims do not make a valid license.
     pub fn read(&self, trusted: &Map<Name, TrustedKey>) -> Result<License, LicenseError> {
         let key = self.signer_among(trusted)?;
         self.license(&key.id)

@@ -123,7 +123,7 @@ impl Envelope {
         Ok(Envelope { spec: Spec::parse(map, version)?, fingerprint, signature, encoded })
     }
 
-    /// Returns the key that it names as its signer.
+    /// Returns the key that the document names as its signer.
     pub(super) fn signer(&self) -> Signer {
         if self.spec.version < FINGERPRINT_VERSION {
             return Signer::Any(Algorithm::Rsa2048);

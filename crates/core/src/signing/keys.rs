@@ -84,7 +84,7 @@ impl SigningKey {
     /// Reads a private key in PKCS#8 PEM.
     ///
     /// # Errors
-    /// Returns an error if the input is not one, or neither Ed25519 nor RSA-2048.
+    /// Returns an error if the input is not an Ed25519 or RSA-2048 private key.
     pub fn from_pem(text: &str) -> Result<SigningKey, KeyError> {
         let der = match pem::decode(text) {
             Some(("PRIVATE KEY", der)) => der,
@@ -112,7 +112,7 @@ impl SigningKey {
     /// Returns the key in PKCS#8 PEM: a secret.
     ///
     /// # Errors
-    /// Returns an error if the library refuses to encode it.
+    /// Returns an error if the cryptography library fails to encode the key.
     pub fn to_pem(&self) -> Result<String, KeyError> {
         let der: Result<Pkcs8V1Der<'_>, _> = match self {
             SigningKey::Ed25519(pair) => pair.as_der(),
@@ -124,7 +124,7 @@ impl SigningKey {
     /// Returns the corresponding public key.
     ///
     /// # Errors
-    /// Returns an error if the library refuses to encode it.
+    /// Returns an error if the cryptography library fails to encode the key.
     pub fn public(&self) -> Result<PublicKey, KeyError> {
         Ok(match self {
             SigningKey::Ed25519(pair) => {
@@ -141,7 +141,7 @@ impl SigningKey {
     /// Signs `message`.
     ///
     /// # Errors
-    /// Returns an error if the library refuses.
+    /// Returns an error if the cryptography library fails.
     pub fn sign(&self, message: &[u8]) -> Result<Vec<u8>, KeyError> {
         match self {
             SigningKey::Ed25519(pair) => Ok(pair.sign(message).as_ref().to_vec()),
@@ -173,7 +173,7 @@ impl PublicKey {
     /// Reads a public key: SubjectPublicKeyInfo as PEM or as bare base64, or the bare base64 of 32 Ed25519 bytes.
     ///
     /// # Errors
-    /// Returns an error if the input is none of these, neither Ed25519 nor RSA-2048, or a private key.
+    /// Returns an error if the input is not an Ed25519 or RSA-2048 public key.
     pub fn parse(text: &str) -> Result<PublicKey, KeyError> {
         if text.len() > MAX_KEY_BYTES {
             return Err(unreadable("the input is too long to be a public key"));

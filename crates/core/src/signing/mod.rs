@@ -229,7 +229,7 @@ pub enum Signature {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Verdict {
     pub format: Format,
-    /// The key that it names as its signer.
+    /// The key that the document names as its signer.
     pub key: Name,
     /// The state of its signature.
     pub signature: Signature,

@@ -76,7 +76,7 @@ pub(super) const FEATURES: [&str; 15] = [
 /// A parsed document whose signature is not verified yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Envelope {
-    /// The key that it names as its signer.
+    /// The key that the document names as its signer.
     pub key: Name,
     signature: Vec<u8>,
     payload: Vec<u8>,
@@ -304,7 +304,7 @@ impl Claims {
         })
     }
 
-    /// Returns true if it has features that belong to no stack.
+    /// Returns true if the license has features that belong to no stack.
     fn has_own_features(&self) -> bool {
         self.quota_bytes.is_none() && !self.features.is_empty()
     }

@@ -74,7 +74,7 @@ impl Envelope {
         })
     }
 
-    /// Returns the key that it names as its signer.
+    /// Returns the key that the document names as its signer.
     pub(super) fn signer(&self) -> Signer {
         Signer::Named(self.key.clone())
     }

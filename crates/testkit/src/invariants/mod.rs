@@ -111,7 +111,7 @@ fn pools(state: &State) {
     assert_eq!(state.pools.by_slave.values().map(|pools| pools.len()).sum::<usize>(), named.len());
 }
 
-/// A stack is what its licenses that count add up to. One known group is active.
+/// Checks that each stack is the sum of its valid licenses. One known group is active.
 fn stacks(state: &State) {
     if !state.cluster_id.is_empty() {
         assert_eq!(

@@ -60,7 +60,7 @@ pub enum Right {
     ReadJournal,
     /// Read metrics on the API listener.
     ReadMetrics,
-    /// Take seats, wait for them, borrow them and give them back.
+    /// Take seats, wait for them, borrow them and return them.
     TakeSeats,
     /// Release other people's seats, reserve seats, and change the rules of seat types.
     ManageSeats,
@@ -155,7 +155,7 @@ impl TokenKind {
 pub struct Token {
     /// A sequential id.
     pub id: u64,
-    /// Counts up when its hash is rotated.
+    /// Incremented when the token's hash is rotated.
     pub version: u32,
     /// The token's owner.
     pub user: Name,
@@ -180,7 +180,7 @@ pub enum UserCommand {
         password: Name,
         /// The user's roles.
         roles: Set<Name>,
-        /// The one slave that it may report for.
+        /// The only slave that the user may report for.
         slave: Option<SlaveId>,
     },
     /// Changes a user. Absent fields are left unchanged.
@@ -190,7 +190,7 @@ pub enum UserCommand {
         roles: Option<Set<Name>>,
         /// Whether the account is disabled.
         disabled: Option<bool>,
-        /// The one slave that it may report for; `Some(None)` lifts the limit.
+        /// The only slave that the user may report for; `Some(None)` lifts the limit.
         slave: Option<Option<SlaveId>>,
     },
     /// Changes a password: the user's own, or anybody's with [`Right::ManageUsers`].

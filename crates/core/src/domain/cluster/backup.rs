@@ -105,7 +105,7 @@ pub struct Backup {
     pub ended: Moment,
     /// The position of the last record.
     pub seq: u64,
-    /// The size of its file in bytes.
+    /// The size of the backup file.
     pub bytes: u64,
     /// The error message, or empty on success.
     pub error: Name,

@@ -61,7 +61,7 @@ pub enum TicketCommand {
     Create(CreateTicket),
     /// Ends a ticket that was not used.
     Revoke {
-        /// The node id that it names.
+        /// The node id that the ticket reserves.
         node: u64,
     },
 }

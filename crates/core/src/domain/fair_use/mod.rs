@@ -60,11 +60,11 @@ impl Limit {
 /// An account's consumption on the open day.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Spent {
-    /// Bytes in its usage reports, including late ones.
+    /// Bytes in the account's usage reports, including late ones.
     pub usage_bytes: u64,
-    /// Slaves that it added beyond [`reports::MAX_SLAVES`].
+    /// Number of slaves that the account added beyond [`reports::MAX_SLAVES`].
     pub extra_slaves: u64,
-    /// Bytes of all its records.
+    /// Size of all of the account's records.
     pub journal_bytes: u64,
     /// Bytes of the audit records that count towards [`MAX_AUDIT_BYTES`].
     pub audit_bytes: u64,

@@ -12,7 +12,7 @@ use crate::domain::time::Moment;
 /// A key's signature algorithm. It is always taken from here, never from a document. New variants go at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Algorithm {
-    /// Ed25519, for our own, Splunk's, Redis', Immuta's and Nuix' formats.
+    /// Ed25519, for our own, Splunk's, Redis', Immuta's and Nuix's formats.
     Ed25519,
     /// RSA-2048 with SHA-512, for Elasticsearch's layout only.
     Rsa2048,

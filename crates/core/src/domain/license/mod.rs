@@ -50,7 +50,7 @@ pub enum Format {
     Redis,
     /// Immuta's key.
     Immuta,
-    /// Nuix' file.
+    /// Nuix's file.
     Nuix,
     /// No document: a built-in license.
     Builtin,
@@ -141,10 +141,10 @@ pub struct Meter {
     pub max_violations: u32,
     /// The window in days.
     pub window_days: u32,
-    /// Feature names that it enables.
+    /// The enabled features.
     #[serde(deserialize_with = "crate::codec::collections::set")]
     pub features: Set<Name>,
-    /// Sourcetypes that it allows; empty: all.
+    /// The allowed sourcetypes. An empty set allows all.
     #[serde(deserialize_with = "crate::codec::collections::set")]
     pub sourcetypes: Set<Name>,
 }
@@ -152,7 +152,7 @@ pub struct Meter {
 /// Floating seats, added to a seat type.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SeatGrant {
-    /// The short name of the type that it adds to.
+    /// The name of the seat type.
     pub seat_type: Name,
     /// A description of the seat type.
     pub description: Name,
@@ -231,7 +231,7 @@ impl License {
         lists.flatten()
     }
 
-    /// Returns true if its key is trusted, or it needs none.
+    /// Returns true if the license's key is trusted, or it needs no key.
     #[must_use]
     pub fn is_trusted(&self, state: &State) -> bool {
         match &self.key {

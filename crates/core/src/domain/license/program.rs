@@ -33,7 +33,7 @@ impl License {
         self.terms.iter().find_map(|term| if let Term::Program(terms) = term { Some(terms) } else { None })
     }
 
-    /// Returns true if it is a native license with the claim `issue`.
+    /// Returns true if this is a native license with the claim `issue`.
     #[must_use]
     pub fn is_numbered(&self) -> bool {
         let is_own = |term: &Term| matches!(term, Term::Issue(issue) if Some(&issue.series) == self.series().as_ref());

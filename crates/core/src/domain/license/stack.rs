@@ -44,11 +44,11 @@ impl DayCounter {
 pub struct Stack {
     /// Lower-case id, such as `enterprise`.
     pub id: Name,
-    /// The group it is in.
+    /// The stack's group.
     pub group: Name,
     /// The label of its first counting license.
     pub label: Name,
-    /// The kind of its licenses.
+    /// The kind of the stack's licenses.
     pub kind: Name,
     /// The open day's quota so far, in bytes. Since rules 7, a license that expired today still counts for it.
     pub quota_bytes: u64,

@@ -28,7 +28,7 @@ pub static SEARCH_FEATURES: LazyLock<[Name; 5]> =
 pub enum FeatureStatus {
     /// The feature is available.
     Enabled,
-    /// No license that counts has it.
+    /// No valid license enables the feature.
     DisabledDueToLicense,
     /// Too many warnings.
     DisabledDueToViolation,

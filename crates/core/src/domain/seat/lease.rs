@@ -44,7 +44,7 @@ fn find_own<'a>(state: &'a State, actor: &Actor, id: u64) -> Result<Held<'a>, Re
 /// Returns the session of an id, if the actor holds it, and with a seat's token only that seat.
 ///
 /// # Errors
-/// Returns an error if it has ended, is somebody else's, or still waits.
+/// Returns an error if the session has ended, belongs to another user, or is still queued.
 pub fn own_session<'a>(state: &'a State, actor: &Actor, id: u64) -> Result<&'a Session, Refusal> {
     if let Some(own) = seat_token::seat_of(state, actor.credential).filter(|own| own.id != id) {
         return Err(Refusal::SeatTokenOnly { id: own.id });

@@ -163,7 +163,7 @@ pub struct Session {
     pub ends: Moment,
     /// True if it is borrowed for offline use.
     pub borrowed: bool,
-    /// The id of its token.
+    /// The id of the session's token.
     pub token: Option<u64>,
 }
 

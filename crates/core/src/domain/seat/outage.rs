@@ -54,7 +54,7 @@ pub fn lease_time(state: &State) -> Moment {
 }
 
 impl Session {
-    /// Returns true if its time is not over. Its end may be recorded later.
+    /// Returns true if the session has not expired. Its end may be recorded later.
     #[must_use]
     pub fn is_alive(&self, state: &State) -> bool {
         self.ends > if self.borrowed { state.now } else { lease_time(state) }

@@ -183,7 +183,7 @@ pub(super) fn change(state: &State, seat_type: &Name, changes: &ChangeSeatRules)
 /// Checks the names and the ranges.
 ///
 /// # Errors
-/// Returns an error if one is not valid.
+/// Returns an error if a name or a number is invalid.
 pub fn check(rules: &SeatRules) -> Result<(), Refusal> {
     let listed = rules.allow.iter().flatten().chain(&rules.deny).chain(rules.priorities.keys());
     let mut count = 0;

@@ -148,7 +148,7 @@ pub struct Epoch {
     pub name: Name,
     /// The highest sequence counted.
     pub highest: u64,
-    /// Ranges below it that were not counted, oldest first.
+    /// Ranges below `highest` that were not counted, oldest first.
     pub missing: Vec<Range>,
     /// Missing ranges that were closed, oldest first: refused as [`ReportRefusal::GapClosed`].
     pub closed: Vec<Range>,
@@ -178,16 +178,16 @@ pub struct Slave {
     pub by_pool: PoolBytes,
     /// Bytes today of sourcetypes that its stack does not allow; also in `used`.
     pub disallowed: DayCounter,
-    /// The pool that its last report was counted in.
+    /// The pool that the slave's last report was counted in.
     pub pool: Option<PoolUid>,
-    /// The pool that it last requested; empty if none.
+    /// The pool that the slave last requested; empty if none.
     #[serde(with = "crate::codec::intern")]
     pub requested_pool: Name,
     /// Number of its placement history: slaves with the same history share it.
     pub placement: u64,
     /// The open epochs, most recent last.
     pub epochs: Epochs,
-    /// Hashes of its closed epochs.
+    /// Hashes of the slave's closed epochs.
     pub closed_epochs: Vec<u64>,
     /// The last reported gauges.
     pub levels: Vec<Level>,

@@ -93,7 +93,7 @@ pub struct ReportRef<'a> {
 pub struct CountedReport<'a> {
     pub report: ReportRef<'a>,
     pub status: ReportStatus,
-    /// The pool that it was counted in; `None` if it was in no pool, or was not counted.
+    /// The pool that the report was counted in; `None` if it was in no pool, or was not counted.
     pub pool: Option<PoolUid>,
     /// The stack of that pool.
     pub stack: Name,

@@ -20,7 +20,7 @@ pub const MAX_LISTED_REFUSALS: usize = 1_000;
 /// A seat that would have been refused.
 #[derive(Debug, Clone)]
 pub struct Refused {
-    /// The record that granted it.
+    /// The record that granted the seat.
     pub seq: u64,
     /// The license day of the checkout.
     pub day: Day,

@@ -33,7 +33,7 @@ pub struct OverDay {
 /// The past days under a change.
 #[derive(Debug, Default)]
 pub struct Replayed {
-    /// The pools and stacks whose quota or use it changes, with their days in order.
+    /// The pools and stacks whose quota or use the change affects, with their days in order.
     pub meters: BTreeMap<Meter, Vec<OverDay>>,
     /// The additional bytes that would not have been in any pool.
     pub unpooled_bytes: u64,

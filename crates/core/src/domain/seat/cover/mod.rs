@@ -208,7 +208,7 @@ fn replan_types(state: &mut State, seat_types: &BTreeSet<Name>) {
     let covers = covers_mut(state);
     let is_exceeded = |offers: &Offers| offers.by_id.keys().any(|id| offers.is_exceeded(&covers.holds, *id));
     let is_exceeded = offers.values().any(is_exceeded);
-    // The last ones give way until the others fit.
+    // The sessions with the lowest priority lose their cover until the others fit.
     for session in sessions.iter().rev().filter(|_| is_exceeded) {
         let offers = &offers[&session.seat_type];
         let kept = Planner::new(offers, &covers.holds, session).keep(covers.stages_of(session.id));
