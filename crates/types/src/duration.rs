@@ -31,6 +31,14 @@ pub fn parse(text: &str) -> Result<Duration, DurationError> {
     number.checked_mul(*ms).filter(|ms| *ms > 0).map(Duration::from_millis).ok_or_else(bad)
 }
 
+/// Returns a warning if `text` is a nonzero number without a unit. [`parse`] reads it as seconds, which may not be what
+/// the user meant.
+#[must_use]
+pub fn missing_unit_warning(text: &str) -> Option<String> {
+    let number = text.trim().parse::<u64>().ok().filter(|number| *number > 0)?;
+    Some(format!("{number} has no unit and is read as seconds; write {number}s, {number}m, {number}h or {number}d"))
+}
+
 /// Formats milliseconds in the largest unit that divides them evenly, so that [`parse`] returns the same duration.
 #[must_use]
 pub fn format(ms: u64) -> String {

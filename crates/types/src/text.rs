@@ -128,7 +128,48 @@ pub fn without_values(message: &str) -> String {
 pub fn parse_error(text: &str, offset: Option<usize>, message: &str) -> String {
     let line = |offset| text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1;
     let place = offset.map(|offset| format!("line {}: ", line(offset)));
-    place.unwrap_or_default() + &without_values(message)
+    let cause = offset.and_then(|offset| lookalike(line_at(text, offset))).map(|cause| format!(" ({cause})"));
+    place.unwrap_or_default() + &without_values(message) + &cause.unwrap_or_default()
+}
+
+fn line_at(text: &str, offset: usize) -> &str {
+    let start = text.bytes().take(offset).rposition(|byte| byte == b'\n').map_or(0, |at| at + 1);
+    text[start..].lines().next().unwrap_or_default()
+}
+
+/// Describes the first character in `text` that looks like TOML syntax but is not. Word processors and web pages insert
+/// such characters, and a parser's own message does not mention them.
+#[must_use]
+pub fn lookalike(text: &str) -> Option<String> {
+    text.chars().find_map(|c| {
+        let (name, fix) = match c {
+            '\u{a0}' | '\u{2007}' | '\u{202f}' => ("a no-break space", "replace it with a regular space"),
+            '\u{200b}'..='\u{200f}' | '\u{2060}' | MARK => ("an invisible character", "delete it"),
+            '\u{2018}'..='\u{201f}' => ("a typographic quote", "replace it with a straight quote"),
+            _ if c.is_whitespace() && !c.is_ascii() => ("an unusual space", "replace it with a regular space"),
+            _ => return None,
+        };
+        Some(format!("the line contains {name}, U+{:04X}; {fix}", u32::from(c)))
+    })
+}
+
+/// Returns true if a TOML document contains only whitespace and comments.
+#[must_use]
+pub fn is_blank_toml(text: &str) -> bool {
+    text.lines().map(str::trim).all(|line| line.is_empty() || line.starts_with('#'))
+}
+
+/// Returns a warning if `name` looks like a pattern or a list. Such a name is valid, but it is matched literally.
+/// `what` is the kind of object, such as `slave`. Callers for which `*` has a meaning must skip it.
+#[must_use]
+pub fn literal_name_warning(what: &str, name: &str) -> Option<String> {
+    if name.contains(['*', '?', '[']) {
+        Some(format!("`{name}` looks like a pattern, but it matches only a {what} with exactly that name"))
+    } else if name.contains([',', ';']) {
+        Some(format!("`{name}` looks like a list, but it is the name of a single {what}"))
+    } else {
+        None
+    }
 }
 
 /// Returns true if a character can control a terminal or reverse the direction of text.
@@ -158,6 +199,17 @@ pub fn escape_controls(text: &str) -> Cow<'_, str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn parse_errors_name_lookalikes_on_their_own_line_only() {
+        let text = "a = 1\nb\u{a0}= 2\nc = 3";
+        let named = "line 2: bad (the line contains a no-break space, U+00A0; replace it with a regular space)";
+        for offset in 6..12 {
+            assert_eq!(parse_error(text, Some(offset), "bad"), named);
+        }
+        assert_eq!(parse_error(text, Some(5), "bad"), "line 1: bad");
+        assert_eq!(parse_error(text, Some(text.len()), "bad"), "line 3: bad");
+    }
 
     #[test]
     fn utf8_and_utf16_with_byte_order_marks_are_decoded() {

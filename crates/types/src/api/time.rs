@@ -67,6 +67,10 @@ impl FromStr for Date {
     type Err = ParseError;
 
     fn from_str(text: &str) -> Result<Date, ParseError> {
+        // chrono would read `25-03-01` as the year 25. Its errors cannot be constructed directly.
+        if text.trim_start().find('-').is_some_and(|digits| digits < 4) {
+            return Err(NaiveDate::parse_from_str("", "%Y").expect_err("the year is missing"));
+        }
         text.parse().map(Date)
     }
 }
@@ -76,6 +80,16 @@ as_string!(Date, |schema| schema.format(Some(SchemaFormat::KnownFormat(KnownForm
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_year_has_at_least_four_digits() {
+        for short in ["5-03-01", "25-03-01", " 25-03-01", "025-03-01", "01-03-2025"] {
+            assert!(short.parse::<Date>().is_err(), "{short}");
+        }
+        for (text, date) in [("2025-3-1", "2025-03-01"), ("0001-01-01", "0001-01-01")] {
+            assert_eq!(text.parse::<Date>().unwrap().to_string(), date);
+        }
+    }
 
     #[test]
     fn a_time_is_read_with_any_offset_and_written_in_utc() {
