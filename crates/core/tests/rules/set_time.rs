@@ -95,7 +95,7 @@ fn setting_time_back_revives_licenses_but_nothing_else() {
     world.run(world.admin(), checkout());
     world.now += YEARS;
     world.pass();
-    assert_eq!((standing(&world), quota(&world)), (LicenseStatus::Expired, 0), "one start with a wrong clock");
+    assert_eq!((status(&world), quota(&world)), (LicenseStatus::Expired, 0), "one start with a wrong clock");
     assert!(world.ledger.state.accounts.tokens.is_empty() && world.ledger.state.seats.sessions.is_empty());
 
     // Life goes on for a day and an hour under the wrong date.
@@ -111,7 +111,7 @@ fn setting_time_back_revives_licenses_but_nothing_else() {
     assert!(matches!(set(&mut world, real, real / DAY_MS), Outcome::Done(_)));
     let state = &world.ledger.state;
     assert_eq!((state.now, state.calendar.today), (Moment(real), Day(today.0 + 1)));
-    assert_eq!((standing(&world), quota(&world)), (LicenseStatus::Valid, 100));
+    assert_eq!((status(&world), quota(&world)), (LicenseStatus::Valid, 100));
     let totals = state.usage.days.get(&today).expect("the day of the jump");
     assert_eq!(totals.bytes, 75, "what was used under wrong dates has the right one");
     let pool = state.pools.by_name.values().next().expect("a pool");
@@ -223,7 +223,7 @@ fn the_journal_and_checkpoints_give_the_same_state() {
 fn setting_time_forward_closes_the_day_in_the_next_batch() {
     let mut world = world();
     set(&mut world, START + 50 * DAY_MS, START / DAY_MS + 50);
-    assert_eq!(standing(&world), LicenseStatus::Expired);
+    assert_eq!(status(&world), LicenseStatus::Expired);
     world.pass();
     assert_eq!(u64::from(world.ledger.state.calendar.today.0), START / DAY_MS + 50);
 }

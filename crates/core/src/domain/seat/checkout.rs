@@ -141,7 +141,7 @@ fn check_hash(state: &State, hash: Option<Hash>) -> Result<(), Refusal> {
 }
 
 /// Returns the requested type; without a name, under the first rules, the first one.
-fn kind_of<'a>(seats: &'a Seats, seat_type: Option<&Name>) -> Result<&'a SeatType, Refusal> {
+fn find_type<'a>(seats: &'a Seats, seat_type: Option<&Name>) -> Result<&'a SeatType, Refusal> {
     let found = match seat_type {
         Some(seat_type) => seats.types.get(seat_type),
         None => seats.types.get_min().map(|(_, seat_type)| seat_type),

@@ -99,7 +99,7 @@ fn store(state: &mut State, seat_type: &Name, computed: Option<SeatType>) {
         }
         None => {
             if let Some(definition) = seats.types.get_mut(seat_type) {
-                *definition = SeatType { count: 0, workers: 0, licensed: false, ..kind.clone() };
+                *definition = SeatType { count: 0, workers: 0, licensed: false, ..definition.clone() };
             }
             apply::forget_unlicensed(seats, seat_type);
         }

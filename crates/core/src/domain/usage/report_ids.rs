@@ -46,7 +46,7 @@ impl ReportIds {
 
     /// Removes up to `max` ids that have expired at `now`.
     pub(in crate::domain) fn forget_stale(&mut self, now: Moment, max: usize) {
-        for _ in 0..most {
+        for _ in 0..max {
             let Some(&(at, id)) = self.by_time.get_min().filter(|(at, _)| !is_alive(*at, now)) else { break };
             self.by_time.remove(&(at, id));
             self.by_id.remove(&id);
