@@ -54,10 +54,11 @@ pub fn of_type<'a>(state: &'a State, seat_type: &str) -> Option<TypeView<'a>> {
 
 fn view<'a>(state: &'a State, seat_type: &'a SeatType) -> TypeView<'a> {
     let tally = state.seats.tally(&seat_type.name);
+    let kind = seat_type;
     TypeView {
         kind: seat_type,
         tally,
-        free: seat_type.count.saturating_sub(tally.held),
+        free: kind.count.saturating_sub(tally.held),
         free_workers: seat_type.workers.saturating_sub(tally.workers),
         estimate_ms: queue::estimate_ms(&state.seats, &seat_type.name, tally.waiting + 1),
     }

@@ -13,8 +13,9 @@ use quartermaster_core::domain::license::warning;
 use quartermaster_core::domain::license::{Format, License, LicenseStatus, Term};
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::pool::Quota;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::{MAX_MISSING_RANGES, MAX_OPEN_EPOCHS};
-use quartermaster_core::domain::state::{RULES_7, State};
+use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::day;
 use quartermaster_core::projection;
 
@@ -139,7 +140,7 @@ fn stacks(state: &State) {
         let quota = if adds { sizes.iter().sum() } else { sizes.iter().copied().max().unwrap_or(0) };
         // The model checks the days on which a license expires.
         let mut all = state.licensing.licenses.values().chain(state.licensing.removed_today.iter());
-        let is_last_day = state.rules >= RULES_7
+        let is_last_day = state.rules.covers_last_day()
             && all.any(|license| (state.calendar.starts[0]..=state.now).contains(&license.expires));
         assert!(is_last_day || stack.quota_bytes == quota, "{stack:?} is the sum of its licenses, {quota}");
     }
@@ -151,7 +152,7 @@ fn indexes(state: &State) {
     state.accounts.tokens.by_id().values().for_each(|token| rebuilt.insert(token.clone()));
     assert_eq!(rebuilt, state.accounts.tokens, "tokens are found by hash, owner and deadline, and are counted");
     assert!(state.accounts.tokens.is_consistent() && state.accounts.locks.is_consistent());
-    assert!(state.replies.intents.is_consistent() && state.replies.keys.is_consistent());
+    assert!(state.answered.intents.is_consistent() && state.answered.keys.is_consistent());
     assert!(state.report_ids.is_consistent() && state.placements.histories.is_consistent());
     assert!(
         state.accounts.tokens.by_id().values().all(|token| state.accounts.users.contains_key(&token.user)),

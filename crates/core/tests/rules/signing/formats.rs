@@ -197,7 +197,11 @@ fn invalid_elastic_claims_get_the_products_messages() {
         (with("\"expiry_date\":\"2027-12-31\",", ""), "expiry_date_in_millis", "only basic licenses"),
         (with("{", "{\"feature\":\"x\","), "feature", "unknown claim"),
         (with("{", "{\"version\":1,"), "version", "2 to 5"),
-        (with("{", "{\"version\":2,\"start_date\":\"2026-01-01\","), "start_date_in_millis", "does not support a start date"),
+        (
+            with("{", "{\"version\":2,\"start_date\":\"2026-01-01\","),
+            "start_date_in_millis",
+            "does not support a start date",
+        ),
     ] {
         match signed(Format::Elastic, &key, &claims) {
             Err(SignError::Claims(LicenseError::BadClaims { field: found, why })) => {
