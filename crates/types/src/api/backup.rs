@@ -17,9 +17,6 @@ pub struct Backups {
     pub last_scheduled: Option<Backup>,
     /// The successfully verified backup with the newest records; null if there is none.
     pub last_good: Option<Backup>,
-    /// True if backups are scheduled, but no node has a `backup_folder` to write them to. Absent if false.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub lacks_folder: bool,
 }
 
 /// A backup that has completed or failed.
