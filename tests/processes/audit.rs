@@ -1,4 +1,4 @@
-//! Signed positions and reports of a real node, before and after a restore.
+//! Signed checkpoints and reports, before and after a restore.
 
 use std::fs;
 use std::process::{Command, Output};
@@ -14,7 +14,7 @@ pub(super) fn says(output: &Output, code: i32, words: &str) {
 }
 
 #[test]
-fn a_restore_keeps_the_positions_before_its_backup_and_fails_those_after() {
+fn only_checkpoints_from_before_the_backup_verify_after_a_restore() {
     let mut cluster = Cluster::licensed(1);
     let [ca, early, late, backup, report] = ["operator/ca.pem", "early", "late", "backup", "report.tar"]
         .map(|name| cluster.path(name).to_string_lossy().into_owned());
@@ -53,5 +53,5 @@ fn a_restore_keeps_the_positions_before_its_backup_and_fails_those_after() {
     says(&piped(&report), 0, "good");
     says(&piped("/dev/zero"), 6, "no true-up report");
     fs::File::options().write(true).open(&report).and_then(|file| file.set_len(8 << 30)).expect("a hole");
-    says(&offline(&["report", "verify", &report, "--ca", &ca]), 6, "the archive around its files was changed");
+    says(&offline(&["report", "verify", &report, "--ca", &ca]), 6, "the archive was modified");
 }

@@ -1,4 +1,4 @@
-//! Nodes on a file system that is really small: the warning, merges without room, and days that are dropped for room.
+//! Nodes on a very small file system: the low-space warning, deferred merges, and dropping old days to free space.
 
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader};

@@ -140,7 +140,7 @@ fn in_between(node: SocketAddr, change: impl Fn(Value) -> Value + Send + 'static
 }
 
 #[test]
-fn the_example_runs_only_on_what_its_vendor_signed() {
+fn the_example_runs_only_with_a_license_signed_by_its_vendor() {
     let (cluster, other) = (customer(1), customer(1));
     let expires = soon(&cluster, 30 * 86_400);
     license(&cluster, &json!({"id": CONTRACT, "issue": 1, "releases_until": "2026-11-30"}));
@@ -171,7 +171,7 @@ fn the_example_runs_only_on_what_its_vendor_signed() {
 }
 
 #[test]
-fn a_borrowed_seat_starts_the_example_without_the_cluster_and_counts_to_its_end() {
+fn a_borrowed_seat_works_offline_and_is_held_until_it_expires() {
     let mut cluster = customer(1);
     license(&cluster, &json!({"features": [], "seats": [{"type": "solver", "count": 1}]}));
     let (machine, proof) = (fs::read_to_string("/proc/sys/kernel/hostname").expect("a name"), cluster.path("saved"));
@@ -265,7 +265,7 @@ fn seat_run_verifies_and_stops_its_job_after_the_grace_of_a_revoked_license() {
 }
 
 #[test]
-fn adding_a_license_names_those_of_its_seat_type_that_allow_less() {
+fn license_add_warns_about_more_restrictive_licenses_of_the_same_seat_type() {
     let cluster = customer(1);
     let add = |claims: Value| {
         let output = cluster.cli(&["license", "add", &of_vendor(&cluster, &claims).display().to_string()]);
@@ -284,5 +284,5 @@ fn adding_a_license_names_those_of_its_seat_type_that_allow_less() {
     assert_eq!(add(json!({"label": "more"})), "");
 
     cluster.install(&cluster.signed(&json!({"label": "own", "seats": [{"type": "solver", "count": 1}]})));
-    assert!(add(json!({"label": "last"})).contains("is not bound to a site, so programs refuse all seats of solver"));
+    assert!(add(json!({"label": "last"})).contains("is not bound to a site, so programs will reject all seats of solver"));
 }

@@ -1,5 +1,4 @@
-//! Ways out for people who are locked out, as the manual describes them: each begins with the fault and ends with a
-//! login.
+//! The documented procedures for recovering from a lockout or a lost administrator password.
 
 use std::fs;
 use std::path::Path;
@@ -26,7 +25,7 @@ fn text(output: &std::process::Output) -> String {
 }
 
 #[test]
-fn a_locked_out_user_is_seen_unlocked_and_found_in_the_journal() {
+fn a_lockout_is_visible_journaled_and_can_be_lifted() {
     let cluster = Cluster::start(3);
     let password = "jane's own password";
     cluster.write("POST", "/api/v1/users", &json!({"name": "jane", "password": password, "roles": ["viewer"]}));
@@ -92,7 +91,7 @@ fn resets(cluster: &Cluster, index: usize, token: &str) -> Value {
 }
 
 #[test]
-fn a_lost_administrator_comes_back_with_the_operator_s_key_alone() {
+fn the_operator_key_alone_can_reset_the_administrator() {
     let mut cluster = Cluster::start(3);
     let jane = json!({"name": "jane", "password": "jane's own password", "roles": ["admin"]});
     cluster.write("POST", "/api/v1/users", &jane);

@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::harness::Cluster;
 
 #[test]
-fn commands_look_back_and_say_which_moment_they_show() {
+fn as_of_queries_show_earlier_state_and_print_its_time() {
     let mut cluster = Cluster::licensed(1);
     cluster.report("s1", 100);
     let then = cluster.view(0)["applied_seq"].to_string();
@@ -30,5 +30,5 @@ fn commands_look_back_and_say_which_moment_they_show() {
         assert_eq!(run(command).0, Some(2), "{command}");
     }
     let (_, text, _) = run(&format!("journal explain {then}"));
-    assert!(text.contains("Each report counts once") && text.contains("Then: slaves"), "{text}");
+    assert!(text.contains("Each report counts once") && text.contains("At that time: slaves"), "{text}");
 }
