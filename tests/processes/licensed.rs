@@ -284,5 +284,7 @@ fn license_add_warns_about_more_restrictive_licenses_of_the_same_seat_type() {
     assert_eq!(add(json!({"label": "more"})), "");
 
     cluster.install(&cluster.signed(&json!({"label": "own", "seats": [{"type": "solver", "count": 1}]})));
-    assert!(add(json!({"label": "last"})).contains("is not bound to a site, so programs will reject all seats of solver"));
+    assert!(
+        add(json!({"label": "last"})).contains("is not bound to a site, so programs will reject all seats of solver")
+    );
 }
