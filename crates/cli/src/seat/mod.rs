@@ -1,8 +1,6 @@
 //! `seat`: lists, takes, returns, reserves and borrows floating seats, and runs programs under them.
 
 mod change;
-mod job;
-mod platform;
 mod proof;
 pub(super) mod run;
 mod signals;

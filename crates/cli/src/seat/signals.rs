@@ -1,36 +1,56 @@
-//! The signals that commands with a seat handle by themselves.
+//! Signal handling for the commands that hold a seat, and must return it before they exit.
 
 use std::future::poll_fn;
 use std::task::Poll;
 
-use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
+use signal_hook::consts::{SIGALRM, SIGHUP, SIGINT, SIGQUIT, SIGTERM};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::Failure;
 
-/// They end the wait for a seat.
-pub(super) const ENDING: [i32; 4] = [SIGTERM, SIGINT, SIGHUP, SIGQUIT];
-/// They are passed on to a job.
-pub(super) const PASSED_ON: [i32; 6] = [SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2];
+/// Signals that cancel the wait for a seat.
+pub(super) const TERMINATING: [i32; 5] = [SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGALRM];
 
-/// These signals, but SIGHUP not under `nohup`: a handler would undo that, for the job too.
-pub(super) fn wanted(signals: &[i32]) -> Vec<i32> {
+/// Returns those of `signals` that this process does not ignore.
+///
+/// Installing a handler would undo `nohup` or `trap ''`, also for child processes. Without `/proc`, ignored signals
+/// cannot be detected.
+pub(super) fn not_ignored(signals: &[i32]) -> Vec<i32> {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let ignored = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
-    let is_nohup = ignored.is_some_and(|mask| mask & (1 << (SIGHUP - 1)) != 0);
-    signals.iter().copied().filter(|signal| !(is_nohup && *signal == SIGHUP)).collect()
+    let mask = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
+    signals.iter().copied().filter(|signal| mask.unwrap_or(0) & (1 << (signal - 1)) == 0).collect()
 }
 
-pub(super) fn cannot_receive(error: std::io::Error) -> Failure {
-    Failure::failed(format!("signals cannot be received: {error}"))
+/// Terminates this process with `signal`. Returns only in PID 1, which the kernel protects from its own signals.
+pub(super) fn die_of(signal: i32) {
+    if std::process::id() != 1 {
+        drop(signal_hook::low_level::emulate_default_handler(signal));
+    }
 }
 
+pub(super) fn cannot_handle(error: std::io::Error) -> Failure {
+    Failure::failed(format!("cannot install a signal handler: {error}"))
+}
+
+/// A stream of the signals that this process receives.
 pub(super) struct Signals(Vec<(i32, Signal)>);
 
 impl Signals {
+    /// Listens for those of `signals` that are not ignored.
     pub(super) fn new(signals: &[i32]) -> Result<Signals, Failure> {
-        let streams = wanted(signals).into_iter().map(|number| Ok((number, signal(SignalKind::from_raw(number))?)));
-        streams.collect::<Result<_, _>>().map(Signals).map_err(cannot_receive)
+        let mut stream = Signals(Vec::new());
+        stream.add(&not_ignored(signals)).map_err(cannot_handle)?;
+        Ok(stream)
+    }
+
+    /// Also listens for `signals`, even if they are ignored.
+    pub(super) fn add(&mut self, signals: &[i32]) -> std::io::Result<()> {
+        for &number in signals {
+            if self.0.iter().all(|(known, _)| *known != number) {
+                self.0.push((number, signal(SignalKind::from_raw(number))?));
+            }
+        }
+        Ok(())
     }
 
     pub(super) async fn next(&mut self) -> i32 {

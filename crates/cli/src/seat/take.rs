@@ -10,15 +10,13 @@ use quartermaster_types::duration;
 use serde_json::json;
 
 use super::SESSION;
-use super::signals::{ENDING, Signals};
+use super::signals::{Signals, TERMINATING, die_of};
 use crate::new_credential::check_writable;
 use crate::{Context, Failure, files, print};
 
-/// Which seat is wanted.
+/// The options that `seat take` and `seat run` share.
 #[derive(Debug, Args)]
-pub(super) struct Wanted {
-    /// The seat type; absent: the first one that has a free seat for you
-    name: Option<String>,
+pub(super) struct SeatOptions {
     /// How many workers; absent: one if the type has workers, or its fixed number
     #[arg(long)]
     workers: Option<u64>,
@@ -33,19 +31,24 @@ pub(super) struct Wanted {
     client: String,
 }
 
-impl Wanted {
-    pub(super) fn request(&self) -> SeatRequest {
+impl SeatOptions {
+    pub(super) fn request(&self, seat_type: Option<String>) -> SeatRequest {
         let mut request = SeatRequest::default();
-        (request.product, request.workers, request.all_workers) = (self.name.clone(), self.workers, self.refuse);
-        (request.wait, request.client) = (self.wait, self.client.clone());
+        request.product = seat_type;
+        request.workers = self.workers;
+        request.all_workers = self.refuse;
+        request.wait = self.wait;
+        request.client.clone_from(&self.client);
         request
     }
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Take {
+    /// Seat type [default: the first type that has a free seat for you]
+    name: Option<String>,
     #[command(flatten)]
-    wanted: Wanted,
+    options: SeatOptions,
     /// File for a token that is valid exactly as long as the session lives; it must not exist yet
     #[arg(long, value_name = "FILE")]
     token_out: Option<PathBuf>,
@@ -55,15 +58,15 @@ impl Take {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         self.token_out.as_deref().filter(|_| !context.client.is_dry_run()).map(check_writable).transpose()?;
         let client = context.client.connect()?;
-        let (mut signals, mut signal) = (Signals::new(&ENDING)?, None);
-        if self.wanted.wait.is_some() {
+        let (mut signals, mut signal) = (Signals::new(&TERMINATING)?, None);
+        if self.options.wait.is_some() {
             // A wrong address fails at once. Later, the cluster is waited for.
             tokio::select! {
                 known = client.whoami() => drop(known?),
                 signal = signals.next() => return Err(ended_by(signal)),
             }
         }
-        let (request, spinner) = (self.wanted.request(), print::spinner("waiting for a seat"));
+        let (request, spinner) = (self.options.request(self.name.clone()), print::spinner("waiting for a seat"));
         let cancel = async { signal = Some(signals.next().await) };
         let progress = |text: &str| spinner.set_message(print::plain(text));
         let response = client.check_out(&request, self.token_out.is_some(), cancel, progress).await;
@@ -82,7 +85,7 @@ impl Take {
 /// Ends the program as the signal would have. Ctrl-C has an exit code, as with every command.
 fn ended_by(signal: i32) -> Failure {
     if signal != signal_hook::consts::SIGINT {
-        drop(signal_hook::low_level::emulate_default_handler(signal));
+        die_of(signal);
     }
     Failure::interrupted()
 }

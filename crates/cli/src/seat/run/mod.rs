@@ -1,0 +1,294 @@
+//! `seat run`: runs a program while holding one or more seats.
+//!
+//! The job must stop even if `quartermaster` is killed, so the command consists of several processes:
+//!
+//! ```text
+//! wrapper         started by the user; forwards signals to the supervisor
+//! └ supervisor    holds the seats; leaves the wrapper's process group once the program runs
+//!   ├ program     stays in the wrapper's process group, where it would be without `seat run`
+//!   └ witness     reveals which signals were sent to that whole group (see `relay`)
+//! ```
+
+mod job;
+mod messages;
+mod platform;
+mod processes;
+mod relay;
+mod seats;
+mod wrapper;
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::io;
+use std::process::{Command, ExitCode};
+use std::time::Duration;
+
+use clap::Args;
+use futures_util::future::join_all;
+use quartermaster_client::{Client, Seat, SeatRequest};
+use quartermaster_core::domain::name::MAX_NAME_CHARS;
+use quartermaster_types::duration;
+use rustix::io::Errno;
+use rustix::process::{self, Pid};
+use signal_hook::consts::{SIGCHLD, SIGINT};
+use tokio::sync::watch;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use self::job::{Control, Job};
+use self::relay::FORWARDED;
+use self::seats::{Holder, OnLoss};
+use super::signals::{self, Signals, TERMINATING};
+use super::take::SeatOptions;
+use super::vendor::Vendor;
+use crate::{Context, Failure, runtime};
+
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster seat run sim --wait 2h -- ./solve input
+  quartermaster seat run sim cad --wait 2h -- ./optimize design
+  quartermaster seat run sim --wait 2h --workers 4 --grace 1h -- make test
+  quartermaster seat run sim --issuer vendor.pem.pub --released 2027-03-01 -- ./solve input
+
+Exit codes: the program's own, or 128 plus the number of the signal that killed it. Otherwise:
+   75  no seat became free in time, or a seat was lost
+  125  quartermaster failed for another reason
+  126  the program could not be started
+  127  the program was not found";
+
+/// No seat became free in time, or a seat was lost. This is `EX_TEMPFAIL`; our usual codes would look like the program's.
+const NO_SEAT: u8 = 75;
+/// Any other failure of quartermaster. This code and the next two match those of `env` and `timeout`.
+pub(crate) const FAILED: u8 = 125;
+const CANNOT_START: u8 = 126;
+const NOT_FOUND: u8 = 127;
+/// Maximum time between SIGTERM and SIGKILL.
+const MAX_NOTICE: Duration = Duration::from_secs(30);
+/// Maximum time to keep trying to return the seats after a terminating signal. It is long enough for an election.
+const MAX_RELEASE_AFTER_SIGNAL: Duration = Duration::from_secs(5);
+/// Contains the wrapper's process id. It is set only for the supervisor.
+const WRAPPER_VARIABLE: &str = "QUARTERMASTER_SEAT_WRAPPER";
+/// Variables that are removed from the job's environment.
+const HIDDEN_VARIABLES: [&str; 4] =
+    [WRAPPER_VARIABLE, "QUARTERMASTER_USER", "QUARTERMASTER_PASSWORD_FILE", "QUARTERMASTER_TOKEN_FILE"];
+/// Variables in which schedulers and CI systems pass a job's id.
+const JOB_ID_VARIABLES: [&str; 6] =
+    ["SLURM_JOB_ID", "PBS_JOBID", "LSB_JOBID", "CI_JOB_ID", "GITHUB_RUN_ID", "BUILD_TAG"];
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Run {
+    /// Seat types; the program gets one seat of each [default: the first type that has a free seat for you]
+    #[arg(value_name = "NAME")]
+    name: Vec<String>,
+    #[command(flatten)]
+    options: SeatOptions,
+    /// How long to keep running after a lease could not be renewed; a disconnected job may then overlap with another
+    #[arg(long, value_name = "TIME", value_parser = duration::parse, conflicts_with = "issuer")]
+    grace: Option<Duration>,
+    /// What to do when a seat is lost
+    #[arg(long, value_enum, default_value = "stop", conflicts_with = "issuer")]
+    on_loss: OnLoss,
+    /// How long child processes may keep running after the program exits, before they get SIGTERM
+    #[arg(long, value_name = "TIME", value_parser = duration::parse, default_value = "5s")]
+    linger: Duration,
+    #[command(flatten)]
+    vendor: Vendor,
+    /// The program and its arguments, which are not interpreted by a shell
+    #[arg(last = true, required = true, value_name = "PROGRAM")]
+    program: Vec<OsString>,
+}
+
+/// The way a process ended, or is about to end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Outcome {
+    Exited(u8),
+    /// Killed by SIGINT. A shell aborts its script only then; it takes exit code 130 to mean that Ctrl-C was handled.
+    Interrupted,
+}
+
+impl Outcome {
+    fn from_signal(signal: i32) -> Outcome {
+        if signal == SIGINT {
+            Outcome::Interrupted
+        } else {
+            Outcome::Exited(u8::try_from(128 + signal).unwrap_or(FAILED))
+        }
+    }
+
+    /// Returns the exit code that a shell reports.
+    const fn code(self) -> u8 {
+        match self {
+            Outcome::Exited(code) => code,
+            Outcome::Interrupted => 130,
+        }
+    }
+}
+
+/// A failure, with the exit code that it has in `seat run`.
+struct RunError {
+    code: u8,
+    failure: Failure,
+}
+
+impl From<Failure> for RunError {
+    fn from(failure: Failure) -> RunError {
+        RunError { code: FAILED, failure }
+    }
+}
+
+impl Run {
+    pub(crate) fn run(&self, context: &Context) -> ExitCode {
+        let result = self.run_role(context);
+        messages::flush();
+        let outcome = result.unwrap_or_else(|error| {
+            error.failure.print();
+            Outcome::Exited(error.code)
+        });
+        if outcome == Outcome::Interrupted {
+            signals::die_of(SIGINT);
+        }
+        ExitCode::from(outcome.code())
+    }
+
+    /// Runs as the wrapper or as the supervisor, which have the same command line.
+    fn run_role(&self, context: &Context) -> Result<Outcome, RunError> {
+        if context.client.is_dry_run() || context.client.looks_back() {
+            return Err(Failure::usage("this command does not support --dry-run or --at").into());
+        }
+        let wrapper = std::env::var(WRAPPER_VARIABLE).ok().and_then(|pid| Pid::from_raw(pid.parse().ok()?));
+        let Some(wrapper) = wrapper else { return Ok(wrapper::run()?) };
+        let runtime = runtime()?;
+        let result = runtime.block_on(self.supervise(context, wrapper));
+        runtime.shutdown_background();
+        result
+    }
+
+    /// Returns one request for each seat type, in the order of the command line.
+    fn requests(&self, wrapper: Pid) -> Result<Vec<SeatRequest>, Failure> {
+        let mut seen = BTreeSet::new();
+        if let Some(name) = self.name.iter().find(|name| !seen.insert(*name)) {
+            // Two jobs that each hold one seat of a type, and wait for a second one, could deadlock.
+            return Err(Failure::usage(format!("seat type {name} is given more than once")));
+        }
+        let mut request = self.options.request(None);
+        request.program = self.vendor.program()?;
+        request.grace = self.grace.unwrap_or_default();
+        request.notice = MAX_NOTICE;
+        if request.client.is_empty() {
+            request.client = default_client_name(wrapper);
+        }
+        if self.name.is_empty() {
+            return Ok(vec![request]);
+        }
+        let for_type = |name: &String| {
+            let mut request = request.clone();
+            request.product = Some(name.clone());
+            request
+        };
+        Ok(self.name.iter().map(for_type).collect())
+    }
+
+    async fn supervise(&self, context: &Context, wrapper: Pid) -> Result<Outcome, RunError> {
+        let client = context.client.connect()?;
+        let requests = self.requests(wrapper)?;
+        messages::show_client_warnings();
+        let mut signals = Signals::new(&FORWARDED)?;
+        signals.add(&[SIGCHLD]).map_err(signals::cannot_handle)?;
+        platform::notify_when_orphaned(wrapper).map_err(cannot_supervise)?;
+
+        let cancel = CancellationToken::new();
+        let mut cancelled_by = None;
+        let watch_signals = async {
+            cancelled_by = Some(terminating_signal(&mut signals, wrapper).await);
+            cancel.cancel();
+            std::future::pending().await
+        };
+        let taken = tokio::select! {
+            biased;
+            never = watch_signals => never,
+            taken = seats::take_all(&client, &requests, &cancel) => taken,
+        };
+        if let Some(signal) = cancelled_by {
+            seats::release_all(taken.unwrap_or_default()).await;
+            return Ok(Outcome::from_signal(signal));
+        }
+        let seats = taken?;
+        match Job::start(|| self.spawn(context, &seats), signals, wrapper) {
+            Ok(job) => Ok(self.run_job(job, &client, requests, seats).await),
+            Err(error) => {
+                seats::release_all(seats).await;
+                let code = if error.kind() == io::ErrorKind::NotFound { NOT_FOUND } else { CANNOT_START };
+                let failure = Failure::failed(format!("cannot start {}: {error}", self.program[0].display()));
+                Err(RunError { code, failure })
+            }
+        }
+    }
+
+    /// Starts the program. Like `execvp`, it lets the shell run a script that has no `#!` line.
+    fn spawn(&self, context: &Context, seats: &[Seat]) -> io::Result<Pid> {
+        let spawn = |command: &mut Command| {
+            for name in HIDDEN_VARIABLES {
+                command.env_remove(name);
+            }
+            command.envs(context.client.context_name().map(|name| ("QUARTERMASTER_CONTEXT", name)));
+            platform::spawn_program(command.envs(seats::variables(seats)))
+        };
+        match spawn(Command::new(&self.program[0]).args(&self.program[1..])) {
+            Err(error) if Errno::from_io_error(&error) == Some(Errno::NOEXEC) => {
+                spawn(Command::new("/bin/sh").args(["-c", r#"exec "$0" "$@""#]).args(&self.program))
+            }
+            result => result,
+        }
+    }
+
+    /// Holds the seats until the last process of the job has exited, then returns them.
+    async fn run_job(&self, mut job: Job, client: &Client, requests: Vec<SeatRequest>, seats: Vec<Seat>) -> Outcome {
+        let notice = seats.iter().map(|seat| seats::lease(seat) / 2).fold(MAX_NOTICE, Duration::min);
+        let holder = Holder {
+            client,
+            on_loss: self.on_loss,
+            control: watch::Sender::new(Control::default()),
+            job_ended: CancellationToken::new(),
+        };
+        let hold = join_all(requests.into_iter().zip(seats).map(|(request, seat)| holder.hold(request, seat)));
+        let run = async {
+            job.wait(holder.control.subscribe(), self.linger, notice).await;
+            holder.job_ended.cancel();
+            job.wait_for_late_signal().await;
+            sleep(MAX_RELEASE_AFTER_SIGNAL).await;
+            messages::say("warning: cannot return the seat in time; it will expire with its lease");
+        };
+        tokio::select! {
+            _ = hold => {}
+            () = run => {}
+        }
+        let is_lost = holder.control.borrow().stop_by.is_some();
+        job.finish(is_lost.then_some(Outcome::Exited(NO_SEAT)))
+    }
+}
+
+/// Waits for a signal that cancels the wait for a seat. The wrapper's death counts as one.
+async fn terminating_signal(signals: &mut Signals, wrapper: Pid) -> i32 {
+    while process::getppid() == Some(wrapper) {
+        let signal = signals.next().await;
+        if TERMINATING.contains(&signal) {
+            return signal;
+        }
+    }
+    signal_hook::consts::SIGKILL
+}
+
+/// Returns the host name, followed by the scheduler's job id or the wrapper's process id.
+fn default_client_name(wrapper: Pid) -> String {
+    let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
+    let name = match JOB_ID_VARIABLES.iter().find_map(|name| std::env::var(name).ok()) {
+        Some(id) => format!("{host} job {id}"),
+        None => format!("{host} pid {}", wrapper.as_raw_pid()),
+    };
+    name.chars().filter(|letter| !letter.is_control()).take(MAX_NAME_CHARS).collect()
+}
+
+fn cannot_supervise(error: io::Error) -> Failure {
+    Failure::failed(format!("cannot supervise the program: {error}"))
+}

@@ -1,0 +1,158 @@
+//! Finds out which signals the program has already received, so that none is delivered twice.
+//!
+//! A signal for the wrapper alone (`kill PID`) must be forwarded. A signal for its process group (Ctrl-C, `kill %1`,
+//! `timeout`) or for every process (systemd, Slurm) reaches the program directly. The receiver of a signal cannot tell
+//! these cases apart, so an idle process in the same group acts as a witness: if a signal kills it, the program got
+//! that signal too.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::fs::File;
+use std::io::{self, Read as _, Write as _};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal};
+use signal_hook::consts::{SIGALRM, SIGCHLD, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGWINCH};
+use tokio::time::sleep_until;
+
+use super::{platform, processes};
+use crate::seat::signals::Signals;
+
+/// Signals that are forwarded to the program.
+pub(super) const FORWARDED: [i32; 8] = [SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGALRM, SIGUSR1, SIGUSR2, SIGWINCH];
+/// Copies of a signal within this time count as one. `timeout` and systemd signal the wrapper first, then the rest.
+const MERGE_WINDOW: Duration = Duration::from_millis(100);
+/// Maximum time between the witness's death and the arrival of the wrapper's copy of the same signal.
+const MAX_COPY_DELAY: Duration = Duration::from_secs(1);
+/// Maximum time to wait for the witness to respond. It may have been suspended.
+const WITNESS_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// A signal that was sent to `seat run`.
+pub(super) struct Received {
+    pub(super) signal: i32,
+    /// The time at which it was seen to reach the whole process group, or `None` if it did not.
+    pub(super) reached_group: Option<Instant>,
+}
+
+pub(super) struct Relay {
+    signals: Signals,
+    /// The wrapper's process group.
+    group: Pid,
+    /// `None` if it could not be started, as in a container without `cat`.
+    witness: Option<Witness>,
+    /// Signals that have killed a witness, and when that was noticed.
+    witnessed: BTreeMap<i32, Instant>,
+    /// Signals whose merge window is still open, and when each first arrived.
+    pending: VecDeque<(i32, Instant)>,
+}
+
+impl Relay {
+    /// Must be called after the program has started, because it replaces ignored signals with handlers.
+    pub(super) fn start(mut signals: Signals, group: Pid) -> Relay {
+        // This can only fail for an invalid signal number. The witness then starts with no signal ignored.
+        drop(signals.add(&FORWARDED));
+        let witness = Witness::start(group).ok();
+        Relay { signals, group, witness, witnessed: BTreeMap::new(), pending: VecDeque::new() }
+    }
+
+    pub(super) fn witness_pid(&self) -> Option<i32> {
+        self.witness.as_ref().map(|witness| Pid::from_child(&witness.child).as_raw_pid())
+    }
+
+    /// Waits for the next signal. Returns `None` for SIGCHLD. This function is cancel safe.
+    pub(super) async fn next(&mut self) -> Option<Received> {
+        loop {
+            let oldest = self.pending.front().copied();
+            let due = oldest.map_or_else(Instant::now, |(_, arrived)| arrived + MERGE_WINDOW);
+            tokio::select! {
+                biased;
+                signal = self.signals.next() => {
+                    if signal == SIGCHLD {
+                        self.check_witness();
+                        return None;
+                    }
+                    if self.pending.iter().all(|(pending, _)| *pending != signal) {
+                        self.pending.push_back((signal, Instant::now()));
+                    }
+                }
+                () = sleep_until(due.into()), if oldest.is_some() => {
+                    self.check_witness();
+                    return self.pop_pending();
+                }
+            }
+        }
+    }
+
+    /// Returns all signals that [`Relay::next`] has not returned yet, without waiting for further copies.
+    pub(super) fn drain(&mut self) -> Vec<Received> {
+        self.check_witness();
+        let mut all: Vec<Received> = std::iter::from_fn(|| self.pop_pending()).collect();
+        all.extend(self.witnessed.iter().map(|(&signal, &at)| Received { signal, reached_group: Some(at) }));
+        all
+    }
+
+    fn pop_pending(&mut self) -> Option<Received> {
+        let (signal, arrived) = self.pending.pop_front()?;
+        let reached_group = if self.witness.is_some() {
+            self.witnessed.remove(&signal).filter(|at| arrived < *at + MAX_COPY_DELAY)
+        } else {
+            // On a terminal, these two most likely come from the keyboard.
+            (matches!(signal, SIGINT | SIGQUIT) && File::open("/dev/tty").is_ok()).then_some(arrived)
+        };
+        Some(Received { signal, reached_group })
+    }
+
+    /// Records the signal that has killed the witness, if any, and starts a new one.
+    fn check_witness(&mut self) {
+        let Some(mut dead) = self.witness.take_if(|witness| !witness.is_alive()) else { return };
+        let status = dead.child.wait();
+        // A witness that exits by itself would do so again.
+        if status.as_ref().is_ok_and(|status| status.code().is_some()) {
+            return;
+        }
+        self.witnessed.extend(status.ok().and_then(|status| status.signal()).map(|signal| (signal, Instant::now())));
+        self.witness = Witness::start(self.group).ok();
+    }
+}
+
+/// An idle `cat`. It is not a copy of this program, which `kill $(pidof quartermaster)` would signal too.
+struct Witness {
+    child: Child,
+    /// Connected to its standard input and output. It exits when this is closed.
+    socket: UnixStream,
+}
+
+impl Witness {
+    fn start(group: Pid) -> io::Result<Witness> {
+        let (socket, remote) = UnixStream::pair()?;
+        socket.set_read_timeout(Some(WITNESS_TIMEOUT))?;
+        let mut command = Command::new("cat");
+        command.stdin(OwnedFd::from(remote.try_clone()?)).stdout(OwnedFd::from(remote)).stderr(Stdio::null());
+        let child = command.process_group(group.as_raw_pid()).spawn()?;
+        platform::disable_core_dumps(Pid::from_child(&child));
+        Ok(Witness { child, socket })
+    }
+
+    /// Makes it echo a byte. A process with a fatal signal pending cannot do that, so the result is never out of date.
+    fn is_alive(&mut self) -> bool {
+        // Ctrl-Z stops the witness along with the job.
+        processes::signal(Pid::from_child(&self.child).as_raw_pid(), Signal::CONT);
+        match self.socket.write_all(b"\n").and_then(|()| self.socket.read(&mut [0; 64])) {
+            Ok(length) => length > 0,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => self.is_alive(),
+            Err(error) => error.kind() == io::ErrorKind::WouldBlock,
+        }
+    }
+}
+
+impl Drop for Witness {
+    fn drop(&mut self) {
+        if matches!(self.child.try_wait(), Ok(None)) {
+            drop(self.child.kill());
+            drop(self.child.wait());
+        }
+    }
+}

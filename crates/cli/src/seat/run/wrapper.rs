@@ -1,0 +1,66 @@
+//! The wrapper: the process that the user started. It forwards signals to the supervisor and exits with its status.
+
+use std::collections::BTreeSet;
+use std::os::unix::process::CommandExt as _;
+use std::process::Command;
+
+use rustix::process::{self, Pid, Signal};
+use signal_hook::consts::{SIGCHLD, SIGINT, SIGTSTP, SIGWINCH};
+use signal_hook::iterator::SignalsInfo;
+use signal_hook::iterator::exfiltrator::WithRawSiginfo;
+
+use super::relay::FORWARDED;
+use super::{FAILED, Outcome, WRAPPER_VARIABLE, cannot_supervise, platform, processes};
+use crate::Failure;
+use crate::seat::signals::{cannot_handle, not_ignored};
+
+/// The `si_code` of a signal that was sent by the kernel, such as a terminal's.
+const SI_KERNEL: i32 = 0x80;
+
+/// Starts the supervisor and waits for it to exit.
+pub(super) fn run() -> Result<Outcome, Failure> {
+    let mut signals = SignalsInfo::<WithRawSiginfo>::new(not_ignored(&FORWARDED)).map_err(cannot_handle)?;
+    signals.add_signal(SIGCHLD).map_err(cannot_handle)?;
+    platform::adopt_orphans().map_err(cannot_supervise)?;
+    // After a shell's `exec`, its children are ours, such as the `tee` that writes a log. They are not part of the job.
+    let inherited: BTreeSet<i32> = processes::descendants(&BTreeSet::new()).into_keys().collect();
+    let mut command = Command::new(platform::own_program().map_err(cannot_supervise)?);
+    // Under another name, the supervisor survives `pkill -9 quartermaster` and can stop the job.
+    command.arg0("seat-supervisor").args(std::env::args_os().skip(1));
+    command.env(WRAPPER_VARIABLE, std::process::id().to_string());
+    let supervisor = Pid::from_child(&command.spawn().map_err(cannot_supervise)?);
+
+    // The supervisor has inherited the ignored signals. Forward those too, in case the program installs a handler.
+    for signal in FORWARDED {
+        signals.add_signal(signal).map_err(cannot_handle)?;
+    }
+    // No shell could resume the session leader's group, as under `ssh -t`, so the kernel normally discards Ctrl-Z for
+    // it. It no longer does once the program's parent is in another group.
+    let group = process::getpgrp();
+    if process::getsid(None) == Ok(group) {
+        signals.add_signal(SIGTSTP).map_err(cannot_handle)?;
+    }
+
+    let mut got_sigint = false;
+    while let Some(info) = signals.forever().next() {
+        got_sigint |= info.si_signo == SIGINT;
+        if let Some(outcome) = processes::reap(supervisor) {
+            processes::kill_descendants(&inherited);
+            got_sigint |= signals.pending().any(|info| info.si_signo == SIGINT);
+            // A SIGINT that only the program received is reported like any other signal.
+            return Ok(if got_sigint { outcome } else { Outcome::Exited(outcome.code()) });
+        }
+        match info.si_signo {
+            SIGCHLD => {}
+            SIGTSTP => processes::signal_group(group, Signal::CONT),
+            // The terminal has sent it to the program too, and the witness cannot show that: it ignores this signal.
+            SIGWINCH if info.si_code == SI_KERNEL => {}
+            number => {
+                if let Some(signal) = Signal::from_named_raw(number) {
+                    processes::signal(supervisor.as_raw_pid(), signal);
+                }
+            }
+        }
+    }
+    Ok(Outcome::Exited(FAILED))
+}
