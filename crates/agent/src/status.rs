@@ -45,7 +45,7 @@ pub fn status(state_dir: &Path) -> Result<AgentStatus, AgentError> {
         kept_reports,
         kept_bytes,
         next_sequence: state.next,
-        files: state.files.values().filter(|tracked| tracked.gone_ms.is_none()).count(),
+        files: state.files.iter().filter(|(id, tracked)| !id.is_content() && tracked.gone_ms.is_none()).count(),
         pending_reports: state.slaves().map(|(_, slave)| slave.sealed.len() + usize::from(slave.open.is_some())).sum(),
         pending_bytes: state.pending_bytes(),
         counted_bytes: state.slaves().map(|(_, slave)| slave.counted_bytes).sum(),

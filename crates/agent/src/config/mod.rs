@@ -1,6 +1,7 @@
 //! The agent's configuration: a TOML file, overridden by flags.
 
 pub(crate) mod glob;
+mod paths;
 pub(crate) mod pattern;
 pub(crate) mod source;
 
@@ -30,23 +31,11 @@ const SCAN_INTERVAL_MS: u64 = 5_000;
 const SPOOL_BYTES: u64 = 64 << 20;
 /// Allowed range of that limit, in bytes: the spool is also held in memory, and one report must fit.
 const SPOOL_RANGE: std::ops::RangeInclusive<u64> = 1 << 20..=512 << 20;
-/// Default exclusions: compressed logs, which were counted before they were compressed, and what editors keep beside a
-/// file while it is open.
-const EXCLUDE: [&str; 13] = [
-    "*.gz",
-    "*.bz2",
-    "*.xz",
-    "*.zst",
-    "*.zip",
-    "*.lz4",
-    "*.lzma",
-    "*.Z",
-    "*.7z",
-    "*.tgz",
-    "*.tar",
-    ".*.sw[a-p]",
-    "#*#",
-];
+/// Names of compressed files and archives. They are excluded by default, which saves opening them.
+const COMPRESSED_NAMES: [&str; 11] =
+    ["*.gz", "*.bz2", "*.xz", "*.zst", "*.zip", "*.lz4", "*.lzma", "*.Z", "*.7z", "*.tgz", "*.tar"];
+/// Names of editors' temporary files, which are excluded by default.
+const EDITOR_NAMES: [&str; 2] = [".*.sw[a-p]", "#*#"];
 /// Maximum length of a sourcetype, source, host or index in the cluster, in bytes.
 pub(crate) const MAX_LABEL_BYTES: usize = 4_096;
 /// Maximum length of a slave's or pool's name in the cluster, in characters.
@@ -128,6 +117,8 @@ pub struct WatchSettings {
     pub index: Option<String>,
     /// Patterns of files that are not measured: file names, or whole paths if the pattern contains a `/`.
     pub exclude: Option<Vec<String>>,
+    /// True if compressed files count. By default they do only if `path` ends in an extension such as `.gz`.
+    pub count_compressed: Option<bool>,
     /// Whether content counts that is in the files when the watch starts, if it is not as for the agent.
     pub existing: Option<Existing>,
     /// What the files' content says about usage; by default their own bytes count.
@@ -168,6 +159,7 @@ pub struct Watch {
     sourcetypes: Vec<(Glob, String)>,
     /// Patterns of excluded files; the flag says whether the whole path is compared.
     exclude: Vec<(Glob, bool)>,
+    pub(crate) count_compressed: bool,
     pub(crate) existing: Existing,
     format: Option<WatchFormat>,
 }
@@ -198,15 +190,19 @@ pub struct AgentConfig {
 }
 
 impl AgentSettings {
-    /// Reads a TOML file.
+    /// Reads a TOML file. The paths of its watches are relative to its directory.
     ///
     /// # Errors
     /// If the file cannot be read, or has an unknown setting.
     pub fn read(path: &Path) -> Result<AgentSettings, AgentError> {
         let failed = |why: String| AgentError::config(format!("{}: {why}", path.display()));
         let text = text::read_at_most(path, FILE_BYTES).map_err(|error| failed(error.to_string()))?;
-        toml::from_str(&text)
-            .map_err(|error| failed(text::parse_error(&text, error.span().map(|span| span.start), error.message())))
+        let mut settings: AgentSettings = toml::from_str(&text)
+            .map_err(|error| failed(text::parse_error(&text, error.span().map(|span| span.start), error.message())))?;
+        for watch in &mut settings.watch {
+            paths::make_absolute(watch, path).map_err(|why| failed(format!("watch {}: {why}", watch.path)))?;
+        }
+        Ok(settings)
     }
 
     /// Merges two sources: these settings take precedence over those in `under`; the watches of both are kept.
@@ -280,7 +276,9 @@ impl AgentSettings {
 }
 
 impl Watch {
-    fn decide(watch: WatchSettings, under: &Label, existing: Existing) -> Result<Watch, AgentError> {
+    fn decide(mut watch: WatchSettings, under: &Label, existing: Existing) -> Result<Watch, AgentError> {
+        watch.path = paths::resolve_parents(&watch.path)
+            .map_err(|why| AgentError::config(format!("watch {}: {why}", watch.path)))?;
         let refused = |why: String| AgentError::config(format!("watch {}: {why}", watch.path));
         // Splunk renames a full log to `license_usage.log.1`, and what was not read yet must still be found
         let path = if watch.format.is_some() { format!("{}*", watch.path) } else { watch.path.clone() };
@@ -309,7 +307,10 @@ impl Watch {
         }
         let parse = |text: &str| Glob::parse(text).map_err(|error| refused(error.to_string()));
         let sourcetypes = sourcetypes.into_iter().map(|(pattern, name)| Ok((parse(&pattern)?, name)));
-        let exclude = watch.exclude.clone().unwrap_or_else(|| EXCLUDE.map(str::to_owned).to_vec());
+        let compressed = if watch.count_compressed == Some(true) { &[][..] } else { &COMPRESSED_NAMES[..] };
+        let by_default = || compressed.iter().chain(&EDITOR_NAMES).map(|name| (*name).to_owned()).collect();
+        let exclude: Vec<String> = watch.exclude.clone().unwrap_or_else(by_default);
+        let names_compressed = COMPRESSED_NAMES.iter().any(|name| watch.path.ends_with(name.trim_start_matches('*')));
         let exclude = exclude.iter().map(|pattern| Ok((parse(pattern)?, pattern.contains('/'))));
         Ok(Watch {
             pattern,
@@ -317,6 +318,7 @@ impl Watch {
             label,
             sourcetypes: sourcetypes.collect::<Result<_, AgentError>>()?,
             exclude: exclude.collect::<Result<_, AgentError>>()?,
+            count_compressed: watch.count_compressed.unwrap_or(names_compressed),
             existing: watch.existing.unwrap_or(existing),
             format: watch.format,
             name: watch.path,

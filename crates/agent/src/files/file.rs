@@ -55,13 +55,19 @@ impl FileId {
         FileId { device: NO_DEVICE, inode: u64::from_le_bytes(*hash.first_chunk().expect("a SHA-256 has 32 bytes")) }
     }
 
+    /// Returns the id under which the real path of a file behind a symbolic link is stored.
+    pub(crate) fn of_link_target(file: FileId) -> FileId {
+        let hash = sha256(&[b"link target", &file.device.to_le_bytes(), &file.inode.to_le_bytes()]);
+        FileId { device: NO_DEVICE, inode: u64::from_le_bytes(*hash.first_chunk().expect("a SHA-256 has 32 bytes")) }
+    }
+
     /// The id of a file that does not exist.
     #[cfg(test)]
     pub(crate) const fn made_up(inode: u64) -> FileId {
         FileId { device: 0, inode }
     }
 
-    /// Whether this stands for remembered content, not for a file.
+    /// Whether this stands for remembered content or a link's target, not for a file.
     pub(crate) const fn is_content(self) -> bool {
         self.device == NO_DEVICE
     }

@@ -1,5 +1,6 @@
 //! Watched files: how they are opened, recognized and measured.
 
+pub(crate) mod compressed;
 pub(crate) mod file;
 pub(crate) mod holes;
 pub(crate) mod open_files;

@@ -4,7 +4,7 @@
 use std::fs::{self, Metadata, OpenOptions, ReadDir};
 use std::io;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rustix::fs::{OFlags, SeekFrom};
@@ -82,6 +82,11 @@ pub(crate) fn metadata(path: &Path) -> io::Result<Metadata> {
 pub(crate) fn symlink_metadata(path: &Path) -> io::Result<Metadata> {
     before_operation();
     fs::symlink_metadata(path)
+}
+
+pub(crate) fn canonicalize(path: &Path) -> io::Result<PathBuf> {
+    before_operation();
+    fs::canonicalize(path)
 }
 
 pub(crate) fn read_dir(path: &Path) -> io::Result<ReadDir> {

@@ -66,16 +66,17 @@ impl Listings {
     }
 
     /// Files that no watch selects and that begin with the content of a truncated one: log rotation made them, and they
-    /// may hold bytes that were appended to the log after its last scan.
+    /// may hold bytes that were appended to the log after its last scan. They are searched for around `beside`.
     pub(crate) fn unwatched_copies(
         &mut self,
         scan: &ScanResult<'_>,
         content: FileId,
+        beside: &Path,
         watches: &[Watch],
     ) -> Vec<FoundFile> {
         let Some(log) = scan.file(content) else { return Vec::new() };
         let Some(watch) = watches.iter().position(|watch| watch.covers(log.origin())) else { return Vec::new() };
-        let Some(directory) = log.path().parent() else { return Vec::new() };
+        let Some(directory) = beside.parent() else { return Vec::new() };
         let mut copies = Vec::new();
         for directory in std::iter::once(directory.to_owned()).chain(self.directories(directory)) {
             for (name, is_directory) in self.read(&directory).values() {

@@ -1,6 +1,7 @@
 //! Finds out what is new in the watched files. A scan changes nothing: it yields steps for the spool.
 
 mod contents;
+mod links;
 mod listings;
 mod names;
 mod notices;

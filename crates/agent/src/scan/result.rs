@@ -84,6 +84,10 @@ impl<'a> ScanResult<'a> {
 
     pub(crate) fn forget(&mut self, id: FileId) {
         self.changed.insert(id, None);
+        let link_target = FileId::of_link_target(id);
+        if self.file(link_target).is_some() {
+            self.changed.insert(link_target, None);
+        }
     }
 
     /// Forgets a file that was deleted or truncated, and remembers what it held: a copy of that may turn up.

@@ -8,11 +8,13 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::config::{Existing, Watch};
+use crate::files::compressed::is_compressed;
 use crate::files::file::{Comparison, FileId, Growth, Mark, Stamp, compare, growth};
 use crate::files::open_files::OpenFiles;
 use crate::files::syncs::Syncs;
 use crate::files::watched::File;
 use crate::scan::contents::{Contents, Known, Lookup, is_rotated};
+use crate::scan::links;
 use crate::scan::listings::Listings;
 use crate::scan::names::rotated_log_path;
 use crate::scan::notices::Notices;
@@ -120,9 +122,7 @@ impl Tailer {
             }
         }
         for content in scan.remembered.clone() {
-            let copies = listings.unwatched_copies(&scan, content, &self.watches);
-            scan.present.extend(copies.iter().map(|copy| copy.id));
-            fresh.extend(copies);
+            fresh.extend(self.find_copies(&mut scan, content, &mut listings));
         }
         self.add_files(&mut scan, fresh, &mut problems);
         if self.watches.iter().any(|watch| skips(state, watch)) {
@@ -143,6 +143,22 @@ impl Tailer {
             !self.others.iter().any(|other| other.covers(path) || other.covers(&rotated_log_path(path)))
         });
         walk
+    }
+
+    /// Returns the unwatched copies that `copytruncate` has made of `content`, beside the log or its link's target.
+    fn find_copies(&self, scan: &mut ScanResult<'_>, content: FileId, listings: &mut Listings) -> Vec<FoundFile> {
+        let Some(mut log) = scan.file(content).cloned() else { return Vec::new() };
+        let mut copies = listings.unwatched_copies(scan, content, log.path(), &self.watches);
+        if let Some(target) = links::current_target(log.path()).filter(|_| copies.is_empty()) {
+            copies = listings.unwatched_copies(scan, content, &target, &self.watches);
+            if !copies.is_empty() {
+                // A short copy is recognized by its name, which comes from the target's and not from the link's.
+                log.seen_at(&target);
+                scan.put(content, log.missing(scan.now_ms));
+            }
+        }
+        scan.present.extend(copies.iter().map(|copy| copy.id));
+        copies
     }
 
     /// Looks up the content of files, and tracks them.
@@ -249,9 +265,13 @@ impl Tailer {
         let Some(before) = scan.file(id).cloned() else { return Ok(None) };
         let is_watched = |path: &Path| self.watches.iter().position(|watch| watch.covers(path));
         let deep = before.gone_ms.is_none();
-        if let Some((path, stamp)) =
-            listings.find(before.path(), id, deep).filter(|_| is_watched(before.origin()).is_some())
-        {
+        let moved = listings.find(before.path(), id, deep).or_else(|| {
+            let target = links::last_target(scan, id, before.path());
+            // The state of an older version has no targets.
+            let target = target.or_else(|| deep.then(|| links::current_target(before.path())).flatten())?;
+            listings.find(&target, id, deep)
+        });
+        if let Some((path, stamp)) = moved.filter(|_| is_watched(before.origin()).is_some()) {
             scan.present.insert(id);
             if let Some(watch) = is_watched(&path) {
                 // renamed while its directory was read, so that the walk saw neither name
@@ -398,10 +418,11 @@ impl Tailer {
             }
             None => {}
         }
+        let bytes = self.countable(tracked.origin(), &file, grown.bytes)?;
         if existed && mark.offset > 0 {
-            self.notices.add_existing(found.watch, skipped, grown.bytes);
+            self.notices.add_existing(found.watch, skipped, bytes);
         }
-        scan.count(label, if skipped { 0 } else { grown.bytes });
+        scan.count(label, if skipped { 0 } else { bytes });
         contents.add(found.id, &tracked);
         self.track(scan, found.id, tracked, &file, &grown);
         Ok(Added::Done)
@@ -426,13 +447,19 @@ impl Tailer {
     ) -> io::Result<bool> {
         let grown = growth(file, &tracked.mark, tracked.mark.offset, &mark)?;
         if grown.is_stable {
-            scan.count(self.label(tracked.origin()), grown.bytes);
+            scan.count(self.label(tracked.origin()), self.countable(tracked.origin(), file, grown.bytes)?);
             if !tracked.mark.is_uncertain() || mark.offset > tracked.mark.offset {
                 tracked.mark = mark;
             }
             self.track(scan, id, tracked, file, &grown);
         }
         Ok(grown.is_stable)
+    }
+
+    /// Returns `bytes`, or zero for a compressed file: its content was counted before it was compressed.
+    fn countable(&self, origin: &Path, file: &File, bytes: u64) -> io::Result<u64> {
+        let is_wanted = || self.watches.iter().find(|watch| watch.covers(origin)).is_some_and(|watch| watch.count_compressed);
+        Ok(if bytes > 0 && is_compressed(file)? && !is_wanted() { 0 } else { bytes })
     }
 
     /// Stores the mark of a file whose bytes are counted.
@@ -443,6 +470,7 @@ impl Tailer {
         if let Some(long) = grown.long {
             scan.put_long(long, tracked.path());
         }
+        links::record_target(scan, id, tracked.path());
         scan.put(id, tracked);
         self.observations.was_read(id);
         self.open_files.set_counted(id, grown.stamp);

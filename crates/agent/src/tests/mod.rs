@@ -1,6 +1,7 @@
 //! Tests of whole agents, with real files and a simulated cluster.
 
 mod age;
+mod archives_and_links;
 mod crash;
 mod files;
 pub(crate) mod fixture;

@@ -6,6 +6,7 @@ use std::path::Path;
 use memchr::{memchr, memmem};
 use quartermaster_core::codec::sha256::sha256;
 
+use crate::files::compressed::is_compressed;
 use crate::files::watched::{self, File};
 use crate::spool::seen::hash;
 use crate::spool::state::LogId;
@@ -35,9 +36,12 @@ fn read_id(file: &File) -> io::Result<Option<LogId>> {
 }
 
 impl LogFile {
-    /// `None` while it is empty.
+    /// Returns `None` if the file is empty or compressed.
     pub(super) fn open(path: &Path) -> io::Result<Option<LogFile>> {
         let file = watched::open(path)?;
+        if is_compressed(&file)? {
+            return Ok(None);
+        }
         let (length, id) = (file.metadata()?.len(), read_id(&file)?);
         match id {
             Some(id) => Ok(Some(LogFile { file, id, length })),

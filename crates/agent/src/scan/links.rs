@@ -1,0 +1,42 @@
+//! Remembers where a file behind a symbolic link really is.
+//!
+//! Log rotation happens next to the link's target, and the link may point elsewhere by the next scan. A running agent
+//! still has the file open then, but one that has restarted needs the real path to find it.
+//!
+//! The path is stored as a [`Tracked`] entry without content, under [`FileId::of_link_target`]. Older versions ignore
+//! such an entry, so they can still read the state.
+
+use std::fs::Metadata;
+use std::path::{Path, PathBuf};
+
+use crate::files::file::{FileId, Mark};
+use crate::files::watched;
+use crate::scan::result::ScanResult;
+use crate::spool::state::Tracked;
+
+/// Records the real path of the file at `path`, if a link leads to another directory.
+pub(crate) fn record_target(scan: &mut ScanResult<'_>, id: FileId, path: &Path) {
+    let key = FileId::of_link_target(id);
+    let is_same_file = |target: &Path| watched::metadata(target).is_ok_and(|found| FileId::from_metadata(&found) == id);
+    match watched::canonicalize(path) {
+        Ok(target) if target.parent() == path.parent() && scan.file(key).is_none() => {}
+        // The link may already lead to the next log.
+        Ok(target) if !is_same_file(&target) => {}
+        Ok(target) if target.parent() == path.parent() => scan.forget(key),
+        Ok(target) => scan.put(key, Tracked::new(&target, Mark::default())),
+        Err(_) => {}
+    }
+}
+
+/// Returns the real path that a missing file had when it was last seen at `path`.
+pub(crate) fn last_target(scan: &ScanResult<'_>, id: FileId, path: &Path) -> Option<PathBuf> {
+    let target = scan.file(FileId::of_link_target(id))?.path();
+    // Removing the link is how an operator stops watching its target.
+    let is_link = |path: &Path| watched::symlink_metadata(path).as_ref().is_ok_and(Metadata::is_symlink);
+    path.ancestors().any(is_link).then(|| target.to_owned())
+}
+
+/// Returns the real path of `path`, if a link leads to another directory.
+pub(crate) fn current_target(path: &Path) -> Option<PathBuf> {
+    watched::canonicalize(path).ok().filter(|target| target.parent() != path.parent())
+}
