@@ -458,7 +458,8 @@ impl Tailer {
 
     /// Returns `bytes`, or zero for a compressed file: its content was counted before it was compressed.
     fn countable(&self, origin: &Path, file: &File, bytes: u64) -> io::Result<u64> {
-        let is_wanted = || self.watches.iter().find(|watch| watch.covers(origin)).is_some_and(|watch| watch.count_compressed);
+        let is_wanted =
+            || self.watches.iter().find(|watch| watch.covers(origin)).is_some_and(|watch| watch.count_compressed);
         Ok(if bytes > 0 && is_compressed(file)? && !is_wanted() { 0 } else { bytes })
     }
 

@@ -1,4 +1,4 @@
-//! Proofs of seats: saved to a file, and verified without the cluster.
+//! Saves the proof of a borrowed seat, and verifies proofs offline (`seat verify`).
 
 use std::path::{Path, PathBuf};
 
@@ -18,25 +18,25 @@ use super::vendor::{self, Vendor};
 use crate::print::{Field, Kind};
 use crate::{Context, Failure, Response, files, print};
 
-/// Largest proof that is read, in bytes: a certificate and a few names.
-const PROOF_BYTES: usize = 64 << 10;
+/// Maximum size of a borrow proof in bytes. It contains only a certificate and a few names.
+const MAX_BORROW_PROOF_BYTES: usize = 64 << 10;
 
 #[derive(Debug, Args)]
 pub(crate) struct Verify {
-    /// The proof: from `seat borrow`, with --ca; or from `seat proof`, with --issuer
+    /// Proof file: from `seat borrow` (use --ca), or from `seat proof` (use --issuer)
     file: PathBuf,
     #[command(flatten)]
     vendor: Vendor,
-    /// With --issuer: the seat's type
+    /// Expected seat type (requires --issuer)
     #[arg(long = "type", value_name = "TYPE", requires = "issuer")]
-    product: Option<String>,
-    /// With --issuer: the seat's client, as it was given to `seat take`
+    seat_type: Option<String>,
+    /// Expected client name, as given to `seat take` (requires --issuer)
     #[arg(long, requires = "issuer")]
     client: Option<String>,
-    /// With --issuer: the nonce that was given to `seat proof`; absent: the seat has to be borrowed
+    /// Nonce that was given to `seat proof`; without it, the seat must be borrowed (requires --issuer)
     #[arg(long, value_name = "HEX", requires = "issuer")]
     nonce: Option<String>,
-    /// An earlier proof of this seat was valid: it stays so if licenses shrink below what is held
+    /// Treat the proof as a renewal, which stays valid if more seats are held than the licenses now allow
     #[arg(long, requires = "nonce")]
     renewal: bool,
 }
@@ -59,23 +59,24 @@ impl Verify {
             return self.run_for(&program, context);
         }
         let authority = context.client.authority()?;
-        let text = files::read_text(&self.file, PROOF_BYTES)?;
+        let text = files::read_text(&self.file, MAX_BORROW_PROOF_BYTES)?;
         let output = verdict(&authority, &text, crate::now())?;
         context.out.one(&output, &FIELDS)
     }
 
     fn run_for(self, program: &Program, context: &Context) -> Result<(), Failure> {
-        let (Some(product), Some(client)) = (self.product, self.client) else {
-            return Err(Failure::usage("--issuer needs --type and --client"));
+        let (Some(seat_type), Some(client)) = (self.seat_type, self.client) else {
+            return Err(Failure::usage("--issuer requires --type and --client"));
         };
-        let mut expected = Expected::borrowed(product, client);
-        (expected.nonce, expected.is_renewal) = (self.nonce, self.renewal);
+        let mut expected = Expected::borrowed(seat_type, client);
+        expected.nonce = self.nonce;
+        expected.is_renewal = self.renewal;
         let verified = program.verify(&files::read(&self.file, quartermaster_client::PROOF_BYTES)?, &expected);
         vendor::show(context, verified)
     }
 }
 
-/// Verifies a proof and returns its content. Fails when the proof has ended.
+/// Verifies a borrow proof and returns its contents. Fails if the proof has expired.
 fn verdict(authority: &str, text: &str, now: Moment) -> Result<Value, Failure> {
     let proof: BorrowProof = serde_json::from_str(text)
         .map_err(|error| invalid(quartermaster_types::text::without_values(&error.to_string())))?;
@@ -89,7 +90,7 @@ fn verdict(authority: &str, text: &str, now: Moment) -> Result<Value, Failure> {
     let node = identity::verify_statement(authority, &proof.certificate, &payload, &signature, issued.seconds())
         .map_err(invalid)?;
     if borrowed.cluster != node.cluster {
-        return Err(invalid("it names another cluster than its certificate"));
+        return Err(invalid("it names a different cluster than its certificate does"));
     }
     if until <= now {
         return Err(invalid(format!("it expired at {}", print::moment(until))));
@@ -102,13 +103,15 @@ fn verdict(authority: &str, text: &str, now: Moment) -> Result<Value, Failure> {
 }
 
 fn invalid(why: impl std::fmt::Display) -> Failure {
-    Failure::refused(format!("the proof is not valid: {why}"))
+    Failure::refused(format!("invalid proof: {why}"))
 }
 
 /// Writes the proof to `file`, if there is one, and prints the rest of the response.
 pub(super) fn save(context: &Context, response: Response<BorrowAnswer>, file: Option<&Path>) -> Result<(), Failure> {
     if response.shortened {
-        context.out.say("warning: the seat expires sooner than you asked for, because no license covers it after that");
+        context
+            .out
+            .say("warning: the borrow ends earlier than requested, because no license covers the seat after that");
     }
     let Some(file) = file.filter(|_| !context.client.is_dry_run()) else {
         return context.out.one(&response.json, &SESSION);

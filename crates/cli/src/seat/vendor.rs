@@ -1,4 +1,4 @@
-//! What `seat verify` and `seat run` do for a vendor's program.
+//! The options and output that `seat verify` and `seat run` share for checking a vendor's licenses.
 
 use std::path::PathBuf;
 
@@ -11,13 +11,13 @@ use serde_json::json;
 use crate::print::{Field, Kind};
 use crate::{Context, Failure, key};
 
-/// What a vendor would build into the program.
+/// The values that a vendor would otherwise compile into the program.
 #[derive(Debug, Args)]
 pub(super) struct Vendor {
-    /// The public key of the program's vendor: only its licenses are accepted. May be given several times
+    /// Accept only licenses signed by this vendor's public key; can be repeated
     #[arg(long, value_name = "FILE", requires = "released")]
     issuer: Vec<PathBuf>,
-    /// With --issuer: when this version of the program was released, such as 2027-03-01
+    /// Release date of this version of the program, such as 2027-03-01 (requires --issuer)
     #[arg(long, value_name = "DATE", requires = "issuer")]
     released: Option<String>,
 }
@@ -42,7 +42,7 @@ impl Vendor {
     }
 }
 
-/// Prints a verdict. In JSON a refusal is printed, too, with its code.
+/// Prints the result of a verification. JSON output also includes a failure, with its code as the verdict.
 pub(super) fn show(context: &Context, verdict: Result<Verified, ProofError>) -> Result<(), Failure> {
     match verdict {
         Ok(Verified { seat, workers, owner, features, expires, valid_for, lease, .. }) => {

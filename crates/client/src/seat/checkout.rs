@@ -1,4 +1,4 @@
-//! Gets a seat with a whole lease, or leaves nothing behind.
+//! Checks out a seat with a full lease. On failure, it leaves neither a seat nor a queue entry behind.
 
 use std::time::Duration;
 
@@ -10,21 +10,21 @@ use super::{SeatError, SeatRequest, is_unserved};
 use crate::types::{Page, Refusal, Seat, SeatAnswer, SeatState};
 use crate::{Client, ClientError, Request};
 
-/// The longest that a node lets one request wait for a seat.
-const LONG_POLL: Duration = Duration::from_secs(20);
-/// The pause after a request that no node served, and between two looks at a limit.
+/// Maximum time that a node lets one request wait for a seat.
+const MAX_LONG_POLL: Duration = Duration::from_secs(20);
+/// The pause after a request that no node served, and between two checks of a limit.
 const PAUSE: Duration = Duration::from_secs(1);
-/// The longest pause between two checkouts that a limit refuses. The journal keeps each refusal forever.
-const LONGEST_PAUSE: Duration = Duration::from_secs(300);
-/// How long it may take to leave the queue: enough for an election.
-pub(super) const CLEAN_UP: Duration = Duration::from_secs(5);
-/// Longer than anybody waits, and short enough for an `Instant`.
-pub(super) const FOR_EVER: Duration = Duration::from_secs(30 * 365 * 86_400);
+/// Maximum pause between two checkouts that exceed a limit. The journal keeps every refusal forever.
+const MAX_BACKOFF: Duration = Duration::from_secs(300);
+/// Maximum time spent on leaving the queue. It is long enough for an election.
+pub(super) const CLEANUP_TIMEOUT: Duration = Duration::from_secs(5);
+/// Effectively forever, but short enough to be added to an `Instant`.
+pub(super) const FOREVER: Duration = Duration::from_secs(30 * 365 * 86_400);
 
-/// A seat whose lease began no earlier than `asked`.
+/// A seat whose lease started no earlier than `requested`.
 pub(super) struct Granted {
     pub(super) response: SeatAnswer,
-    pub(super) asked: Instant,
+    pub(super) requested: Instant,
 }
 
 struct Checkout<'a, P> {
@@ -33,7 +33,7 @@ struct Checkout<'a, P> {
     with_token: bool,
     progress: P,
     deadline: Instant,
-    /// The idempotency key of a checkout that may have been done. Sent again, it names the same seat.
+    /// The idempotency key of a checkout that may have been applied. Sending it again returns the same seat.
     key: Option<String>,
     /// The seat or queue entry, once it is known.
     seat: Option<Seat>,
@@ -46,19 +46,19 @@ pub(super) async fn run(
     cancel: impl Future<Output = ()>,
     progress: impl Fn(&str),
 ) -> Result<Granted, SeatError> {
-    let deadline = Instant::now() + request.wait.unwrap_or_default().min(FOR_EVER);
+    let deadline = Instant::now() + request.wait.unwrap_or_default().min(FOREVER);
     let mut checkout = Checkout { client, request, with_token, progress, deadline, key: None, seat: None };
     let result = tokio::select! {
         result = checkout.get_seat() => result,
         () = cancel => Err(SeatError::Cancelled),
     };
     if result.is_err() {
-        drop(timeout(CLEAN_UP, checkout.leave()).await);
+        drop(timeout(CLEANUP_TIMEOUT, checkout.leave()).await);
     }
     result
 }
 
-/// Whether a checkout was refused by a limit for which there is no queue.
+/// Returns true if a checkout exceeded a limit that has no queue.
 pub(super) fn is_limit(error: &ClientError) -> bool {
     use Refusal::{ConcurrentUsers, SeatsPerAddress, SeatsPerUser};
     matches!(error.refusal(), Some(SeatsPerUser { .. } | SeatsPerAddress { .. } | ConcurrentUsers { .. }))
@@ -66,16 +66,17 @@ pub(super) fn is_limit(error: &ClientError) -> bool {
 
 impl<P: Fn(&str)> Checkout<'_, P> {
     async fn get_seat(&mut self) -> Result<Granted, SeatError> {
-        let (mut back_off, mut heard) = (PAUSE, Instant::now());
+        let mut backoff = PAUSE;
+        let mut last_response = Instant::now();
         loop {
-            let asked = Instant::now();
+            let requested = Instant::now();
             let result = match self.seat.clone() {
-                None => self.ask().await,
+                None => self.request_seat().await,
                 Some(seat) if seat.state == SeatState::Waiting => self.wait_in_queue(&seat).await,
                 Some(seat) => self.renew(&seat).await.map(Some),
             };
             let error = match result {
-                Ok(Some(response)) => return Ok(Granted { response, asked }),
+                Ok(Some(response)) => return Ok(Granted { response, requested }),
                 Ok(None) => match self.seat.as_ref().and_then(|seat| seat.position) {
                     Some(position) if Instant::now() >= self.deadline => {
                         return Err(SeatError::TimedOut { ahead: position.saturating_sub(1) });
@@ -84,20 +85,20 @@ impl<P: Fn(&str)> Checkout<'_, P> {
                         position.inspect(|position| {
                             (self.progress)(&format!("waiting in the queue at position {position}"))
                         });
-                        heard = asked;
+                        last_response = requested;
                         continue;
                     }
                 },
                 Err(error) => error,
             };
-            // A place that ended sooner than by itself was taken away.
+            // A queue entry that ended before it could expire was removed by an operator, so do not queue again.
             let kept_ms = self.seat.as_ref().and_then(|seat| seat.next_beat_in_ms).unwrap_or_default() * 2;
             let has_ended = matches!(error.refusal(), Some(Refusal::SeatEnded { .. }));
-            let has_lapsed = has_ended && millis(heard.elapsed()) > kept_ms;
-            let may_pass = is_unserved(&error) || is_limit(&error) || has_lapsed;
-            if !may_pass
+            let has_lapsed = has_ended && millis(last_response.elapsed()) > kept_ms;
+            let may_retry = is_unserved(&error) || is_limit(&error) || has_lapsed;
+            if !may_retry
                 || Instant::now() >= self.deadline
-                || timeout_at(self.deadline, self.pause(&error, &mut back_off)).await.is_err()
+                || timeout_at(self.deadline, self.pause(&error, &mut backoff)).await.is_err()
             {
                 return Err(error.into());
             }
@@ -107,15 +108,15 @@ impl<P: Fn(&str)> Checkout<'_, P> {
         }
     }
 
-    /// Waits until it is worth asking again.
-    async fn pause(&self, error: &ClientError, back_off: &mut Duration) {
+    /// Waits until a retry may succeed.
+    async fn pause(&self, error: &ClientError, backoff: &mut Duration) {
         if is_unserved(error) {
             (self.progress)(&format!("waiting for the cluster: {error}"));
             sleep(PAUSE).await;
         } else if is_limit(error) {
             (self.progress)(&format!("waiting: {error}"));
-            *back_off = (*back_off * 2).min(LONGEST_PAUSE);
-            self.wait_for_limit(error, *back_off).await;
+            *backoff = (*backoff * 2).min(MAX_BACKOFF);
+            self.wait_for_limit(error, *backoff).await;
         }
     }
 
@@ -128,11 +129,11 @@ impl<P: Fn(&str)> Checkout<'_, P> {
         Request::post(["sessions"]).json(&body).key(key)
     }
 
-    /// Asks for a seat; `None` for a place in the queue.
-    async fn ask(&mut self) -> Result<Option<SeatAnswer>, ClientError> {
+    /// Requests a seat. Returns `None` if it still has to be waited for or claimed.
+    async fn request_seat(&mut self) -> Result<Option<SeatAnswer>, ClientError> {
         let was_unclear = self.key.is_some();
         let key = self.key.get_or_insert_with(|| uuid::Uuid::new_v4().to_string()).clone();
-        let left = self.request.wait.map_or(FOR_EVER, |_| self.deadline.duration_since(Instant::now()).max(PAUSE));
+        let left = self.request.wait.map_or(FOREVER, |_| self.deadline.duration_since(Instant::now()).max(PAUSE));
         let reply = self.client.with_timeout(left).send(self.request(&key)).await;
         let is_unclear = |error: &ClientError| error.may_have_been_done() || (was_unclear && is_unserved(error));
         if reply.as_ref().is_err_and(|error| !is_unclear(error)) {
@@ -140,16 +141,16 @@ impl<P: Fn(&str)> Checkout<'_, P> {
         }
         let response: SeatAnswer = reply?.read()?;
         self.seat = Some(response.seat.clone());
-        // A seat that may have come through the queue has only the time of a place, until it is claimed.
-        let is_whole = response.token.is_some() || self.request.wait.is_none();
-        Ok((is_whole || self.client.dry_run).then_some(response))
+        // A seat that came through the queue has only the short lease of a queue entry until it is claimed.
+        let has_full_lease = response.token.is_some() || self.request.wait.is_none();
+        Ok((has_full_lease || self.client.dry_run).then_some(response))
     }
 
-    /// Keeps the place, and waits a while for its seat. Heartbeats are not kept forever, as checkouts are.
-    async fn wait_in_queue(&mut self, place: &Seat) -> Result<Option<SeatAnswer>, ClientError> {
-        let interval = place.next_beat_in_ms.map_or(LONG_POLL, Duration::from_millis).min(LONG_POLL);
+    /// Renews the queue entry and long-polls for its seat. It uses heartbeats, because the journal keeps checkouts forever.
+    async fn wait_in_queue(&mut self, entry: &Seat) -> Result<Option<SeatAnswer>, ClientError> {
+        let interval = entry.next_beat_in_ms.map_or(MAX_LONG_POLL, Duration::from_millis).min(MAX_LONG_POLL);
         let wait = interval.min(self.deadline.duration_since(Instant::now()));
-        let beat = Request::post(["sessions", &place.seat.to_string(), "beat"]);
+        let beat = Request::post(["sessions", &entry.seat.to_string(), "beat"]);
         let beat = beat.json(&json!({"wait_ms": millis(wait)})).waiting(wait);
         if let Ok(reply) = timeout_at(self.deadline, self.client.with_timeout(interval).send(beat)).await {
             self.seat = Some(reply?.read()?);
@@ -157,21 +158,21 @@ impl<P: Fn(&str)> Checkout<'_, P> {
         Ok(None)
     }
 
-    /// Gives a seat from the queue its whole lease, and its token.
+    /// Gives a seat from the queue its full lease, and a token if one was requested.
     async fn renew(&self, seat: &Seat) -> Result<SeatAnswer, ClientError> {
         let action = if self.with_token { "claim" } else { "beat" };
         self.client.send(Request::post(["sessions", &seat.seat.to_string(), action])).await?.read()
     }
 
-    /// Waits until a checkout may pass a limit. Where the seats that fill it cannot be seen, it waits for `back_off`.
-    async fn wait_for_limit(&self, error: &ClientError, back_off: Duration) {
+    /// Waits until the limit has room. If the seats that count against it are not visible, waits for `backoff` instead.
+    async fn wait_for_limit(&self, error: &ClientError, backoff: Duration) {
         let (product, filter, value, limit) = match error.refusal() {
             Some(Refusal::SeatsPerUser { r#type, user, limit, .. }) => (r#type, "user", user, limit),
             Some(Refusal::SeatsPerAddress { r#type, address, limit, .. }) => (r#type, "address", address, limit),
-            _ => return sleep(back_off).await,
+            _ => return sleep(backoff).await,
         };
         let list = Request::get(["sessions"]).query("type", product).query(filter, value).query("limit", limit);
-        let mut pause = back_off;
+        let mut pause = backoff;
         loop {
             let page = self.client.send(list.clone()).await.and_then(|reply| reply.read::<Page<Seat>>());
             if page.is_ok_and(|page| page.items.len() < limit as usize) {
@@ -182,9 +183,9 @@ impl<P: Fn(&str)> Checkout<'_, P> {
         }
     }
 
-    /// Returns the seat or the place, also if the response to its checkout never came.
+    /// Releases the seat or the queue entry, even if the response to its checkout never arrived.
     async fn leave(&self) -> Result<(), ClientError> {
-        let client = self.client.with_timeout(CLEAN_UP);
+        let client = self.client.with_timeout(CLEANUP_TIMEOUT);
         let id = match (&self.seat, &self.key) {
             _ if client.dry_run => return Ok(()),
             (Some(seat), _) => seat.seat,

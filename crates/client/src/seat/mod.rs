@@ -1,4 +1,4 @@
-//! A seat that renews itself.
+//! Floating seats that renew themselves in the background.
 
 mod checkout;
 mod lease;
@@ -12,38 +12,38 @@ use tokio::task::JoinHandle;
 use super::{Client, ClientError, Program, ProofError, Verified, types};
 use lease::Lease;
 
-/// Which seat is wanted, and for how long to wait for it.
+/// A request for a seat: its type, its workers, and how long to wait for it.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct SeatRequest {
-    /// The seat type; `None` is the first one that has a free seat.
+    /// The seat type. `None` selects the first type that has a free seat.
     pub product: Option<String>,
-    /// How many workers; `None` is one, or the type's fixed number.
+    /// The number of workers. `None` means one, or the type's fixed number.
     pub workers: Option<u64>,
-    /// Whether a seat with fewer workers will not do.
+    /// True to reject a seat that has fewer workers than requested.
     pub all_workers: bool,
-    /// How long to wait: in the queue, for a limit of the user or the address, and for a cluster that does not serve.
+    /// Maximum time to wait in the queue, for a per-user or per-address limit, or for an unavailable cluster.
     pub wait: Option<Duration>,
     /// A name for this client, such as a host or a job.
     pub client: String,
-    /// How long to go on after the end of a lease that could not be renewed. If only this client is cut off, somebody
-    /// else may have the seat meanwhile. With a `program`, its licenses say that instead.
+    /// How long to keep working after a lease could not be renewed. If only this client is disconnected, another one may
+    /// hold the seat meanwhile. If `program` is set, the grace period of its licenses applies instead.
     pub grace: Duration,
-    /// How long before [`Loss::stop_by`] the loss of a seat that cannot be renewed is reported; at most a tenth of the
+    /// How long before [`Loss::stop_by`] to report that the seat cannot be renewed. It is capped at a tenth of the
     /// lease.
     pub notice: Duration,
-    /// The program whose vendor's licenses have to grant the seat. A proof of that is verified at each renewal, and
-    /// `client` gets a random id appended.
+    /// If set, the seat must be granted by the licenses of this program's vendor. A proof of that is verified at each
+    /// renewal, and a random id is appended to `client`.
     pub program: Option<Program>,
 }
 
 impl SeatRequest {
-    /// A seat of this type, if one is free.
+    /// Creates a request for a seat of this type, without waiting.
     pub fn new(product: impl Into<String>) -> SeatRequest {
         SeatRequest { product: Some(product.into()), ..SeatRequest::default() }
     }
 
-    /// A seat of this type that the licenses of this program's vendor grant.
+    /// Creates a request for a seat of this type that is granted by the licenses of `program`'s vendor.
     ///
     /// ```no_run
     /// # use quartermaster_client::{Client, Program, SeatRequest};
@@ -55,7 +55,7 @@ impl SeatRequest {
     ///     () = solve(seat.has_feature("gpu")) => {}
     ///     loss = seat.lost() => eprintln!("{loss}"),
     /// }
-    /// seat.give_back().await?;
+    /// seat.release().await?;
     /// # Ok(()) }
     /// ```
     pub fn licensed(product: impl Into<String>, program: Program) -> SeatRequest {
@@ -63,25 +63,25 @@ impl SeatRequest {
     }
 }
 
-/// Why there is no seat. No seat and no place in the queue is held then, unless no node could be told.
+/// An error from taking a seat. The client holds no seat or queue entry afterwards, unless no node was reachable.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SeatError {
     /// No seat became free in time.
     TimedOut {
-        /// How many clients were still ahead in the queue.
+        /// The number of clients that were still ahead in the queue.
         ahead: u64,
     },
-    /// The caller gave up.
+    /// The caller cancelled the request.
     Cancelled,
     /// The request was refused, or no node served it.
     Client(ClientError),
-    /// There was a seat, but not under the licenses of the program's vendor.
+    /// A seat was free, but the licenses of the program's vendor do not cover it.
     Unlicensed(ProofError),
 }
 
 impl SeatError {
-    /// Whether the same request may succeed later, because others hold the seats or the cluster does not serve.
+    /// Returns true if the same request may succeed later, because the seats are in use or the cluster is unavailable.
     #[must_use]
     pub fn is_temporary(&self) -> bool {
         use types::Refusal::{NoSeatLeft, NoWorkersLeft};
@@ -104,7 +104,7 @@ impl From<ClientError> for SeatError {
 impl fmt::Display for SeatError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            SeatError::TimedOut { ahead } => write!(f, "no seat became free in time: {ahead} were still ahead"),
+            SeatError::TimedOut { ahead } => write!(f, "timed out waiting for a seat, with {ahead} ahead in the queue"),
             SeatError::Cancelled => f.write_str("cancelled"),
             SeatError::Client(error) => error.fmt(f),
             SeatError::Unlicensed(error) => error.fmt(f),
@@ -114,27 +114,27 @@ impl fmt::Display for SeatError {
 
 impl std::error::Error for SeatError {}
 
-/// Why a seat was lost.
+/// The reason why a seat was lost.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LossReason {
     /// No node renewed it in time.
     NotRenewed,
-    /// Somebody ended it, or its user may no longer have it.
+    /// An operator released it, or its user is no longer allowed to hold it.
     Released,
-    /// Its lease ended, and no other seat was free.
+    /// Its lease expired, and no other seat was free.
     Expired,
-    /// The last valid proof ran out, and this is why there is no newer one.
+    /// The last valid proof expired. The error says why there is no newer one.
     Unlicensed(ProofError),
 }
 
-/// A seat is lost: the work has to stop.
+/// The loss of a seat. The work that uses the seat must stop.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Loss {
-    /// Why.
+    /// The cause of the loss.
     pub reason: LossReason,
-    /// Shortly before the end of the last lease and its grace. It may have passed.
+    /// The deadline for stopping, shortly before the last lease and its grace period end. It may be in the past.
     pub stop_by: Instant,
 }
 
@@ -142,8 +142,8 @@ impl fmt::Display for Loss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match &self.reason {
             LossReason::NotRenewed => "the seat is lost: no node renewed it in time",
-            LossReason::Released => "the seat is lost: it was released, or its user may no longer have it",
-            LossReason::Expired => "the seat is lost: its lease ended, and no other seat is free",
+            LossReason::Released => "the seat is lost: it was released, or its user is no longer allowed to hold it",
+            LossReason::Expired => "the seat is lost: its lease expired, and no other seat is free",
             LossReason::Unlicensed(error) => return write!(f, "the seat is lost: {error}"),
         })
     }
@@ -151,8 +151,8 @@ impl fmt::Display for Loss {
 
 impl std::error::Error for Loss {}
 
-/// A held seat. A task renews it with the seat's own token, and returns it when this is dropped. Call
-/// [`Seat::give_back`] before the program ends, to wait for that.
+/// A held seat. A background task renews it with the seat's own token, and releases it when this value is dropped.
+/// Call [`Seat::release`] before the program exits, to wait until that is done.
 #[derive(Debug)]
 pub struct Seat {
     status: watch::Receiver<Status>,
@@ -168,20 +168,20 @@ struct Status {
 }
 
 impl Seat {
-    /// The seat as of its last renewal. If a lease ends while the machine sleeps, or within the grace, a free seat
-    /// with another id takes its place.
+    /// Returns the seat as of its last renewal. If its lease expires while the machine sleeps, or during the grace period,
+    /// it is replaced by a free seat with a different id.
     #[must_use]
     pub fn details(&self) -> types::Seat {
         self.status.borrow().details.clone()
     }
 
-    /// What its last valid proof has shown; `None` if it was not taken with [`SeatRequest::licensed`].
+    /// Returns the contents of the last valid proof, or `None` if the seat was not taken with [`SeatRequest::licensed`].
     #[must_use]
     pub fn verified(&self) -> Option<Verified> {
         self.status.borrow().verified.clone()
     }
 
-    /// Whether all its licenses have this feature, by its last valid proof.
+    /// Returns true if all licenses of the seat have this feature, according to the last valid proof.
     #[must_use]
     pub fn has_feature(&self, feature: &str) -> bool {
         self.status.borrow().verified.as_ref().is_some_and(|verified| verified.features.contains(feature))
@@ -190,7 +190,7 @@ impl Seat {
     /// Waits for the next renewal.
     ///
     /// # Errors
-    /// When the seat is lost.
+    /// Fails if the seat is lost.
     pub async fn renewed(&mut self) -> Result<types::Seat, Loss> {
         let is_lost = self.status.borrow().loss.is_some();
         if !is_lost && self.status.changed().await.is_err() {
@@ -209,13 +209,21 @@ impl Seat {
         }
     }
 
-    /// Returns the seat, unless it has ended already.
+    /// Releases the seat, unless it has already ended.
     ///
     /// # Errors
-    /// When no node could be told. The seat then ends with its lease.
-    pub async fn give_back(self) -> Result<(), ClientError> {
+    /// Fails if no node is reachable. The seat then expires with its lease.
+    pub async fn release(self) -> Result<(), ClientError> {
         drop(self.stop);
         self.task.await.unwrap_or_else(|error| Err(ClientError::Config(error.to_string())))
+    }
+
+    /// The same as [`Seat::release`].
+    ///
+    /// # Errors
+    /// See [`Seat::release`].
+    pub async fn give_back(self) -> Result<(), ClientError> {
+        self.release().await
     }
 }
 
@@ -233,7 +241,7 @@ impl Client {
     ///     () = solve() => {}
     ///     loss = seat.lost() => eprintln!("{loss}"),
     /// }
-    /// seat.give_back().await?;
+    /// seat.release().await?;
     /// # Ok(()) }
     /// ```
     ///
@@ -248,8 +256,8 @@ impl Client {
         taken.await.unwrap_or(Err(SeatError::Cancelled))
     }
 
-    /// Like [`Client::take_seat`], but it gives up when `cancel` is ready, and returns once it has left the queue.
-    /// `progress` is told what it waits for.
+    /// Like [`Client::take_seat`], but gives up when `cancel` completes, and returns only after leaving the queue.
+    /// `progress` is called with a description of what the client is waiting for.
     ///
     /// # Errors
     /// See [`SeatError`].
@@ -261,25 +269,26 @@ impl Client {
     ) -> Result<Seat, SeatError> {
         let mut lease = Lease::take(self, with_random_id(request)?, cancel, progress).await?;
         let of = |lease: &Lease| Status { details: lease.seat.clone(), verified: lease.verified.clone(), loss: None };
-        let ((sender, status), (stop, stopped)) = (watch::channel(of(&lease)), oneshot::channel());
+        let (sender, status) = watch::channel(of(&lease));
+        let (stop, stopped) = oneshot::channel();
         let task = tokio::spawn(async move {
             let keep = async {
                 let loss = lease.keep(|lease| drop(sender.send(of(lease)))).await;
                 sender.send_modify(|status| status.loss = Some(loss));
-                // Its work may go on for a moment, so a seat that is still held is not returned yet.
+                // The work may continue for a moment, so do not release a seat that may still be held.
                 std::future::pending::<()>().await;
             };
             tokio::select! {
                 () = keep => {}
                 _ = stopped => {}
             }
-            lease.give_back().await
+            lease.release().await
         });
         Ok(Seat { status, stop, task })
     }
 
-    /// Like [`Client::take_seat_until`], for a caller that renews the seat, and verifies its proofs, by itself. The seat
-    /// has a whole lease.
+    /// Like [`Client::take_seat_until`], for a caller that renews the seat and verifies its proofs itself. The seat has a
+    /// full lease.
     ///
     /// # Errors
     /// See [`SeatError`].
@@ -294,19 +303,22 @@ impl Client {
     }
 }
 
-/// Makes the client of a licensed seat unique, so that no other process can be shown the same seat.
+/// Makes the client name of a licensed seat unique, so that its proofs are not valid for any other process.
 fn with_random_id(mut request: SeatRequest) -> Result<SeatRequest, ClientError> {
-    /// What leaves room for the id in a client's 100 characters.
-    const NAME_CHARS: usize = 67;
+    /// Leaves room for the id within the 100 characters of a client name.
+    const MAX_NAME_CHARS: usize = 67;
     if request.program.is_some() {
-        request.product.as_ref().ok_or_else(|| ClientError::Config("a licensed seat needs a type".to_owned()))?;
-        let name: String = request.client.chars().take(NAME_CHARS).collect();
+        request
+            .product
+            .as_ref()
+            .ok_or_else(|| ClientError::Config("a licensed seat requires a seat type".to_owned()))?;
+        let name: String = request.client.chars().take(MAX_NAME_CHARS).collect();
         request.client = format!("{name} {}", uuid::Uuid::new_v4().simple()).trim_start().to_owned();
     }
     Ok(request)
 }
 
-/// Whether the cluster did not serve a request, and may do so later.
+/// Returns true if the cluster did not serve a request, but may do so later.
 const fn is_unserved(error: &ClientError) -> bool {
     matches!(error, ClientError::NoNode { .. } | ClientError::NotServed { .. } | ClientError::Unknown { .. })
 }
