@@ -24,7 +24,7 @@ fn with_seats(nodes: usize, count: u64, lease_ms: u64) -> Cluster {
 struct Process(Child);
 
 impl Process {
-    /// `seat …`, with the script's shell as the program if there is one.
+    /// Runs `seat ARGUMENTS`. Unless `script` is empty, a shell that runs it is the program.
     fn start(cluster: &Cluster, arguments: &str, script: &str) -> Process {
         let addresses: Vec<String> = cluster.nodes.iter().map(|node| node.url()).collect();
         let mut command = Command::new(binary());
@@ -68,18 +68,22 @@ fn is_alive(pid: &str) -> bool {
     fs::read_to_string(Path::new("/proc").join(pid).join("stat")).is_ok_and(|stat| !stat.contains(") Z "))
 }
 
-/// A job with a child that ignores SIGTERM, and whose id it writes into a file.
+fn is_ignored(signal: &str) -> bool {
+    Command::new("sh").args(["-c", &format!("kill -{signal} $$")]).status().expect("sh runs").success()
+}
+
+/// A job whose child ignores SIGTERM. It writes the child's id to a file.
 const STUBBORN: &str = "trap '' TERM; sleep 600 & echo $! >pid$QUARTERMASTER_SEAT; wait";
 
 #[test]
-fn the_job_gets_signals_and_its_seat_s_number_and_gives_its_exit_code() {
+fn the_job_gets_signals_and_its_seat_id_and_determines_the_exit_code() {
     let cluster = with_seats(1, 1, 60_000);
     let script = "trap 'echo got >usr1' USR1; trap 'exit 9' TERM; \
                   echo $QUARTERMASTER_SEAT $QUARTERMASTER_WORKERS ${QUARTERMASTER_TOKEN_FILE-none} >env; \
                   while :; do sleep 0.1; done";
     let mut job = Process::start(&cluster, "run sim --workers 2", script);
     assert_eq!(line(&cluster, "env"), "1 2 none");
-    for (arguments, code) in [("run sim", 75), ("run sim --wait 1s", 75), ("run other", 125), ("run --wrong", 125)] {
+    for (arguments, code) in [("run sim", 75), ("run sim sim", 125), ("run other sim", 125), ("run sim --wait 1s", 75), ("run other", 125), ("run --wrong", 125)] {
         assert_eq!(Process::start(&cluster, arguments, "true").code(), Some(code), "{arguments}");
     }
     job.signal("USR1");
@@ -89,7 +93,7 @@ fn the_job_gets_signals_and_its_seat_s_number_and_gives_its_exit_code() {
     for (program, code) in [("./missing", 127), ("./token", 126)] {
         assert_eq!(Process::start(&cluster, &format!("run sim -- {program}"), "").code(), Some(code));
     }
-    assert_eq!(Process::start(&cluster, "run sim", "sleep 600 & echo $! >left; kill -9 $$").code(), Some(137));
+    assert_eq!(Process::start(&cluster, "run sim --linger 10ms", "sleep 600 & echo $! >left; kill -9 $$").code(), Some(137));
     assert!(!is_alive(&line(&cluster, "left")));
     sessions(&cluster, 0);
 }
@@ -102,7 +106,7 @@ fn a_job_ends_with_a_killed_wrapper_a_released_seat_and_a_cluster_that_is_gone()
         let pid = line(&cluster, file);
         (job, pid)
     });
-    // As a claim does that a node has carried out late.
+    // This replaces the seat's token, like a claim that a node applies late.
     cluster.write("POST", "/api/v1/sessions/3/claim", &json!({}));
     killed.0.signal("KILL");
     cluster.write("POST", "/api/v1/sessions/2/release", &json!({}));
@@ -115,7 +119,7 @@ fn a_job_ends_with_a_killed_wrapper_a_released_seat_and_a_cluster_that_is_gone()
 }
 
 #[test]
-fn a_job_may_go_on_without_its_seat_and_wait_for_a_limit() {
+fn a_job_can_continue_without_its_seat_or_wait_for_a_limit() {
     let cluster = with_seats(1, 2, 10_000);
     cluster.write("PATCH", "/api/v1/seats/sim", &json!({"per_user": 1}));
     let mut first = Process::start(&cluster, "run sim --on-loss continue", "until [ -e end ]; do sleep 0.1; done");
@@ -143,8 +147,8 @@ fn a_command_that_fails_or_is_cancelled_holds_nothing_and_a_seat_from_the_queue_
         let mut command = Process::start(&cluster, arguments, script);
         sessions(&cluster, 2);
         command.signal(name);
-        if name == "HUP" {
-            // The tests may run under nohup.
+        if is_ignored(name) {
+            // The tests run under `nohup` or in the background of a script, and the command inherits that.
             drop(Command::new("kill").arg(command.0.id().to_string()).output());
         }
         assert_ne!(command.code(), Some(0));
@@ -182,7 +186,7 @@ fn a_seat_s_token_is_limited_and_its_holder_hears_that_the_license_has_ended() {
 fn twenty_jobs_on_three_seats_never_overlap_whatever_is_killed_or_stopped() {
     const LEASE: Duration = Duration::from_secs(6);
     let mut cluster = with_seats(3, 3, 6_000);
-    // Each job shows that it runs, until the test lets it end.
+    // Each job logs its number until the test lets it exit.
     let mut jobs: Vec<Process> = (0..20)
         .map(|number| {
             let script = format!(
@@ -240,7 +244,7 @@ fn twenty_jobs_on_three_seats_never_overlap_whatever_is_killed_or_stopped() {
 }
 
 #[test]
-fn a_newcomer_s_mistakes_are_named() {
+fn common_mistakes_get_helpful_messages() {
     let cluster = with_seats(1, 1, 3_600_000);
     let said = |line: &str| String::from_utf8(cluster.cli(&line.split(' ').collect::<Vec<_>>()).stderr).expect("text");
     assert!(said("user create ann --new-password-file none").contains("read, not created"));
@@ -259,10 +263,24 @@ fn a_newcomer_s_mistakes_are_named() {
 }
 
 #[test]
-fn an_unknown_ca_is_no_reason_to_try_again() {
+fn an_unknown_ca_is_not_a_temporary_failure() {
     let cluster = Cluster::encrypted();
     fs::write(cluster.path("token"), "never sent").expect("written");
     assert_eq!(Process::start(&cluster, "run sim", "true").code(), Some(125));
     let errors = line(&cluster, "errors");
     assert!(errors.contains("--ca ca.pem"), "{errors}");
+}
+
+#[test]
+fn a_job_with_several_seat_types_holds_all_or_none() {
+    let cluster = with_seats(1, 1, 5_000);
+    cluster.install(&cluster.signed(&json!({"label": "more", "seats": [{"type": "cad", "count": 1}]})));
+    let mut job = Process::start(&cluster, "run sim cad", "echo $QUARTERMASTER_SEAT >seats; exec sleep 600");
+    assert_eq!(line(&cluster, "seats"), "2 1", "cad is taken first, but listed last");
+    cluster.write("POST", "/api/v1/sessions/2/release", &json!({}));
+    assert_eq!(job.code(), Some(75));
+    sessions(&cluster, 0);
+
+    assert_eq!(Process::start(&cluster, "run sim unknown", "true").code(), Some(125));
+    assert_eq!(cluster.get(0, "/api/v1/seats/sim")["used"], 0);
 }
