@@ -249,8 +249,8 @@ fn common_mistakes_get_helpful_messages() {
     let said = |line: &str| String::from_utf8(cluster.cli(&line.split(' ').collect::<Vec<_>>()).stderr).expect("text");
     assert!(said("user create ann --new-password-file none").contains("read, not created"));
     assert_eq!(said("user create ann --role seat_holder --no-password"), "");
-    assert!(said("seat reserve sim ann 1").contains("write user:ann or group:ann"));
-    assert!(said("seat reserve sim user:anne 1").contains("there is no user:anne"));
+    assert!(said("seat reserve sim ann 1").contains("use user:ann or group:ann"));
+    assert!(said("seat reserve sim user:anne 1").contains("user:anne not found"));
     assert_eq!([said("seat reserve sim user:anne 0"), said("seat reserve sim user:ann 1")], ["", ""]);
 
     let _waiting = Process::start(&cluster, "take sim --wait 1h", "");
@@ -259,7 +259,7 @@ fn common_mistakes_get_helpful_messages() {
     let token = cluster.write("POST", "/api/v1/tokens", &json!({"user": "ann"}));
     fs::write(cluster.path("token"), token["token"].as_str().expect("a token")).expect("written");
     assert_eq!(Process::start(&cluster, "queue sim", "").code(), Some(0));
-    assert!(line(&cluster, "errors").contains("1 wait in all"));
+    assert!(line(&cluster, "errors").contains("total waiting: 1"));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! `seat rules`: changes who may have how many seats of a type.
+//! `seat rules`: changes the access rules, limits and leases of a seat type.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,39 +14,39 @@ use crate::{Context, Failure};
 
 #[derive(Debug, Args)]
 pub(crate) struct Rules {
-    /// The type
+    /// Seat type
     name: String,
-    /// Only these may have seats: user:NAME or group:NAME; may be given several times
+    /// Allow only these users and groups (user:NAME or group:NAME); can be repeated
     #[arg(long, value_name = "FOR", value_parser = names)]
     allow: Vec<Names>,
-    /// Everybody who has the right to take seats may have them
+    /// Allow everybody who has permission to take seats
     #[arg(long, conflicts_with = "allow")]
     allow_all: bool,
-    /// These may not have seats, even if they are allowed; may be given several times
+    /// Deny these users and groups, even if they are allowed; can be repeated
     #[arg(long, value_name = "FOR", value_parser = names)]
     deny: Vec<Names>,
-    /// Nobody is denied
+    /// Clear the deny list
     #[arg(long, conflicts_with = "deny")]
     deny_nobody: bool,
-    /// Most seats and queue entries of one user; 0 for no limit
+    /// Maximum number of seats and queue entries per user; 0 for no limit
     #[arg(long, value_name = "N")]
     per_user: Option<u32>,
-    /// Most seats and queue entries of one address; 0 for no limit
+    /// Maximum number of seats and queue entries per address; 0 for no limit
     #[arg(long, value_name = "N")]
     per_address: Option<u32>,
-    /// A priority in the queue, 1 to 255, such as user:ann=9; may be given several times
+    /// Queue priority from 1 to 255, such as user:ann=9; can be repeated
     #[arg(long = "priority", value_name = "FOR=N", value_parser = priorities)]
     priorities: Vec<Vec<(String, u8)>>,
-    /// How long a session lives without a heartbeat
+    /// How long a session lasts without a heartbeat
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     lease: Option<Duration>,
-    /// How long a queue entry lives without a heartbeat or a new request
+    /// How long a queue entry lasts without a heartbeat or a repeated request
     #[arg(long = "place", value_name = "TIME", value_parser = duration::parse)]
     queue_lease: Option<Duration>,
-    /// Most seats that are borrowed at a time; 0: none
+    /// Maximum number of seats that can be borrowed at once; 0 disables borrowing
     #[arg(long, value_name = "N")]
     borrow_seats: Option<u64>,
-    /// Longest time that a seat may be borrowed
+    /// Maximum time for which a seat can be borrowed
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     borrow_for: Option<Duration>,
 }
@@ -86,7 +86,7 @@ fn priorities(text: &str) -> Result<Vec<(String, u8)>, String> {
 }
 
 fn priority(text: &str) -> Result<(String, u8), String> {
-    let (who, number) = text.rsplit_once('=').ok_or("write for example user:ann=9")?;
-    let number = number.parse::<u8>().map_err(|_no_number| "a priority is 1 to 255".to_owned())?;
+    let (who, number) = text.rsplit_once('=').ok_or("expected FOR=N, such as user:ann=9")?;
+    let number = number.parse::<u8>().map_err(|_no_number| "the priority must be between 1 and 255".to_owned())?;
     Ok((who.to_owned(), number))
 }

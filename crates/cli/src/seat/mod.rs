@@ -1,4 +1,4 @@
-//! `seat`: lists, takes, returns, reserves and borrows floating seats, and runs programs under them.
+//! `seat`: lists, takes, returns, reserves and borrows floating seats, and runs programs that need them.
 
 mod change;
 mod proof;
@@ -23,10 +23,13 @@ use super::{Context, Failure, Response, files, labels, print};
 const EXAMPLES: &str = "\
 Examples:
   quartermaster seat list
+  quartermaster seat show review
+  quartermaster seat sessions --type review --state held
   quartermaster seat run review --wait 2h -- ./solve input
   quartermaster seat take review --workers 2 --wait 10m --token-out seat.token
   quartermaster seat beat 17
   quartermaster seat return 17
+  quartermaster seat release 17
   quartermaster seat queue review
   quartermaster seat reserve review group:lab 5
   quartermaster seat rules review --per-user 2 --lease 5m --borrow-seats 10
@@ -39,97 +42,97 @@ Examples:
 #[derive(Debug, Subcommand)]
 #[command(before_help = EXAMPLES)]
 pub(super) enum SeatCommand {
-    /// List seat types: what licenses give, and what is in use
+    /// List seat types, with the number of licensed and used seats
     #[command(visible_alias = "ls")]
     List,
     /// Show a seat type with its rules and reservations
     Show {
-        /// Its name
+        /// Seat type
         name: String,
     },
-    /// List sessions and queue entries: your own, or everybody's with the right `view`
+    /// List your sessions and queue entries, or everybody's if you have the `view` permission
     Sessions {
-        /// Only those of this type
+        /// Show only this seat type
         #[arg(long = "type", value_name = "TYPE")]
-        product: Option<String>,
-        /// Only those of this user
+        seat_type: Option<String>,
+        /// Show only this user's sessions
         #[arg(long = "of", value_name = "USER")]
         holder: Option<String>,
-        /// Only those that are held, borrowed or waiting
+        /// Show only sessions in this state: held, borrowed or waiting
         #[arg(long)]
         state: Option<String>,
     },
-    /// Run a program under a seat: wait for one, renew it, and return it
+    /// Wait for a seat, and hold it while a program runs
     Run(run::Run),
     /// Take a seat, or wait in the queue for one
     Take(take::Take),
-    /// Send a heartbeat, which keeps your session or queue entry for another lease
+    /// Renew your session or queue entry for another lease
     Beat {
-        /// The session's id, or its user or client
+        /// Session id, user name or client name
         id: String,
     },
     /// Return your seat, or leave the queue
     Return {
-        /// The session's id, or its user or client
+        /// Session id, user name or client name
         id: String,
     },
-    /// End somebody's session or queue entry
+    /// End another user's session or queue entry
     Release {
-        /// The session's id, or its user or client
+        /// Session id, user name or client name
         id: String,
-        /// Also a borrowed seat, whose holder works offline until its proof expires
+        /// Release the seat even if it is borrowed; its holder can keep working offline until the proof expires
         #[arg(long)]
         even_borrowed: bool,
     },
-    /// List who waits for a seat type, in order: yourself, or everybody with the right `view`
+    /// List your entries in a seat type's queue, or everybody's if you have the `view` permission
     Queue {
-        /// The type
+        /// Seat type
         name: String,
     },
-    /// Keep seats of a type for a user or a group
+    /// Reserve seats for a user or a group
     Reserve {
-        /// The type
+        /// Seat type
         name: String,
-        /// For whom: user:NAME or group:NAME
+        /// User or group, as user:NAME or group:NAME
         #[arg(value_name = "FOR")]
         principal: String,
-        /// How many; 0 removes the reservation
+        /// Number of seats; 0 removes the reservation
         seats: u64,
     },
-    /// Change who may have how many seats of a type; options that are not given stay unchanged
+    /// Change the access rules, limits and leases of a seat type; omitted options stay unchanged
     Rules(Box<change::Rules>),
     /// Borrow your seat for offline use, until a fixed time
     Borrow {
-        /// The session's id, or its user or client
+        /// Session id, user name or client name
         id: String,
-        /// For how long, such as 12h or 7d
+        /// How long to borrow the seat, such as 12h or 7d
         #[arg(long = "for", value_name = "TIME", value_parser = duration::parse)]
         span: Duration,
-        /// File for the signed proof
+        /// Write the signed proof to this file
         #[arg(long, value_name = "FILE")]
         out: Option<PathBuf>,
     },
-    /// Get the proof that your seat is held under a vendor's licenses
+    /// Get a proof that a vendor's licenses cover your seat
     Proof {
-        /// The session's id, or its user or client
+        /// Session id, user name or client name
         id: String,
-        /// Random hex digits, which the proof repeats; leave them out for a borrowed seat
+        /// Random hex digits to include in the proof; omit them for a borrowed seat
         #[arg(long, value_name = "HEX")]
         nonce: Option<String>,
-        /// File for the proof; absent: standard output
+        /// Write the proof to this file [default: standard output]
         #[arg(long, value_name = "FILE")]
         out: Option<PathBuf>,
     },
-    /// Check the proof of a seat, without the cluster
+    /// Verify the proof of a seat offline
     Verify(proof::Verify),
-    /// Show use, peaks and denials of a type by day
+    /// Show the daily usage, peaks and denials of a seat type
     History {
-        /// The type
+        /// Seat type
         name: String,
-        /// The first day, such as 2026-11-01
+        /// First day to show, such as 2026-11-01
         #[arg(long, value_name = "DATE")]
         from: Option<String>,
-        /// The last day
+        /// Last day to show
         #[arg(long, value_name = "DATE")]
         to: Option<String>,
     },
@@ -226,22 +229,22 @@ impl SeatCommand {
         let out = context.out;
         match self {
             SeatCommand::Verify(verify) => verify.run(context),
-            SeatCommand::Run(_) => Err(Failure::failed("this command needs a process of its own")),
+            SeatCommand::Run(_) => Err(Failure::failed("`seat run` must run in its own process")),
             SeatCommand::Take(take) => take.run(context).await,
             SeatCommand::Rules(rules) => rules.run(context).await,
-            SeatCommand::List => out.list(&ask(context, Request::get(["seats"]).query("all", true)).await?, &TYPES),
-            SeatCommand::Show { name } => out.one(&ask(context, Request::get(["seats", &name])).await?, &TYPE),
-            SeatCommand::Sessions { product, holder, state } => {
+            SeatCommand::List => out.list(&fetch(context, Request::get(["seats"]).query("all", true)).await?, &TYPES),
+            SeatCommand::Show { name } => out.one(&fetch(context, Request::get(["seats", &name])).await?, &TYPE),
+            SeatCommand::Sessions { seat_type, holder, state } => {
                 let request = Request::get(["sessions"]).query("all", true);
-                let request = request.maybe("type", product).maybe("user", holder).maybe("state", state);
-                out.list(&ask(context, request).await?, &SESSIONS)
+                let request = request.maybe("type", seat_type).maybe("user", holder).maybe("state", state);
+                out.list(&fetch(context, request).await?, &SESSIONS)
             }
             SeatCommand::Beat { id } => {
                 let (client, id) = session(context, id).await?;
                 let request = Request::beat_session(id, &BeatRequest::default());
                 let seat = as_holder(context, &client, request).await?.json()?;
                 if let Some(seats) = seat.pointer(pointer!(Seat.unlicensed_seats)) {
-                    print::say(&format!("warning: no license covers {seats} of the held seats of this type"));
+                    print::say(&format!("warning: the licenses do not cover {seats} of the held seats of this type"));
                 }
                 out.one(&seat, &SESSION)
             }
@@ -258,10 +261,10 @@ impl SeatCommand {
                 Ok(())
             }
             SeatCommand::Queue { name } => {
-                let queue = ask(context, Request::get(["seats", &name, "queue"]).query("all", true)).await?;
-                let shown = queue.pointer(print::ITEMS).and_then(Value::as_array).map_or(0, Vec::len);
-                if queue["total"].as_u64().is_some_and(|total| total > shown as u64) {
-                    out.say(&format!("{} wait in all; seeing others takes the right `view`", queue["total"]));
+                let queue = fetch(context, Request::get(["seats", &name, "queue"]).query("all", true)).await?;
+                let listed = queue.pointer(print::ITEMS).and_then(Value::as_array).map_or(0, Vec::len);
+                if queue["total"].as_u64().is_some_and(|total| total > listed as u64) {
+                    out.say(&format!("total waiting: {}; listing other users requires the `view` permission", queue["total"]));
                 }
                 out.list(&queue, &QUEUE)
             }
@@ -279,26 +282,26 @@ impl SeatCommand {
             }
             SeatCommand::History { name, from, to } => {
                 let request = Request::get(["seats", &name, "history"]).maybe("from", from).maybe("to", to);
-                out.list(&ask(context, request).await?, &DAYS)
+                out.list(&fetch(context, request).await?, &DAYS)
             }
         }
     }
 }
 
-/// A reservation may come before its user or group. It blocks seats meanwhile, so a mistyped name gets a warning.
+/// The user or group need not exist yet. The seats are blocked regardless, so an unknown name gets a warning.
 async fn reserve(context: &Context, name: &str, principal: &str, seats: u64) -> Result<(), Failure> {
     let holder = match principal.split_once(':') {
         Some(("user", user)) => Request::get(["users", user]),
         Some(("group", group)) => Request::get(["user-groups", group]),
-        _ => return Err(Failure::usage(format!("write user:{principal} or group:{principal}"))),
+        _ => return Err(Failure::usage(format!("ambiguous name: use user:{principal} or group:{principal}"))),
     };
     let client = context.client.connect()?;
     let request = Request::reserve_seats(name, principal, &NewReservation::new(seats));
-    let kind = client.send(request).await?.json()?;
+    let seat_type = client.send(request).await?.json()?;
     if seats > 0 && matches!(client.send(holder).await, Err(ClientError::Refused { status: 404, .. })) {
-        print::say(&format!("warning: there is no {principal}; its seats stay idle until you create it, or reserve 0"));
+        print::say(&format!("warning: {principal} not found; its seats stay idle until you create it or reserve 0 seats"));
     }
-    context.out.one(&kind, &TYPE)
+    context.out.one(&seat_type, &TYPE)
 }
 
 async fn session(context: &Context, name: String) -> Result<(Client, u64), Failure> {
@@ -306,16 +309,16 @@ async fn session(context: &Context, name: String) -> Result<(Client, u64), Failu
     labels::seat(&client, name).await.map(|id| (client, id))
 }
 
-/// Sends a request about the caller's own seat. A seat's token is deleted with the seat, so no node can say that.
+/// Sends a request about the caller's own seat. A seat's token is deleted with the seat, so a node can only respond 401.
 async fn as_holder(context: &Context, client: &Client, request: Request) -> Result<Reply, Failure> {
     client.send(request).await.map_err(|error| match error {
         ClientError::Refused { status: 401, .. } if context.client.has_token() => {
-            Failure::from(error).hint("if this is the seat's own token, the seat has ended: take one again")
+            Failure::from(error).hint("if you used a seat's token, that seat has ended; take a new one")
         }
         other => other.into(),
     })
 }
 
-async fn ask(context: &Context, request: Request) -> Result<Value, Failure> {
+async fn fetch(context: &Context, request: Request) -> Result<Value, Failure> {
     Ok(context.client.connect()?.send(request).await?.json()?)
 }

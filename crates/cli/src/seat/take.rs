@@ -1,4 +1,4 @@
-//! `seat take`: takes a seat with a whole lease, or waits in the queue for one. If it fails, it holds nothing.
+//! `seat take`: takes a seat with a full lease, or waits in the queue for one. On failure, no seat is held.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -17,16 +17,16 @@ use crate::{Context, Failure, files, print};
 /// The options that `seat take` and `seat run` share.
 #[derive(Debug, Args)]
 pub(super) struct SeatOptions {
-    /// How many workers; absent: one if the type has workers, or its fixed number
+    /// Number of workers [default: 1 if the type has workers, or the type's fixed number]
     #[arg(long)]
     workers: Option<u64>,
     /// Fail instead of taking a seat with fewer workers
     #[arg(long)]
     refuse: bool,
-    /// How long to wait when no seat is free, such as 10m
+    /// How long to wait if no seat is free, such as 10m
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     wait: Option<Duration>,
-    /// A name for this client, such as a host or a job
+    /// Name to identify this client, such as a host name or a job id
     #[arg(long, default_value = "")]
     client: String,
 }
@@ -49,7 +49,7 @@ pub(crate) struct Take {
     name: Option<String>,
     #[command(flatten)]
     options: SeatOptions,
-    /// File for a token that is valid exactly as long as the session lives; it must not exist yet
+    /// Write a token that is valid until the session ends to this file, which must not exist yet
     #[arg(long, value_name = "FILE")]
     token_out: Option<PathBuf>,
 }
@@ -58,15 +58,17 @@ impl Take {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         self.token_out.as_deref().filter(|_| !context.client.is_dry_run()).map(check_writable).transpose()?;
         let client = context.client.connect()?;
-        let (mut signals, mut signal) = (Signals::new(&TERMINATING)?, None);
+        let mut signals = Signals::new(&TERMINATING)?;
+        let mut signal = None;
         if self.options.wait.is_some() {
-            // A wrong address fails at once. Later, the cluster is waited for.
+            // Fail immediately on a wrong address. The checkout would keep waiting for the cluster instead.
             tokio::select! {
                 known = client.whoami() => drop(known?),
                 signal = signals.next() => return Err(ended_by(signal)),
             }
         }
-        let (request, spinner) = (self.options.request(self.name.clone()), print::spinner("waiting for a seat"));
+        let request = self.options.request(self.name.clone());
+        let spinner = print::spinner("waiting for a seat");
         let cancel = async { signal = Some(signals.next().await) };
         let progress = |text: &str| spinner.set_message(print::plain(text));
         let response = client.check_out(&request, self.token_out.is_some(), cancel, progress).await;
@@ -74,15 +76,15 @@ impl Take {
         let response = response.map_err(|error| signal.map_or_else(|| failure(error), ended_by))?;
         let file = self.token_out.as_deref().zip(response.token.as_ref());
         let written = file.map_or(Ok(()), |(path, token)| files::write_new(path, token.as_bytes(), true));
-        let shown = written.and_then(|()| context.out.one(&json!(response.seat), &SESSION));
-        if shown.as_ref().is_err_and(|failure| *failure != Failure::broken_pipe()) {
+        let printed = written.and_then(|()| context.out.one(&json!(response.seat), &SESSION));
+        if printed.as_ref().is_err_and(|failure| *failure != Failure::broken_pipe()) {
             drop(client.return_session(response.seat.seat).await);
         }
-        shown
+        printed
     }
 }
 
-/// Ends the program as the signal would have. Ctrl-C has an exit code, as with every command.
+/// Terminates the process as the signal would have. Ctrl-C produces an exit code instead, as in other commands.
 fn ended_by(signal: i32) -> Failure {
     if signal != signal_hook::consts::SIGINT {
         die_of(signal);
@@ -90,17 +92,17 @@ fn ended_by(signal: i32) -> Failure {
     Failure::interrupted()
 }
 
-/// The API's hints name fields of the request. Here they are flags.
+/// Converts the error, replacing hints that name API fields with hints that name flags.
 pub(super) fn failure(error: SeatError) -> Failure {
     let error = match error {
         SeatError::Client(error) => error,
         SeatError::Unlicensed(error) => return Failure::refused(error.to_string()),
-        other => return Failure::refused(other.to_string()).hint("wait longer, with --wait"),
+        other => return Failure::refused(other.to_string()).hint("use a longer --wait"),
     };
     let hint = match error.refusal() {
-        Some(Refusal::NoSeatLeft { .. }) => "wait in the queue with --wait 10m, or have a seat returned or released",
+        Some(Refusal::NoSeatLeft { .. }) => "use --wait 10m to wait in the queue, or ask a holder to return a seat",
         Some(Refusal::NoWorkersLeft { .. }) => {
-            "ask for fewer workers, let it be clamped, or wait in the queue with --wait 10m"
+            "request fewer workers, omit --refuse, or use --wait 10m to wait in the queue"
         }
         _ => return error.into(),
     };
