@@ -72,6 +72,7 @@ mod names;
 mod pace;
 mod past;
 mod proof;
+mod proxy;
 mod reads;
 mod request;
 mod seat;
@@ -97,6 +98,7 @@ pub use names::CachingResolver;
 pub use pace::Pace;
 pub use past::AsOf;
 pub use proof::{Expected, PROOF_BYTES, Program, ProofError, Verified};
+pub use proxy::Proxy;
 pub use quartermaster_types::api as types;
 pub use request::{Reply, Request};
 use reqwest::Url;
@@ -202,6 +204,7 @@ pub struct Client {
 #[derive(Clone)]
 struct Inner {
     http: reqwest::Client,
+    proxy: Option<Proxy>,
     nodes: Vec<Url>,
     /// Index of the node that responded last.
     preferred: Arc<AtomicUsize>,
@@ -226,6 +229,22 @@ impl Client {
     /// If there is no node, an address or the CA certificates are invalid, or credentials would go over plain HTTP to
     /// another machine.
     pub fn new(config: ClientConfig) -> Result<Client, ClientError> {
+        Client::with_proxy(config, None)
+    }
+
+    /// Like [`Client::new`], but connects through `proxy`, if there is one. A client never reads `HTTPS_PROXY` by itself.
+    ///
+    /// ```
+    /// # use quartermaster_client::{Client, ClientConfig, Proxy};
+    /// # fn example() -> Result<(), Box<dyn std::error::Error>> {
+    /// let proxy = Proxy::new("http://proxy.example:3128")?;
+    /// let client = Client::with_proxy(ClientConfig::new(["https://n1.example:8089"]), Some(proxy))?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// See [`Client::new`].
+    pub fn with_proxy(config: ClientConfig, proxy: Option<Proxy>) -> Result<Client, ClientError> {
         let nodes = config.nodes.iter().map(|node| address(node)).collect::<Result<Vec<Url>, ClientError>>()?;
         if !(1..=NODES).contains(&nodes.len()) {
             return Err(ClientError::Config(format!("{} nodes are configured; 1 to {NODES} are needed", nodes.len())));
@@ -237,8 +256,10 @@ impl Client {
                 "credentials are never sent over plain HTTP to another machine: {open}"
             )));
         }
+        let needs_tls = nodes.iter().any(|node| node.scheme() == "https");
         let inner = Inner {
-            http: tls::http_client(config.ca_pem.as_deref(), nodes.iter().any(|node| node.scheme() == "https"))?,
+            http: tls::http_client(config.ca_pem.as_deref(), needs_tls, proxy.as_ref())?,
+            proxy: proxy.filter(|_| needs_tls),
             has_own_ca: config.ca_pem.is_some(),
             nodes,
             preferred: Arc::default(),

@@ -32,6 +32,10 @@ fn unresolved(node: &Url) -> Option<&str> {
 impl Client {
     /// Waits until the node's host name has been resolved.
     pub(crate) async fn look_up(&self, node: usize, timeout: Duration) -> io::Result<()> {
+        if self.inner.proxy.is_some() {
+            // The proxy resolves the name, which this machine may be unable to do.
+            return Ok(());
+        }
         let Some(host) = unresolved(&self.inner.nodes[node]) else { return Ok(()) };
         // Resolve all names at once, so that a failover does not have to wait for the name server again.
         self.inner.nodes.iter().filter_map(unresolved).for_each(|host| resolver().refresh(host));

@@ -100,11 +100,14 @@ impl Client {
             for (turn, node) in self.node_order().enumerate() {
                 let is_last = turn + 1 == self.inner.nodes.len();
                 let until = || self.attempt_deadline(&request, deadline, is_last);
-                let asked = match self.look_up(node, (until() - Instant::now()).min(ATTEMPT_TIMEOUT)).await {
+                let mut asked = match self.look_up(node, (until() - Instant::now()).min(ATTEMPT_TIMEOUT)).await {
                     Ok(()) => self.try_node(node, &request, until()).await,
                     Err(error) if error.kind() == ErrorKind::TimedOut => AttemptResult::Resolving(error.to_string()),
                     Err(error) => AttemptResult::NotConnected(error.to_string()),
                 };
+                if let (AttemptResult::NotConnected(why), Some(proxy)) = (&mut asked, &self.inner.proxy) {
+                    *why = format!("{why} (with proxy {proxy})");
+                }
                 if let AttemptResult::Settled(result) = asked {
                     self.prefer(node);
                     let repeated = tries.maybe_done;

@@ -4,22 +4,27 @@ use std::sync::Arc;
 
 use quartermaster_types::text;
 
-use super::{CONNECT_TIMEOUT, CachingResolver, ClientError};
+use super::{CONNECT_TIMEOUT, CachingResolver, ClientError, Proxy};
 
 /// Creates a connection pool that trusts only the CA certificates in `ca_pem`, or the system's if it is `None`.
-pub(crate) fn http_client(ca_pem: Option<&[u8]>, needs_tls: bool) -> Result<reqwest::Client, ClientError> {
+pub(crate) fn http_client(ca_pem: Option<&[u8]>, needs_tls: bool, proxy: Option<&Proxy>) -> Result<reqwest::Client, ClientError> {
     // The provider is global. Installing it only fails if another thread was faster, which is harmless.
     if rustls::crypto::CryptoProvider::get_default().is_none() {
         drop(rustls::crypto::aws_lc_rs::default_provider().install_default());
     }
+    let proxy = proxy.map(Proxy::to_reqwest).transpose()?;
     let builder = || {
-        reqwest::Client::builder()
+        let builder = reqwest::Client::builder()
             .connect_timeout(CONNECT_TIMEOUT)
             .dns_resolver(CachingResolver)
             .no_proxy()
             .redirect(reqwest::redirect::Policy::none())
             .tcp_nodelay(true)
-            .user_agent(concat!("quartermaster/", env!("CARGO_PKG_VERSION")))
+            .user_agent(concat!("quartermaster/", env!("CARGO_PKG_VERSION")));
+        match &proxy {
+            Some(proxy) => builder.proxy(proxy.clone()),
+            None => builder,
+        }
     };
     let built = match ca_pem {
         Some(pem) => builder().tls_backend_preconfigured(only_from(pem)?).build(),

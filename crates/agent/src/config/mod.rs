@@ -84,6 +84,9 @@ pub struct AgentSettings {
     /// CA certificates that are trusted for the nodes.
     #[arg(skip)]
     pub ca: Option<PathBuf>,
+    /// The HTTP proxy through which the nodes are reached.
+    #[arg(skip)]
+    pub proxy: Option<String>,
     /// The user who reports.
     #[arg(skip)]
     pub user: Option<String>,
@@ -221,6 +224,7 @@ impl AgentSettings {
             log_format: self.log_format.or(under.log_format),
             addr: if self.addr.is_empty() { under.addr } else { self.addr },
             ca: self.ca.or(under.ca),
+            proxy: self.proxy.or(under.proxy),
             user: self.user.or(under.user),
             password_file: self.password_file.or(under.password_file),
             token_file: self.token_file.or(under.token_file),

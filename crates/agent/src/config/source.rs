@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use jiff::tz::TimeZone;
+use quartermaster_client::Proxy;
 use quartermaster_types::api::SourceKind;
 use reqwest::Url;
 use serde::Deserialize;
@@ -29,6 +30,8 @@ pub struct SourceSettings {
     pub ca: Option<PathBuf>,
     /// The SHA-256 of its certificate, in the place of a CA and a matching name.
     pub certificate_sha256: Option<String>,
+    /// The HTTP proxy through which the server is reached.
+    pub proxy: Option<String>,
     /// The user who reads it.
     pub user: Option<String>,
     /// File with that user's password.
@@ -48,6 +51,7 @@ pub struct SourceConfig {
     pub(crate) kind: SourceKind,
     pub(crate) url: Url,
     pub(crate) trust: Trust,
+    pub(crate) proxy: Option<Proxy>,
     /// How it is asked, and the file with the secret.
     pub(crate) credential: Option<(Scheme, PathBuf)>,
     pub(crate) zone: Option<TimeZone>,
@@ -97,7 +101,8 @@ impl SourceSettings {
             return Err("url has a credential or a query: use user and password_file".to_owned());
         }
         let (name, kind, trust) = (self.name.clone(), self.kind, self.trust(&url)?);
-        Ok(SourceConfig { name, kind, url, trust, credential: self.credential()?, zone: self.zone()? })
+        let proxy = self.proxy.as_deref().filter(|url| !url.is_empty()).map(Proxy::new).transpose().map_err(|error| error.to_string())?;
+        Ok(SourceConfig { name, kind, url, trust, proxy, credential: self.credential()?, zone: self.zone()? })
     }
 
     fn trust(&self, url: &Url) -> Result<Trust, String> {

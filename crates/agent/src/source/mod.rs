@@ -76,16 +76,17 @@ pub(crate) struct Reader {
 }
 
 impl Reader {
-    /// Sources that trust the same certificates share a client.
+    /// Sources that trust the same certificates and use the same proxy share a client.
     pub(crate) fn all(sources: Vec<SourceConfig>) -> Result<Vec<Reader>, AgentError> {
         let (mut clients, mut readers) = (BTreeMap::new(), Vec::new());
         for config in sources {
-            if !clients.contains_key(&config.trust) {
-                let made = tls::client(&config.trust);
+            let key = (config.trust.clone(), config.proxy.clone());
+            if !clients.contains_key(&key) {
+                let made = tls::client(&config.trust, config.proxy.as_ref());
                 let made = made.map_err(|why| AgentError::config(format!("source {}: {why}", config.name)))?;
-                clients.insert(config.trust.clone(), made);
+                clients.insert(key.clone(), made);
             }
-            readers.push(Reader { http: clients[&config.trust].clone(), config });
+            readers.push(Reader { http: clients[&key].clone(), config });
         }
         Ok(readers)
     }

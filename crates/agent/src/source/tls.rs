@@ -1,8 +1,8 @@
-//! The HTTP client for sources: it verifies TLS, uses no proxy and follows no redirect.
+//! The HTTP client for sources: it verifies TLS, ignores `HTTPS_PROXY` and does not follow redirects.
 
 use std::sync::Arc;
 
-use quartermaster_client::CachingResolver;
+use quartermaster_client::{CachingResolver, Proxy};
 use quartermaster_core::codec::sha256::sha256;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{self, CryptoProvider};
@@ -11,7 +11,7 @@ use rustls::{DigitallySignedStruct, Error, SignatureScheme};
 
 use crate::config::source::Trust;
 
-pub(super) fn client(trust: &Trust) -> Result<reqwest::Client, String> {
+pub(super) fn client(trust: &Trust, proxy: Option<&Proxy>) -> Result<reqwest::Client, String> {
     // The provider is global: an error means that it is there already.
     drop(crypto::aws_lc_rs::default_provider().install_default());
     let builder = reqwest::Client::builder()
@@ -21,6 +21,10 @@ pub(super) fn client(trust: &Trust) -> Result<reqwest::Client, String> {
         // A thousand idle connections would take all descriptors.
         .pool_max_idle_per_host(0)
         .user_agent(concat!("quartermaster/", env!("CARGO_PKG_VERSION")));
+    let builder = match proxy {
+        Some(proxy) => builder.proxy(proxy.to_reqwest().map_err(|error| error.to_string())?),
+        None => builder,
+    };
     let builder = match trust {
         Trust::Nothing => builder.tls_certs_only([]),
         Trust::System => builder,
