@@ -399,8 +399,12 @@ def scenarios() -> Iterator[Scenario]:
     yield Scenario("running: seat lost with tostop", script + status, release_seat, terminal, "short", expected=lost)
     # The reader of the pipe starts only after the program has been stopped.
     script = """$RUN sh -c 'trap "echo >fifo; exit" TERM; echo "# job $$"; cat /dev/zero >&2 & wait' 2> >(read <fifo; wc >&-)"""
-    yield Scenario("running: seat lost with a full pipe", f"{{ {script}; }} 2>&-" + status, release_seat, pipe, "short", expected=lost)
-    yield Scenario("suspended: Ctrl-Z and fg", 'set -m; $RUN work; echo "stopped $?"; read; fg >/dev/null', stop_and_continue, terminal)
+    yield Scenario(
+        "running: seat lost with a full pipe", f"{{ {script}; }} 2>&-" + status, release_seat, pipe, "short", expected=lost
+    )
+    yield Scenario(
+        "suspended: Ctrl-Z and fg", 'set -m; $RUN work; echo "stopped $?"; read; fg >/dev/null', stop_and_continue, terminal
+    )
     yield Scenario("suspended: Ctrl-Z without a shell", """exec $RUN sh -c 'echo "# job $$"; head -1'""", ignore_ctrl_z, terminal)
     yield Scenario("suspended: TERM and CONT", "exec $RUN probe", terminate_stopped_job)
 
@@ -437,11 +441,17 @@ def scenarios() -> Iterator[Scenario]:
     yield Scenario("running: Ctrl-C is handled", script + status, interrupt_program)
     script = """trap 'echo "# interrupted"' INT; $RUN work & wait; wait $!"""
     yield Scenario("running: Ctrl-C spares the background", script + status, interrupt_and_proceed)
-    script = f"""exec $RUN {sys.executable} -SEc 'import os; os.getpgrp() == os.getpid() or os.setpgrp(); os.execlp("work", "work")'"""
+    script = (
+        f"""exec $RUN {sys.executable} -SEc 'import os; os.getpgrp() == os.getpid() or os.setpgrp(); os.execlp("work", "work")'"""
+    )
     yield Scenario("running: Ctrl-C for a program with its own group", script, interrupt_program)
     yield Scenario("running: hangup", "exec $RUN probe", hang_up, terminal)
-    yield Scenario("running: KILL to the group", "$RUN work; :", lambda session: os.killpg(os.getpgid(session.running()), SIGKILL))
-    yield Scenario("running: program kills itself", 'for s in INT KILL; do $RUN sh -c "kill -$s \\$\\$"; echo $?; done', terminals=pipe)
+    yield Scenario(
+        "running: KILL to the group", "$RUN work; :", lambda session: os.killpg(os.getpgid(session.running()), SIGKILL)
+    )
+    yield Scenario(
+        "running: program kills itself", 'for s in INT KILL; do $RUN sh -c "kill -$s \\$\\$"; echo $?; done', terminals=pipe
+    )
 
     yield Scenario("cleaning up: last output", '$RUN spawner | cat; echo "status ${PIPESTATUS[0]}"', let_child_finish)
     yield Scenario("cleaning up: Ctrl-C", loop.format("spawner"), signal_while_waiting(SIGINT), bare_prefix="idle-after")
@@ -449,7 +459,9 @@ def scenarios() -> Iterator[Scenario]:
     yield Scenario("cleaning up: child never exits", script, terminals=pipe, expected=["1", "exit 0"])
 
     # The subshell shows when the signal has been sent.
-    script = """(exec env --default-signal sh -c 'trap "echo \\"# interrupted\\"" INT; echo >fifo; sleep 600 & wait') & read <fifo; """
+    script = (
+        """(exec env --default-signal sh -c 'trap "echo \\"# interrupted\\"" INT; echo >fifo; sleep 600 & wait') & read <fifo; """
+    )
     drive = signal_while_waiting(SIGINT)
     yield Scenario("releasing: Ctrl-C", script + loop.format("true"), drive, bare_prefix="idle-after", gate=b"DELETE")
 
