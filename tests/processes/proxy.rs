@@ -87,10 +87,14 @@ fn commands_use_a_proxy_only_if_it_is_set_explicitly() {
     assert!(error.contains("certificate") && error.contains(&format!("proxy {}", proxy.address)), "{error}");
     assert!(!error.contains("cret"), "{error}");
 
-    for invalid in ["socks5://ann:secret@127.0.0.1:1", "http://ann:secret@127.0.0.1:x", "http://127.0.0.1:1/proxy.pac"] {
+    for invalid in ["socks5://ann:secret@127.0.0.1:1", "http://ann:secret@127.0.0.1:x", "http://127.0.0.1:1/proxy.pac"]
+    {
         let output = run(&cluster, &format!("{list} --proxy {invalid}"), &[]);
         let error = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.code() == Some(2) && error.contains("invalid proxy") && !error.contains("secret"), "{error}");
+        assert!(
+            output.status.code() == Some(2) && error.contains("invalid proxy") && !error.contains("secret"),
+            "{error}"
+        );
     }
 }
 

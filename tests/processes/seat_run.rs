@@ -83,7 +83,14 @@ fn the_job_gets_signals_and_its_seat_id_and_determines_the_exit_code() {
                   while :; do sleep 0.1; done";
     let mut job = Process::start(&cluster, "run sim --workers 2", script);
     assert_eq!(line(&cluster, "env"), "1 2 none");
-    for (arguments, code) in [("run sim", 75), ("run sim sim", 125), ("run other sim", 125), ("run sim --wait 1s", 75), ("run other", 125), ("run --wrong", 125)] {
+    for (arguments, code) in [
+        ("run sim", 75),
+        ("run sim sim", 125),
+        ("run other sim", 125),
+        ("run sim --wait 1s", 75),
+        ("run other", 125),
+        ("run --wrong", 125),
+    ] {
         assert_eq!(Process::start(&cluster, arguments, "true").code(), Some(code), "{arguments}");
     }
     job.signal("USR1");
@@ -93,7 +100,10 @@ fn the_job_gets_signals_and_its_seat_id_and_determines_the_exit_code() {
     for (program, code) in [("./missing", 127), ("./token", 126)] {
         assert_eq!(Process::start(&cluster, &format!("run sim -- {program}"), "").code(), Some(code));
     }
-    assert_eq!(Process::start(&cluster, "run sim --linger 10ms", "sleep 600 & echo $! >left; kill -9 $$").code(), Some(137));
+    assert_eq!(
+        Process::start(&cluster, "run sim --linger 10ms", "sleep 600 & echo $! >left; kill -9 $$").code(),
+        Some(137)
+    );
     assert!(!is_alive(&line(&cluster, "left")));
     sessions(&cluster, 0);
 }

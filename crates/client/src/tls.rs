@@ -7,7 +7,11 @@ use quartermaster_types::text;
 use super::{CONNECT_TIMEOUT, CachingResolver, ClientError, Proxy};
 
 /// Creates a connection pool that trusts only the CA certificates in `ca_pem`, or the system's if it is `None`.
-pub(crate) fn http_client(ca_pem: Option<&[u8]>, needs_tls: bool, proxy: Option<&Proxy>) -> Result<reqwest::Client, ClientError> {
+pub(crate) fn http_client(
+    ca_pem: Option<&[u8]>,
+    needs_tls: bool,
+    proxy: Option<&Proxy>,
+) -> Result<reqwest::Client, ClientError> {
     // The provider is global. Installing it only fails if another thread was faster, which is harmless.
     if rustls::crypto::CryptoProvider::get_default().is_none() {
         drop(rustls::crypto::aws_lc_rs::default_provider().install_default());

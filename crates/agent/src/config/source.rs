@@ -101,7 +101,13 @@ impl SourceSettings {
             return Err("url has a credential or a query: use user and password_file".to_owned());
         }
         let (name, kind, trust) = (self.name.clone(), self.kind, self.trust(&url)?);
-        let proxy = self.proxy.as_deref().filter(|url| !url.is_empty()).map(Proxy::new).transpose().map_err(|error| error.to_string())?;
+        let proxy = self
+            .proxy
+            .as_deref()
+            .filter(|url| !url.is_empty())
+            .map(Proxy::new)
+            .transpose()
+            .map_err(|error| error.to_string())?;
         Ok(SourceConfig { name, kind, url, trust, proxy, credential: self.credential()?, zone: self.zone()? })
     }
 

@@ -264,7 +264,10 @@ impl SeatCommand {
                 let queue = fetch(context, Request::get(["seats", &name, "queue"]).query("all", true)).await?;
                 let listed = queue.pointer(print::ITEMS).and_then(Value::as_array).map_or(0, Vec::len);
                 if queue["total"].as_u64().is_some_and(|total| total > listed as u64) {
-                    out.say(&format!("total waiting: {}; listing other users requires the `view` permission", queue["total"]));
+                    out.say(&format!(
+                        "total waiting: {}; listing other users requires the `view` permission",
+                        queue["total"]
+                    ));
                 }
                 out.list(&queue, &QUEUE)
             }
@@ -299,7 +302,9 @@ async fn reserve(context: &Context, name: &str, principal: &str, seats: u64) -> 
     let request = Request::reserve_seats(name, principal, &NewReservation::new(seats));
     let seat_type = client.send(request).await?.json()?;
     if seats > 0 && matches!(client.send(holder).await, Err(ClientError::Refused { status: 404, .. })) {
-        print::say(&format!("warning: {principal} not found; its seats stay idle until you create it or reserve 0 seats"));
+        print::say(&format!(
+            "warning: {principal} not found; its seats stay idle until you create it or reserve 0 seats"
+        ));
     }
     context.out.one(&seat_type, &TYPE)
 }
