@@ -31,6 +31,7 @@ mod membership;
 mod names;
 mod node;
 mod outages;
+mod output;
 mod overview;
 mod past;
 mod prepared;

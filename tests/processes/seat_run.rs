@@ -109,7 +109,7 @@ fn the_job_gets_signals_and_its_seat_id_and_determines_the_exit_code() {
 }
 
 #[test]
-fn a_job_ends_with_a_killed_wrapper_a_released_seat_and_a_cluster_that_is_gone() {
+fn a_job_stops_when_its_wrapper_seat_or_cluster_is_lost() {
     let mut cluster = with_seats(1, 3, 10_000);
     let [killed, mut released, mut cut_off] = ["pid1", "pid2", "pid3"].map(|file| {
         let job = Process::start(&cluster, "run sim", STUBBORN);
@@ -146,7 +146,7 @@ fn a_job_can_continue_without_its_seat_or_wait_for_a_limit() {
 }
 
 #[test]
-fn a_command_that_fails_or_is_cancelled_holds_nothing_and_a_seat_from_the_queue_has_a_whole_lease() {
+fn failed_commands_hold_no_seat_and_queued_seats_get_a_full_lease() {
     let cluster = with_seats(1, 1, 3_600_000);
     assert_eq!(Process::start(&cluster, "take sim --token-out token", "").code(), Some(2));
     sessions(&cluster, 0);
@@ -174,7 +174,7 @@ fn a_command_that_fails_or_is_cancelled_holds_nothing_and_a_seat_from_the_queue_
 }
 
 #[test]
-fn a_seat_s_token_is_limited_and_its_holder_hears_that_the_license_has_ended() {
+fn seat_tokens_are_restricted_and_holders_are_told_when_the_license_ends() {
     let cluster = with_seats(1, 1, 3_600_000);
     let seat = cluster.write("POST", "/api/v1/sessions", &json!({"token": true}));
     let ask =
@@ -257,7 +257,7 @@ fn twenty_jobs_on_three_seats_never_overlap_whatever_is_killed_or_stopped() {
 fn common_mistakes_get_helpful_messages() {
     let cluster = with_seats(1, 1, 3_600_000);
     let said = |line: &str| String::from_utf8(cluster.cli(&line.split(' ').collect::<Vec<_>>()).stderr).expect("text");
-    assert!(said("user create ann --new-password-file none").contains("read, not created"));
+    assert!(said("user create ann --new-password-file none").contains("create the file first"));
     assert_eq!(said("user create ann --role seat_holder --no-password"), "");
     assert!(said("seat reserve sim ann 1").contains("use user:ann or group:ann"));
     assert!(said("seat reserve sim user:anne 1").contains("user:anne not found"));
