@@ -41,7 +41,10 @@ fn help_groups_commands_and_lists_client_options_once() {
     let page = |name: &str| std::fs::read_to_string(dir.path().join(name)).expect("a page");
     assert!(page("quartermaster.1").contains(r"token\-file") && page("quartermaster.1").contains("whoami"));
     let list = page("quartermaster-pool-list.1");
-    assert!(list.contains(".SH EXAMPLES") && list.contains("client options") && !list.contains(r"token\-file"), "{list}");
+    assert!(
+        list.contains(".SH EXAMPLES") && list.contains("client options") && !list.contains(r"token\-file"),
+        "{list}"
+    );
 }
 
 #[test]
