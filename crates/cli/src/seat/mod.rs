@@ -36,7 +36,8 @@ Examples:
   quartermaster seat borrow 17 --for 48h --out laptop.proof
   quartermaster seat verify laptop.proof --ca ca.pem
   quartermaster seat proof 17 --out laptop.proof
-  quartermaster seat verify laptop.proof --issuer vendor.pem.pub --released 2027-03-01 --type solver --client laptop
+  quartermaster seat verify laptop.proof --issuer vendor.pem.pub --released 2027-03-01 \\
+      --type solver --client laptop
   quartermaster seat history review -o json";
 
 #[derive(Debug, Subcommand)]
@@ -163,7 +164,7 @@ const TYPE: [Field; 22] = [
     ("Workers", pointer!(SeatType.workers), Kind::Plain),
     ("Free workers", pointer!(SeatType.free_workers), Kind::Plain),
     ("Workers can be chosen", pointer!(SeatType.can_choose_workers), Kind::Plain),
-    ("Expires", pointer!(SeatType.expires), Kind::Plain),
+    ("Expires", pointer!(SeatType.expires), Kind::Time),
     ("Allow list", pointer!(SeatType.rules, SeatRules.allow), Kind::Plain),
     ("Deny list", pointer!(SeatType.rules, SeatRules.deny), Kind::Plain),
     ("Limit for a user", pointer!(SeatType.rules, SeatRules.per_user), Kind::Plain),
@@ -183,8 +184,8 @@ const SESSIONS: [Field; 9] = [
     ("ADDRESS", pointer!(Seat.address), Kind::Plain),
     ("CLIENT", pointer!(Seat.client), Kind::Plain),
     ("WORKERS", pointer!(Seat.workers), Kind::Plain),
-    ("SINCE", pointer!(Seat.since), Kind::Plain),
-    ("ENDS", pointer!(Seat.ends), Kind::Plain),
+    ("SINCE", pointer!(Seat.since), Kind::ExactTime),
+    ("ENDS", pointer!(Seat.ends), Kind::ExactTime),
 ];
 
 const SESSION: [Field; 12] = [
@@ -194,8 +195,8 @@ const SESSION: [Field; 12] = [
     ("User", pointer!(Seat.user), Kind::Plain),
     ("Workers", pointer!(Seat.workers), Kind::Plain),
     ("Reservation", pointer!(Seat.reservation), Kind::Plain),
-    ("Since", pointer!(Seat.since), Kind::Plain),
-    ("Ends", pointer!(Seat.ends), Kind::Plain),
+    ("Since", pointer!(Seat.since), Kind::ExactTime),
+    ("Ends", pointer!(Seat.ends), Kind::ExactTime),
     ("Next beat in", pointer!(Seat.next_beat_in_ms), Kind::Wait),
     ("Position", pointer!(Seat.position), Kind::Plain),
     ("Estimated wait", pointer!(Seat.estimate_ms), Kind::Wait),
@@ -207,7 +208,7 @@ const QUEUE: [Field; 6] = [
     ("SEAT", pointer!(Seat.seat), Kind::Plain),
     ("USER", pointer!(Seat.user), Kind::Plain),
     ("CLIENT", pointer!(Seat.client), Kind::Plain),
-    ("SINCE", pointer!(Seat.since), Kind::Plain),
+    ("SINCE", pointer!(Seat.since), Kind::ExactTime),
     ("ESTIMATE", pointer!(Seat.estimate_ms), Kind::Wait),
 ];
 
@@ -232,12 +233,12 @@ impl SeatCommand {
             SeatCommand::Run(_) => Err(Failure::failed("`seat run` must run in its own process")),
             SeatCommand::Take(take) => take.run(context).await,
             SeatCommand::Rules(rules) => rules.run(context).await,
-            SeatCommand::List => out.list(&fetch(context, Request::get(["seats"]).query("all", true)).await?, &TYPES),
+            SeatCommand::List => out.if_empty("no seat types found").list(&fetch(context, Request::get(["seats"]).query("all", true)).await?, &TYPES),
             SeatCommand::Show { name } => out.one(&fetch(context, Request::get(["seats", &name])).await?, &TYPE),
             SeatCommand::Sessions { seat_type, holder, state } => {
                 let request = Request::get(["sessions"]).query("all", true);
                 let request = request.maybe("type", seat_type).maybe("user", holder).maybe("state", state);
-                out.list(&fetch(context, request).await?, &SESSIONS)
+                out.if_empty("no sessions found").list(&fetch(context, request).await?, &SESSIONS)
             }
             SeatCommand::Beat { id } => {
                 let (client, id) = session(context, id).await?;
@@ -269,7 +270,7 @@ impl SeatCommand {
                         queue["total"]
                     ));
                 }
-                out.list(&queue, &QUEUE)
+                out.if_empty("no queue entries found").list(&queue, &QUEUE)
             }
             SeatCommand::Reserve { name, principal, seats } => reserve(context, &name, &principal, seats).await,
             SeatCommand::Borrow { id, span, out: file } => {
@@ -285,7 +286,7 @@ impl SeatCommand {
             }
             SeatCommand::History { name, from, to } => {
                 let request = Request::get(["seats", &name, "history"]).maybe("from", from).maybe("to", to);
-                out.list(&fetch(context, request).await?, &DAYS)
+                out.if_empty("no seat usage found in this period").list(&fetch(context, request).await?, &DAYS)
             }
         }
     }

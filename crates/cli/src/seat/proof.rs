@@ -49,8 +49,8 @@ const FIELDS: [Field; 9] = [
     ("Workers", "/workers", Kind::Plain),
     ("Cluster", "/cluster", Kind::Plain),
     ("Signed by node", "/node", Kind::Plain),
-    ("Issued", "/issued", Kind::Plain),
-    ("Until", "/until", Kind::Plain),
+    ("Issued", "/issued", Kind::ExactTime),
+    ("Until", "/until", Kind::ExactTime),
 ];
 
 impl Verify {

@@ -28,7 +28,7 @@ const FIELDS: [Field; 8] = [
     ("Owner", "/owner", Kind::Plain),
     ("Workers", "/workers", Kind::Plain),
     ("Features", "/features", Kind::Plain),
-    ("License expires", "/expires", Kind::Plain),
+    ("License expires", "/expires", Kind::Time),
     ("Valid for", "/valid_for_ms", Kind::Wait),
     ("Next proof in", "/next_proof_in_ms", Kind::Wait),
 ];
