@@ -233,7 +233,9 @@ impl SeatCommand {
             SeatCommand::Run(_) => Err(Failure::failed("`seat run` must run in its own process")),
             SeatCommand::Take(take) => take.run(context).await,
             SeatCommand::Rules(rules) => rules.run(context).await,
-            SeatCommand::List => out.if_empty("no seat types found").list(&fetch(context, Request::get(["seats"]).query("all", true)).await?, &TYPES),
+            SeatCommand::List => out
+                .if_empty("no seat types found")
+                .list(&fetch(context, Request::get(["seats"]).query("all", true)).await?, &TYPES),
             SeatCommand::Show { name } => out.one(&fetch(context, Request::get(["seats", &name])).await?, &TYPE),
             SeatCommand::Sessions { seat_type, holder, state } => {
                 let request = Request::get(["sessions"]).query("all", true);
