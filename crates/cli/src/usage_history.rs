@@ -5,7 +5,7 @@ use clap::{Args, ValueEnum};
 use quartermaster_api::fields::{name, pointer};
 use quartermaster_client::types::{Date, UsageChange, UsageChanges, UsageDay, UsageHistory, UsageTop, UsageTopRow};
 use quartermaster_client::{Client, Request};
-use quartermaster_core::domain::state::RULES_7;
+use quartermaster_core::domain::rules::Rules;
 use serde_json::{Value, json};
 
 use super::print::{self, Field, Kind, shown};
@@ -80,7 +80,7 @@ const TOP: [Field; 8] = [
 impl Grouping {
     async fn request(self, client: &Client, path: &str) -> Result<Request, Failure> {
         // An older node would ignore the pool and return the usage of all pools.
-        if self.pool.is_some() && client.cluster().await?.rules < RULES_7 {
+        if self.pool.is_some() && !client.cluster().await?.rules.counts_usage_by_pool() {
             return Err(Failure::refused("--pool requires a cluster upgraded to rules 7")
                 .hint("see quartermaster cluster upgrade"));
         }

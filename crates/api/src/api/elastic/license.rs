@@ -22,7 +22,7 @@ pub(super) fn in_force(state: &State) -> Option<&License> {
 
 /// The license's status, in the product's terms.
 pub(super) fn status(license: &License, state: &State) -> &'static str {
-    match license.standing(state, state.now) {
+    match license.status(state, state.now) {
         LicenseStatus::Valid => "active",
         LicenseStatus::Expired => "expired",
         LicenseStatus::NotYetValid | LicenseStatus::Untrusted => "invalid",

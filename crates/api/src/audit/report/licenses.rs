@@ -67,7 +67,7 @@ impl Licenses {
     fn update(&mut self, state: &State, id: LicenseId, now: Moment) {
         let mut day = day_of(&state.calendar, now);
         let installed = state.licensing.licenses.get(&id);
-        let (at, why) = match installed.map(|license| (license, license.standing(state, now))) {
+        let (at, why) = match installed.map(|license| (license, license.status(state, now))) {
             Some((license, LicenseStatus::Valid)) => {
                 let license = License { text: "".into(), ..License::clone(license) };
                 self.counting.entry(id).or_insert(Span { from: (day, now), license, until: None });

@@ -29,8 +29,9 @@ use quartermaster_core::domain::fair_use::repeats::RefusalCount;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::record::{Outcome, Record, Stored};
 use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::history;
-use quartermaster_core::domain::state::{RULES_7, State};
+use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Day, Moment};
 use quartermaster_core::projection::trail::Trail;
 use quartermaster_replica::identity::Signer;
@@ -293,7 +294,7 @@ fn remark(scope: &Scope, state: &State, seq: u64, event: &Event, zone_noted: &mu
                  correct days; quotas, licenses and refusals still reflect the wrong time."
         )),
         Event::SettingsChanged { settings } if settings.zone != state.settings.zone && calendar.today >= scope.from => {
-            let until = if state.rules >= RULES_7 { calendar.ends } else { now };
+            let until = if state.rules.defers_zone_changes() { calendar.ends } else { now };
             // A zone that is replaced before it takes effect never ended a day.
             (std::mem::replace(zone_noted, until) != until)
                 .then(|| format!("Record {seq}: until {until}, days ended at midnight in {}.", state.settings.zone))
