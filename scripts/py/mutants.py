@@ -53,11 +53,11 @@ MUTANTS = [
     ),
     Mutant(
         "polling the peers holds a state from one second to the next",
-        "crates/replica/src/background.rs",
+        "crates/replica/src/node/background.rs",
         "        shared.peer_statuses.begin_poll(&nodes);\n",
         "        let _held = shared.published.newest();\n"
         "        shared.peer_statuses.begin_poll(&nodes);\n",
-        [["--lib", "cluster_test"]],
+        [["--lib", "tests::cluster::"]],
     ),
     Mutant(
         "a write holds the view that let it in",
@@ -383,18 +383,18 @@ MUTANTS = [
         "crates/replica/src/read/leadership.rs",
         "(voters.len() / 2 + 1).saturating_sub(",
         "(voters.len() / 2).saturating_sub(",
-        [["--lib", "partition_test::a_leader_that_is_cut_off"]],
+        [["--lib", "tests::partitions::a_leader_that_is_cut_off"]],
     ),
     Mutant(
         "whoever asks for a read counts as a follower",
         "crates/replica/src/read/leadership.rs",
         "(follows == claim.id)",
         "(follows.term > 0)",
-        [["--lib", "cluster_test"]],
+        [["--lib", "tests::cluster::"]],
     ),
     Mutant(
         "the log is purged beyond what is flushed",
-        "crates/replica/src/background.rs",
+        "crates/replica/src/node/background.rs",
         "purge_log(upto.min(flushed))",
         "purge_log(upto.max(flushed))",
         [["-p", "quartermaster-replica", "--lib"]],

@@ -12,10 +12,9 @@ use tokio::sync::{oneshot, watch};
 
 use super::journal::{Position, Unreadable};
 use super::kept_checkpoints;
-use crate::ignore;
-use crate::metrics;
-use crate::phase::Phase;
-use crate::shared::Shared;
+use crate::node::shared::Shared;
+use crate::types::Phase;
+use crate::{ignore, metrics};
 
 /// How many orders may be queued. Few are needed, because each comes from one task at a time.
 const ORDERS_WAITING: usize = 64;
@@ -285,7 +284,7 @@ impl Worker {
         self.write()?;
         let begun = Instant::now();
         #[cfg(test)]
-        crate::store::slow_disk_test::wait(&self.shared.dirs.root);
+        crate::store::slow_disk::wait(&self.shared.dirs.root);
         self.shared.journal.with_db(|db| db.flush())?;
         self.flushed = Instant::now();
         let position = self.written.clone().unwrap_or_else(|| self.shared.journal.position());

@@ -13,9 +13,9 @@ use quartermaster_core::domain::time::Day;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
+use crate::PageBack;
 use crate::store::{Retention, Row, StateDb, StoreError, StoredRow};
-use crate::types::TypeConfig;
-use crate::{PageBack, encoding};
+use crate::types::{TypeConfig, encoding};
 
 /// How many bytes one read of the database may return. A larger page is cut there, and the caller requests the rest.
 pub(crate) const MAX_PAGE_BYTES: usize = 4 << 20;

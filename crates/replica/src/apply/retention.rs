@@ -7,9 +7,9 @@ use quartermaster_core::domain::time::Day;
 use super::flusher::Order;
 use super::journal::{Position, Unreadable};
 use super::kept_checkpoints;
-use crate::health::ShortPast;
-use crate::shared::Shared;
+use crate::node::shared::Shared;
 use crate::store::{Retention, StateDb, StoreError};
+use crate::types::ShortPast;
 
 /// The meta row with the position up to which bulk rows were dropped.
 const DROPPED_KEY: &str = "dropped";
@@ -50,7 +50,7 @@ pub(super) fn note_short_past(
     let (dropped, for_room, audit_bytes) = shared
         .journal
         .with_db(|db| Ok((dropped(db)?, position_in(db, DROPPED_FOR_ROOM_KEY)?, db.bytes_of(Retention::Audit))))?;
-    let mut findings = shared.upkeep.findings();
+    let mut findings = shared.maintenance.findings();
     findings.short_past = days_if_short(position, settings, today, dropped).map(|days| ShortPast { days, audit_bytes });
     findings.room.dropped_for_room = findings.short_past.is_some() && for_room == dropped;
     Ok(())

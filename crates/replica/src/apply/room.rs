@@ -12,9 +12,9 @@ use super::flusher::Order;
 use super::forecast::Growth;
 use super::journal::{Position, Unreadable, stored};
 use super::{kept_checkpoints, retention};
-use crate::health::FillsUp;
-use crate::shared::Shared;
+use crate::node::shared::Shared;
 use crate::store::{Retention, Space, StateDb, StoreError};
+use crate::types::FillsUp;
 
 /// So many closed days are never dropped for room. Older ones take no more late reports, so their final totals are in
 /// audit records.
@@ -113,7 +113,7 @@ impl Watch {
                 let free = space.free.saturating_add(freed);
                 Ok(forecast(&growth(db, &now)?, &now.settings, free, may_drop.then_some(reserve)))
             })?;
-            shared.upkeep.findings().room.fills_up = fills_up;
+            shared.maintenance.findings().room.fills_up = fills_up;
             if let Some(fills_up) = fills_up {
                 self.warn(fills_up);
             }

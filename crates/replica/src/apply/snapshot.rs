@@ -14,7 +14,7 @@ use openraft::async_runtime::WatchReceiver;
 use super::journal::Position;
 use super::state::{self, AppliedState, Unloadable};
 use crate::metrics;
-use crate::shared::Shared;
+use crate::node::shared::Shared;
 use crate::store::{StateDb, StoreError};
 use crate::types::{OwnedDir, SnapshotFiles, TypeConfig};
 
@@ -103,7 +103,7 @@ pub(crate) async fn for_peer(shared: &Shared) -> Result<Option<SnapshotOf<TypeCo
     let mut current = lock(&shared.snapshots.current).clone().filter(|_| shared.snapshots.index() >= purged);
     if !shared.peers.snapshot_errors().is_empty() {
         // It may have been refused for damage, or for tables that are merged by now.
-        shared.upkeep.scrub_soon();
+        shared.maintenance.scrub_soon();
         current = None;
     }
     let current = match current {
@@ -187,15 +187,6 @@ fn check(shared: &Shared, expected: &Meta, loaded: &AppliedState, position: &Pos
         return Err(Unloadable::Damaged(format!("the snapshot ends at log entry {found}, unlike its metadata")));
     }
     Ok(())
-}
-
-/// Removes the directory of an old snapshot.
-pub(crate) fn remove(dir: &Path) {
-    if let Err(error) = std::fs::remove_dir_all(dir)
-        && error.kind() != io::ErrorKind::NotFound
-    {
-        tracing::warn!(%error, dir = %dir.display(), "cannot remove an old snapshot");
-    }
 }
 
 /// Removes the snapshots of an earlier run.

@@ -14,7 +14,7 @@ use quartermaster_core::domain::usage::squash;
 use quartermaster_core::projection::usage::{Sums, UsageHistory};
 
 use super::journal::{POSITION_KEY, Position, stored};
-use crate::past::Scope;
+use crate::read::as_of::Scope;
 use crate::read::published_state::FrozenState;
 use crate::store::{Checkpoint, REPLACE, StateDb, StoreError};
 

@@ -22,10 +22,9 @@ use super::journal::Position;
 use super::snapshot::{self, Builder};
 use super::state::AppliedState;
 use crate::metrics;
-use crate::phase::Phase;
+use crate::node::shared::Shared;
 use crate::read::published_state::StateUpdate;
-use crate::shared::Shared;
-use crate::types::{Batch, SnapshotFiles, TypeConfig};
+use crate::types::{Batch, Phase, SnapshotFiles, TypeConfig};
 use crate::write::pending::PendingProposals;
 
 /// After this many records, a long apply publishes its progress, so that responses do not wait for the rest of it.

@@ -13,7 +13,7 @@ use quartermaster_core::domain::state::Heads;
 
 use super::journal::{POSITION_KEY, Position, Unreadable, stored};
 use super::retention::dropped;
-use crate::shared::Dirs;
+use crate::node::shared::Dirs;
 use crate::store::{StateDb, StoreError};
 
 /// Rows read at a time.

@@ -75,7 +75,7 @@ pub(crate) enum TimeStatus {
     /// A step forward waits for an administrator.
     MustBeSet,
     /// No step forward is due.
-    Settled,
+    InSync,
 }
 
 /// The clock for cluster time, as this node would stamp it.
@@ -290,7 +290,7 @@ impl ClockState {
 
     fn status(&self, now: Reading, leads: bool) -> TimeStatus {
         if self.held || self.last == Moment(0) {
-            return TimeStatus::Settled;
+            return TimeStatus::InSync;
         }
         let Some(clocks) = self.clocks(now) else { return TimeStatus::Unasked };
         // A follower waits only for a step that the leader is sure to see, too.
@@ -303,7 +303,7 @@ impl ClockState {
             Some(step) if !self.is_too_far(step) => TimeStatus::Behind,
             Some(_) if matches!(clocks, Clocks::Agree(_)) => TimeStatus::MustBeSet,
             _ if self.stepping.is_some() => TimeStatus::Behind,
-            _ => TimeStatus::Settled,
+            _ => TimeStatus::InSync,
         }
     }
 
@@ -374,20 +374,20 @@ mod tests {
 
     #[test]
     fn what_the_clocks_say_decides_who_waits_and_what_is_stamped() {
-        use TimeStatus::{Behind, MustBeSet, Settled};
+        use TimeStatus::{Behind, InSync, MustBeSet};
         let days = |days: i64| Clocks::Agree(days * DAY_MS.cast_signed());
         // Cluster time is day 1. This node's day, the clocks, the status of a leader and a follower, the stamp's day.
         for (own, clocks, leader, follower, stamped) in [
-            (1, days(0), Settled, Settled, 1),
+            (1, days(0), InSync, InSync, 1),
             (3, days(0), Behind, Behind, 3),
             (1, days(2), Behind, Behind, 3),
             (99, days(-96), Behind, Behind, 3),
-            (99, days(-98), Settled, Settled, 1),
+            (99, days(-98), InSync, InSync, 1),
             (99, days(0), MustBeSet, MustBeSet, 1),
             (1, days(98), MustBeSet, MustBeSet, 1),
-            (3, Clocks::NoEarlier, Behind, Settled, 3),
-            (99, Clocks::NoEarlier, Settled, Settled, 1),
-            (3, Clocks::Disagree, Settled, Settled, 1),
+            (3, Clocks::NoEarlier, Behind, InSync, 3),
+            (99, Clocks::NoEarlier, InSync, InSync, 1),
+            (3, Clocks::Disagree, InSync, InSync, 1),
         ] {
             let (mut clock, start) = running(DAY_MS, true);
             let now = after(start, 0, own * DAY_MS);
@@ -403,7 +403,7 @@ mod tests {
     fn a_new_leader_need_not_ask_again_but_a_machine_that_was_paused_must() {
         let (mut clock, start) = running(DAY_MS, true);
         clock.note(Clocks::Agree(0), after(start, 0, DAY_MS));
-        assert_eq!(clock.status(after(start, 90_000, DAY_MS + 90_000), true), TimeStatus::Settled);
+        assert_eq!(clock.status(after(start, 90_000, DAY_MS + 90_000), true), TimeStatus::InSync);
         assert_eq!(clock.status(after(start, 10, DAY_MS + 90_000), true), TimeStatus::Unasked);
     }
 

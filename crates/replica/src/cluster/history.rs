@@ -8,32 +8,31 @@ use openraft::async_runtime::WatchReceiver as _;
 use quartermaster_core::domain::name::Hash;
 use quartermaster_core::domain::state::RULES_8;
 
-use crate::durable;
 use crate::log::LogHandle;
+use crate::node::shared::{Dirs, Raft, Shared};
+use crate::node::start::StartError;
 use crate::peers::History;
-use crate::shared::{Dirs, Raft, Shared};
-use crate::start::StartError;
-use crate::store::REPLACE;
+use crate::store::{REPLACE, durable};
 use crate::types::TypeConfig;
 
 /// Makes the greetings of this node's connections use its real history.
 pub(crate) fn announce(shared: &Arc<Shared>, log: LogHandle) {
     let has_entries = log.entries_probe();
     // Weak, because `shared` owns the closure.
-    let (weak, founding) = (Arc::downgrade(shared), OnceLock::new());
+    let (weak, bootstrap) = (Arc::downgrade(shared), OnceLock::new());
     shared.peers.history().set_source(move || {
         let Some(shared) = weak.upgrade() else { return History::default() };
-        let founding =
-            founding.get().copied().or_else(|| founding_mark(&shared).map(|mark| *founding.get_or_init(|| mark)));
+        let bootstrap =
+            bootstrap.get().copied().or_else(|| bootstrap_mark(&shared).map(|mark| *bootstrap.get_or_init(|| mark)));
         // The metrics are used because openraft answers nothing while it saves a vote. They are empty just after a start.
         let newest = shared.raft().map(|raft| Arc::clone(&raft.server_metrics().borrow_watched().membership_config));
         let applied = Arc::clone(&shared.published.newest().membership);
         let newest = newest.filter(|newest| newest.log_id() >= applied.log_id()).unwrap_or(applied);
-        history(&shared, has_entries(), founding, &newest)
+        history(&shared, has_entries(), bootstrap, &newest)
     });
 }
 
-fn founding_mark(shared: &Shared) -> Option<Hash> {
+fn bootstrap_mark(shared: &Shared) -> Option<Hash> {
     if shared.published.newest().state.heads.seq == 0 {
         return None;
     }
@@ -44,7 +43,7 @@ fn founding_mark(shared: &Shared) -> Option<Hash> {
 fn history(
     shared: &Shared,
     has_entries: bool,
-    founding: Option<Hash>,
+    bootstrap: Option<Hash>,
     newest: &StoredMembershipOf<TypeConfig>,
 ) -> History {
     let published = shared.published.newest();
@@ -53,7 +52,7 @@ fn history(
     // committed joint one, so it is evidence even while it is only in the log.
     let has_several_voters = matches!(&newest.membership().get_joint_config()[..], [voters] if voters.len() > 1);
     History {
-        founding,
+        bootstrap,
         has_log: has_entries || published.log.is_some(),
         is_strict: published.state.rules >= RULES_8,
         voters: newest.voter_ids().collect(),
@@ -73,7 +72,7 @@ pub(crate) async fn stop_on_conflict(shared: Arc<Shared>, raft: Raft, log: LogHa
         let newest = raft.with_raft_state(|state| Arc::clone(state.membership_state.effective())).await;
         let Ok(newest) = newest else { return };
         let Some(conflict) =
-            history(&shared, log.last().is_some(), founding_mark(&shared), &newest).has_lost(shared.node, &theirs)
+            history(&shared, log.last().is_some(), bootstrap_mark(&shared), &newest).has_lost(shared.node, &theirs)
         else {
             continue;
         };

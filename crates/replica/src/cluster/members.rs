@@ -17,12 +17,12 @@ use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::state::RULES_7;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::health::commits;
+use crate::Unavailable;
+use crate::node::health::commits;
+use crate::node::shared::{Raft, Shared};
 use crate::peers::messages::{MembersCall, PeerCall, PeerReply};
-use crate::shared::{Raft, Shared};
-use crate::types::{Member, TypeConfig};
+use crate::types::{Member, SubmitWhen, TypeConfig};
 use crate::write::submit;
-use crate::{SubmitWhen, Unavailable};
 
 /// A learner that lags by more log entries than this is not promoted, because writes might wait for it.
 const PROMOTE_LAG: u64 = 1_000;

@@ -1,11 +1,15 @@
 //! The cluster's members: changes of the membership, the status of peers, cluster time and the calendar.
 
+pub(crate) mod bootstrap;
 pub(crate) mod calendar;
 pub(crate) mod clock;
+pub(crate) mod clock_sync;
+pub(crate) mod election;
 pub(crate) mod history;
+pub(crate) mod joint;
 pub(crate) mod members;
 pub(crate) mod outages;
 pub(crate) mod peer_status;
-pub(crate) mod settle;
 pub(crate) mod time;
+pub(crate) mod timing;
 pub(crate) mod zone;

@@ -6,8 +6,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::clock;
-use crate::NodeHealth;
 use crate::peers::messages::{Build, Disk, PeerStatus};
+use crate::types::NodeHealth;
 
 /// A status that is older than this is ignored.
 const RECENT: Duration = Duration::from_secs(5);

@@ -8,7 +8,7 @@ use quartermaster_types::api::MemberRole;
 use super::calendar::calendar_back;
 use super::clock::{self, Clock, FREE_STEP_MS, MAX_STEP_MS, MAX_WAIT_MS};
 use super::zone::zone_or_utc;
-use crate::shared::Shared;
+use crate::node::shared::Shared;
 use crate::{MemberStatus, Replica, Unavailable};
 
 impl Replica {

@@ -168,7 +168,7 @@ pub fn days_left(pem: &str) -> Result<i64, IdentityError> {
 }
 
 /// The first certificate in `pem`.
-pub(super) fn first_certificate(pem: &str) -> Result<CertificateDer<'static>, IdentityError> {
+pub(crate) fn first_certificate(pem: &str) -> Result<CertificateDer<'static>, IdentityError> {
     CertificateDer::from_pem_slice(pem.as_bytes())
         .map_err(|_quotes| IdentityError::unusable("certificate", INVALID_PEM))
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::certificate::{PeerName, first_certificate, peer_name};
 use super::{CertifiedKey, IdentityError, Secret};
-use crate::durable::{self, PRIVATE};
+use crate::store::durable::{self, PRIVATE};
 
 /// Only the owner can list or change the directory.
 const PRIVATE_DIR: u32 = 0o700;

@@ -6,7 +6,7 @@
 
 mod admin_reset;
 mod authority;
-mod certificate;
+pub(crate) mod certificate;
 mod files;
 mod prepared;
 mod statement;
@@ -104,6 +104,3 @@ impl fmt::Debug for Secret {
 pub fn wall_clock() -> chrono::DateTime<chrono::Utc> {
     chrono::Utc::now()
 }
-
-#[cfg(test)]
-mod tests;

@@ -12,7 +12,7 @@ const ENTRY_BYTES: usize = 128;
 
 /// Consecutive entries, up to the last one of the log.
 #[derive(Default)]
-pub(super) struct Cache {
+pub(crate) struct Cache {
     entries: VecDeque<(Entry, usize)>,
     bytes: usize,
     limit: usize,
@@ -34,12 +34,12 @@ impl Cache {
     }
 
     /// The first index that the database does not hold yet.
-    pub(super) const fn first_unwritten(&self) -> u64 {
+    pub(crate) const fn first_unwritten(&self) -> u64 {
         self.first_unwritten
     }
 
     /// How many bytes its entries take on disk.
-    pub(super) fn entry_bytes(&self) -> u64 {
+    pub(crate) fn entry_bytes(&self) -> u64 {
         (self.bytes - self.entries.len() * ENTRY_BYTES) as u64
     }
 

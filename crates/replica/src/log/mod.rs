@@ -11,23 +11,10 @@
 
 mod cache;
 mod reader;
-mod recovery;
-mod state;
+pub(crate) mod recovery;
+pub(crate) mod state;
 mod sync_times;
 mod writer;
-
-#[cfg(test)]
-mod crash_test;
-#[cfg(test)]
-mod fault_test;
-#[cfg(test)]
-mod fixture_test;
-#[cfg(test)]
-mod order_test;
-#[cfg(test)]
-mod power_test;
-#[cfg(test)]
-mod suite_test;
 
 use std::fmt;
 use std::io;
@@ -41,7 +28,7 @@ use openraft::alias::{EntryOf, LeaderIdOf, LogIdOf, VoteOf};
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 pub use reader::LogReader;
 use recovery::WalEntry;
-use state::Shared;
+use state::SharedLog;
 pub use sync_times::SyncTimes;
 use writer::{Change, Completion, Job, LogWriter};
 
@@ -50,8 +37,8 @@ use crate::store::{LogDb, Shape, StoreError, Wal};
 
 /// A log id: leader and index.
 pub type LogId = LogIdOf<TypeConfig>;
-type Entry = EntryOf<TypeConfig>;
-type Vote = VoteOf<TypeConfig>;
+pub(crate) type Entry = EntryOf<TypeConfig>;
+pub(crate) type Vote = VoteOf<TypeConfig>;
 
 /// Called with the time it took to make each group of writes durable.
 pub type SyncObserver = Arc<dyn Fn(Duration) + Send + Sync>;
@@ -107,14 +94,14 @@ impl LogStats {
 
 /// openraft's log storage. There is one per node. It cannot be cloned, because the order of its calls matters.
 pub struct LogStore {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<SharedLog>,
     writer: Arc<LogWriter>,
 }
 
 /// A handle to the log store, for callers other than openraft, which owns it.
 #[derive(Clone)]
 pub struct LogHandle {
-    shared: Arc<Shared>,
+    shared: Arc<SharedLog>,
     writer: Arc<LogWriter>,
 }
 
@@ -138,10 +125,10 @@ impl LogStore {
         Self::start(db, if options.is_wal_marked { wal.marked()? } else { wal }, options)
     }
 
-    fn start(db: LogDb, mut wal: Wal, options: LogOptions) -> Result<Self, StoreError> {
+    pub(crate) fn start(db: LogDb, mut wal: Wal, options: LogOptions) -> Result<Self, StoreError> {
         let (mut found, last_record) = recovery::recover(&db, &mut wal)?;
         found.cache.limit(options.cache_bytes);
-        let shared = Arc::new(Shared::new(db, found, last_record.last));
+        let shared = Arc::new(SharedLog::new(db, found, last_record.last));
         let writer = Arc::new(LogWriter::start(Arc::clone(&shared), wal, last_record, options)?);
         Ok(Self { shared, writer })
     }

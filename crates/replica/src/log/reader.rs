@@ -13,7 +13,7 @@ use openraft::alias::LeaderIdOf;
 use openraft::errors::LeaderChanged;
 use openraft::storage::{LeaderBoundedStreamError, RaftLogReader};
 
-use super::state::{Shared, gap, next_index};
+use super::state::{SharedLog, gap, next_index};
 use super::{Entry, Vote};
 use crate::types::TypeConfig;
 
@@ -26,11 +26,11 @@ type LeaderId = LeaderIdOf<TypeConfig>;
 /// Reads the log; one per replication stream.
 #[derive(Clone)]
 pub struct LogReader {
-    shared: Arc<Shared>,
+    shared: Arc<SharedLog>,
 }
 
 impl LogReader {
-    pub(super) const fn new(shared: Arc<Shared>) -> Self {
+    pub(super) const fn new(shared: Arc<SharedLog>) -> Self {
         Self { shared }
     }
 

@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 use super::cache::Cache;
 use super::state::{self, COMMITTED, ENTRY_FORMAT, LSN, PURGED, VALUE_FORMAT, VOTE, View, damaged, gap, next_index};
 use super::{Entry, LogId, Vote};
-use crate::encoding::{self, Encodable};
 use crate::store::{LogDb, StoreError, Wal};
+use crate::types::encoding::{self, Encodable};
 
 /// Maximum size of an entry in a WAL record, besides its bytes: index and length.
 const ENTRY_BYTES: usize = 18;
@@ -22,7 +22,7 @@ const ENTRY_BYTES: usize = 18;
 /// The payload of a WAL record. From its sync on, the node must not lose the entry `last` or a snapshot that replaced
 /// it, and must keep this vote or a higher one.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct WalRecord {
+pub(crate) struct WalRecord {
     #[serde(with = "encoding")]
     pub(super) last: Option<LogId>,
     #[serde(with = "encoding")]
@@ -40,7 +40,7 @@ pub(super) struct WalEntry {
 }
 
 impl WalRecord {
-    pub(super) fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         codec::encode(VALUE_FORMAT, self)
     }
 

@@ -7,8 +7,8 @@ use quartermaster_core::codec::Malformed;
 
 use super::cache::Cache;
 use super::{Entry, LogId, LogStats, SyncTimes, Vote, VoteSync};
-use crate::encoding;
 use crate::store::{LogBatch, LogDb, StoreError};
+use crate::types::encoding;
 
 /// Format of an entry in the database.
 pub(super) const ENTRY_FORMAT: u8 = 1;
@@ -26,8 +26,8 @@ pub(super) const LSN: &str = "turn";
 
 /// The log as openraft sees it.
 #[derive(Default)]
-pub(super) struct View {
-    pub(super) vote: Option<Vote>,
+pub(crate) struct View {
+    pub(crate) vote: Option<Vote>,
     pub(super) vote_sync: Option<VoteSync>,
     pub(super) committed: Option<LogId>,
     pub(super) purged: Option<LogId>,
@@ -38,11 +38,11 @@ pub(super) struct View {
     pub(super) live_bytes: u64,
     /// How often the log was truncated. A reader that sees it change starts again.
     pub(super) truncations: u64,
-    pub(super) cache: Cache,
+    pub(crate) cache: Cache,
 }
 
-pub(super) struct Shared {
-    pub(super) db: LogDb,
+pub(crate) struct SharedLog {
+    pub(crate) db: LogDb,
     pub(super) stats: LogStats,
     pub(super) sync_times: Arc<SyncTimes>,
     view: RwLock<View>,
@@ -50,7 +50,7 @@ pub(super) struct Shared {
     failure: OnceLock<String>,
 }
 
-impl Shared {
+impl SharedLog {
     pub(super) fn new(db: LogDb, view: View, acknowledged: Option<LogId>) -> Self {
         Self {
             db,
@@ -62,11 +62,11 @@ impl Shared {
         }
     }
 
-    pub(super) fn view(&self) -> RwLockReadGuard<'_, View> {
+    pub(crate) fn view(&self) -> RwLockReadGuard<'_, View> {
         self.view.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn view_mut(&self) -> RwLockWriteGuard<'_, View> {
+    pub(crate) fn view_mut(&self) -> RwLockWriteGuard<'_, View> {
         self.view.write().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -84,7 +84,7 @@ impl Shared {
     }
 
     /// Records the first failure. What is durable is unknown from then on, so nothing more is written or acknowledged.
-    pub(super) fn fail(&self, error: &StoreError) -> StoreError {
+    pub(crate) fn fail(&self, error: &StoreError) -> StoreError {
         let first = self.failure.get_or_init(|| error.to_string());
         tracing::error!(error = %error, %first, "the log store stops");
         error.clone()
@@ -129,7 +129,7 @@ impl View {
         self.last = last.max(self.purged);
     }
 
-    pub(super) fn purge(&mut self, upto: LogId) {
+    pub(crate) fn purge(&mut self, upto: LogId) {
         self.forget(next_index(Some(upto)).min(next_index(self.last)) - next_index(self.purged));
         self.cache.purge(upto.index);
         self.purged = Some(upto);
@@ -153,7 +153,7 @@ pub(super) fn encode_entry(entry: &Entry) -> Vec<u8> {
 }
 
 /// The index after a log id's.
-pub(super) fn next_index(log_id: Option<LogId>) -> u64 {
+pub(crate) fn next_index(log_id: Option<LogId>) -> u64 {
     log_id.map_or(0, |log_id| log_id.index + 1)
 }
 

@@ -18,11 +18,10 @@ use openraft::storage::IOFlushed;
 use tokio::sync::oneshot;
 
 use super::recovery::{WalEntry, WalRecord, bytes_of};
-use super::state::{self, COMMITTED, LSN, PURGED, Shared, VALUE_FORMAT, VOTE};
+use super::state::{self, COMMITTED, LSN, PURGED, SharedLog, VALUE_FORMAT, VOTE};
 use super::{LogId, LogOptions, SyncObserver, Vote};
-use crate::encoding;
 use crate::store::{LogBatch, LogDb, StoreError, Wal};
-use crate::types::TypeConfig;
+use crate::types::{TypeConfig, encoding};
 
 /// Maximum size of a WAL record without its entries.
 const RECORD_OVERHEAD_BYTES: usize = 512;
@@ -80,7 +79,7 @@ pub(super) struct LogWriter {
 
 impl LogWriter {
     pub(super) fn start(
-        shared: Arc<Shared>,
+        shared: Arc<SharedLog>,
         wal: Wal,
         last_record: WalRecord,
         options: LogOptions,
@@ -128,7 +127,7 @@ fn ended() -> StoreError {
 }
 
 struct Worker {
-    shared: Arc<Shared>,
+    shared: Arc<SharedLog>,
     wal: Wal,
     /// The last record in the WAL, without its entries.
     last_record: WalRecord,

@@ -177,7 +177,7 @@ struct Pause {
 
 /// Takes the lock, even after another thread panicked while holding it: what these locks protect is consistent after
 /// every statement.
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

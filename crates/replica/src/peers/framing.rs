@@ -21,9 +21,9 @@ use super::messages::{Rejected, WIRE_FORMAT};
 
 /// Largest frame after the greeting, in bytes: several times the largest append that the log reader makes, and less
 /// than the codec decodes at most.
-pub(super) const MAX_FRAME_BYTES: usize = 128 << 20;
+pub(crate) const MAX_FRAME_BYTES: usize = 128 << 20;
 /// Largest frame before the peer is authenticated, and on a connection that is only for joining, in bytes.
-pub(super) const MAX_GREETING_BYTES: usize = 16 << 10;
+pub(crate) const MAX_GREETING_BYTES: usize = 16 << 10;
 /// Most bytes that wait to be sent. Beyond that, writing waits, too.
 const WRITE_AHEAD_BYTES: usize = 256 << 10;
 /// A peer that accepts no data for so long is considered dead.
@@ -85,12 +85,12 @@ impl From<std::io::Error> for LinkError {
 }
 
 /// A connection, plain or TLS.
-pub(super) trait Channel: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
+pub(crate) trait Channel: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> Channel for T {}
 
 /// Numbers of bytes sent and received.
 #[derive(Debug, Default)]
-pub(super) struct Bytecount {
+pub(crate) struct Bytecount {
     /// Sent.
     pub sent: AtomicU64,
     /// Received.
@@ -98,7 +98,7 @@ pub(super) struct Bytecount {
 }
 
 /// Both halves of a connection.
-pub(super) struct Link {
+pub(crate) struct Link {
     /// The receiving half.
     pub reader: Reader,
     /// The sending half.
@@ -108,13 +108,13 @@ pub(super) struct Link {
 }
 
 /// The receiving half.
-pub(super) struct Reader {
+pub(crate) struct Reader {
     frames: FramedRead<ReadHalf<Box<dyn Channel>>, LengthDelimitedCodec>,
     count: Arc<Bytecount>,
 }
 
 /// The sending half.
-pub(super) struct Writer {
+pub(crate) struct Writer {
     frames: FramedWrite<WriteHalf<Box<dyn Channel>>, LengthDelimitedCodec>,
     count: Arc<Bytecount>,
 }
@@ -122,7 +122,7 @@ pub(super) struct Writer {
 impl Link {
     /// Frames over `channel`. Only small ones are accepted until [`Link::trust`].
     #[must_use]
-    pub(super) fn new(channel: Box<dyn Channel>) -> Self {
+    pub(crate) fn new(channel: Box<dyn Channel>) -> Self {
         let (read, write) = tokio::io::split(channel);
         let codec = |most| LengthDelimitedCodec::builder().max_frame_length(most).new_codec();
         let mut writer = FramedWrite::new(write, codec(MAX_FRAME_BYTES));
@@ -136,7 +136,7 @@ impl Link {
     }
 
     /// The peer is authenticated: large frames are accepted, and its bytes are counted in `count`.
-    pub(super) fn trust(&mut self, count: &Arc<Bytecount>) {
+    pub(crate) fn trust(&mut self, count: &Arc<Bytecount>) {
         self.reader.frames.decoder_mut().set_max_frame_length(MAX_FRAME_BYTES);
         self.reader.count = Arc::clone(count);
         self.writer.count = Arc::clone(count);
@@ -145,17 +145,17 @@ impl Link {
 
 impl Reader {
     /// The next value; `None` when the peer has closed the connection. Nothing is lost when the future is dropped.
-    pub(super) async fn read<T: DeserializeOwned>(&mut self, format: u8) -> Result<Option<T>, LinkError> {
+    pub(crate) async fn read<T: DeserializeOwned>(&mut self, format: u8) -> Result<Option<T>, LinkError> {
         std::future::poll_fn(|context| self.poll_read(format, context)).await
     }
 
     /// The next value of the wire format; the end of the connection is an error.
-    pub(super) async fn expect<T: DeserializeOwned>(&mut self) -> Result<T, LinkError> {
+    pub(crate) async fn expect<T: DeserializeOwned>(&mut self) -> Result<T, LinkError> {
         self.read(WIRE_FORMAT).await?.ok_or(LinkError::Closed)
     }
 
     /// As [`Reader::read`], polled.
-    pub(super) fn poll_read<T: DeserializeOwned>(
+    pub(crate) fn poll_read<T: DeserializeOwned>(
         &mut self,
         format: u8,
         context: &mut Context<'_>,
@@ -170,36 +170,36 @@ impl Reader {
 
 impl Writer {
     /// Waits for space in the buffer, then adds the value. It is sent with the next [`Writer::flush`], or earlier.
-    pub(super) async fn feed<T: Serialize>(&mut self, format: u8, value: &T) -> Result<(), LinkError> {
+    pub(crate) async fn feed<T: Serialize>(&mut self, format: u8, value: &T) -> Result<(), LinkError> {
         let ready = std::future::poll_fn(|context| self.poll_ready(context));
         timeout(SEND_TIMEOUT, ready).await.unwrap_or(Err(LinkError::Slow("sending")))?;
         self.put(format, value).map(drop)
     }
 
     /// Sends everything in the buffer.
-    pub(super) async fn flush(&mut self) -> Result<(), LinkError> {
+    pub(crate) async fn flush(&mut self) -> Result<(), LinkError> {
         let flushed = std::future::poll_fn(|context| self.poll_flush(context));
         timeout(SEND_TIMEOUT, flushed).await.unwrap_or(Err(LinkError::Slow("sending")))
     }
 
     /// Adds the value to the buffer and sends it.
-    pub(super) async fn send<T: Serialize>(&mut self, format: u8, value: &T) -> Result<(), LinkError> {
+    pub(crate) async fn send<T: Serialize>(&mut self, format: u8, value: &T) -> Result<(), LinkError> {
         self.feed(format, value).await?;
         self.flush().await
     }
 
     /// Closes the connection properly, so that the peer sees its end and not an error.
-    pub(super) async fn close(&mut self) -> Result<(), LinkError> {
+    pub(crate) async fn close(&mut self) -> Result<(), LinkError> {
         Ok(SinkExt::<Bytes>::close(&mut self.frames).await?)
     }
 
     /// Ready when the buffer has space for another value.
-    pub(super) fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), LinkError>> {
+    pub(crate) fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), LinkError>> {
         Sink::<Bytes>::poll_ready(Pin::new(&mut self.frames), context).map_err(LinkError::from)
     }
 
     /// Adds the value to the buffer, and returns its size in bytes.
-    pub(super) fn put<T: Serialize>(&mut self, format: u8, value: &T) -> Result<u32, LinkError> {
+    pub(crate) fn put<T: Serialize>(&mut self, format: u8, value: &T) -> Result<u32, LinkError> {
         let buffer = self.frames.write_buffer_mut();
         let begin = buffer.len();
         buffer.put_u32(0);
@@ -215,7 +215,7 @@ impl Writer {
     }
 
     /// As [`Writer::flush`], polled.
-    pub(super) fn poll_flush(&mut self, context: &mut Context<'_>) -> Poll<Result<(), LinkError>> {
+    pub(crate) fn poll_flush(&mut self, context: &mut Context<'_>) -> Poll<Result<(), LinkError>> {
         Sink::<Bytes>::poll_flush(Pin::new(&mut self.frames), context).map_err(LinkError::from)
     }
 }

@@ -26,9 +26,9 @@ const REPORT_STRANGER_FOR: Duration = Duration::from_secs(10);
 /// A summary of a node's data. It is a message between peers, so its fields cannot change.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct History {
-    /// The founding mark: the journal's digest after its first record. That record contains a random number, so no two
+    /// The bootstrap mark: the journal's digest after its first record. That record contains a random number, so no two
     /// foundings have the same mark. `None` until the node has applied it.
-    pub founding: Option<Hash>,
+    pub bootstrap: Option<Hash>,
     /// Whether the node has ever stored a log entry.
     pub has_log: bool,
     /// Whether the cluster has adopted rules 8. From then on every voter has stored a log entry, and every member sends
@@ -45,16 +45,16 @@ pub(crate) struct History {
 /// Why a node cannot be the member that it claims to be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Conflict {
-    /// The founding marks differ.
+    /// The bootstrap marks differ.
     #[error("it belongs to another cluster that was founded under the same id")]
-    OtherFounding,
+    OtherBootstrap,
     /// It has lost its votes and the entries that it acknowledged.
     #[error("it is a voter, but its log is empty")]
     Emptied,
     /// It has lost membership changes, and may have committed writes alone since.
     #[error("its data is an old copy from the time when it was the only voter")]
     RolledBack,
-    /// It cannot show a founding mark.
+    /// It cannot show a bootstrap mark.
     #[error("it runs version 0.3 or older, and the cluster has adopted rules 8")]
     Unmarked,
 }
@@ -70,11 +70,11 @@ impl History {
         }
         // No membership change commits without the only voter, so its log has them all.
         let missed_change = self.only_voter_at.is_some_and(|index| earlier.membership > Some(index));
-        missed_change.then(|| self.other_founding(earlier).unwrap_or(Conflict::RolledBack))
+        missed_change.then(|| self.other_bootstrap(earlier).unwrap_or(Conflict::RolledBack))
     }
 
-    fn other_founding(&self, other: &History) -> Option<Conflict> {
-        self.founding.zip(other.founding).filter(|(one, other)| one != other).map(|_| Conflict::OtherFounding)
+    fn other_bootstrap(&self, other: &History) -> Option<Conflict> {
+        self.bootstrap.zip(other.bootstrap).filter(|(one, other)| one != other).map(|_| Conflict::OtherBootstrap)
     }
 }
 
@@ -152,7 +152,7 @@ impl HistoryCheck {
             self.evidence.send_replace(Some((peer, theirs.clone())));
             return Err(LinkError::OwnConflict(conflict));
         }
-        self.record(peer, theirs.has_lost(peer, before).or_else(|| theirs.other_founding(after)))
+        self.record(peer, theirs.has_lost(peer, before).or_else(|| theirs.other_bootstrap(after)))
     }
 
     fn record(&self, peer: u64, conflict: Option<Conflict>) -> Result<(), LinkError> {
@@ -179,7 +179,7 @@ mod tests {
     /// A voter of three, whose last membership change is at index 20.
     fn member() -> History {
         History {
-            founding: Some([1; 32]),
+            bootstrap: Some([1; 32]),
             has_log: true,
             is_strict: true,
             voters: [1, 2, 3].into(),
@@ -209,10 +209,10 @@ mod tests {
     }
 
     #[test]
-    fn another_founding_is_rejected_whatever_its_size() {
+    fn another_bootstrap_is_rejected_whatever_its_size() {
         for twin in [member(), alone(0), alone(25)] {
-            let twin = History { founding: Some([2; 32]), ..twin };
-            assert_eq!(verdict(&member(), 1, &twin), Err(LinkError::Conflict(Conflict::OtherFounding)));
+            let twin = History { bootstrap: Some([2; 32]), ..twin };
+            assert_eq!(verdict(&member(), 1, &twin), Err(LinkError::Conflict(Conflict::OtherBootstrap)));
         }
     }
 

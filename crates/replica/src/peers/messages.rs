@@ -11,9 +11,7 @@ use quartermaster_core::domain::name::Hash;
 use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use serde::{Deserialize, Serialize};
 
-use crate::encoding;
-use crate::types::{Member, TypeConfig};
-use crate::{NodeHealth, Obstacles};
+use crate::types::{Member, NodeHealth, Obstacles, TypeConfig, encoding};
 
 /// The format number of everything after the greeting.
 pub const WIRE_FORMAT: u8 = 1;

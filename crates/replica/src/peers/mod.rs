@@ -8,19 +8,19 @@ pub(crate) mod raft_network;
 
 mod append;
 mod calls;
-mod client;
+pub(crate) mod client;
 mod connect;
 mod connection_limit;
-mod framing;
+pub(crate) mod framing;
 mod handlers;
 mod history;
 pub mod messages;
 mod presence;
 mod rollback_guard;
 mod server;
-mod snapshot_receive;
+pub(crate) mod snapshot_receive;
 mod snapshot_retry;
-mod snapshot_send;
+pub(crate) mod snapshot_send;
 
 use std::future::Future;
 
@@ -89,6 +89,3 @@ pub trait RequestHandler: Send + Sync + 'static {
     /// Handles every other call. The future is dropped when the caller's deadline has passed.
     fn call(&self, from: u64, call: PeerCall) -> impl Future<Output = PeerReply> + Send;
 }
-
-#[cfg(test)]
-mod tests;

@@ -126,7 +126,7 @@ async fn handle_connection<I: RequestHandler>(
 ) {
     let connection = async {
         let greeted = timeout(state.timeouts.greeting, greet(&state, stream, from)).await;
-        let (mut link, hello, _standing) = greeted.unwrap_or(Err(LinkError::Slow("the greeting")))?;
+        let (mut link, hello, _slot) = greeted.unwrap_or(Err(LinkError::Slow("the greeting")))?;
         drop(greeting);
         let _incoming = state.peers.incoming(hello.node);
         let slot = state.connection_limit.add(hello.node, hello.purpose);
@@ -188,8 +188,8 @@ async fn greet<I: RequestHandler>(
     let (channel, certificate) = open(local, stream, from).await?;
     let mut link = Link::new(channel);
     let hello: Hello = link.reader.read(GREETING_FORMAT).await?.ok_or(LinkError::Closed)?;
-    let standing = match state.check(&hello, certificate.as_ref()) {
-        Ok(standing) => standing,
+    let slot = match state.check(&hello, certificate.as_ref()) {
+        Ok(slot) => slot,
         Err(rejected) => {
             link.writer.send(GREETING_FORMAT, &Welcome::No(rejected.clone())).await?;
             link.writer.close().await?;
@@ -202,7 +202,7 @@ async fn greet<I: RequestHandler>(
         state.peers.history().as_server(&mut link, local.node, hello.node).await?;
         link.trust(&state.peers.count(hello.node));
     }
-    Ok((link, hello, standing))
+    Ok((link, hello, slot))
 }
 
 async fn open(

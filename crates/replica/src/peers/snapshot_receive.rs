@@ -40,7 +40,7 @@ fn invalid(what: impl Into<String>) -> Refusal {
 }
 
 /// Removes the snapshots that an earlier run of this node did not finish receiving.
-pub(super) async fn remove_unfinished(snapshots: &Path) {
+pub(crate) async fn remove_unfinished(snapshots: &Path) {
     let Ok(mut entries) = fs::read_dir(snapshots).await else { return };
     while let Ok(Some(entry)) = entries.next_entry().await {
         if entry.file_name().to_string_lossy().starts_with(INCOMING) {

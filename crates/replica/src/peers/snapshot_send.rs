@@ -20,7 +20,7 @@ use super::messages::{
 };
 
 /// Largest chunk of a file in one frame, in bytes.
-pub(super) const CHUNK_BYTES: usize = 512 << 10;
+pub(crate) const CHUNK_BYTES: usize = 512 << 10;
 /// A transfer that makes no progress for so long has failed.
 pub(super) const SNAPSHOT_STALL: Duration = Duration::from_secs(30);
 /// How long to wait for the reason of a peer that accepts no more data.

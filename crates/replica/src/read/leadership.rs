@@ -17,8 +17,8 @@ use futures_util::{FutureExt as _, StreamExt as _};
 use openraft::RaftState;
 use tokio::time::{Instant, sleep};
 
+use crate::node::shared::Shared;
 use crate::peers::messages::LeaderId;
-use crate::shared::Shared;
 use crate::types::TypeConfig;
 
 /// When the peers that are asked first take longer than this, all others are asked, too.

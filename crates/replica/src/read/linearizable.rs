@@ -8,13 +8,12 @@ use tokio::time::{Duration, timeout, timeout_at};
 
 use super::leadership;
 use super::published_state::FrozenState;
-use crate::Unavailable;
-use crate::cluster::settle;
-use crate::ignore;
+use crate::cluster::clock_sync;
 use crate::log::LogHandle;
+use crate::node::shared::{Leadership, Shared};
 use crate::peers::messages::{PeerCall, PeerReply};
-use crate::shared::{Leadership, Shared};
 use crate::write::gather::wait_to_fill;
+use crate::{Unavailable, ignore};
 
 /// The pause after a failed barrier; a change of the leader ends it sooner.
 const BETWEEN_BARRIERS: Duration = Duration::from_millis(20);
@@ -74,7 +73,7 @@ pub(crate) async fn run(shared: Arc<Shared>, log: LogHandle, Readers(mut readers
             if is_confirmed {
                 shared.published.mark_fresh(started);
             }
-            if is_confirmed && settle::allows_reads(&shared) {
+            if is_confirmed && clock_sync::allows_reads(&shared) {
                 for ready in waiting.drain(..) {
                     // The reader may have been cancelled.
                     ignore(ready.send(()));

@@ -10,7 +10,7 @@ use crc32fast::hash as crc32;
 
 use super::error::StoreError;
 use super::state_db::StateDb;
-use crate::durable;
+use crate::store::durable;
 
 const WHAT: &str = "checkpoint";
 /// What a file begins with; the digits are the format version. Chunks follow: length, checksum, bytes.
@@ -151,7 +151,7 @@ impl Checkpoint {
     }
 
     /// The name of its file.
-    pub(super) fn name(&self) -> String {
+    pub(crate) fn name(&self) -> String {
         self.path.file_name().unwrap_or_default().to_string_lossy().into_owned()
     }
 

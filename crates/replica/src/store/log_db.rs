@@ -179,7 +179,7 @@ impl LogDb {
     /// When the sync fails; what is durable is unknown then.
     pub fn sync(&self) -> Result<(), StoreError> {
         #[cfg(test)]
-        super::slow_disk_test::wait(self.dir());
+        super::slow_disk::wait(self.dir());
         self.db.flush_wal(true).map_err(|error| self.error("sync", &error))
     }
 

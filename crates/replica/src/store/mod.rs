@@ -11,27 +11,20 @@ mod checkpoint;
 mod checksums;
 mod compaction;
 mod deletion;
+pub mod durable;
 mod error;
 mod log_db;
 mod read;
 mod record_block;
 mod replacement;
 mod room;
-mod state_db;
+pub(crate) mod state_db;
 mod tables;
 mod tuning;
 mod wal;
 
 #[cfg(test)]
-mod compaction_test;
-#[cfg(test)]
-mod log_db_test;
-#[cfg(test)]
-pub(crate) mod slow_disk_test;
-#[cfg(test)]
-mod state_db_test;
-#[cfg(test)]
-mod wal_test;
+pub(crate) mod slow_disk;
 
 pub use checksums::{Damage, Scrubbed};
 pub use error::{REPLACE, StoreError};

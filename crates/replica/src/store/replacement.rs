@@ -63,5 +63,5 @@ pub(super) fn finish(dir: &Path) -> Result<(), StoreError> {
 }
 
 pub(super) fn sync_dir(dir: &Path) -> Result<(), StoreError> {
-    crate::durable::sync_dir(dir).map_err(|error| StoreError::system("data directory", dir, "sync", &error))
+    crate::store::durable::sync_dir(dir).map_err(|error| StoreError::system("data directory", dir, "sync", &error))
 }

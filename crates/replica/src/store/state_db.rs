@@ -32,7 +32,7 @@ const AUDIT_FAMILY: &str = rocksdb::DEFAULT_COLUMN_FAMILY_NAME;
 /// Column family of the named values, which are overwritten often.
 pub(super) const VALUES_FAMILY: &str = "values";
 
-pub(super) const FAMILIES: [&str; 3] = [AUDIT_FAMILY, BULK_FAMILY, VALUES_FAMILY];
+pub(crate) const FAMILIES: [&str; 3] = [AUDIT_FAMILY, BULK_FAMILY, VALUES_FAMILY];
 
 /// Maximum size of one write of many rows. Larger ones take more memory and are no faster.
 pub(super) const MAX_WRITE_BYTES: usize = 1 << 20;
@@ -85,7 +85,7 @@ pub struct StoredRow {
 
 /// The `state` database of one node.
 pub struct StateDb {
-    pub(super) db: DB,
+    pub(crate) db: DB,
     dir: PathBuf,
     /// Whether rows were written since the database was opened.
     has_appended: AtomicBool,
@@ -374,7 +374,7 @@ impl StateDb {
             .ok_or_else(|| self.damaged("a row's key has a wrong length"))
     }
 
-    pub(super) fn family(&self, retention: Retention) -> &ColumnFamily {
+    pub(crate) fn family(&self, retention: Retention) -> &ColumnFamily {
         self.column_family(retention.family())
     }
 

@@ -303,7 +303,7 @@ impl Wal {
     /// When there is no room, or the write fails; whether the record is durable is unknown then.
     pub fn append(&mut self, end: u64, payload: impl FnOnce(&mut Vec<u8>)) -> Result<(), StoreError> {
         #[cfg(test)]
-        super::slow_disk_test::wait(&self.path);
+        super::slow_disk::wait(&self.path);
         // `O_DIRECT` with `O_DSYNC` was no faster.
         let written = self.write(payload).and_then(|()| self.file.sync_data());
         written.map_err(|error| StoreError::system(WHAT, &self.path, "write", &error))?;

@@ -14,11 +14,11 @@ use super::gather::wait_to_fill;
 use super::window::Window;
 use crate::cluster::clock::TimeStatus;
 use crate::cluster::outages::OUTAGE;
-use crate::cluster::settle;
+use crate::cluster::{clock_sync, election};
+use crate::node::shared::Shared;
 use crate::peers::messages::{PeerCall, PeerReply};
-use crate::shared::Shared;
 use crate::types::Batch;
-use crate::{Unavailable, election, ignore, next_calendar};
+use crate::{Unavailable, ignore, next_calendar};
 use quartermaster_core::domain::state::RULES_7;
 
 /// The most intents in one log entry: enough that many share one sync of the disk, few enough that an apply takes well
@@ -142,7 +142,7 @@ struct PendingBatch {
 impl PendingBatch {
     /// Adds an item, or returns it when it does not fit.
     fn take(&mut self, item: Item, shared: &Shared, time: TimeStatus) -> Option<Item> {
-        let is_refused = |intent: &Bytes| time == TimeStatus::MustBeSet && settle::needs_right_time(intent);
+        let is_refused = |intent: &Bytes| time == TimeStatus::MustBeSet && clock_sync::needs_right_time(intent);
         match item {
             Item::Own(number) => {
                 let intent = shared.waiters.take(number)?;
@@ -190,7 +190,7 @@ impl PendingBatch {
 pub(crate) async fn run(shared: Arc<Shared>, Queue(mut queue): Queue) {
     let (mut window, mut left_over) = (Window::default(), None);
     // A step of time, or the end of an outage, is the business of one batch.
-    let may_overlap = || settle::status(&shared) == TimeStatus::Settled && shared.outages.unrecorded().is_none();
+    let may_overlap = || clock_sync::status(&shared) == TimeStatus::InSync && shared.outages.unrecorded().is_none();
     loop {
         let first = match left_over.take() {
             Some(item) => Some(item),
@@ -199,7 +199,7 @@ pub(crate) async fn run(shared: Arc<Shared>, Queue(mut queue): Queue) {
         let Some(first) = first else { return };
         window.room(may_overlap).await;
         window.meanwhile(wait_to_fill(&queue)).await;
-        let (mut gathered, time) = (PendingBatch::default(), settle::status(&shared));
+        let (mut gathered, time) = (PendingBatch::default(), clock_sync::status(&shared));
         left_over = gathered.take(first, &shared, time);
         while left_over.is_none()
             && !gathered.is_full()

@@ -3,5 +3,6 @@
 pub(crate) mod batcher;
 pub(crate) mod gather;
 pub(crate) mod pending;
+pub(crate) mod reply;
 pub(crate) mod submit;
 mod window;

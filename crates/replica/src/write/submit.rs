@@ -11,9 +11,9 @@ use tokio::time::{Instant, timeout_at};
 use super::batcher::MAX_INTENT_BYTES;
 use super::pending::{ProposalProgress, ProposalResult};
 use crate::apply::journal::MAX_TAIL_BYTES;
-use crate::metrics;
-use crate::shared::Shared;
-use crate::{Reply, SubmitWhen, Unavailable, View};
+use crate::node::shared::Shared;
+use crate::types::SubmitWhen;
+use crate::{Reply, Unavailable, View, metrics};
 
 /// Removes a waiter when its caller stops waiting, also by cancellation.
 struct Waiting<'a> {

@@ -2,7 +2,7 @@
 
 use hyper::StatusCode;
 use quartermaster_core::domain::state::State;
-use quartermaster_replica::past::{HistoryError, Query, Scope, When};
+use quartermaster_replica::as_of::{AsOfError, Query, Scope, When};
 use quartermaster_replica::{View, Zone};
 use serde_json::json;
 
@@ -57,7 +57,7 @@ pub(super) async fn answer(call: &mut Call) -> Result {
     let (query, age) = (Query::new(&today.state, when, scope), today.age);
     // While today's state is held, whatever changes in it must be copied.
     call.view = None;
-    let then = match call.cx.replica.past(query).await {
+    let then = match call.cx.replica.as_of(query).await {
         Ok(then) => View { age, ..then },
         Err(why) => return gone(why),
     };
@@ -80,16 +80,16 @@ pub(super) fn is_later(call: &Call, seq: u64) -> bool {
     is_asked(&call.head) && seq > call.view().state.heads.seq
 }
 
-fn gone(why: HistoryError) -> Result {
+fn gone(why: AsOfError) -> Result {
     let (code, what, kept_from) = match why {
-        HistoryError::Forgotten { kept_from } if kept_from.seq == 1 => {
+        AsOfError::Forgotten { kept_from } if kept_from.seq == 1 => {
             ("forgotten", "the cluster did not exist then".to_owned(), kept_from)
         }
-        HistoryError::Forgotten { kept_from } => ("forgotten", "that moment is no longer kept".to_owned(), kept_from),
-        HistoryError::Lost { last_saved, kept_from } => {
+        AsOfError::Forgotten { kept_from } => ("forgotten", "that moment is no longer kept".to_owned(), kept_from),
+        AsOfError::Lost { last_saved, kept_from } => {
             ("lost_by_restore", format!("a restore lost what happened after record {last_saved}"), kept_from)
         }
-        HistoryError::Unavailable(unavailable) => return Err(unavailable.into()),
+        AsOfError::Unavailable(unavailable) => return Err(unavailable.into()),
     };
     let message = format!("{what}; the past is known from record {} of {}", kept_from.seq, kept_from.time);
     let numbers = json!({"kept_from": kept_from.seq, "kept_from_time": kept_from.time.to_string()});

@@ -17,7 +17,7 @@ use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::record::{Outcome, Record, Stored};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_replica::past::{HistoryError, Query, Scope, When};
+use quartermaster_replica::as_of::{AsOfError, Query, Scope, When};
 use quartermaster_replica::{Unavailable, View, Zone};
 use quartermaster_types::quantity::volume;
 
@@ -116,7 +116,7 @@ pub(super) async fn explain(call: &mut Call, stored: &Stored, record: &Record) -
     call.view = Some(View { state: Arc::default(), usage: Arc::default(), age: call.view().age });
     let before = match record.seq {
         1 => Ok(Arc::default()),
-        _ => call.cx.replica.past(query).await.map(|view| view.state),
+        _ => call.cx.replica.as_of(query).await.map(|view| view.state),
     };
     let watch = match before {
         Ok(before) => {
@@ -127,13 +127,13 @@ pub(super) async fn explain(call: &mut Call, stored: &Stored, record: &Record) -
             tables::add(&mut explanation, &subjects, &after.state);
             since::Watch::new(record, subjects, &after.state)
         }
-        Err(HistoryError::Forgotten { kept_from } | HistoryError::Lost { kept_from, .. }) => {
+        Err(AsOfError::Forgotten { kept_from } | AsOfError::Lost { kept_from, .. }) => {
             let (seq, time) = (kept_from.seq, time(kept_from.time));
             explanation.note = Some(format!("Who held what is known only after record {seq} of {time}."));
             successes::warnings(&mut explanation, record, &State::default());
             since::Watch::new(record, subjects, &State::default())
         }
-        Err(HistoryError::Unavailable(unavailable)) => return Err(unavailable.into()),
+        Err(AsOfError::Unavailable(unavailable)) => return Err(unavailable.into()),
     };
     explanation.since = watch.search(&call.cx.replica, last, &time).await?;
     Ok(explanation)

@@ -1,0 +1,65 @@
+//! The files of a backup: a copy of the state database, made by hard links while the node runs.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use quartermaster_core::domain::name::Hash;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use crate::Unavailable;
+use crate::node::shared::Shared;
+use crate::types::remove_snapshot;
+
+/// How many backups a node makes at a time: each keeps files on the disk that the node would delete.
+const AT_ONCE: usize = 1;
+
+/// Lets one backup after the other be made.
+pub(crate) struct Turns(Arc<Semaphore>);
+
+impl Default for Turns {
+    fn default() -> Turns {
+        Turns(Arc::new(Semaphore::new(AT_ONCE)))
+    }
+}
+
+/// A copy of the state database, which is removed when this value is dropped.
+#[derive(Debug)]
+pub struct BackupFiles {
+    dir: PathBuf,
+    /// The last record in it.
+    pub seq: u64,
+    /// The journal's digest at that record.
+    pub digest: Hash,
+    _turn: OwnedSemaphorePermit,
+}
+
+impl BackupFiles {
+    /// The directory of the files.
+    #[must_use]
+    pub fn dir(&self) -> &Path {
+        &self.dir
+    }
+}
+
+impl Drop for BackupFiles {
+    fn drop(&mut self) {
+        remove_snapshot(&self.dir);
+    }
+}
+
+/// Copies the state database as of now. Goes on if nobody waits any more, so that the copy is removed.
+pub(crate) async fn copy(shared: &Arc<Shared>) -> Result<BackupFiles, Unavailable> {
+    let copied = tokio::spawn(copy_files(Arc::clone(shared))).await;
+    copied.unwrap_or_else(|error| Err(Unavailable::NotServing(error.to_string())))
+}
+
+async fn copy_files(shared: Arc<Shared>) -> Result<BackupFiles, Unavailable> {
+    let turn = Arc::clone(&shared.backups.0).try_acquire_owned().map_err(|_none| Unavailable::Busy)?;
+    let dir = shared.snapshots.fresh_dir(&shared.dirs.snapshots(), "backup");
+    let failed = |error: &dyn std::fmt::Display| Unavailable::NotServing(format!("no backup can be made: {error}"));
+    let position = shared.flusher.snapshot(dir.clone()).await.map_err(|error| failed(&error))?;
+    let mut files = BackupFiles { dir, seq: position.seq, digest: Hash::default(), _turn: turn };
+    let last = shared.journal.get(position.seq).map_err(|error| failed(&error))?;
+    files.digest = last.ok_or_else(|| failed(&"the journal's last record is missing"))?.digest;
+    Ok(files)
+}

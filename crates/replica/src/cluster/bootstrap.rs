@@ -1,0 +1,175 @@
+//! The first command of a cluster: a new one's, or that of a cluster that goes on from a backup or from one surviving
+//! disk. It waits in a file in the data directory until it is applied.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, ErrorKind};
+use std::path::Path;
+use std::sync::Arc;
+
+use openraft::Membership;
+use openraft::alias::EntryOf;
+use openraft::entry::RaftEntry as _;
+use openraft::storage::{RaftLogStorage as _, RaftLogStorageExt as _};
+use quartermaster_core::codec;
+use quartermaster_core::domain::cluster::restore::RestoreCluster;
+use quartermaster_core::domain::cluster::{self, InitCluster};
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::record::Outcome;
+use quartermaster_core::domain::state::{NEWEST_RULES, State};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::time::Instant;
+
+use super::clock;
+use super::members::system;
+use crate::Unavailable;
+use crate::log::LogStore;
+use crate::node::background;
+use crate::node::shared::{Dirs, Raft, Shared};
+use crate::node::start::{ATTEMPT_TIMEOUT, StartError};
+use crate::store::durable;
+use crate::types::{Member, SubmitWhen, TypeConfig};
+use crate::write::submit;
+
+/// The format of both files.
+const FORMAT: u8 = 1;
+
+/// What a data directory begins with.
+pub(crate) enum FirstCommand {
+    /// A new cluster.
+    Init(InitCluster),
+    /// A cluster that goes on with the records that are there, under a new id.
+    Restore(RestoreCluster),
+}
+
+/// Writes the first command durably: all of it, or nothing.
+pub(crate) fn write(path: &Path, first: &impl Serialize) -> io::Result<()> {
+    durable::replace(path, &codec::encode(FORMAT, first), durable::PUBLIC)
+}
+
+fn failed(why: impl ToString) -> StartError {
+    StartError::Other(why.to_string())
+}
+
+fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, StartError> {
+    let failed =
+        |what: &str, error: &dyn std::fmt::Display| StartError::Other(format!("{} {what}: {error}", path.display()));
+    match quartermaster_types::text::read_bytes(path, quartermaster_types::text::MAX_FILE_BYTES) {
+        Ok(bytes) => codec::decode(FORMAT, &bytes).map(Some).map_err(|error| failed("does not decode", &error)),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(failed("cannot be read", &error)),
+    }
+}
+
+impl FirstCommand {
+    /// The command that is still to be applied by a node of this cluster, if any. What an interrupted rescue left is for
+    /// another cluster, and does not count.
+    pub(crate) fn read(dirs: &Dirs, cluster: &str) -> Result<Option<FirstCommand>, StartError> {
+        let restore: Option<RestoreCluster> = read(&dirs.restore())?;
+        if let Some(restore) = restore.filter(|restore| restore.cluster_id == cluster) {
+            return Ok(Some(FirstCommand::Restore(restore)));
+        }
+        Ok(read(&dirs.init())?.map(FirstCommand::Init))
+    }
+
+    /// Whether it goes on with the records of another cluster.
+    pub(crate) const fn restores(&self) -> bool {
+        matches!(self, FirstCommand::Restore(_))
+    }
+
+    /// The time zone of a new cluster.
+    pub(crate) fn zone(&self) -> Option<String> {
+        match self {
+            FirstCommand::Init(init) => Some(init.zone.to_string()),
+            FirstCommand::Restore(_) => None,
+        }
+    }
+}
+
+/// Adds an entry to the log that makes this node the only member, so that it can lead without the others.
+pub(crate) async fn make_only_member(log: &mut LogStore, node: u64, member: &Member) -> Result<(), StartError> {
+    let state = log.get_log_state().await.map_err(failed)?;
+    let Some(mut id) = state.last_log_id else { return Ok(()) };
+    id.index += 1;
+    let only = Membership::new(vec![BTreeSet::from([node])], BTreeMap::from([(node, member.clone())]));
+    let entry = EntryOf::<TypeConfig>::new_membership(id, only.map_err(failed)?);
+    log.blocking_append([entry]).await.map_err(failed)
+}
+
+/// Makes this node the cluster's only member and has the first command applied; then removes its file.
+pub(crate) async fn begin(shared: &Arc<Shared>, raft: &Raft, first: FirstCommand) -> Result<(), StartError> {
+    if !raft.is_initialized().await.map_err(failed)? {
+        let members = BTreeMap::from([(shared.node, shared.member.clone())]);
+        raft.initialize(members).await.map_err(|error| failed(format!("the cluster cannot begin: {error}")))?;
+    }
+    let file = match first {
+        FirstCommand::Init(init) => {
+            apply(shared, |state| !state.cluster_id.is_empty(), || Command::InitCluster(init.clone())).await?;
+            for command in cluster::initial_commands() {
+                grant(shared, &command).await;
+            }
+            shared.dirs.init()
+        }
+        FirstCommand::Restore(restore) => {
+            apply(shared, |state| state.rules >= NEWEST_RULES, || Command::UpgradeRules { rules: NEWEST_RULES })
+                .await?;
+            let command =
+                || Command::RestoreCluster(Box::new(RestoreCluster { now: clock::wall(), ..restore.clone() }));
+            apply(shared, |state| state.cluster_id == restore.cluster_id, command).await?;
+            shared.clock.release();
+            forget_old_cluster(shared, raft).await?;
+            tracing::warn!(from = %restore.from, cluster = %restore.cluster_id, "the cluster is restored");
+            shared.dirs.restore()
+        }
+    };
+    if !shared.phase.borrow().runs() {
+        return Ok(());
+    }
+    // If a power cut brought the file back, a later version would adopt its own rules without asking the other members.
+    let removed = std::fs::remove_file(&file).and_then(|()| durable::sync_dir(&shared.dirs.root));
+    removed.map_err(|error| failed(format!("{}: {error}", file.display())))
+}
+
+/// Leaves nothing of the old cluster on disk, in the log or in a snapshot: a node that joins and is killed would find the
+/// old id there, and not start again. Until then, nobody can join, and the file of the first command stays.
+async fn forget_old_cluster(shared: &Shared, raft: &Raft) -> Result<(), StartError> {
+    let index = shared.published.newest().index();
+    let flushed = shared.flusher.flushed.subscribe().wait_for(|flushed| *flushed >= index).await.map(|_flushed| ());
+    flushed.map_err(|_ended| failed("the node stops"))?;
+    while shared.phase.borrow().runs() && !background::renew_snapshot(shared, raft).await {}
+    raft.trigger().purge_log(index).await.map_err(failed)
+}
+
+/// Proposes a command until the state shows that it is applied.
+async fn apply(
+    shared: &Arc<Shared>,
+    is_applied: impl Fn(&State) -> bool,
+    command: impl Fn() -> Command,
+) -> Result<(), StartError> {
+    while shared.phase.borrow().runs() && !is_applied(&shared.published.newest().state) {
+        match propose(shared, &command()).await {
+            Ok(Outcome::Refused(refusal)) if !is_applied(&shared.published.newest().state) => {
+                return Err(failed(format!("the cluster cannot begin: {refusal:?}")));
+            }
+            Ok(_) => {}
+            Err(error) => tracing::debug!(%error, "the first command is proposed again"),
+        }
+    }
+    Ok(())
+}
+
+/// Has one of a new cluster's initial commands decided. A refusal is fine: the command was applied before.
+async fn grant(shared: &Arc<Shared>, command: &Command) {
+    while shared.phase.borrow().runs() {
+        match propose(shared, command).await {
+            Ok(_) => return,
+            Err(error) => tracing::debug!(%error, "an initial command of the cluster is proposed again"),
+        }
+    }
+}
+
+async fn propose(shared: &Arc<Shared>, command: &Command) -> Result<Outcome, Unavailable> {
+    let deadline = Instant::now() + ATTEMPT_TIMEOUT;
+    let when = SubmitWhen::CatchingUpOrServing;
+    submit::submit(shared, &system(), None, command, deadline, when).await.map(|answer| answer.outcome)
+}

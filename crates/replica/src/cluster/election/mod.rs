@@ -1,0 +1,201 @@
+//! Heartbeats, election timeouts and leases.
+//!
+//! openraft takes all of these from three fixed numbers, and drops answers that are later than they allow. Numbers that
+//! find a dead leader quickly then stop a cluster with distant nodes or slow disks. So openraft gets wide limits, and
+//! this module tells it when to send heartbeats and when to campaign. Safety depends on none of it: openraft still
+//! decides every vote by terms and logs.
+
+mod state;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::errors::Fatal;
+use openraft::{Instant as _, RaftState, ServerState};
+use state::{ElectionState, Role, TURN};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
+
+use super::timing::Delays;
+use crate::log::LogHandle;
+use crate::node::health::commits;
+use crate::node::shared::{Raft, Shared};
+use crate::peers::messages::{TransferRequest, VoteRequest, VoteResponse};
+use crate::types::{NodeHealth, TypeConfig};
+
+/// openraft has stopped.
+type Ended = Fatal<TypeConfig>;
+
+/// A node's part in elections.
+#[derive(Clone, Copy)]
+pub(crate) struct Elections<'a> {
+    pub shared: &'a Shared,
+    pub raft: &'a Raft,
+    pub log: &'a LogHandle,
+}
+
+/// Runs the timers until openraft stops.
+pub(crate) async fn run(shared: Arc<Shared>, raft: Raft, log: LogHandle) {
+    if let Err(ended) = (Elections { shared: &shared, raft: &raft, log: &log }).run().await {
+        tracing::debug!(%ended, "the election timers stop");
+    }
+}
+
+/// Whether a majority has answered this leader of late. If not, a write would probably stay in its log with an unknown
+/// outcome, so it is better not proposed. Commits count, too: with slow disks, an acknowledgement is old when it comes.
+pub(crate) fn has_lease(shared: &Shared, raft: &Raft) -> bool {
+    let is_recent = |ago| ago < shared.timing.lease() || ago < shared.timing.leader_lease(shared.network_delays());
+    acknowledged_ago(shared, raft).is_some_and(|ago| is_recent(ago) || shared.commits.overdue().is_some_and(is_recent))
+}
+
+/// How long ago this leader sent what a majority has acknowledged last; `None` before the first time.
+fn acknowledged_ago(shared: &Shared, raft: &Raft) -> Option<Duration> {
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+    if metrics.membership_config.membership().get_joint_config().iter().flatten().all(|&voter| voter == shared.node) {
+        return Some(Duration::ZERO);
+    }
+    metrics.last_quorum_acked.map(|acked| acked.elapsed())
+}
+
+/// Returns whether a stalled commit can still succeed: this leader's disk works, and a majority of the voters have answered
+/// it `within` this time and have no disk that hangs.
+fn can_commit(shared: &Shared, within: Duration) -> bool {
+    let syncs = |health: NodeHealth| health.disk_hangs().is_none();
+    // A healthy follower may be waiting for a snapshot, which a leader with a hanging disk cannot make.
+    if !syncs(NodeHealth::own(shared)) {
+        return false;
+    }
+    let works = |node: u64| {
+        let last = shared.peer_statuses.get(node);
+        node == shared.node || last.is_some_and(|last| last.at.elapsed() < within && last.health.is_none_or(syncs))
+    };
+    let voters: Vec<u64> = shared.published.newest().membership.voter_ids().collect();
+    voters.iter().filter(|&&node| works(node)).count() * 2 > voters.len()
+}
+
+fn random() -> u64 {
+    uuid::Uuid::new_v4().as_u64_pair().1
+}
+
+impl Elections<'_> {
+    async fn run(self) -> Result<(), Ended> {
+        let node = self.shared.node;
+        let is_alone = move |state: &RaftState<TypeConfig>| {
+            state.server_state == ServerState::Follower && state.membership_state.effective().voter_ids().eq([node])
+        };
+        if self.raft.with_raft_state(is_alone).await? {
+            self.raft.trigger().elect(false).await?;
+        }
+        let mut leadership = self.shared.leadership.subscribe();
+        loop {
+            let leads = leadership.borrow_and_update().leader == Some(node);
+            tokio::select! {
+                _ = leadership.changed() => {}
+                ended = self.send_heartbeats(), if leads => return ended,
+                ended = self.campaign_after_silence(), if !leads => return ended,
+            }
+        }
+    }
+
+    /// As the leader. Without a majority it mostly keeps quiet: a follower that hears it votes for nobody else, and
+    /// that vote may be needed. A heartbeat now and then finds out whether there is a newer term.
+    async fn send_heartbeats(self) -> Result<(), Ended> {
+        let Elections { shared, raft, .. } = self;
+        let mut ticks = interval(Duration::from_millis(shared.timing.heartbeat_ms));
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let (elected, mut sent) = (Instant::now(), Instant::now());
+        loop {
+            ticks.tick().await;
+            // The confirmations of reads count, too: they do not wait for the followers' disks.
+            let confirmed = shared.published.age().min(elected.elapsed());
+            let unconfirmed = acknowledged_ago(shared, raft).map_or(confirmed, |ago| ago.min(confirmed));
+            let limit = shared.timing.quorum_loss(self.delays());
+            let has_majority = unconfirmed < limit && (commits::stalled(shared) < limit || can_commit(shared, limit));
+            if has_majority || sent.elapsed() >= limit {
+                sent = Instant::now();
+                shared.peers.repeat_heartbeats();
+                raft.trigger().heartbeat().await?;
+            }
+        }
+    }
+
+    /// As any other node. A pre-vote comes first, so that a node that was cut off deposes no leader with a majority.
+    /// openraft ignores a learner's campaign.
+    async fn campaign_after_silence(self) -> Result<(), Ended> {
+        let timing = self.shared.timing;
+        let mut picked = random();
+        loop {
+            let state = self.state().await?;
+            let left = state.until_campaign(picked);
+            let vote = state.vote;
+            if !left.is_zero() {
+                tokio::select! {
+                    () = sleep(left) => {}
+                    () = self.shared.peers.wait_until_gone(vote.leader_id.node_id), if state.role == Role::Follower => {}
+                }
+                continue;
+            }
+            if matches!(state.role, Role::Follower | Role::Leaderless { .. }) {
+                // Ends openraft's own, long lease: a leader that hands over to itself releases its followers.
+                let release = TransferRequest::new(vote, vote.leader_id.node_id, None);
+                crate::ignore(self.raft.handle_transfer_leader(release).await?);
+            }
+            self.raft.trigger().elect(true).await?;
+            picked = random();
+            let pause = match state.role {
+                // The others may notice a moment later.
+                Role::Leaderless { since, .. } if since < timing.lease() => 3 * TURN + state.delays.election(),
+                _ => timing.election_timeout(picked, 0),
+            };
+            sleep(state.delays.round_trip() + pause).await;
+        }
+    }
+
+    /// Answers a candidate that asks whether it would get this node's vote.
+    pub(crate) async fn pre_vote(self, request: VoteRequest) -> Result<VoteResponse, Ended> {
+        let state = self.state().await?;
+        Ok(VoteResponse::new(state.vote, state.last_log, state.would_vote_for(&request)))
+    }
+
+    /// Answers a candidate that asks for this node's vote.
+    pub(crate) async fn vote(self, request: VoteRequest) -> Result<VoteResponse, Ended> {
+        if !request.leadership_transfer {
+            let state = self.state().await?;
+            if state.has_leader() {
+                return Ok(VoteResponse::new(state.vote, state.last_log, false));
+            }
+        }
+        // The lease is checked. This flag only makes openraft skip its own.
+        let answer = self.raft.vote(VoteRequest { leadership_transfer: true, ..request }).await;
+        answer.map_err(|error| error.into_fatal().unwrap_or(Fatal::Stopped))
+    }
+
+    fn delays(self) -> Delays {
+        let vote = self.log.vote_sync().map_or(Duration::ZERO, |sync| sync.took);
+        Delays::new(self.shared.peers.longest_round_trip(), vote)
+    }
+
+    fn following(self, leader: u64) -> Role {
+        let Some(since) = self.shared.peers.gone_for(leader) else { return Role::Follower };
+        let published = self.shared.published.newest();
+        let before = published.membership.voter_ids().filter(|&node| node != leader && node < self.shared.node);
+        Role::Leaderless { since, rank: u32::try_from(before.count()).unwrap_or(0) }
+    }
+
+    async fn state(self) -> Result<ElectionState, Ended> {
+        let read = |state: &RaftState<TypeConfig>| {
+            (*state.vote_ref(), state.log_ids.last().copied(), state.vote_last_modified(), state.server_state)
+        };
+        let (vote, last_log, heard, server_state) = self.raft.with_raft_state(read).await?;
+        let role = match server_state {
+            ServerState::Leader => Role::Leader { acknowledged_ago: acknowledged_ago(self.shared, self.raft) },
+            _ if vote.committed && vote.leader_id.node_id != self.shared.node => self.following(vote.leader_id.node_id),
+            _ => Role::Undecided,
+        };
+        // openraft hears nothing while it saves a vote.
+        let saved = self.log.vote_sync().map_or(Duration::MAX, |sync| sync.ended.elapsed());
+        let silence = heard.map_or(saved, |heard| heard.elapsed().min(saved));
+        Ok(ElectionState { role, vote, last_log, silence, timing: self.shared.timing, delays: self.delays() })
+    }
+}

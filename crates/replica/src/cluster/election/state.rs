@@ -1,0 +1,151 @@
+//! When a node campaigns, and when it lets others do so.
+
+use std::time::Duration;
+
+use crate::cluster::timing::{Delays, Timing};
+use crate::peers::messages::{LogId, Vote, VoteRequest};
+
+/// The time between the campaigns of nodes whose leader has ended, besides that of an election. The first one waits for
+/// half of it, so that the others have noticed, too.
+pub(super) const TURN: Duration = Duration::from_millis(20);
+
+/// What a node's vote makes of it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    /// It leads, and a majority has acknowledged what it sent so long ago.
+    Leader { acknowledged_ago: Option<Duration> },
+    /// It has accepted another node as the leader.
+    Follower,
+    /// Its leader's process has ended so long ago. `rank` voters with a lower id are left to campaign before it.
+    Leaderless { since: Duration, rank: u32 },
+    /// It has voted, perhaps for itself, and knows no winner.
+    Undecided,
+}
+
+/// Where a node stands at one moment.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct ElectionState {
+    pub role: Role,
+    pub vote: Vote,
+    pub last_log: Option<LogId>,
+    /// How long ago it voted, won, or last heard its leader.
+    pub silence: Duration,
+    pub timing: Timing,
+    pub delays: Delays,
+}
+
+impl ElectionState {
+    /// Whether a leader's lease holds, so that no candidate gets the vote.
+    pub(super) fn has_leader(&self) -> bool {
+        match self.role {
+            Role::Leader { acknowledged_ago: Some(ago) } => ago < self.timing.leader_lease(self.delays),
+            Role::Leader { acknowledged_ago: None } => self.silence < self.timing.lease() + self.delays.election(),
+            Role::Follower => self.silence < self.timing.lease(),
+            Role::Leaderless { .. } | Role::Undecided => false,
+        }
+    }
+
+    /// The answer to a pre-vote. An election that is under way gets the time to end.
+    pub(super) fn would_vote_for(&self, request: &VoteRequest) -> bool {
+        let is_under_way = self.role == Role::Undecided && self.silence < self.delays.election();
+        !self.has_leader() && !is_under_way && request.last_log_id >= self.last_log && request.vote >= self.vote
+    }
+
+    /// How much more silence it takes until this node campaigns; `random` picks the election timeout.
+    pub(super) fn until_campaign(&self, random: u64) -> Duration {
+        let usual = self.timing.lease() + self.timing.election_timeout(random, 0);
+        let wait = match self.role {
+            Role::Leader { .. } => return self.timing.lease(),
+            Role::Follower => usual,
+            Role::Leaderless { since, rank } => {
+                let turn = TURN / 2 + rank * (TURN + self.delays.election());
+                return turn.saturating_sub(since).min(usual.saturating_sub(self.silence));
+            }
+            Role::Undecided => self.delays.election() + self.timing.election_timeout(random, self.failed_elections()),
+        };
+        wait.saturating_sub(self.silence)
+    }
+
+    /// Each winner begins with a log entry. So the terms between the last entry and this one had none.
+    fn failed_elections(&self) -> u64 {
+        self.vote.leader_id.term.saturating_sub(self.last_log.map_or(0, |last| last.leader_id.term) + 1)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::peers::messages::LeaderId;
+
+    const LAST: LogId = LogId { leader_id: LeaderId { term: 4, node_id: 1 }, index: 9 };
+
+    const fn ms(ms: u64) -> Duration {
+        Duration::from_millis(ms)
+    }
+
+    fn near(role: Role, silence_ms: u64) -> ElectionState {
+        let vote = if role == Role::Undecided { Vote::new(5, 2) } else { Vote::new_committed(4, 1) };
+        let (timing, delays) = (Timing::default(), Delays::default());
+        ElectionState { role, vote, last_log: Some(LAST), silence: ms(silence_ms), timing, delays }
+    }
+
+    /// With a round trip of 300 ms, and syncs of 500 ms.
+    fn far(role: Role, silence_ms: u64) -> ElectionState {
+        ElectionState { delays: Delays::new(ms(300), ms(1_000)), ..near(role, silence_ms) }
+    }
+
+    fn candidate() -> VoteRequest {
+        VoteRequest::new(Vote::new(6, 3), Some(LAST))
+    }
+
+    #[test]
+    fn a_dead_leader_is_noticed_after_the_set_times_at_any_distance() {
+        for at in [near, far] {
+            assert_eq!([0, 149].map(|random| at(Role::Follower, 0).until_campaign(random)), [ms(450), ms(599)]);
+            assert_eq!(at(Role::Follower, 450).until_campaign(0), Duration::ZERO);
+            assert!(!at(Role::Follower, 299).would_vote_for(&candidate()));
+            assert!(at(Role::Follower, 300).would_vote_for(&candidate()));
+        }
+    }
+
+    #[test]
+    fn nodes_whose_leader_has_ended_campaign_in_turn_and_get_no_vote_from_one_that_hears_it() {
+        let ended = |rank| Role::Leaderless { since: ms(1), rank };
+        assert_eq!([0, 1, 3].map(|rank| near(ended(rank), 0).until_campaign(0)), [9, 29, 69].map(ms));
+        assert_eq!(far(ended(1), 0).until_campaign(0), ms(450), "never later than by silence");
+        assert!(near(ended(1), 0).would_vote_for(&candidate()));
+        assert!(!near(Role::Follower, 49).would_vote_for(&candidate()));
+    }
+
+    #[test]
+    fn a_slow_election_is_not_interrupted() {
+        assert_eq!(near(Role::Undecided, 0).until_campaign(0), ms(150));
+        assert!(near(Role::Undecided, 0).would_vote_for(&candidate()));
+        assert_eq!(far(Role::Undecided, 0).until_campaign(0), ms(2_350));
+        assert!(!far(Role::Undecided, 2_199).would_vote_for(&candidate()));
+        assert!(far(Role::Undecided, 2_200).would_vote_for(&candidate()));
+        assert!(!far(Role::Undecided, 0).has_leader(), "a candidate that has won its pre-vote is heard");
+    }
+
+    #[test]
+    fn terms_without_a_leader_lengthen_the_wait() {
+        let wait = |term| ElectionState { vote: Vote::new(term, 2), ..near(Role::Undecided, 0) }.until_campaign(0);
+        assert_eq!([4, 5, 6, 7].map(wait), [150, 150, 300, 600].map(ms));
+    }
+
+    #[test]
+    fn a_leader_gives_way_only_when_a_majority_is_overdue() {
+        let leader = |ago| Role::Leader { acknowledged_ago: Some(ms(ago)) };
+        assert_eq!([299, 300].map(|ago| near(leader(ago), 9_000).has_leader()), [true, false]);
+        assert_eq!([899, 900].map(|ago| far(leader(ago), 9_000).has_leader()), [true, false]);
+        let new = Role::Leader { acknowledged_ago: None };
+        assert_eq!([2_499, 2_500].map(|silence| far(new, silence).has_leader()), [true, false]);
+    }
+
+    #[test]
+    fn a_shorter_log_or_an_older_term_gets_no_pre_vote() {
+        let voter = near(Role::Undecided, 9_000);
+        assert!(!voter.would_vote_for(&VoteRequest::new(Vote::new(6, 3), Some(LogId { index: 8, ..LAST }))));
+        assert!(!voter.would_vote_for(&VoteRequest::new(Vote::new(4, 3), Some(LAST))));
+    }
+}

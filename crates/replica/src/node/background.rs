@@ -1,0 +1,320 @@
+//! Background tasks of a node: they track the leader, advance cluster time, poll the peers' status and limit disk use.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use openraft::async_runtime::WatchReceiver;
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::deadline::next_deadline;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::shared::{Leadership, Raft, Shared};
+use super::stats;
+use crate::apply::room::Watch;
+use crate::cluster::clock::TimeStatus;
+use crate::cluster::election;
+use crate::cluster::members::{is_live, system};
+use crate::ignore;
+use crate::log::LogHandle;
+use crate::peers::messages::{PeerCall, PeerReply};
+use crate::types::{Phase, SubmitWhen};
+use crate::write::submit;
+use quartermaster_core::domain::state::RULES_7;
+
+/// How often peers are asked for their status; also the timeout of such a request.
+const STATUS_INTERVAL: Duration = Duration::from_secs(1);
+/// How often a majority is asked to confirm the leader.
+const CONFIRM: Duration = Duration::from_millis(500);
+/// The pause after a failed confirmation. It is short, because requests may be refused until one succeeds.
+const CONFIRM_AGAIN: Duration = Duration::from_millis(10);
+/// A node that has not asked for this one's status for so long cannot connect to it. Nodes ask at least every two seconds.
+const UNREACHED: Duration = Duration::from_millis(2_250);
+/// How often a leader checks that.
+const REACH_CHECK: Duration = Duration::from_millis(100);
+/// How often this node checks whether openraft still runs. If it has ended, requests get no response until the check.
+const HEALTH: Duration = Duration::from_millis(100);
+/// The longest time between two checks for due work. A nearer deadline is met to the millisecond.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How long to wait for the effect of a proposed time step before it is proposed again.
+const EFFECT_TIMEOUT: Duration = Duration::from_millis(200);
+/// How often all nodes compute the digest of their state for comparison.
+const DIGEST_INTERVAL: Duration = Duration::from_secs(3_600);
+/// How long a stopping node waits for its last responses, and then, besides the time of an election, for its successor.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How often expired bulk records are looked for.
+const SWEEP: Duration = Duration::from_secs(60);
+/// How often the disk's free space is looked at: under full load, the reserve lasts only some seconds.
+const DISK_CHECK: Duration = Duration::from_secs(2);
+/// The most log entries that a purge leaves. Those of an idle cluster are so small that their bytes would fill months.
+const KEEP_ENTRIES: u64 = 500_000;
+/// How long a snapshot may take before the purge that depends on it is postponed.
+const SNAPSHOT: Duration = Duration::from_secs(300);
+
+/// Keeps [`Shared::leadership`] up to date.
+pub(crate) async fn track_leadership(shared: Arc<Shared>, raft: Raft) {
+    let mut metrics = raft.server_metrics();
+    loop {
+        let leadership = {
+            let metrics = metrics.borrow_watched();
+            Leadership { leader: metrics.current_leader, term: metrics.vote.leader_id.term }
+        };
+        let changed = shared.leadership.send_if_modified(|before| std::mem::replace(before, leadership) != leadership);
+        if changed && leadership.leader == Some(shared.node) {
+            shared.clock.leadership_began();
+            tracing::info!(term = leadership.term, "this node leads");
+        }
+        if metrics.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Regularly has a majority confirm this node's leader, and logs when that begins to fail and when it works again.
+pub(crate) async fn confirm_leader(shared: Arc<Shared>) {
+    let mut was_lost = false;
+    loop {
+        let has_failed = shared.reads.fresh(&shared, Instant::now() + STATUS_INTERVAL).await.is_err();
+        let lost = stats::quorum_lost(&shared);
+        shared.is_unconfirmed.store(has_failed || lost.is_some(), Ordering::Relaxed);
+        shared.outages.follows(!has_failed && lost.is_none() && !shared.leads());
+        match lost {
+            Some(age) if !was_lost && shared.peers.is_removed() => {
+                tracing::warn!(?age, "this node was removed from the cluster: stop it, and never start it again");
+            }
+            Some(age) if !was_lost => tracing::warn!(?age, "no majority confirms a leader: this node takes no writes"),
+            None if was_lost => tracing::warn!("a majority confirms the leader again: this node takes writes"),
+            Some(_) | None => {}
+        }
+        was_lost = lost.is_some();
+        sleep(if has_failed { CONFIRM_AGAIN } else { CONFIRM }).await;
+    }
+}
+
+/// Shuts openraft down when the node has failed, so that it neither votes nor acknowledges. When openraft ended by
+/// itself, reports that as the node's failure.
+pub(crate) async fn watch_failure(shared: Arc<Shared>, raft: Raft) {
+    let mut phase = shared.phase.subscribe();
+    let metrics = raft.metrics();
+    loop {
+        let running = metrics.borrow_watched().running_state.clone();
+        let stopping = matches!(*phase.borrow(), Phase::Stopping);
+        if let (Err(fatal), false) = (running, stopping) {
+            shared.fail(&format!("the replica has stopped: {fatal}"));
+        }
+        if matches!(*phase.borrow(), Phase::Failed(_)) {
+            if raft.shutdown().await.is_err() {
+                tracing::error!("openraft did not end cleanly");
+            }
+            shared.waiters.clear();
+            return;
+        }
+        // Polled, because openraft's metrics change several times with every batch.
+        if let Ok(Err(_gone)) = timeout(HEALTH, phase.changed()).await {
+            return;
+        }
+    }
+}
+
+/// Before this node stops: waits until its callers have their responses, and hands leadership to a live voter.
+pub(crate) async fn hand_over(shared: &Arc<Shared>, raft: &Raft) {
+    shared.phase.send_if_modified(|phase| {
+        let runs = phase.runs();
+        if runs {
+            *phase = Phase::Stopping;
+        }
+        runs
+    });
+    let answered = async {
+        while shared.waiters.count() > 0 {
+            sleep(Duration::from_millis(5)).await;
+        }
+    };
+    ignore(timeout(HANDOVER_TIMEOUT, answered).await);
+    let published = shared.published.newest();
+    let successor = published.membership.voter_ids().find(|&node| node != shared.node && is_live(shared, raft, node));
+    if let (Some(successor), true) = (successor, shared.leads()) {
+        // If the transfer takes too long, the other nodes elect a leader.
+        let moved = async {
+            ignore(raft.trigger().transfer_leader(successor).await);
+            ignore(shared.leadership.subscribe().wait_for(|lead| lead.leader != Some(shared.node)).await);
+        };
+        ignore(timeout(HANDOVER_TIMEOUT + shared.network_delays().election(), moved).await);
+    }
+}
+
+/// As the leader: proposes an empty batch when a deadline is due or an outage has ended, and repeats that while needed.
+pub(crate) async fn advance_time(shared: Arc<Shared>) {
+    let mut applied = shared.published.applied();
+    loop {
+        let (due, has_leases) = {
+            let state = &shared.published.newest().state;
+            (next_deadline(state), state.rules >= RULES_7 && !state.seats.deadlines.is_empty())
+        };
+        let now = shared.clock.now();
+        // While time must be set, no lease can be renewed: every batch would record an outage.
+        let waits = has_leases && shared.clock.status(shared.leads()) == TimeStatus::MustBeSet;
+        if shared.leads() && !waits && (due <= now || (has_leases && shared.outages.unrecorded().is_some())) {
+            applied.borrow_and_update();
+            shared.proposals.tick();
+            ignore(timeout(EFFECT_TIMEOUT, applied.changed()).await);
+            continue;
+        }
+        let wait = Duration::from_millis(due.0.saturating_sub(now.0).clamp(1, POLL_INTERVAL.as_millis() as u64));
+        sleep(if waits { POLL_INTERVAL } else { wait }).await;
+    }
+}
+
+/// As the leader: has all nodes compute the digest of their state every hour.
+pub(crate) async fn request_state_digests(shared: Arc<Shared>) {
+    loop {
+        sleep(DIGEST_INTERVAL).await;
+        if shared.leads() {
+            let deadline = Instant::now() + Duration::from_secs(10);
+            let marked = submit::submit(&shared, &system(), None, &Command::Mark, deadline, SubmitWhen::Serving).await;
+            if let Err(error) = marked {
+                tracing::info!(%error, "the hourly state digest could not be requested");
+            }
+        }
+    }
+}
+
+/// Polls every peer's status, and compares state digests.
+pub(crate) async fn poll_peers(shared: Arc<Shared>) {
+    loop {
+        let members = Arc::clone(&shared.published.newest().membership);
+        let nodes: Vec<u64> = members.nodes().map(|(&node, _)| node).filter(|&node| node != shared.node).collect();
+        let own_seq = shared.published.newest().state.heads.seq;
+        shared.peer_statuses.measure_disk(&shared.dirs.log());
+        shared.peer_statuses.begin_poll(&nodes);
+        shared.state_digests.keep(|node| nodes.contains(&node));
+        let requests = nodes.into_iter().map(|node| {
+            let shared = Arc::clone(&shared);
+            async move {
+                let reply = shared.peers.call(node, PeerCall::Status, Instant::now() + STATUS_INTERVAL).await;
+                if let Ok(PeerReply::Status(status)) = reply {
+                    shared.state_digests.compare(node, &status.states);
+                    let deadline = Instant::now() + STATUS_INTERVAL;
+                    let (build, health) = tokio::join!(
+                        shared.peers.build(node, deadline),
+                        shared.peers.call(node, PeerCall::Health, deadline)
+                    );
+                    let health = if let Ok(PeerReply::Health(health)) = health { Some(health) } else { None };
+                    shared.peer_statuses.update(node, status, build, health, own_seq);
+                }
+            }
+        });
+        futures_util::future::join_all(requests).await;
+        sleep(STATUS_INTERVAL).await;
+    }
+}
+
+/// Hands leadership over when this node can connect to a majority, but a majority cannot connect to it. Its heartbeats
+/// arrive, so no other node would be elected, but it gets none of the requests that other nodes forward.
+pub(crate) async fn give_up_unreachable_leadership(shared: Arc<Shared>, raft: Raft) {
+    let mut since = Instant::now();
+    loop {
+        sleep(REACH_CHECK).await;
+        if !shared.leads() || !election::has_lease(&shared, &raft) || is_reached_by_majority(&shared) {
+            since = Instant::now();
+        }
+        // After a partition, the others need time to connect again.
+        if since.elapsed() < STATUS_INTERVAL + shared.network_delays().election() {
+            continue;
+        }
+        since = Instant::now();
+        let members = Arc::clone(&shared.published.newest().membership);
+        let live = members.voter_ids().filter(|&node| node != shared.node && is_live(&shared, &raft, node));
+        // A node that reaches this one may be behind the same firewall. Otherwise they take turns.
+        let successor = live.min_by_key(|&node| {
+            let hangs = shared.peer_statuses.health(node).is_some_and(|health| health.disk_hangs().is_some());
+            (hangs, shared.peer_statuses.is_reached_by(node, UNREACHED), node < shared.node)
+        });
+        if let Some(successor) = successor {
+            let address = &shared.member.peer;
+            tracing::warn!(%address, successor, "other nodes cannot connect to this peer address: another node takes over");
+            ignore(raft.trigger().transfer_leader(successor).await);
+        }
+    }
+}
+
+fn is_reached_by_majority(shared: &Shared) -> bool {
+    let voters: Vec<u64> = shared.published.newest().membership.voter_ids().collect();
+    let reaches = |node: u64| node == shared.node || shared.peer_statuses.is_reached_by(node, UNREACHED);
+    voters.iter().filter(|&&node| reaches(node)).count() * 2 > voters.len()
+}
+
+/// When the log holds twice the bytes or entries to keep: makes a new snapshot and purges the log up to it, except for the newest
+/// entries, which lagging followers may still need.
+pub(crate) async fn purge(shared: Arc<Shared>, raft: Raft, log: LogHandle, keep: u64) {
+    loop {
+        sleep(POLL_INTERVAL).await;
+        let live = log.live_bytes();
+        let (purged, applied) = (log.purged().map_or(0, |log| log.index), *shared.published.applied().borrow());
+        let by_bytes = (live > keep.saturating_mul(2)).then(|| shared.counters.purge_to(keep, live)).flatten();
+        let by_number = (applied > purged + 2 * KEEP_ENTRIES).then(|| applied - KEEP_ENTRIES);
+        let Some(upto) = by_bytes.max(by_number) else { continue };
+        if !renew_snapshot(&shared, &raft).await {
+            continue;
+        }
+        let flushed = *shared.flusher.flushed.borrow();
+        if raft.trigger().purge_log(upto.min(flushed)).await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Makes a new snapshot, up to which the log can be purged; `false` if that takes too long.
+pub(crate) async fn renew_snapshot(shared: &Shared, raft: &Raft) -> bool {
+    let before = shared.snapshots.index();
+    if raft.trigger().snapshot().await.is_err() {
+        return false;
+    }
+    let fresh = async {
+        while shared.snapshots.index() == before {
+            sleep(EFFECT_TIMEOUT).await;
+        }
+    };
+    // openraft learns of the snapshot shortly after it is made, and ignores a purge beyond the one that it knows.
+    timeout(SNAPSHOT, fresh).await.is_ok() && wait_until_snapshot_known(raft, shared).await
+}
+
+/// Waits until openraft knows the newest snapshot; `false` if that takes too long.
+async fn wait_until_snapshot_known(raft: &Raft, shared: &Shared) -> bool {
+    let wanted = shared.snapshots.index();
+    let known = async {
+        while raft.metrics().borrow_watched().snapshot.map(|log| log.index) < wanted {
+            sleep(EFFECT_TIMEOUT).await;
+        }
+    };
+    timeout(SNAPSHOT, known).await.is_ok()
+}
+
+/// Drops bulk records, whole days at a time, when they are too old or take too much space. Frees past states and the
+/// newest snapshot, too. In between it watches the disk; one task does both, so that two drops never overlap.
+pub(crate) async fn sweep(shared: Arc<Shared>, drop_when_full: bool) {
+    let (mut watch, mut swept) = (Watch::new(drop_when_full), Instant::now());
+    loop {
+        sleep(DISK_CHECK).await;
+        let is_due = swept.elapsed() >= SWEEP;
+        if is_due {
+            swept = Instant::now();
+        }
+        let (shared, mut next) = (Arc::clone(&shared), watch.clone());
+        let done = tokio::task::spawn_blocking(move || {
+            let expired = if is_due {
+                shared.as_of.free_unused();
+                shared.snapshots.release();
+                crate::apply::retention::sweep(&shared)
+            } else {
+                Ok(())
+            };
+            (expired.and(next.look(&shared)), next)
+        });
+        let Ok((done, next)) = done.await else { continue };
+        watch = next;
+        if let (Err(error), true) = (done, is_due) {
+            tracing::warn!(%error, "bulk records could not be dropped, or the disk not be measured; will retry");
+        }
+    }
+}

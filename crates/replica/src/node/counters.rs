@@ -1,0 +1,150 @@
+//! Counters of a replica, and the sizes of the log's recent entries.
+
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
+
+use ::metrics::{Histogram, histogram};
+
+use crate::metrics;
+use crate::write::batcher::Attempt;
+
+/// How many applies are kept with their size, to compute how far the log may be purged.
+const MAX_APPLIES: usize = 100_000;
+
+/// The counters and histograms of a replica.
+pub(crate) struct Counters {
+    /// Records applied since the start.
+    pub records: AtomicU64,
+    /// Bytes of log entries applied since the start.
+    pub log_bytes: AtomicU64,
+    /// Intents committed from this node.
+    pub committed: AtomicU64,
+    /// Intents that were surely not proposed and were tried again.
+    pub repeated: AtomicU64,
+    /// Intents whose attempt ended without a known outcome.
+    pub unclear: AtomicU64,
+    /// Batches that other nodes forwarded to this one.
+    pub forwarded: AtomicU64,
+    /// Journal rows replayed at the last start.
+    pub replayed: AtomicU64,
+    /// How long intents of this node waited for their record. The histograms are kept here because looking up a series
+    /// costs more than recording a value.
+    pub waited: Histogram,
+    /// How long each apply took.
+    pub apply_duration: Histogram,
+    /// How many records each apply produced.
+    pub apply_batch: Histogram,
+    sizes: Mutex<Sizes>,
+}
+
+#[derive(Default)]
+struct Sizes {
+    applies: VecDeque<(u64, u64)>,
+    total: u64,
+}
+
+impl Default for Counters {
+    fn default() -> Counters {
+        Counters {
+            records: AtomicU64::default(),
+            log_bytes: AtomicU64::default(),
+            committed: AtomicU64::default(),
+            repeated: AtomicU64::default(),
+            unclear: AtomicU64::default(),
+            forwarded: AtomicU64::default(),
+            replayed: AtomicU64::default(),
+            waited: histogram!(metrics::PROPOSAL_DURATION),
+            apply_duration: histogram!(metrics::APPLY_DURATION),
+            apply_batch: histogram!(metrics::APPLY_BATCH),
+            sizes: Mutex::default(),
+        }
+    }
+}
+
+impl Counters {
+    /// The counters of a node that has replayed so many journal rows at its start.
+    #[must_use]
+    pub(crate) fn after_replay(rows: u64) -> Counters {
+        Counters { replayed: AtomicU64::new(rows), ..Counters::default() }
+    }
+
+    /// Counts an apply that ended at log index `index`.
+    pub(crate) fn applied(&self, records: usize, index: u64, log_bytes: u64) {
+        self.records.fetch_add(records as u64, Ordering::Relaxed);
+        self.log_bytes.fetch_add(log_bytes, Ordering::Relaxed);
+        let mut sizes = self.sizes.lock().unwrap_or_else(PoisonError::into_inner);
+        sizes.applies.push_back((index, log_bytes));
+        sizes.total += log_bytes;
+        if sizes.applies.len() > MAX_APPLIES
+            && let Some((_, bytes)) = sizes.applies.pop_front()
+        {
+            sizes.total -= bytes;
+        }
+    }
+
+    /// Bytes of log entries applied since the start.
+    #[must_use]
+    pub(crate) fn log_bytes(&self) -> u64 {
+        self.log_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Counts a batch that another node forwarded.
+    pub(crate) fn forwarded(&self) {
+        self.forwarded.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Counts an attempt to propose this number of intents.
+    pub(crate) fn proposed(&self, intents: usize, attempt: Attempt) {
+        let counter = match attempt {
+            Attempt::Committed => &self.committed,
+            Attempt::NotProposed => &self.repeated,
+            Attempt::Unclear => &self.unclear,
+        };
+        counter.fetch_add(intents as u64, Ordering::Relaxed);
+    }
+
+    /// The log index up to which entries may be purged, so that about `keep` bytes of the newest ones stay. `live` is
+    /// the size of the whole log in bytes.
+    #[must_use]
+    pub(crate) fn purge_to(&self, keep: u64, live: u64) -> Option<u64> {
+        let mut sizes = self.sizes.lock().unwrap_or_else(PoisonError::into_inner);
+        if sizes.total <= keep {
+            // Entries that are older than the known applies are purged first.
+            let older = live.saturating_sub(sizes.total) > keep;
+            return sizes.applies.front().filter(|_| older).map(|(index, _)| index.saturating_sub(1));
+        }
+        let mut last = None;
+        while sizes.total > keep
+            && let Some((index, bytes)) = sizes.applies.pop_front()
+        {
+            sizes.total -= bytes;
+            last = Some(index);
+        }
+        last
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_newest_bytes_of_the_log_stay() {
+        let counters = Counters::default();
+        for index in 1..=10 {
+            counters.applied(1, index, 100);
+        }
+        assert_eq!(counters.purge_to(1_000, 1_000), None);
+        assert_eq!(counters.purge_to(300, 1_000), Some(7));
+        assert_eq!(counters.purge_to(300, 300), None);
+    }
+
+    #[test]
+    fn what_is_older_than_this_start_goes_when_it_is_too_much() {
+        let counters = Counters::default();
+        counters.applied(1, 50, 10);
+        assert_eq!(counters.purge_to(300, 200), None);
+        assert_eq!(counters.purge_to(300, 5_000), Some(49));
+    }
+}

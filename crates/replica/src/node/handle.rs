@@ -1,0 +1,412 @@
+//! The handle on a replica. The replica runs in a thread of its own, so that requests do not delay Raft heartbeats.
+
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use openraft::async_runtime::WatchReceiver;
+use quartermaster_core::domain::account::user::Actor;
+use quartermaster_core::domain::cluster::time::SetTime;
+use quartermaster_core::domain::command::{Command, IdempotencyKey};
+use quartermaster_core::domain::name::Hash;
+use quartermaster_core::domain::origin::Origin;
+use quartermaster_core::domain::record::Stored;
+use quartermaster_types::api::MemberRole;
+use tokio::runtime::Handle;
+use tokio::sync::{oneshot, watch};
+use tokio::time::Instant;
+
+use super::shared::Shared;
+use super::start::{self, Options, Running};
+use super::stats;
+use super::stats::Stats;
+use crate::apply::backup::{self, BackupFiles};
+use crate::apply::maintenance;
+use crate::cluster::clock::wall;
+use crate::cluster::{members, time};
+use crate::log::LogHandle;
+use crate::peers::messages::MembersCall;
+use crate::store::{Damage, Scrubbed};
+use crate::types::{NodeHealth, Phase};
+use crate::write::submit;
+use crate::{Consistency, MemberStatus, Page, PageBack, Reply, Status, Unavailable, View, ignore};
+
+/// The most records in one page: a page is held in memory.
+const PAGE_RECORDS: usize = 10_000;
+/// After how long without a status a member counts as down; it is asked every second.
+const DOWN_MS: u64 = 4_000;
+/// How long hanging tasks may delay the end of the thread.
+const END: Duration = Duration::from_secs(2);
+
+/// How to end a replica; the sender is notified when it is closed.
+enum End {
+    Stop(oneshot::Sender<()>),
+    Abandon(oneshot::Sender<()>),
+}
+
+/// A replica that is starting, running or stopping.
+pub struct Cluster {
+    node: u64,
+    /// The replica's thread.
+    runtime: Handle,
+    shared: OnceLock<Arc<Shared>>,
+    /// Dropped at the end, because it keeps the log database open.
+    log: Mutex<Option<LogHandle>>,
+    phase: Arc<watch::Sender<Phase>>,
+    end: Mutex<Option<oneshot::Sender<End>>>,
+    thread: Mutex<Option<JoinHandle<()>>>,
+}
+
+impl Cluster {
+    /// Starts a replica in a thread of its own and returns at once; [`Cluster::phase`] tells its progress. `listener`
+    /// accepts the connections of peers.
+    ///
+    /// # Errors
+    /// When the thread or its runtime cannot be created.
+    pub fn start(options: Options, listener: std::net::TcpListener) -> io::Result<Arc<Cluster>> {
+        listener.set_nonblocking(true)?;
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let (end, ended) = oneshot::channel();
+        let cluster = Arc::new(Cluster {
+            node: options.node,
+            runtime: runtime.handle().clone(),
+            shared: OnceLock::new(),
+            log: Mutex::default(),
+            phase: Arc::new(watch::Sender::new(Phase::Opening)),
+            end: Mutex::new(Some(end)),
+            thread: Mutex::default(),
+        });
+        let thread_cluster = Arc::clone(&cluster);
+        let thread = std::thread::Builder::new().name("replica".to_owned()).spawn(move || {
+            let done = runtime.block_on(thread_cluster.run(options, listener, ended));
+            runtime.shutdown_timeout(END);
+            if let Some(done) = done {
+                ignore(done.send(()));
+            }
+        })?;
+        *cluster.thread.lock().unwrap_or_else(PoisonError::into_inner) = Some(thread);
+        Ok(cluster)
+    }
+
+    /// Runs the replica until it is ended. Returns the sender to notify when the runtime has shut down.
+    async fn run(
+        &self,
+        options: Options,
+        listener: std::net::TcpListener,
+        ended: oneshot::Receiver<End>,
+    ) -> Option<oneshot::Sender<()>> {
+        let phase = Arc::clone(&self.phase);
+        let running = match tokio::net::TcpListener::from_std(listener) {
+            Ok(listener) => start::start(options, listener, phase, &self.shared).await,
+            Err(error) => Err(start::StartError::Other(format!("cannot listen for peers: {error}"))),
+        };
+        let running: Option<Running> = match running {
+            Ok(running) => {
+                *self.log() = Some(running.log.clone());
+                Some(running)
+            }
+            Err(reason) => {
+                tracing::error!("{reason}");
+                self.phase.send_replace(Phase::Failed(reason.to_string()));
+                None
+            }
+        };
+        // The handle keeps the sender. An error means that the handle is gone, so the replica can stop.
+        let end = ended.await.ok();
+        let (done, graceful) = match end {
+            Some(End::Stop(done)) => (Some(done), true),
+            Some(End::Abandon(done)) => (Some(done), false),
+            None => (None, true),
+        };
+        *self.log() = None;
+        match running {
+            Some(running) if graceful => running.stop().await,
+            Some(running) => running.abandon().await,
+            None => {}
+        }
+        done
+    }
+
+    async fn end(&self, end: impl FnOnce(oneshot::Sender<()>) -> End) {
+        let (done, wait) = oneshot::channel();
+        let sender = self.end.lock().unwrap_or_else(PoisonError::into_inner).take();
+        if let Some(sender) = sender
+            && sender.send(end(done)).is_ok()
+        {
+            ignore(wait.await);
+        }
+        let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
+        if let Some(thread) = thread
+            && tokio::task::spawn_blocking(move || thread.join()).await.is_err()
+        {
+            tracing::error!("the replica's thread did not end cleanly");
+        }
+    }
+
+    /// The runtime of the replica's thread, for short tasks that would otherwise be woken from that thread. Ends with
+    /// [`Cluster::stop`].
+    #[must_use]
+    pub const fn runtime(&self) -> &Handle {
+        &self.runtime
+    }
+
+    /// Stops the replica: hands over leadership, flushes and closes the databases. Returns when all is closed.
+    pub async fn stop(&self) {
+        self.end(End::Stop).await;
+    }
+
+    /// Ends the replica like a crash, as far as this is possible within one process: nothing is handed over or flushed.
+    pub async fn abandon(&self) {
+        self.end(End::Abandon).await;
+    }
+
+    /// The replica's phase, and notice of its changes.
+    #[must_use]
+    pub fn phase(&self) -> watch::Receiver<Phase> {
+        self.phase.subscribe()
+    }
+
+    fn log(&self) -> MutexGuard<'_, Option<LogHandle>> {
+        self.log.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn shared(&self) -> Result<&Arc<Shared>, Unavailable> {
+        self.shared.get().ok_or_else(|| Unavailable::NotServing(self.phase.borrow().to_string()))
+    }
+
+    fn serving(&self) -> Result<&Arc<Shared>, Unavailable> {
+        let phase = self.phase.borrow();
+        if phase.serves() { self.shared() } else { Err(Unavailable::NotServing(phase.to_string())) }
+    }
+
+    /// For reads that may be old: a node that waits for a majority shows what it has. One that has just joined has
+    /// nothing, not even users.
+    pub(crate) fn readable(&self) -> Result<&Arc<Shared>, Unavailable> {
+        match self.shared.get() {
+            Some(shared) if self.phase.borrow().runs() && !shared.published.newest().state.cluster_id.is_empty() => {
+                Ok(shared)
+            }
+            Some(_) | None => self.serving(),
+        }
+    }
+
+    /// See [`crate::Replica::submit`].
+    ///
+    /// # Errors
+    /// When this node cannot carry it out.
+    pub fn submit(
+        &self,
+        origin: Option<&Origin>,
+        actor: &Actor,
+        key: Option<&IdempotencyKey>,
+        command: &Command,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<Reply, Unavailable>> + use<'_> {
+        let submitted =
+            self.shared().map(|shared| submit::submit_request(shared, origin, actor, key, command, deadline));
+        async { submitted?.await }
+    }
+
+    /// See [`crate::Replica::view`].
+    ///
+    /// # Errors
+    /// When no quorum confirms a linearizable read before `deadline`.
+    pub async fn view(&self, consistency: Consistency, deadline: Instant) -> Result<View, Unavailable> {
+        let shared = match consistency {
+            Consistency::Linearizable => self.serving()?,
+            Consistency::Stale => self.readable()?,
+        };
+        match consistency {
+            Consistency::Linearizable => {
+                shared.check_quorum()?;
+                let published = shared.reads.fresh(shared, deadline).await?;
+                Ok(View::new(&published, Duration::ZERO).at(shared.clock.now()))
+            }
+            Consistency::Stale => Ok(View::new(&shared.published.newest(), stats::age(shared)).at(shared.clock.now())),
+        }
+    }
+
+    /// See [`crate::Replica::journal`].
+    ///
+    /// # Errors
+    /// When it cannot be read.
+    pub async fn journal(&self, page: Page, wait: Duration) -> Result<Vec<Stored>, Unavailable> {
+        let shared = Arc::clone(self.readable()?);
+        let limit = page.limit.min(PAGE_RECORDS);
+        let mut last_seq = shared.journal.subscribe();
+        if *last_seq.borrow() <= page.after {
+            // If no record arrives in time, the page is empty.
+            ignore(tokio::time::timeout(wait, last_seq.wait_for(|seq| *seq > page.after)).await);
+        }
+        blocking(move || shared.journal.page(page.after, limit)).await
+    }
+
+    /// See [`crate::Replica::journal_back`].
+    ///
+    /// # Errors
+    /// When it cannot be read.
+    pub async fn journal_back(&self, page: PageBack) -> Result<Vec<Stored>, Unavailable> {
+        let shared = Arc::clone(self.readable()?);
+        blocking(move || shared.journal.page_back(PageBack { limit: page.limit.min(PAGE_RECORDS), ..page })).await
+    }
+
+    /// See [`crate::Replica::digest_at`].
+    ///
+    /// # Errors
+    /// When the journal cannot be read.
+    pub async fn digest_at(&self, seq: u64) -> Result<Option<Hash>, Unavailable> {
+        let shared = Arc::clone(self.readable()?);
+        blocking(move || Ok(shared.journal.get(seq)?.map(|stored| stored.digest))).await
+    }
+
+    /// See [`crate::Replica::audit_records`].
+    ///
+    /// # Errors
+    /// When the journal cannot be read.
+    pub async fn audit_records(&self, page: Page) -> Result<(Vec<Stored>, u64), Unavailable> {
+        let shared = Arc::clone(self.readable()?);
+        blocking(move || shared.journal.audit_page(page.after, page.limit.min(PAGE_RECORDS))).await
+    }
+
+    /// See [`crate::Replica::scrub`].
+    ///
+    /// # Errors
+    /// When the files cannot be read.
+    pub async fn scrub(&self, from: u64) -> Result<(Scrubbed, Damage), Unavailable> {
+        maintenance::scrub(self.readable()?, from).await.map_err(|error| Unavailable::NotServing(error.to_string()))
+    }
+
+    /// See [`crate::Replica::backup`].
+    ///
+    /// # Errors
+    /// When the files cannot be copied, or another backup is being made.
+    pub async fn backup(&self) -> Result<BackupFiles, Unavailable> {
+        backup::copy(self.readable()?).await
+    }
+
+    /// See [`crate::Replica::promote`], [`crate::Replica::remove`] and [`crate::Replica::transfer`].
+    ///
+    /// # Errors
+    /// When the change is not possible, or there is no quorum.
+    pub async fn change(&self, change: MembersCall, deadline: Instant) -> Result<(), Unavailable> {
+        let shared = self.serving()?;
+        shared.check_quorum()?;
+        members::change(shared, change, deadline).await
+    }
+
+    /// See [`crate::Replica::right_time`].
+    ///
+    /// # Errors
+    /// When no majority agrees.
+    pub fn right_time(&self) -> Result<SetTime, Unavailable> {
+        time::right_time(self.serving()?, &self.status().members)
+    }
+
+    /// See [`crate::Replica::status`].
+    #[must_use]
+    pub fn status(&self) -> Status {
+        let phase = self.phase.borrow().clone();
+        let phase_problem = (!phase.serves()).then(|| phase.to_string());
+        let failure = matches!(phase, Phase::Failed(_)).then(|| phase.to_string());
+        let Some(shared) = self.shared.get() else {
+            let quorum_lost = Some(Duration::ZERO);
+            return Status { node: self.node, problem: phase_problem, failure, quorum_lost, ..Status::default() };
+        };
+        let (published, leadership) = (shared.published.newest(), *shared.leadership.borrow());
+        let (state, quorum_lost) = (&published.state, stats::quorum_lost(shared));
+        let leader = leadership.leader.filter(|_| quorum_lost.is_none());
+        let members = roles(shared, leader, state.heads.seq);
+        let clocks_ahead_ms = time::clocks_ahead_ms(&members);
+        Status {
+            node: self.node,
+            leader,
+            term: leadership.term,
+            applied_seq: state.heads.seq,
+            digest: state.journal_digest(),
+            quorum_lost,
+            is_busy: shared.busy.get(),
+            failure,
+            is_removed: shared.peers.is_removed(),
+            rejected: shared.peers.history().rejected(|node| members.iter().any(|member| member.id == node)),
+            members,
+            clocks_ahead_ms,
+            must_set_time: clocks_ahead_ms.is_some_and(|ahead| time::must_be_set(ahead, state.rules)),
+            problem: phase_problem,
+        }
+    }
+
+    /// The numbers behind the metrics; `None` before the replica has started.
+    #[must_use]
+    pub fn stats(&self) -> Option<Stats> {
+        let (shared, log) = (self.shared.get()?, self.log().clone()?);
+        Some(stats::stats(shared, &log))
+    }
+
+    /// The replica's shared parts, for the tests of this module.
+    #[cfg(test)]
+    pub(crate) fn parts(&self) -> &Arc<Shared> {
+        self.shared.get().expect("it has started")
+    }
+}
+
+async fn blocking<T: Send + 'static>(
+    read: impl FnOnce() -> Result<T, crate::apply::journal::Unreadable> + Send + 'static,
+) -> Result<T, Unavailable> {
+    let read = tokio::task::spawn_blocking(read).await;
+    read.map_err(|error| Unavailable::NotServing(error.to_string()))?
+        .map_err(|error| Unavailable::NotServing(error.to_string()))
+}
+
+fn roles(shared: &Shared, leader: Option<u64>, applied_seq: u64) -> Vec<MemberStatus> {
+    let membership = match shared.raft() {
+        Some(raft) => Arc::clone(&raft.server_metrics().borrow_watched().membership_config),
+        None => Arc::clone(&shared.published.newest().membership),
+    };
+    let voters: Vec<u64> = membership.voter_ids().collect();
+    let furthest_peer = shared.peer_statuses.furthest();
+    let traffic = shared.peers.traffic();
+    let member = |(&id, member): (&u64, &crate::types::Member)| {
+        let last_status = shared.peer_statuses.get(id);
+        let own = id == shared.node;
+        let role = match () {
+            () if leader == Some(id) => MemberRole::Leader,
+            () if voters.contains(&id) => MemberRole::Follower,
+            () => MemberRole::Learner,
+        };
+        let ago = |at: std::time::Instant| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX);
+        MemberStatus {
+            id,
+            member: member.clone(),
+            role,
+            applied_seq: if own {
+                Some(applied_seq)
+            } else {
+                last_status.as_ref().map(|heard| heard.status.applied_seq)
+            },
+            behind_records: if own {
+                Some(furthest_peer.saturating_sub(applied_seq))
+            } else {
+                // A status is up to a second old, so it is compared with how far this node was then.
+                last_status.as_ref().map(|heard| {
+                    let here = if ago(heard.at) > DOWN_MS { applied_seq } else { heard.own_seq };
+                    here.max(furthest_peer).saturating_sub(heard.status.applied_seq)
+                })
+            },
+            last_contact_ms: if own { Some(0) } else { last_status.as_ref().map(|heard| ago(heard.at)) },
+            down_since: (last_status.as_ref().map(|heard| heard.at))
+                .or_else(|| shared.peer_statuses.first_asked(id))
+                .map(ago)
+                .filter(|ms| !own && *ms > DOWN_MS)
+                .map(|ms| wall().minus_ms(ms)),
+            clock_ahead_ms: time::clock_ahead_ms(shared, id),
+            round_trip: (traffic.get(&id).and_then(|traffic| traffic.round_trip_us))
+                .filter(|_| shared.peer_statuses.is_live(id))
+                .map(Duration::from_micros),
+            health: if own { Some(NodeHealth::own(shared)) } else { shared.peer_statuses.health(id) },
+            obstacles: crate::types::Obstacles::of(shared, id),
+            build: if own { Some(shared.build()) } else { last_status.and_then(|heard| heard.build) },
+        }
+    };
+    membership.nodes().map(member).collect()
+}

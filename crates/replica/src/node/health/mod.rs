@@ -1,0 +1,27 @@
+//! A node's health, as it tells its peers and its operator: whether it commits, and how its disk and its files are.
+
+pub(crate) mod commits;
+pub(crate) mod handover;
+
+use super::shared::Shared;
+use super::stats;
+use crate::types::NodeHealth;
+
+/// The most damaged files that are named.
+const NAMED_FILES: usize = 10;
+
+impl NodeHealth {
+    /// This node's health. Does not touch the disk.
+    pub(crate) fn own(shared: &Shared) -> NodeHealth {
+        let findings = shared.maintenance.findings().clone();
+        NodeHealth {
+            takes_writes: stats::quorum_lost(shared).is_none() && !shared.busy.get(),
+            reaches: shared.peer_statuses.live(),
+            sync: shared.sync_times.average(),
+            pending_sync: shared.sync_times.pending(),
+            damaged_files: findings.damage.into_keys().take(NAMED_FILES).collect(),
+            snapshot_errors: shared.peers.snapshot_errors(),
+            short_past: findings.short_past,
+        }
+    }
+}

@@ -1,0 +1,231 @@
+//! A replica without peers or disk, for API transcripts. Its user sets the clock, and ids are predictable.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use quartermaster_core::domain::account::user::Actor;
+use quartermaster_core::domain::cluster::time::SetTime;
+use quartermaster_core::domain::command::{Class, Command, IdempotencyKey, Intent, IntentId};
+use quartermaster_core::domain::ledger::Ledger;
+use quartermaster_core::domain::name::Hash;
+use quartermaster_core::domain::origin::Origin;
+use quartermaster_core::domain::record::{Outcome, Record, Stored};
+use quartermaster_core::domain::time::Stamp;
+use quartermaster_core::projection::usage::UsageHistory;
+use quartermaster_types::api::MemberRole;
+
+use crate::apply::journal::Unreadable;
+use crate::apply::state::{self, AppliedState};
+use crate::read::as_of::{Archive, AsOf, Scope};
+use crate::read::published_state::FrozenState;
+use crate::{MemberStatus, Page, PageBack, Reply, Status, View};
+
+/// A replica that keeps one ledger in memory.
+pub struct InMemory {
+    inner: Mutex<Inner>,
+    pub(crate) as_of: AsOf,
+}
+
+struct Inner {
+    ledger: Ledger,
+    usage: UsageHistory,
+    stamp: Stamp,
+    next: u64,
+    journal: Vec<Stored>,
+    /// The chunks of each checkpoint, by position.
+    checkpoints: BTreeMap<u64, Vec<Vec<u8>>>,
+    /// The position up to which bulk records were dropped.
+    dropped: u64,
+}
+
+impl InMemory {
+    /// An empty ledger, with the clock at `stamp`.
+    #[must_use]
+    pub fn new(stamp: Stamp) -> InMemory {
+        InMemory {
+            inner: Mutex::new(Inner {
+                ledger: Ledger::new(),
+                usage: UsageHistory::default(),
+                stamp,
+                next: 0,
+                journal: Vec::new(),
+                checkpoints: BTreeMap::new(),
+                dropped: 0,
+            }),
+            as_of: AsOf::default(),
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Inner> {
+        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Sets the cluster time of the commands that follow.
+    pub fn set_time(&self, stamp: Stamp) {
+        self.lock().stamp = stamp;
+    }
+
+    /// Decides and applies a command at once.
+    pub fn submit(&self, actor: Actor, key: Option<IdempotencyKey>, command: Command) -> Reply {
+        self.decide(None, &actor, key.as_ref(), &command)
+    }
+
+    /// Like [`InMemory::submit`], with borrowed arguments and an origin. The command is encoded and decoded, as it
+    /// would be on its way through a log.
+    pub(crate) fn decide(
+        &self,
+        origin: Option<&Origin>,
+        actor: &Actor,
+        key: Option<&IdempotencyKey>,
+        command: &Command,
+    ) -> Reply {
+        let mut inner = self.lock();
+        let id = IntentId { node: 1, run: 1, number: inner.next };
+        inner.next += 1;
+        let stamp = Stamp { times_set: inner.ledger.state.times_set, ..inner.stamp };
+        inner.stamp.after_outage = false;
+        let mut applied = Vec::new();
+        let intent = Intent::encode_parts(inner.ledger.state.rules, id, actor, key, command, origin);
+        let decoded = Intent::decode(&intent).expect("an intent that was just encoded decodes");
+        let Inner { ledger, usage, .. } = &mut *inner;
+        ledger.apply(&stamp, [decoded], |state, one, _| {
+            usage.fold([&one.record]);
+            usage.read_counters(&one.record, state);
+            applied.push(one);
+        });
+        inner.journal.extend(applied.iter().map(|applied| applied.stored.clone()));
+        let last = applied.iter().rfind(|applied| applied.record.intent == id);
+        let last = last.expect("each intent has a record").record.clone();
+        let (record, repeated) = match last.outcome {
+            Outcome::Repeated { seq } => (inner.record(seq), true),
+            Outcome::Done(_) | Outcome::Refused(_) | Outcome::Counted(_) => (last, false),
+        };
+        Reply { seq: record.seq, at: record.at, outcome: record.outcome, repeated, view: inner.view(), intent }
+    }
+
+    /// The command that sets cluster time to that of the last [`InMemory::set_time`].
+    pub fn right_time(&self) -> SetTime {
+        let Stamp { at: to, calendar, .. } = self.lock().stamp;
+        SetTime { to, calendar }
+    }
+
+    /// Keeps a checkpoint of the current state, in the bytes that a node writes.
+    pub fn checkpoint(&self) {
+        let mut inner = self.lock();
+        let (View { state, usage, .. }, mut chunks) = (inner.view(), Vec::new());
+        let seq = state.heads.seq;
+        let Ok(()) = state::chunks::<Infallible>(&FrozenState { state, usage, ..FrozenState::default() }, |chunk| {
+            chunks.push(chunk.to_vec());
+            Ok(())
+        });
+        inner.checkpoints.insert(seq, chunks);
+    }
+
+    /// Drops the bulk records up to a position, as a node does with old days.
+    pub fn drop_bulk(&self, upto: u64) {
+        let mut inner = self.lock();
+        inner.journal.retain(|stored| stored.seq > upto || stored.class == Class::Audit);
+        inner.dropped = upto;
+    }
+
+    /// The current state.
+    pub fn view(&self) -> View {
+        self.lock().view()
+    }
+
+    /// The journal's records after a position.
+    pub fn journal(&self, page: Page) -> Vec<Stored> {
+        self.lock().journal.iter().filter(|stored| stored.seq > page.after).take(page.limit).cloned().collect()
+    }
+
+    /// The journal's records before a position, the newest first.
+    pub fn journal_back(&self, page: PageBack) -> Vec<Stored> {
+        let fits = |stored: &&Stored| stored.seq < page.before && (!page.audit_only || stored.class == Class::Audit);
+        self.lock().journal.iter().rev().filter(fits).take(page.limit).cloned().collect()
+    }
+
+    /// The audit records after a position, and the journal's end.
+    pub fn audit_records(&self, page: Page) -> (Vec<Stored>, u64) {
+        let inner = self.lock();
+        let audit = inner.journal.iter().filter(|stored| stored.seq > page.after && stored.class == Class::Audit);
+        (audit.take(page.limit).cloned().collect(), inner.ledger.state.heads.seq)
+    }
+
+    /// The journal's digest at a position.
+    pub fn digest_at(&self, seq: u64) -> Option<Hash> {
+        self.lock().journal.iter().find(|stored| stored.seq == seq).map(|stored| stored.digest)
+    }
+
+    /// The status of a cluster with one node, which is its leader.
+    pub fn status(&self) -> Status {
+        let inner = self.lock();
+        let state = &inner.ledger.state;
+        let member = crate::types::Member {
+            name: "n1".into(),
+            peer: "127.0.0.1:8090".into(),
+            api: "http://127.0.0.1:8089".into(),
+        };
+        Status {
+            node: 1,
+            leader: Some(1),
+            term: 1,
+            applied_seq: state.heads.seq,
+            digest: state.journal_digest(),
+            members: vec![MemberStatus {
+                round_trip: None,
+                health: None,
+                obstacles: crate::types::Obstacles::default(),
+                id: 1,
+                member,
+                role: MemberRole::Leader,
+                applied_seq: Some(state.heads.seq),
+                last_contact_ms: Some(0),
+                down_since: None,
+                behind_records: Some(0),
+                build: None,
+                clock_ahead_ms: Some(0),
+            }],
+            rejected: std::collections::BTreeMap::new(),
+            clocks_ahead_ms: Some(0),
+            problem: None,
+            ..Status::default()
+        }
+    }
+}
+
+impl Archive for InMemory {
+    fn dropped(&self) -> Result<u64, Unreadable> {
+        Ok(self.lock().dropped)
+    }
+
+    fn checkpoints(&self) -> Result<Vec<u64>, Unreadable> {
+        Ok(self.lock().checkpoints.keys().rev().copied().collect())
+    }
+
+    fn load(&self, seq: u64, scope: Scope) -> Option<AppliedState> {
+        let chunks = self.lock().checkpoints.get(&seq)?.clone();
+        Some(state::from_chunks(seq, chunks.into_iter().map(Ok), scope).expect("what was just encoded decodes"))
+    }
+
+    fn records(&self, page: Page) -> Result<Vec<Stored>, Unreadable> {
+        Ok(self.journal(page))
+    }
+
+    fn records_back(&self, page: PageBack) -> Result<Vec<Stored>, Unreadable> {
+        Ok(self.journal_back(page))
+    }
+}
+
+impl Inner {
+    fn view(&self) -> View {
+        View { state: Arc::new(self.ledger.state.clone()), usage: Arc::new(self.usage.clone()), age: Duration::ZERO }
+    }
+
+    fn record(&self, seq: u64) -> Record {
+        let stored =
+            self.journal.iter().find(|stored| stored.seq == seq).expect("a repeated record was applied before");
+        Record::decode(&stored.bytes).expect("the journal holds what was encoded")
+    }
+}

@@ -1,0 +1,124 @@
+//! The IP addresses of the peers' host names: looked up in the background, and saved for the next start.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, ErrorKind};
+use std::net::IpAddr;
+use std::path::Path;
+use std::time::Duration;
+
+use quartermaster_dns::{Problem, host_name, resolver};
+use tokio::time::{Instant, sleep};
+
+use crate::node::shared::Shared;
+use crate::store::durable;
+use crate::types::LookupProblem;
+
+/// The file in the data directory. It is only a cache, and earlier releases ignore it.
+const FILE: &str = "addresses.toml";
+/// How often the results of lookups are logged and saved.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How often names are looked up when no connection is made, so that a failing name server shows before it matters.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
+
+type Addresses = BTreeMap<String, Vec<IpAddr>>;
+
+/// Gives the resolver the addresses that the node in `dir` has saved. Blocks.
+pub fn recall_addresses(dir: &Path) {
+    match read(dir) {
+        Ok(saved) => saved.iter().for_each(|(host, addresses)| resolver().remember(host, addresses)),
+        Err(error) if error.kind() == ErrorKind::NotFound => {}
+        Err(error) => tracing::warn!(%error, "{FILE} is ignored"),
+    }
+}
+
+fn read(dir: &Path) -> io::Result<Addresses> {
+    toml::from_str(&quartermaster_types::text::read(&dir.join(FILE))?).map_err(io::Error::other)
+}
+
+/// Writes the file, unless it has these addresses already. Blocks.
+fn save(dir: &Path, addresses: &Addresses) -> io::Result<()> {
+    if read(dir).is_ok_and(|saved| saved == *addresses) {
+        return Ok(());
+    }
+    durable::replace(&dir.join(FILE), toml::to_string(addresses).map_err(io::Error::other)?.as_bytes(), durable::PUBLIC)
+}
+
+fn hosts(shared: &Shared) -> BTreeSet<String> {
+    shared.peers.addresses().iter().filter_map(|address| host_name(address)).map(str::to_owned).collect()
+}
+
+/// Returns what is wrong with the lookups of this node's peers.
+pub(crate) fn problems(shared: &Shared) -> Vec<LookupProblem> {
+    let problem = |host: String| {
+        let error = resolver().problem(&host).as_ref().map(Problem::to_string)?;
+        Some(LookupProblem { has_address: !resolver().known(&host).is_empty(), host, error })
+    };
+    hosts(shared).into_iter().filter_map(problem).collect()
+}
+
+/// Looks the names up, logs problems, and saves the addresses, until the task is aborted.
+pub(crate) async fn watch(shared: &Shared) {
+    let (mut refreshed, mut logged, mut saved) = (Instant::now(), Vec::new(), Addresses::new());
+    loop {
+        sleep(POLL_INTERVAL).await;
+        let hosts = hosts(shared);
+        let is_due = refreshed.elapsed() >= REFRESH_INTERVAL;
+        if is_due {
+            refreshed = Instant::now();
+            hosts.iter().for_each(|host| resolver().refresh(host));
+        }
+        let problems = problems(shared);
+        log_changes(&logged, &problems, &hosts);
+        logged = problems;
+
+        let known = |host: String| {
+            let mut addresses = resolver().known(&host);
+            // Name servers rotate the order, which is no reason to write.
+            addresses.sort_unstable();
+            (!addresses.is_empty()).then_some((host, addresses))
+        };
+        let known: Addresses = hosts.into_iter().filter_map(known).collect();
+        // Until it has caught up, a node may not know all members.
+        if known != saved && shared.phase.borrow().serves() {
+            let (dir, addresses) = (shared.dirs.root.clone(), known.clone());
+            let written = tokio::task::spawn_blocking(move || save(&dir, &addresses)).await;
+            match written.unwrap_or_else(|error| Err(io::Error::other(error))) {
+                Ok(()) => saved = known,
+                Err(error) => {
+                    tracing::warn!(%error, "cannot write {FILE}; will retry");
+                    sleep(REFRESH_INTERVAL).await;
+                }
+            }
+        }
+    }
+}
+
+fn log_changes(before: &[LookupProblem], now: &[LookupProblem], hosts: &BTreeSet<String>) {
+    for LookupProblem { host, error, has_address } in now.iter().filter(|problem| !before.contains(problem)) {
+        let effect = if *has_address { "its last known address is used" } else { "it cannot be reached" };
+        tracing::warn!(host, error, "the lookup of a peer's name fails or is slow: {effect}; check the name servers");
+    }
+    for LookupProblem { host, .. } in before {
+        if hosts.contains(host) && now.iter().all(|problem| problem.host != *host) {
+            tracing::info!(host, "the lookup of a peer's name works again");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn saved_addresses_are_recalled_and_a_damaged_file_is_ignored_and_replaced() {
+        let (dir, host) = (tempfile::tempdir().unwrap(), "recalled.example");
+        std::fs::write(dir.path().join(FILE), b"\0\xff").unwrap();
+        recall_addresses(dir.path());
+        assert!(resolver().known(host).is_empty());
+
+        let addresses: Vec<IpAddr> = vec!["192.0.2.7".parse().unwrap(), "2001:db8::7".parse().unwrap()];
+        save(dir.path(), &[(host.to_owned(), addresses.clone())].into()).unwrap();
+        recall_addresses(dir.path());
+        assert_eq!(resolver().known(host), addresses);
+    }
+}

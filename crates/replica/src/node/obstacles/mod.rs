@@ -1,0 +1,61 @@
+//! What hinders a node that has a working disk and a leader: writes that do not get through, failing name lookups, and
+//! a disk that is too small.
+
+pub(crate) mod addresses;
+pub(crate) mod busy;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::{Instant, sleep};
+
+use crate::node::shared::Shared;
+use crate::peers::messages::{PeerCall, PeerReply};
+use crate::types::Obstacles;
+
+/// How often peers are asked for their obstacles; also the timeout of such a request.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+impl Obstacles {
+    /// Returns the obstacles of this node, or those that a peer has told lately.
+    pub(crate) fn of(shared: &Shared, node: u64) -> Obstacles {
+        if node == shared.node {
+            let room = shared.maintenance.findings().room;
+            return Obstacles { is_busy: shared.busy.get(), lookups: addresses::problems(shared), room };
+        }
+        shared.peer_obstacles.lock().get(&node).cloned().unwrap_or_default()
+    }
+}
+
+/// The last obstacles of the peers that are up.
+#[derive(Default)]
+pub(crate) struct PeerObstacles(Mutex<BTreeMap<u64, Obstacles>>);
+
+impl PeerObstacles {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Obstacles>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Watches this node and asks its peers, until the task is aborted.
+pub(crate) async fn run(shared: Arc<Shared>) {
+    tokio::join!(busy::watch(&shared), addresses::watch(&shared), poll_peers(&shared));
+}
+
+async fn poll_peers(shared: &Shared) {
+    let ask = |node: u64| async move {
+        if let Ok(PeerReply::Obstacles(told)) =
+            shared.peers.call(node, PeerCall::Obstacles, Instant::now() + POLL_INTERVAL).await
+        {
+            shared.peer_obstacles.lock().insert(node, told);
+        }
+    };
+    loop {
+        sleep(POLL_INTERVAL).await;
+        let live = shared.peer_statuses.live();
+        shared.peer_obstacles.lock().retain(|node, _| live.contains(node));
+        join_all(live.into_iter().map(ask)).await;
+    }
+}

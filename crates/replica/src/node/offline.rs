@@ -1,0 +1,112 @@
+//! The files of a stopped node, or of a backup: loaded on trial, and made the beginning of a restored cluster.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use openraft::EntryPayload;
+use openraft::storage::{RaftLogReader as _, RaftLogStorage as _};
+use quartermaster_core::domain::cluster::restore::RestoreCluster;
+use quartermaster_core::domain::ledger::open_batch;
+use quartermaster_core::domain::state::State;
+
+use super::shared::Dirs;
+use super::start::StartError;
+use crate::apply::journal::{POSITION_KEY, Position};
+use crate::apply::state;
+use crate::apply::verify::{Verified, verify_database};
+use crate::cluster::bootstrap;
+use crate::log::{LogOptions, LogStore};
+use crate::peers::messages::Vote;
+use crate::store::StateDb;
+use crate::types::Member;
+
+/// How many log entries are applied at a time.
+const ENTRIES_AT_A_TIME: u64 = 1_024;
+
+/// Loads the state database in `dir` as a node would, and recomputes the journal's chains. Blocks. `seen` is called with
+/// the number of records that were read, and of all.
+///
+/// # Errors
+/// When something is missing or was changed.
+pub fn check(dir: &Path, mut seen: impl FnMut(u64, u64)) -> Result<(State, Verified), StartError> {
+    let db = StateDb::open_read_only(dir)?;
+    let verified = verify_database(&db, None, &mut seen).map_err(StartError::other)?;
+    let (loaded, position, _) = state::load(&db, |_, _| {}).map_err(StartError::other)?;
+    let state = loaded.ledger.state;
+    if (position.seq, state.journal_digest()) != (verified.seq, verified.digest) {
+        return Err(StartError::Other("the state is not that of the journal's last record".to_owned()));
+    }
+    Ok((state, verified))
+}
+
+/// Makes a log for the state database in a data directory, as that of a node which got the database by snapshot. So nodes
+/// that join later get a snapshot, too.
+///
+/// # Errors
+/// When there is a log already, or on an I/O error.
+pub async fn make_log(data_dir: &Path, node: u64) -> Result<(), StartError> {
+    let dirs = Dirs { root: data_dir.to_owned() };
+    StateDb::sync_files(&dirs.state())?;
+    let position = StateDb::open_read_only(&dirs.state())?.meta(POSITION_KEY)?;
+    let position = position.map(|bytes| Position::decode(&bytes).map_err(StartError::other)).transpose()?;
+    let last = position.and_then(|position| position.log);
+    let last = last.ok_or_else(|| StartError::Other("the backup is empty".to_owned()))?;
+    LogStore::create(&dirs.log(), &dirs.wal())?;
+    let mut log = LogStore::open(&dirs.log(), &dirs.wal(), LogOptions::default())?;
+    // the term goes on from that of the last entry
+    log.save_vote(&Vote::new(last.leader_id.term, node)).await.map_err(StartError::other)?;
+    log.purge(last).await.map_err(StartError::other)
+}
+
+/// Leaves the first command of a restored cluster for the node's next start. It counts only for a node of that cluster.
+/// Blocks.
+///
+/// # Errors
+/// When the file cannot be written.
+pub fn write_first_command(data_dir: &Path, restore: &RestoreCluster) -> Result<(), StartError> {
+    let path = Dirs { root: data_dir.to_owned() }.restore();
+    bootstrap::write(&path, restore)
+        .map_err(|error| StartError::Other(format!("cannot write {}: {error}", path.display())))
+}
+
+/// What a stopped node holds, its log included.
+#[derive(Debug)]
+pub struct Survivor {
+    /// The state after its last log entry.
+    pub state: State,
+    /// The members as it knows them, by id.
+    pub members: Vec<(u64, Member)>,
+}
+
+/// Loads the state of a stopped node, and applies all entries of its log. Nobody can say any more which of the last ones
+/// a majority had; whoever goes on from this node takes them all.
+///
+/// # Errors
+/// When something is missing or damaged.
+pub async fn load_survivor(data_dir: &Path) -> Result<Survivor, StartError> {
+    let dirs = Dirs { root: data_dir.to_owned() };
+    let db = StateDb::open_read_only(&dirs.state())?;
+    let (mut loaded, position, _) = state::load(&db, |_, _| {}).map_err(StartError::other)?;
+    let mut log = LogStore::open(&dirs.log(), &dirs.wal(), LogOptions::default())?;
+    let mut members = Arc::unwrap_or_clone(position.membership).membership().clone();
+    let end = log.get_log_state().await.map_err(StartError::other)?.last_log_id.map_or(0, |last| last.index + 1);
+    let mut next = position.log.map_or(0, |last| last.index + 1);
+    let mut reader = log.get_log_reader().await;
+    while next < end {
+        let to = end.min(next + ENTRIES_AT_A_TIME);
+        for entry in reader.try_get_log_entries(next..to).await.map_err(StartError::other)? {
+            next = entry.log_id.index + 1;
+            match entry.payload {
+                EntryPayload::Blank => {}
+                EntryPayload::Membership(newer) => members = newer,
+                EntryPayload::Normal(batch) => {
+                    let (stamp, intents) = open_batch(&batch.0).map_err(StartError::other)?;
+                    let intents = intents.collect::<Result<Vec<_>, _>>().map_err(StartError::other)?;
+                    loaded.apply(&stamp, intents, |_applied| {});
+                }
+            }
+        }
+    }
+    let members = members.nodes().map(|(&node, member)| (node, member.clone())).collect();
+    Ok(Survivor { state: loaded.ledger.state, members })
+}

@@ -1,0 +1,203 @@
+//! Handles the requests of this node's peers.
+
+use std::sync::Arc;
+
+use futures_util::StreamExt;
+use openraft::alias::SnapshotOf;
+use openraft::base::BoxStream;
+
+use super::shared::{Raft, Shared};
+use crate::Unavailable;
+use crate::apply::snapshot;
+use crate::cluster::election::Elections;
+use crate::cluster::{clock, clock_sync, members};
+use crate::log::LogHandle;
+use crate::peers::messages::{
+    AppendRequest, AppendResult, LeaderId, PeerCall, PeerReply, PeerStatus, Purpose, SnapshotMeta, SnapshotResponse,
+    TransferRequest, TransferResponse, Vote, VoteRequest, VoteResponse,
+};
+use crate::peers::{RequestHandler, Stopped};
+use crate::read::leadership;
+use crate::types::{NodeHealth, Obstacles, OwnedDir, SnapshotFiles, TypeConfig};
+use crate::write::batcher::Attempt;
+
+/// The handler of peer requests.
+pub(crate) struct PeerRequests {
+    shared: Arc<Shared>,
+    log: LogHandle,
+}
+
+impl PeerRequests {
+    /// A handler for this replica.
+    #[must_use]
+    pub(crate) const fn new(shared: Arc<Shared>, log: LogHandle) -> PeerRequests {
+        PeerRequests { shared, log }
+    }
+
+    fn raft(&self) -> Result<&Raft, Stopped> {
+        self.shared.raft().ok_or_else(|| Stopped("it is starting".to_owned()))
+    }
+
+    fn elections(&self) -> Result<Elections<'_>, Stopped> {
+        Ok(Elections { shared: &self.shared, raft: self.raft()?, log: &self.log })
+    }
+
+    fn status(&self) -> PeerReply {
+        let newest = self.shared.published.newest();
+        PeerReply::Status(PeerStatus {
+            applied_seq: newest.state.heads.seq,
+            digest: newest.state.journal_digest(),
+            states: self.shared.state_digests.digests(),
+            wall_ms: i64::try_from(clock::wall().0).unwrap_or(i64::MAX),
+        })
+    }
+
+    fn not_leader(&self) -> PeerReply {
+        PeerReply::NotLeader { leader: self.shared.leadership.borrow().leader }
+    }
+
+    async fn read_index(&self, from: u64, follows: LeaderId) -> PeerReply {
+        if !clock_sync::allows_reads(&self.shared) {
+            return PeerReply::Busy;
+        }
+        match leadership::read_index(&self.shared, Some((from, follows))).await {
+            Some(log_index) => PeerReply::ReadIndex { log_index },
+            None => self.not_leader(),
+        }
+    }
+
+    async fn propose(&self, intents: Vec<bytes::Bytes>) -> PeerReply {
+        if !self.shared.leads() {
+            return self.not_leader();
+        }
+        if !intents.is_empty() {
+            // An idle follower sends an empty batch every second, only to ask whether there is room.
+            if !intents.is_empty() {
+                self.shared.counters.forwarded();
+            }
+        }
+        match self.shared.proposals.forwarded(intents).await {
+            Some(Attempt::Committed) => PeerReply::Proposed,
+            Some(Attempt::NotProposed) => self.not_leader(),
+            Some(Attempt::Unclear) => PeerReply::Unclear,
+            None => PeerReply::Busy,
+        }
+    }
+}
+
+/// Verifies and installs a snapshot, and removes what is left of its files.
+async fn install_snapshot(
+    raft: Raft,
+    vote: Vote,
+    meta: SnapshotMeta,
+    files: SnapshotFiles,
+) -> Result<SnapshotResponse, Stopped> {
+    let dir = files.dir.clone();
+    if let Err(reason) = snapshot::verify(dir.clone()).await {
+        tracing::warn!(%reason, "a snapshot is refused");
+        drop(OwnedDir(dir));
+        return Err(Stopped(reason.to_string()));
+    }
+    let snapshot = SnapshotOf::<TypeConfig, SnapshotFiles> { meta, snapshot: files };
+    let response = raft.install_full_snapshot(vote, snapshot).await;
+    let response = response.map_err(|fatal| Stopped(fatal.to_string()))?;
+    // An installed snapshot has moved away, but one that was not needed any more is still there.
+    drop(OwnedDir(dir));
+    Ok(response)
+}
+
+/// The result of a membership change as the reply to the node that requested it.
+fn change_reply(done: Result<(), Unavailable>, shared: &Shared) -> PeerReply {
+    match done {
+        Ok(()) => PeerReply::Done,
+        Err(Unavailable::NoLeader) => PeerReply::NotLeader { leader: shared.leadership.borrow().leader },
+        Err(Unavailable::Busy) => PeerReply::Busy,
+        Err(Unavailable::Unknown) => PeerReply::Unclear,
+        Err(no) => PeerReply::Refused(no.to_string()),
+    }
+}
+
+impl RequestHandler for PeerRequests {
+    fn may_connect(&self, node: u64, purpose: Purpose) -> bool {
+        let published = self.shared.published.newest();
+        let state = &published.state;
+        if state.nodes.by_id.get(&node).is_some_and(|node| node.removed.is_some()) {
+            return false;
+        }
+        if matches!(purpose, Purpose::Join) {
+            return state.nodes.tickets.contains_key(&node) || state.nodes.by_id.contains_key(&node);
+        }
+        // Ids are assigned by the log. An id that this node does not know yet may belong to the leader, so it is
+        // accepted: a node that lags must not decide by an old member list, or no leader could bring it up to date.
+        let unheard_of = node >= state.nodes.next || state.nodes.tickets.contains_key(&node);
+        let members = &published.membership;
+        unheard_of || members.get_node(&node).is_some() || state.nodes.by_id.contains_key(&node)
+    }
+
+    fn followed_leader(&self) -> Option<LeaderId> {
+        self.log.voted_leader()
+    }
+
+    fn append(
+        &self,
+        _from: u64,
+        requests: BoxStream<'static, AppendRequest>,
+    ) -> BoxStream<'static, Result<AppendResult, Stopped>> {
+        let raft = match self.raft() {
+            Ok(raft) => raft,
+            Err(stopped) => return Box::pin(futures_util::stream::iter([Err(stopped)])),
+        };
+        Box::pin(raft.stream_append(requests).map(|result| result.map_err(|fatal| Stopped(fatal.to_string()))))
+    }
+
+    async fn vote(&self, request: VoteRequest) -> Result<VoteResponse, Stopped> {
+        self.elections()?.vote(request).await.map_err(|error| Stopped(error.to_string()))
+    }
+
+    async fn pre_vote(&self, request: VoteRequest) -> Result<VoteResponse, Stopped> {
+        self.elections()?.pre_vote(request).await.map_err(|error| Stopped(error.to_string()))
+    }
+
+    async fn transfer_leader(&self, request: TransferRequest) -> Result<TransferResponse, Stopped> {
+        self.raft()?.handle_transfer_leader(request).await.map_err(|error| Stopped(error.to_string()))
+    }
+
+    async fn install_snapshot(
+        &self,
+        vote: Vote,
+        meta: SnapshotMeta,
+        files: SnapshotFiles,
+    ) -> Result<SnapshotResponse, Stopped> {
+        // In a task of its own, so that the files are also removed if the connection is closed meanwhile.
+        let installed = tokio::spawn(install_snapshot(self.raft()?.clone(), vote, meta, files)).await;
+        installed.unwrap_or_else(|error| Err(Stopped(error.to_string())))
+    }
+
+    async fn call(&self, from: u64, call: PeerCall) -> PeerReply {
+        match call {
+            PeerCall::Propose { intents } => self.propose(intents).await,
+            PeerCall::ReadIndex { followed_leader } => self.read_index(from, followed_leader).await,
+            PeerCall::Join { node, secret, member } if node == from => {
+                members::join(&self.shared, node, secret, member).await
+            }
+            PeerCall::Join { node, secret, member }
+                if self.shared.published.newest().membership.get_node(&from).is_some() =>
+            {
+                members::join_as_leader(&self.shared, node, &secret, member).await
+            }
+            // Only members forward joins. This may be a new one, and a refusal would be final.
+            PeerCall::Join { .. } => PeerReply::Busy,
+            PeerCall::Acknowledged => PeerReply::Acknowledged(self.shared.peers.acknowledged(from)),
+            PeerCall::Status => {
+                self.shared.peer_statuses.reached_by(from);
+                self.status()
+            }
+            PeerCall::Build => PeerReply::Build(self.shared.build()),
+            PeerCall::Health => PeerReply::Health(NodeHealth::own(&self.shared)),
+            PeerCall::Obstacles => PeerReply::Obstacles(Obstacles::of(&self.shared, self.shared.node)),
+            PeerCall::Members(change) => {
+                change_reply(members::change_as_leader(&self.shared, change).await, &self.shared)
+            }
+        }
+    }
+}

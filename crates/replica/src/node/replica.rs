@@ -1,0 +1,240 @@
+//! The interface through which the rest of the product reads and writes the replicated state.
+
+use std::future::ready;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::Either;
+use quartermaster_core::domain::account::user::Actor;
+use quartermaster_core::domain::cluster::time::SetTime;
+use quartermaster_core::domain::command::{Command, IdempotencyKey};
+use quartermaster_core::domain::name::Hash;
+use quartermaster_core::domain::origin::Origin;
+use quartermaster_core::domain::record::Stored;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::in_memory::InMemory;
+use crate::peers::messages::MembersCall;
+use crate::store::{Damage, Scrubbed};
+use crate::{BackupFiles, Cluster, Consistency, Page, PageBack, Phase, Reply, Stats, Status, Unavailable, View};
+
+/// A node's handle on the replicated state. Cheap to clone.
+#[derive(Clone)]
+pub enum Replica {
+    /// One ledger in memory, with a clock that tests set: for API transcripts.
+    InMemory(Arc<InMemory>),
+    /// A node of a cluster, of any size.
+    Cluster(Arc<Cluster>),
+}
+
+impl Replica {
+    /// Proposes the command and waits until this node has applied it. The node retries the proposal until `deadline`;
+    /// the command is never carried out twice. It is proposed at once, so the arguments need not outlive this call.
+    ///
+    /// # Errors
+    /// When this node cannot carry it out. A refusal by the rules is no error, but an `Outcome::Refused`.
+    pub fn submit(
+        &self,
+        actor: &Actor,
+        key: Option<&IdempotencyKey>,
+        command: &Command,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<Reply, Unavailable>> + use<'_> {
+        self.submit_from(None, actor, key, command, deadline)
+    }
+
+    /// Like [`Replica::submit`], and records the origin of the request.
+    ///
+    /// # Errors
+    /// As [`Replica::submit`].
+    pub fn submit_from(
+        &self,
+        origin: Option<&Origin>,
+        actor: &Actor,
+        key: Option<&IdempotencyKey>,
+        command: &Command,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<Reply, Unavailable>> + use<'_> {
+        match self {
+            Replica::InMemory(in_memory) => Either::Left(ready(Ok(in_memory.decide(origin, actor, key, command)))),
+            Replica::Cluster(cluster) => Either::Right(cluster.submit(origin, actor, key, command, deadline)),
+        }
+    }
+
+    /// A snapshot of the state with the requested consistency.
+    ///
+    /// # Errors
+    /// When a linearizable read finds no quorum before `deadline`.
+    pub async fn view(&self, consistency: Consistency, deadline: Instant) -> Result<View, Unavailable> {
+        match self {
+            Replica::InMemory(in_memory) => Ok(in_memory.view()),
+            Replica::Cluster(cluster) => cluster.view(consistency, deadline).await,
+        }
+    }
+
+    /// The status of this node and its cluster.
+    #[must_use]
+    pub fn status(&self) -> Status {
+        match self {
+            Replica::InMemory(in_memory) => in_memory.status(),
+            Replica::Cluster(cluster) => cluster.status(),
+        }
+    }
+
+    /// Records of the journal, in order; waits up to `wait` for the first one when there is none yet.
+    ///
+    /// # Errors
+    /// When this node does not serve, or the records cannot be read.
+    pub async fn journal(&self, page: Page, wait: Duration) -> Result<Vec<Stored>, Unavailable> {
+        match self {
+            Replica::InMemory(in_memory) => Ok(in_memory.journal(page)),
+            Replica::Cluster(cluster) => cluster.journal(page, wait).await,
+        }
+    }
+
+    /// Records of the journal before a position, the newest first. Only the first of them is sure to be there: ask again
+    /// for what is before the last one.
+    ///
+    /// # Errors
+    /// When this node does not serve, or the records cannot be read.
+    pub async fn journal_back(&self, page: PageBack) -> Result<Vec<Stored>, Unavailable> {
+        match self {
+            Replica::InMemory(in_memory) => Ok(in_memory.journal_back(page)),
+            Replica::Cluster(cluster) => cluster.journal_back(page).await,
+        }
+    }
+
+    /// The next audit records after a position, and the journal's end. If there are none, none is up to there. Bulk
+    /// records are not read.
+    ///
+    /// # Errors
+    /// When this node does not serve, or the records cannot be read.
+    pub async fn audit_records(&self, page: Page) -> Result<(Vec<Stored>, u64), Unavailable> {
+        match self {
+            Replica::InMemory(in_memory) => Ok(in_memory.audit_records(page)),
+            Replica::Cluster(cluster) => cluster.audit_records(page).await,
+        }
+    }
+
+    /// The journal's digest at a position; `None` if this node has not applied that record yet, or has dropped it.
+    ///
+    /// # Errors
+    /// When the journal cannot be read.
+    pub async fn digest_at(&self, seq: u64) -> Result<Option<Hash>, Unavailable> {
+        match self {
+            Replica::InMemory(in_memory) => Ok(in_memory.digest_at(seq)),
+            Replica::Cluster(cluster) => cluster.digest_at(seq).await,
+        }
+    }
+
+    /// Verifies the checksums of this node's next files, from a position of the journal on. Also returns all damage
+    /// that the node knows of.
+    ///
+    /// # Errors
+    /// When the files cannot be read for another reason than damage.
+    pub async fn scrub(&self, from: u64) -> Result<(Scrubbed, Damage), Unavailable> {
+        match self {
+            Replica::InMemory(_) => Ok((Scrubbed { bytes: 0, next: None }, Damage::new())),
+            Replica::Cluster(cluster) => cluster.scrub(from).await,
+        }
+    }
+
+    /// A copy of the files with everything that this node has applied.
+    ///
+    /// # Errors
+    /// When they cannot be copied, or another backup is being made.
+    pub async fn backup(&self) -> Result<BackupFiles, Unavailable> {
+        match self {
+            Replica::InMemory(_) => Err(Unavailable::Membership("this node has no files".to_owned())),
+            Replica::Cluster(cluster) => cluster.backup().await,
+        }
+    }
+
+    /// Promotes a learner that has caught up to a voter.
+    ///
+    /// # Errors
+    /// When there is no such learner, or no quorum.
+    pub async fn promote(&self, node: u64, deadline: Instant) -> Result<(), Unavailable> {
+        match self {
+            Replica::InMemory(_) => Err(Unavailable::Membership(format!("node {node} is no learner"))),
+            Replica::Cluster(cluster) => cluster.change(MembersCall::Promote(node), deadline).await,
+        }
+    }
+
+    /// Removes a node from the members; its id is never used again.
+    ///
+    /// # Errors
+    /// When there is no such member, or the remaining members would have no quorum.
+    pub async fn remove(&self, node: u64, deadline: Instant) -> Result<(), Unavailable> {
+        match self {
+            Replica::InMemory(_) => Err(Unavailable::Membership(format!("node {node} is no member"))),
+            Replica::Cluster(cluster) => cluster.change(MembersCall::Remove(node), deadline).await,
+        }
+    }
+
+    /// Changes the addresses of a member; absent ones stay.
+    ///
+    /// # Errors
+    /// When there is no such member, another one has the peer address, or there is no quorum.
+    pub async fn update(
+        &self,
+        node: u64,
+        peer: Option<String>,
+        api: Option<String>,
+        deadline: Instant,
+    ) -> Result<(), Unavailable> {
+        match self {
+            Replica::InMemory(_) => Err(Unavailable::Membership(format!("node {node} is no member"))),
+            Replica::Cluster(cluster) => cluster.change(MembersCall::Update { node, peer, api }, deadline).await,
+        }
+    }
+
+    /// The command that sets cluster time by the wall clocks of a majority.
+    ///
+    /// # Errors
+    /// When no majority agrees.
+    pub fn right_time(&self) -> Result<SetTime, Unavailable> {
+        match self {
+            Replica::InMemory(in_memory) => Ok(in_memory.right_time()),
+            Replica::Cluster(cluster) => cluster.right_time(),
+        }
+    }
+
+    /// Hands leadership to a voter.
+    ///
+    /// # Errors
+    /// When it is no voter, or does not take over before `deadline`.
+    pub async fn transfer(&self, node: u64, deadline: Instant) -> Result<(), Unavailable> {
+        match self {
+            Replica::InMemory(_) => Err(Unavailable::Membership(format!("node {node} is no voter"))),
+            Replica::Cluster(cluster) => cluster.change(MembersCall::Transfer(node), deadline).await,
+        }
+    }
+
+    /// The phase of this node, from its start to its end, and notice of its changes.
+    #[must_use]
+    pub fn phase(&self) -> watch::Receiver<Phase> {
+        match self {
+            Replica::InMemory(_) => watch::Sender::new(Phase::Serving).subscribe(),
+            Replica::Cluster(cluster) => cluster.phase(),
+        }
+    }
+
+    /// The numbers behind the metrics; `None` before there are any.
+    #[must_use]
+    pub fn stats(&self) -> Option<Stats> {
+        match self {
+            Replica::InMemory(_) => None,
+            Replica::Cluster(cluster) => cluster.stats(),
+        }
+    }
+
+    /// Stops this node: hands over leadership, flushes and closes the databases. Returns when all is closed.
+    pub async fn stop(&self) {
+        match self {
+            Replica::InMemory(_) => {}
+            Replica::Cluster(cluster) => cluster.stop().await,
+        }
+    }
+}

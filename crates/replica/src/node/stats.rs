@@ -1,0 +1,155 @@
+//! The numbers behind a replica's metrics.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use openraft::Instant as _;
+use openraft::async_runtime::WatchReceiver;
+
+use super::health::commits;
+use super::shared::Shared;
+use crate::log::LogHandle;
+use crate::peers::Traffic;
+use crate::store::Sizes;
+
+/// The counters and measurements of a replica. Indexes are those of log entries; `None` means that there is none.
+#[derive(Debug, Clone, Default)]
+pub struct Stats {
+    /// Whether this node leads.
+    pub is_leader: bool,
+    pub term: u64,
+    /// The last entry.
+    pub last_log: Option<u64>,
+    /// The last committed entry.
+    pub committed: Option<u64>,
+    /// The last applied entry.
+    pub applied: Option<u64>,
+    /// The last entry whose effect is flushed to the state database.
+    pub flushed: u64,
+    /// The last entry in the newest snapshot.
+    pub snapshot: Option<u64>,
+    /// The last purged entry.
+    pub purged: Option<u64>,
+    /// As the leader: how many entries each peer is behind.
+    pub lag: BTreeMap<u64, u64>,
+    /// The last applied record.
+    pub applied_seq: u64,
+    /// Cluster time, in milliseconds since 1970.
+    pub cluster_time_ms: u64,
+    /// Callers that wait for their record.
+    pub waiting: u64,
+    /// Records applied since the start.
+    pub records: u64,
+    /// Intents committed through this node.
+    pub committed_intents: u64,
+    /// Intents proposed again because they surely were not proposed before.
+    pub repeated_intents: u64,
+    /// Intents proposed again because the outcome of the first attempt was unknown.
+    pub unclear_intents: u64,
+    /// Batches that other nodes forwarded to this one.
+    pub forwarded: u64,
+    /// Journal rows replayed at the last start.
+    pub replayed: u64,
+    /// Bytes of the journal that are not in the database yet.
+    pub tail_bytes: u64,
+    /// Bytes appended to the log since the start.
+    pub appended_bytes: u64,
+    /// Bytes of entries in the log.
+    pub log_bytes: u64,
+    /// This node's wall clock minus cluster time, in milliseconds.
+    pub clock_behind_ms: i64,
+    /// The largest difference between another node's wall clock and this one's, in milliseconds.
+    pub clock_skew_ms: u64,
+    /// How long ago this node last knew that it was up to date.
+    pub age: Duration,
+    /// The sizes of the log database.
+    pub log_sizes: Sizes,
+    /// The sizes of the state database.
+    pub state_sizes: Sizes,
+    /// Traffic to and from each peer.
+    pub traffic: BTreeMap<u64, Traffic>,
+    /// Peers that have lost log entries that they had acknowledged, and are rejected.
+    pub reverted: Vec<u64>,
+    /// Whether this node's state differs from another node's.
+    pub state_differs: bool,
+    /// How many files of the state database are known to be damaged.
+    pub damaged_files: u64,
+    /// How long the sync of the log that is under way has taken.
+    pub pending_sync: Duration,
+}
+
+/// How long ago this node last knew that it was up to date.
+#[must_use]
+pub(crate) fn age(shared: &Shared) -> Duration {
+    let acked = shared.raft().and_then(|raft| {
+        let metrics = raft.metrics();
+        let acked = metrics.borrow_watched().last_quorum_acked;
+        acked.map(|acked| acked.elapsed())
+    });
+    let known = shared.published.age();
+    acked.map_or(known, |acked| acked.min(known))
+}
+
+/// A node without a majority's confirmation for this long counts as cut off. This is longer than an election takes, but
+/// short enough for the clients that send requests to it.
+const CUT_OFF: Duration = Duration::from_secs(3);
+
+/// How long no majority has confirmed this node's leader, or has committed an entry that is due; `None` while one does.
+/// The leader's heartbeats do not count, because it also sends them without a majority.
+///
+/// Readiness, status and metrics use this to tell whether this node
+/// accepts writes. [`super::background::confirm_leader`] regularly asks for the confirmation.
+#[must_use]
+pub(crate) fn quorum_lost(shared: &Shared) -> Option<Duration> {
+    Some(age(shared).max(commits::stalled(shared))).filter(|age| *age > CUT_OFF)
+}
+
+/// All current numbers.
+#[must_use]
+pub(crate) fn stats(shared: &Shared, log: &LogHandle) -> Stats {
+    let count = |counter: &std::sync::atomic::AtomicU64| counter.load(Ordering::Relaxed);
+    let (published, leadership, counters) = (shared.published.newest(), *shared.leadership.borrow(), &shared.counters);
+    let mut stats = Stats {
+        is_leader: leadership.leader == Some(shared.node),
+        term: leadership.term,
+        applied: published.log.map(|log| log.index),
+        flushed: *shared.flusher.flushed.borrow(),
+        snapshot: shared.snapshots.index(),
+        applied_seq: published.state.heads.seq,
+        cluster_time_ms: published.state.now.0,
+        waiting: shared.waiters.count() as u64,
+        records: count(&counters.records),
+        committed_intents: count(&counters.committed),
+        repeated_intents: count(&counters.repeated),
+        unclear_intents: count(&counters.unclear),
+        forwarded: count(&counters.forwarded),
+        replayed: count(&counters.replayed),
+        tail_bytes: shared.journal.tail_bytes() as u64,
+        appended_bytes: count(&log.stats().bytes),
+        log_bytes: log.live_bytes(),
+        clock_behind_ms: shared.clock.behind_ms(),
+        clock_skew_ms: shared.peer_statuses.largest_skew_ms(),
+        age: age(shared),
+        log_sizes: log.sizes(),
+        state_sizes: shared.journal.with_db(|db| Ok(db.sizes())).unwrap_or_default(),
+        traffic: shared.peers.traffic(),
+        reverted: shared.peers.reverted(),
+        state_differs: shared.state_digests.differ(),
+        damaged_files: shared.maintenance.findings().damage.len() as u64,
+        pending_sync: shared.sync_times.pending(),
+        ..Stats::default()
+    };
+    if let Some(raft) = shared.raft() {
+        let metrics = raft.metrics();
+        let metrics = metrics.borrow_watched();
+        stats.last_log = metrics.last_log_index;
+        stats.committed = metrics.local_committed.map(|log| log.index);
+        stats.purged = metrics.purged.map(|log| log.index);
+        let next = metrics.last_log_index.map_or(0, |index| index + 1);
+        let lag = |matched: Option<u64>| next.saturating_sub(matched.map_or(0, |index| index + 1));
+        let replication = metrics.replication.iter().flatten().filter(|(node, _)| **node != shared.node);
+        stats.lag = replication.map(|(&node, matched)| (node, lag(matched.map(|log| log.index)))).collect();
+    }
+    stats
+}

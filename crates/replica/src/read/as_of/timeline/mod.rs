@@ -1,0 +1,115 @@
+//! Finds the record that was the newest at a moment.
+//!
+//! Time only goes back where an administrator set it. Between two such records a binary search finds the moment. One
+//! that occurred twice means its last occurrence, because the time before was wrong.
+
+mod runs;
+
+use quartermaster_core::domain::command::CommandKind;
+use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::record::{Outcome, Record, Stored};
+use quartermaster_core::domain::time::Moment;
+
+use super::{Archive, AsOfError, Point, Query, When};
+use crate::apply::journal::Unreadable;
+use crate::{Page, PageBack};
+
+/// How many audit records are read at a time.
+const RECORDS_AT_A_TIME: usize = 4_096;
+
+/// The records that set cluster time. They are searched again only when there is a new one.
+#[derive(Default)]
+pub(super) struct Timeline {
+    /// How often time had been set at the last search.
+    times_set: u32,
+    /// The newest first.
+    set_at: Vec<Point>,
+}
+
+impl Timeline {
+    /// The record that answers a question, and the time that its state is shown at.
+    pub(super) fn find(&mut self, archive: &impl Archive, query: Query) -> Result<Point, AsOfError> {
+        let kept_from = point(&record(archive, earliest(archive)?)?);
+        let time = match query.when {
+            When::Record(seq) if seq < kept_from.seq => return Err(AsOfError::Forgotten { kept_from }),
+            When::Record(seq) => return Ok(point(&record(archive, seq)?)),
+            When::Time(time) => time,
+        };
+        if query.times_set > self.times_set {
+            *self = Timeline::search(archive, query, kept_from.seq)?;
+        }
+        let mut last = query.last;
+        let beginnings = self.set_at.iter().filter(|set| set.seq > kept_from.seq).chain([&kept_from]);
+        for first in beginnings.filter(|first| first.seq <= query.last) {
+            if first.time <= time {
+                let seq = newest_at(archive, time, first.seq, last)?;
+                check_not_lost(&record(archive, seq)?, time)?;
+                return Ok(Point { seq, time });
+            }
+            last = first.seq - 1;
+        }
+        Err(AsOfError::Forgotten { kept_from })
+    }
+
+    fn search(archive: &impl Archive, query: Query, earliest: u64) -> Result<Timeline, Unreadable> {
+        let (mut set_at, mut before) = (Vec::new(), query.last + 1);
+        while before > earliest && set_at.len() < query.times_set as usize {
+            let page = archive.records_back(PageBack { before, limit: RECORDS_AT_A_TIME, audit_only: true })?;
+            before = page.last().map_or(0, |oldest| oldest.seq);
+            for stored in &page {
+                set_at.extend(time_set(&decode(stored)?).map(|time| Point { seq: stored.seq, time }));
+            }
+        }
+        Ok(Timeline { times_set: query.times_set, set_at })
+    }
+}
+
+/// The first record whose state can be rebuilt: from the empty state, or from a checkpoint after what was dropped.
+fn earliest(archive: &impl Archive) -> Result<u64, AsOfError> {
+    match archive.dropped()? {
+        0 => Ok(1),
+        dropped => (archive.checkpoints()?.into_iter().rfind(|seq| *seq >= dropped))
+            .ok_or_else(|| AsOfError::failed("there is no checkpoint")),
+    }
+}
+
+/// The last record from `first` to `last` that is not later than `time`. The first one is not.
+fn newest_at(archive: &impl Archive, time: Moment, mut first: u64, mut last: u64) -> Result<u64, AsOfError> {
+    while first < last {
+        let middle = first + (last - first).div_ceil(2);
+        if record(archive, middle)?.at <= time { first = middle } else { last = middle - 1 }
+    }
+    Ok(first)
+}
+
+/// The record of a restore still has the backup's time. What happened from then until the restore is not known.
+fn check_not_lost(record: &Record, time: Moment) -> Result<(), AsOfError> {
+    if let Outcome::Done(events) = &record.outcome
+        && let [Event::ClusterRestored(restored)] = &events[..]
+        && time < restored.now
+    {
+        let kept_from = Point { seq: record.seq, time: restored.now };
+        return Err(AsOfError::Lost { last_saved: restored.seq, kept_from });
+    }
+    Ok(())
+}
+
+fn point(record: &Record) -> Point {
+    Point { seq: record.seq, time: time_set(record).unwrap_or(record.at) }
+}
+
+/// The time that a record sets. The record itself has the one from before.
+fn time_set(record: &Record) -> Option<Moment> {
+    let (CommandKind::SetTime, Outcome::Done(events)) = (record.kind, &record.outcome) else { return None };
+    events.iter().find_map(|event| if let Event::TimeSet { to, .. } = event { Some(*to) } else { None })
+}
+
+fn record(archive: &impl Archive, seq: u64) -> Result<Record, AsOfError> {
+    let page = archive.records(Page { after: seq - 1, limit: 1 })?;
+    let stored = page.first().filter(|stored| stored.seq == seq);
+    Ok(decode(stored.ok_or_else(|| AsOfError::failed(format_args!("record {seq} is missing")))?)?)
+}
+
+fn decode(stored: &Stored) -> Result<Record, Unreadable> {
+    Record::decode(&stored.bytes).map_err(|_malformed| Unreadable::Row(stored.seq))
+}

@@ -1,0 +1,44 @@
+//! Divides the whole journal into runs of records whose times are in order, so that each can be bisected.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use super::Timeline;
+use crate::apply::journal::Unreadable;
+use crate::read::as_of::{Archive, AsOf, Query, Scope, When};
+use crate::{Replica, Unavailable};
+
+impl Replica {
+    /// The runs up to record `last`, at which time had been set so often. A record that sets it ends a run.
+    ///
+    /// # Errors
+    /// When the journal cannot be read.
+    pub async fn runs(&self, last: u64, times_set: u32) -> Result<Vec<Range<u64>>, Unavailable> {
+        let query = Query { when: When::Record(last), scope: Scope::WithoutUsage, last, times_set };
+        let set_at = match self {
+            _ if times_set == 0 => Vec::new(),
+            Replica::InMemory(in_memory) => set_at(&in_memory.as_of, Arc::clone(in_memory), query).await?,
+            Replica::Cluster(cluster) => {
+                let shared = cluster.readable()?;
+                set_at(&shared.as_of, Arc::clone(&shared.journal), query).await?
+            }
+        };
+        let ends = set_at.into_iter().filter(|seq| *seq < last).chain([last]).map(|seq| seq + 1);
+        Ok(ends.scan(1, |start, end| Some(std::mem::replace(start, end)..end)).collect())
+    }
+}
+
+/// The positions of the records that set time, in order; also of those before the earliest state that is kept.
+async fn set_at(as_of: &AsOf, archive: Arc<impl Archive>, query: Query) -> Result<Vec<u64>, Unavailable> {
+    let mut cache = Arc::clone(&as_of.0).lock_owned().await;
+    let search = move || -> Result<Vec<u64>, Unreadable> {
+        let timeline = &mut cache.timeline;
+        if timeline.set_at.len() < timeline.times_set.max(query.times_set) as usize {
+            *timeline = Timeline::search(&*archive, query, 1)?;
+        }
+        Ok(timeline.set_at.iter().rev().map(|set| set.seq).collect())
+    };
+    let found =
+        tokio::task::spawn_blocking(search).await.map_err(|error| Unavailable::NotServing(error.to_string()))?;
+    found.map_err(|error| Unavailable::NotServing(error.to_string()))
+}

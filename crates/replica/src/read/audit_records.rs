@@ -1,0 +1,37 @@
+//! Reads all audit records in order, a page at a time.
+
+use std::fmt::Display;
+
+use quartermaster_core::domain::record::Stored;
+
+use crate::{Page, Replica, Unavailable};
+
+/// Records read at a time. Work that nobody waits for any more ends with its page.
+const PAGE: usize = 4_000;
+
+impl Replica {
+    /// Gives `add` every audit record up to `last`, which this node must have applied. It runs on a thread that may block.
+    ///
+    /// # Errors
+    /// When the journal cannot be read, or `add` fails.
+    pub async fn fold_audit<T: Send + 'static, E: Display + 'static>(
+        &self,
+        last: u64,
+        mut sum: T,
+        add: fn(&mut T, &Stored) -> Result<(), E>,
+    ) -> Result<T, Unavailable> {
+        let mut after = 0;
+        loop {
+            let (mut page, _) = self.audit_records(Page { after, limit: PAGE }).await?;
+            page.retain(|stored| stored.seq <= last);
+            let Some(newest) = page.last() else { return Ok(sum) };
+            after = newest.seq;
+            let work = move || page.iter().try_for_each(|stored| add(&mut sum, stored)).map(|()| sum).map_err(failed);
+            sum = tokio::task::spawn_blocking(work).await.map_err(failed)??;
+        }
+    }
+}
+
+fn failed(why: impl Display) -> Unavailable {
+    Unavailable::NotServing(format!("the audit records cannot be read: {why}"))
+}

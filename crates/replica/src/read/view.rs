@@ -1,0 +1,88 @@
+//! The result of a read: an immutable snapshot of the state.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quartermaster_core::domain::account::user::Actor;
+use quartermaster_core::domain::command::{Command, Intent, IntentId};
+use quartermaster_core::domain::ledger::Ledger;
+use quartermaster_core::domain::record::Record;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::{Moment, Stamp};
+use quartermaster_core::projection::usage::UsageHistory;
+
+use super::published_state::FrozenState;
+use crate::Reply;
+
+/// How far the state that is shown may be behind the running clock.
+const SHOWN_MS: u64 = 1_000;
+
+/// An immutable snapshot of the state.
+#[derive(Debug, Clone)]
+pub struct View {
+    /// The replicated state as of `state.heads.seq`.
+    pub state: Arc<State>,
+    /// Usage by day and dimension, as of the same record.
+    pub usage: Arc<UsageHistory>,
+    /// How long ago this node last knew that it was up to date; zero for a linearizable read.
+    pub age: Duration,
+}
+
+impl View {
+    /// The same state at a later moment. When nothing is written, the last record's time is an old one, and what is shown, such as
+    /// silent slaves or licenses that have ended, goes by the running clock.
+    pub(crate) fn at(self, now: Moment) -> View {
+        if now <= self.state.now.plus_ms(SHOWN_MS) {
+            return self;
+        }
+        let state = State { now, ..State::clone(&self.state) };
+        View { state: Arc::new(state), ..self }
+    }
+
+    pub(crate) fn new(published: &FrozenState, age: Duration) -> View {
+        View { state: Arc::clone(&published.state), usage: Arc::clone(&published.usage), age }
+    }
+
+    /// What a command would become now, and the state after it. Nothing is proposed or recorded.
+    ///
+    /// # Panics
+    /// Never: each intent has a record.
+    #[must_use]
+    pub fn preview(&self, actor: &Actor, command: Command) -> Reply {
+        let mut ledger = Ledger { state: State::clone(&self.state) };
+        let stamp = Stamp {
+            at: ledger.state.now,
+            calendar: ledger.state.calendar,
+            times_set: ledger.state.times_set,
+            after_outage: false,
+        };
+        let id = IntentId { node: 0, run: 0, number: u64::MAX };
+        let intent = Intent { id, actor: actor.clone(), key: None, command, origin: None };
+        let mut record = None;
+        ledger.apply(&stamp, [intent], |_state, applied, _reports| {
+            if applied.record.intent == id {
+                record = Some(applied.record);
+            }
+        });
+        let Record { seq, at, outcome, .. } = record.expect("each intent has a record");
+        let view = View { state: Arc::new(ledger.state), ..self.clone() };
+        Reply { seq, at, outcome, repeated: false, view, intent: Bytes::new() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_shown_goes_by_the_running_clock_when_nothing_is_written() {
+        let state = State { now: Moment(1_000_000), ..State::default() };
+        let view = View { state: Arc::new(state), usage: Arc::default(), age: Duration::ZERO };
+        let shown = |now: u64| view.clone().at(Moment(now)).state.now.0;
+        assert_eq!(
+            [0, 1_000_000, 1_000_000 + SHOWN_MS, 9_000_000].map(shown),
+            [1_000_000, 1_000_000, 1_000_000, 9_000_000]
+        );
+    }
+}

@@ -1,0 +1,120 @@
+//! Nodes that have flushed very often, and nodes with damaged files.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use super::durability::{manual_flush, reports, reports_and_purge};
+use super::fixture::{Fixture, Node};
+use super::health::{health, until};
+use crate::FlushPolicy;
+use crate::node::offline;
+
+/// Each report is flushed on its own, and the log keeps nothing.
+fn hurried() -> FlushPolicy {
+    let moment = Duration::from_millis(1);
+    FlushPolicy { write: moment, flush: moment, keep_log_bytes: 0, ..FlushPolicy::default() }
+}
+
+fn files(node: &Node) -> Vec<PathBuf> {
+    fs::read_dir(node.dir.join("state")).unwrap().map(|file| file.unwrap().path()).collect()
+}
+
+fn applied(node: &Node) -> u64 {
+    *node.cluster.parts().published.applied().borrow()
+}
+
+async fn flushed(node: &Node) {
+    let applied = applied(node);
+    node.cluster.parts().flusher.flushed.subscribe().wait_for(|flushed| *flushed >= applied).await.unwrap();
+}
+
+/// Flips a bit in the largest table, which holds rows. A second call repairs it.
+fn flip(node: &Node) -> String {
+    let tables = files(node).into_iter().filter(|file| file.extension().is_some_and(|kind| kind == "sst"));
+    let table = tables.max_by_key(|table| fs::metadata(table).map_or(0, |about| about.len())).unwrap();
+    let mut bytes = fs::read(&table).unwrap();
+    bytes[20] ^= 1;
+    fs::write(&table, bytes).unwrap();
+    table.file_name().unwrap().to_str().unwrap().to_owned()
+}
+
+fn is_empty(dir: &Path) -> bool {
+    fs::read_dir(dir).map_or(true, |mut files| files.next().is_none())
+}
+
+/// The short form of `scripts/campaign age`.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_that_has_flushed_often_has_few_files_takes_a_node_and_is_backed_up() {
+    let fixture = Fixture::with(hurried());
+    let mut nodes = fixture.three().await;
+    for round in 0..3 {
+        for sequence in round * 150 + 1..=(round + 1) * 150 {
+            reports(&nodes[0], sequence..=sequence).await;
+            flushed(&nodes[0]).await;
+        }
+        let node = &mut nodes[round as usize];
+        node.cluster.abandon().await;
+        *node = fixture.restart(node);
+        node.wait_until_serving().await;
+    }
+    for node in &nodes {
+        until("its tables are merged", || files(node).len() < 100).await;
+        until("its log is purged", || node.replica.stats().unwrap().purged.is_some()).await;
+    }
+    let four = fixture.join(&nodes[0]).await;
+    assert_eq!(four.used("s1").await, 4_500);
+    let backup = four.replica.backup().await.unwrap();
+    let (_, verified) = offline::check(backup.dir(), |_, _| {}).unwrap();
+    assert_eq!((verified.records, verified.digest), (backup.seq, backup.digest));
+    for node in nodes.iter().chain([&four]) {
+        node.replica.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_damaged_snapshot_is_refused_and_shown_and_tried_again() {
+    let fixture = Fixture::with(FlushPolicy { keep_log_bytes: 0, ..manual_flush() });
+    let one = fixture.first().await;
+    let two = fixture.join(&one).await;
+    two.replica.stop().await;
+    reports_and_purge(&one, 1).await;
+    let table = flip(&one);
+    let two = fixture.restart(&two);
+    until("the leader shows the refusal", || {
+        health(&one, one.id)
+            .snapshot_errors
+            .get(&two.id)
+            .is_some_and(|why| why.contains("damaged") && why.contains(&table))
+    })
+    .await;
+    until("the leader finds its damage", || health(&one, one.id).damaged_files == [table.clone()]).await;
+    assert_eq!(one.replica.stats().unwrap().damaged_files, 1);
+    assert!(two.replica.status().failure.is_none() && two.applied_seq() < one.applied_seq());
+    until("nothing of it stays", || is_empty(&two.dir.join("snapshots/received"))).await;
+    reports(&one, 46..=50).await;
+
+    assert_eq!(flip(&one), table);
+    two.wait_until_serving().await;
+    assert_eq!(two.used("s1").await, 500);
+    until("the refusal is gone", || health(&one, one.id).snapshot_errors.is_empty()).await;
+    two.replica.stop().await;
+    one.replica.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_with_a_damaged_file_hands_over_and_every_node_shows_why() {
+    let fixture = Fixture::with(manual_flush());
+    let [one, two, three] = fixture.three().await;
+    reports(&one, 1..=40).await;
+    drop(one.replica.backup().await.unwrap());
+    let table = flip(&one);
+    let (scrubbed, damage) = one.replica.scrub(0).await.unwrap();
+    assert!(scrubbed.next.is_none() && damage.keys().eq([&table]), "{damage:?}");
+    until("another node leads", || two.replica.status().leader.is_some_and(|leader| leader != one.id)).await;
+    until("the others know", || health(&three, one.id).damaged_files == [table.clone()]).await;
+    reports(&one, 41..=50).await;
+    for node in [one, two, three] {
+        node.replica.stop().await;
+    }
+}

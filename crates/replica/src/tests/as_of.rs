@@ -1,0 +1,75 @@
+//! The past from real files: across retention, damage, a snapshot and the first release's data.
+
+use std::sync::Arc;
+
+use quartermaster_core::domain::cluster::settings::Settings;
+use quartermaster_core::domain::time::Day;
+use tokio_util::sync::CancellationToken;
+
+use crate::apply::journal::{Journal, Position};
+use crate::apply::{retention, state};
+use crate::as_of::{Archive, AsOfError, Cache, HELD_STATES, Query, Scope, When};
+use crate::store::StateDb;
+use crate::tests::durability::{checkpoint, manual_flush, reports, reports_and_purge};
+use crate::tests::fixture::{Fixture, Node, used};
+use crate::tests::released::released;
+use crate::{FlushPolicy, View};
+
+async fn view(node: &Node, seq: u64) -> Result<View, AsOfError> {
+    let query = Query::new(&node.linearizable_view().await.state, When::Record(seq), Scope::Everything);
+    node.replica.as_of(query).await
+}
+
+async fn used_at(node: &Node, seq: u64) -> Result<u64, AsOfError> {
+    view(node, seq).await.map(|view| used(&view, "s1"))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_came_by_snapshot_knows_as_much_of_the_past_as_its_leader() {
+    let fixture = Fixture::with(FlushPolicy { keep_log_bytes: 0, ..manual_flush() });
+    let one = fixture.first().await;
+    reports(&one, 1..=10).await;
+    checkpoint(&one).await;
+    let first = one.applied_seq();
+    let position = Position { days: Arc::new(vec![(Day(1), first - 2)]), ..Position::default() };
+    let settings = Settings { retention_days: 0, ..Settings::default() };
+    let swept = one.cluster.parts().journal.with_db(|db| retention::sweep_db(db, &position, &settings, Day(9)));
+    assert!(!swept.expect("a journal"), "it need not wait for a checkpoint");
+    reports_and_purge(&one, 11).await;
+    let two = fixture.join(&one).await;
+    for node in [&two, &one] {
+        for later in [33, 5, 0] {
+            assert_eq!(used_at(node, first + later).await, Ok(100 + 10 * later));
+        }
+        let gone = used_at(node, first - 1).await;
+        assert!(matches!(gone, Err(AsOfError::Forgotten { kept_from }) if kept_from.seq == first), "{gone:?}");
+    }
+    let newest = two.cluster.parts().journal.checkpoints().expect("a journal")[0];
+    std::fs::write(two.dir.join(format!("state/checkpoint-{newest:020}")), "damaged").expect("a file");
+    assert_eq!(used_at(&two, first + 33).await, Ok(430), "from the checkpoint before");
+    two.replica.stop().await;
+    one.replica.stop().await;
+}
+
+#[test]
+fn the_first_releases_journal_has_a_past_and_abandoned_work_gives_no_answer() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let db = StateDb::open(&released(folder.path()).state()).expect("its state opens");
+    let (today, position, _) = state::load(&db, |_, _| {}).expect("it loads");
+    let (journal, today, mut cache) = (Journal::new(db, position), today.ledger.state, Cache::default());
+    let (going, abandoned) = (CancellationToken::new(), CancellationToken::new());
+    abandoned.cancel();
+    let query = |seq, scope| Query::new(&today, When::Record(seq), scope);
+    assert!(cache.answer(&journal, query(5, Scope::Everything), &abandoned).is_err());
+    for seq in 1..=today.heads.seq {
+        let [part, all] = [Scope::WithoutUsage, Scope::Everything]
+            .map(|scope| cache.answer(&journal, query(seq, scope), &going).expect("a state").state);
+        assert_eq!(Some(all.journal_digest()), journal.get(seq).expect("a journal").map(|stored| stored.digest));
+        assert!(part.slaves.is_empty() && part.seats == all.seats && part.accounts == all.accounts, "record {seq}");
+        assert_eq!(part.licensing.licenses, all.licensing.licenses);
+    }
+    let held = [7, 8, 8].map(|seq| cache.answer(&journal, query(seq, Scope::Everything), &going));
+    assert_eq!([8, 9].map(|seq| cache.other_moments_held(When::Record(seq))), [1, HELD_STATES]);
+    drop(held);
+    assert_eq!(cache.other_moments_held(When::Record(9)), 0);
+}

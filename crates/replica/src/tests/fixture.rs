@@ -1,0 +1,317 @@
+//! Nodes in one process for the tests of this module: real databases in temporary directories, real TLS on loopback.
+
+use std::collections::BTreeMap;
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use quartermaster_core::domain::account::user::{Actor, Credential};
+use quartermaster_core::domain::cluster::InitCluster;
+use quartermaster_core::domain::cluster::node::{CreateTicket, NodeAddress, TicketCommand};
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::name::{SlaveId, sha256};
+use quartermaster_core::domain::record::Outcome;
+use quartermaster_core::domain::slave::{Report, Row};
+use quartermaster_types::api::MemberRole;
+use smallvec::smallvec;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::partitions::network::{self, Network};
+use crate::cluster::clock::wall;
+use crate::identity::{CertifiedKey, ClusterCa, NodeIdentity, peer_client, peer_server};
+use crate::peers::messages::{PeerCall, PeerReply};
+use crate::peers::{CallFailed, Local, Peers, Security};
+use crate::types::Member;
+use crate::{
+    Cluster, Consistency, FlushPolicy, Options, Phase, Readers, Replica, Reply, Timing, Unavailable, View, create,
+};
+
+/// A timeout that is long enough for a machine that stalls. It only passes when a test fails.
+pub(crate) const LONG: Duration = Duration::from_secs(60);
+/// The pause before a request is sent again.
+const RETRY: Duration = Duration::from_millis(100);
+const TICKET_SECRET: &str = "ticket-secret";
+pub(crate) const CLUSTER: &str = "0190a0e2-0000-7000-8000-000000000001";
+
+/// The first administrator, authenticated by the cluster's initial password.
+pub(crate) fn admin() -> Actor {
+    Actor { user: "admin".into(), credential: Credential::Password { version: 1 } }
+}
+
+pub(crate) fn long_deadline() -> Instant {
+    Instant::now() + LONG
+}
+
+/// A cluster under test: its certificate authority and its nodes' directories.
+pub(crate) struct Fixture {
+    dir: tempfile::TempDir,
+    ca: ClusterCa,
+    flush_policy: FlushPolicy,
+    timing: Timing,
+    zone: &'static str,
+    /// What the nodes connect through; `None`: they connect directly.
+    network: Option<Arc<Network>>,
+}
+
+/// A node under test.
+pub(crate) struct Node {
+    pub id: u64,
+    pub dir: PathBuf,
+    pub cluster: Arc<Cluster>,
+    pub replica: Replica,
+    pub address: String,
+}
+
+impl Fixture {
+    pub(crate) fn new() -> Fixture {
+        Fixture::with(FlushPolicy::default())
+    }
+
+    pub(crate) fn with(flush_policy: FlushPolicy) -> Fixture {
+        // To see the nodes' log lines of a failed test, set RUST_LOG=quartermaster=debug.
+        let filter = tracing_subscriber::EnvFilter::from_default_env();
+        crate::ignore(tracing_subscriber::fmt().with_env_filter(filter).with_test_writer().try_init());
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let ca = ClusterCa::create(CLUSTER).expect("an authority");
+        Fixture { dir, ca, flush_policy, timing: Timing::wide(), zone: "Europe/Berlin", network: None }
+    }
+
+    /// Nodes with the default timers that connect through `network`. Their license day does not end within hours.
+    pub(crate) fn on(network: Arc<Network>) -> Fixture {
+        let zone = if (6..18).contains(&(wall().0 / 3_600_000 % 24)) { "UTC" } else { "Pacific/Auckland" };
+        Fixture { timing: Timing::default(), zone, network: Some(network), ..Fixture::new() }
+    }
+
+    /// A new port for a node, and the address at which its peers reach it.
+    fn listen(&self, id: u64) -> (TcpListener, String) {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+        let port = listener.local_addr().expect("an address");
+        (listener, self.network.as_ref().map_or(port, |network| network.attach(id, port)).to_string())
+    }
+
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    fn security(&self, id: u64) -> Security {
+        let node = self.ca.issue_node(id).expect("a certificate");
+        let api = CertifiedKey { certificate: String::new(), key: crate::identity::Secret::new(String::new()) };
+        let identity = NodeIdentity { ca: self.ca.certificate().to_owned(), node, api };
+        Security::Tls {
+            server: peer_server(&identity).expect("a server config").into(),
+            client: network::with_sender(&peer_client(&identity).expect("a client config"), id).into(),
+            authority: self.ca.cluster().to_owned(),
+        }
+    }
+
+    /// The first node of a new cluster, created and started.
+    pub(crate) async fn first(&self) -> Node {
+        let (listener, address) = self.listen(1);
+        let dir = self.path("n1");
+        let member = member(1, &address);
+        let first = InitCluster {
+            cluster_id: CLUSTER.into(),
+            name: "test".into(),
+            zone: self.zone.into(),
+            node: NodeAddress { name: "n1".into(), peer: address.as_str().into(), api: member.api.as_str().into() },
+            admin: "admin".into(),
+            password: "$argon2id$".into(),
+        };
+        create(&dir, Some(&first)).expect("a new node");
+        let node = self.start_on(1, &dir, listener, &address);
+        node.wait_until_serving().await;
+        node
+    }
+
+    /// Creates and starts a node, which joins the cluster as a learner with a ticket from `leader`.
+    pub(crate) async fn join(&self, leader: &Node) -> Node {
+        let deadline = long_deadline();
+        let node = self.start_empty(retry(|| leader.create_ticket(deadline)).await.expect("a ticket"));
+        // On a busy machine, another node may lead by now.
+        loop {
+            let members = leader.replica.status().members;
+            let asked = members.iter().find(|member| member.role == MemberRole::Leader).unwrap_or(&members[0]);
+            let reply = self.ask_to_join(&node, asked.id, &asked.member.peer, deadline).await;
+            if matches!(reply, Ok(PeerReply::Joined { .. })) {
+                break;
+            }
+            assert!(Instant::now() < deadline, "{reply:?}");
+            sleep(RETRY).await;
+        }
+        node.wait_until_serving().await;
+        node
+    }
+
+    /// Creates and starts a node that has yet to join.
+    pub(crate) fn start_empty(&self, id: u64) -> Node {
+        let (listener, address) = self.listen(id);
+        let dir = self.path(&format!("n{id}"));
+        create(&dir, None).expect("a new node");
+        self.start_on(id, &dir, listener, &address)
+    }
+
+    /// Shows the ticket of `node` to the member `asked` at `address`.
+    pub(crate) async fn ask_to_join(
+        &self,
+        node: &Node,
+        asked: u64,
+        address: &str,
+        deadline: Instant,
+    ) -> Result<PeerReply, CallFailed> {
+        let id = node.id;
+        let peers = Peers::new(Local { node: id, cluster: CLUSTER.to_owned(), security: self.security(id) });
+        let call = PeerCall::Join { node: id, secret: TICKET_SECRET.to_owned(), member: member(id, &node.address) };
+        peers.join(asked, address, call, deadline).await
+    }
+
+    /// A new cluster of three voters.
+    pub(crate) async fn three(&self) -> [Node; 3] {
+        let one = self.first().await;
+        let two = self.join(&one).await;
+        one.replica.promote(two.id, long_deadline()).await.expect("a voter");
+        let three = self.join(&one).await;
+        one.replica.promote(three.id, long_deadline()).await.expect("a voter");
+        [one, two, three]
+    }
+
+    /// Starts a stopped node again, with its old directory and address.
+    pub(crate) fn restart(&self, node: &Node) -> Node {
+        let listener = match self.network {
+            Some(_) => self.listen(node.id).0,
+            None => TcpListener::bind(&node.address).expect("its old port"),
+        };
+        self.start_on(node.id, &node.dir, listener, &node.address)
+    }
+
+    fn start_on(&self, id: u64, dir: &Path, listener: TcpListener, address: &str) -> Node {
+        let options = Options {
+            dir: dir.to_owned(),
+            node: id,
+            cluster: CLUSTER.to_owned(),
+            member: member(id, address),
+            security: self.security(id),
+            timing: self.timing,
+            flush_policy: self.flush_policy,
+            readers: Readers::SameThread,
+            is_upgraded: false,
+            on_sync: None,
+            on_rules: None,
+            certificates_end: Arc::default(),
+            peer_address: BTreeMap::new(),
+        };
+        let cluster = Cluster::start(options, listener).expect("a thread");
+        let replica = Replica::Cluster(Arc::clone(&cluster));
+        Node { id, dir: dir.to_owned(), cluster, replica, address: address.to_owned() }
+    }
+}
+
+fn member(id: u64, address: &str) -> Member {
+    Member { name: format!("n{id}"), peer: address.to_owned(), api: format!("https://n{id}:8089") }
+}
+
+impl Node {
+    pub(crate) async fn wait_until_serving(&self) {
+        let mut phase = self.cluster.phase();
+        let ended = timeout(LONG, phase.wait_for(|phase| phase.serves() || matches!(phase, Phase::Failed(_)))).await;
+        let phase = ended.expect("it starts in time").expect("it runs").clone();
+        assert_eq!(phase, Phase::Serving);
+    }
+
+    pub(crate) async fn wait_for_failure(&self) -> String {
+        let mut phase = self.cluster.phase();
+        let failed = timeout(LONG, phase.wait_for(|phase| matches!(phase, Phase::Failed(_)))).await;
+        failed.expect("it fails in time").expect("it runs").to_string()
+    }
+
+    pub(crate) async fn admin(&self, command: Command) -> Result<Reply, Unavailable> {
+        self.replica.submit(&admin(), None, &command, long_deadline()).await
+    }
+
+    /// The same, repeated while it is surely not done.
+    pub(crate) async fn insist(&self, command: Command) -> Result<Reply, Unavailable> {
+        retry(|| self.admin(command.clone())).await
+    }
+
+    /// Creates a ticket, and returns the id for its node.
+    pub(crate) async fn create_ticket(&self, deadline: Instant) -> Result<u64, Unavailable> {
+        let ticket = CreateTicket { hash: sha256(&[TICKET_SECRET.as_bytes()]), ttl_ms: 600_000 };
+        let answer =
+            self.replica.submit(&admin(), None, &Command::Ticket(TicketCommand::Create(ticket)), deadline).await?;
+        let Outcome::Done(events) = &answer.outcome else { panic!("{:?}", answer.outcome) };
+        let id = events.iter().find_map(|event| match event {
+            Event::TicketCreated { ticket } => Some(ticket.node),
+            _other => None,
+        });
+        Ok(id.expect("a fresh id"))
+    }
+
+    /// Reports `bytes` for a slave.
+    pub(crate) async fn report(&self, slave: &str, sequence: u64, bytes: u64) -> Result<Reply, Unavailable> {
+        self.admin(usage(slave, sequence, bytes)).await
+    }
+
+    pub(crate) async fn linearizable_view(&self) -> View {
+        retry(|| self.replica.view(Consistency::Linearizable, long_deadline())).await.expect("a view")
+    }
+
+    /// Bytes that a slave has used in the current license day, by a linearizable read on this node.
+    pub(crate) async fn used(&self, slave: &str) -> u64 {
+        used(&self.linearizable_view().await, slave)
+    }
+
+    /// Waits until the node has applied this record.
+    pub(crate) async fn wait_for_record(&self, seq: u64) {
+        let mut last_seq = self.cluster.parts().journal.subscribe();
+        timeout(LONG, last_seq.wait_for(|now| *now >= seq)).await.expect("in time").expect("it runs");
+    }
+
+    pub(crate) fn applied_seq(&self) -> u64 {
+        self.replica.status().applied_seq
+    }
+}
+
+/// Repeats a request while it is surely not done, as a client does. A node refuses requests for a moment after an
+/// election, and when a busy machine makes it seem cut off.
+async fn retry<T, F: Future<Output = Result<T, Unavailable>>>(request: impl Fn() -> F) -> Result<T, Unavailable> {
+    let deadline = long_deadline();
+    loop {
+        match request().await {
+            Err(error) if error.surely_not_done() && Instant::now() < deadline => sleep(RETRY).await,
+            answer => return answer,
+        }
+    }
+}
+
+pub(crate) fn usage(slave: &str, sequence: u64, bytes: u64) -> Command {
+    let report = Report {
+        slave: SlaveId::from(slave),
+        sequence: Some(sequence),
+        epoch: "e".into(),
+        report_id: "".into(),
+        pool: "".into(),
+        time: None,
+        rows: smallvec![Row { bytes, sourcetype: "s".into(), host: "h".into(), source: "f".into(), index: "i".into() }],
+        levels: Vec::new(),
+    };
+    Command::ReportUsage { reports: [report].into() }
+}
+
+pub(crate) fn used(view: &View, slave: &str) -> u64 {
+    view.state.slaves.get(slave).map_or(0, |slave| slave.used.on(view.state.calendar.today))
+}
+
+/// Copies a directory tree.
+pub(crate) fn copy(from: &Path, to: &Path) {
+    std::fs::create_dir_all(to).expect("a directory");
+    for entry in std::fs::read_dir(from).expect("a directory") {
+        let entry = entry.expect("an entry");
+        let target = to.join(entry.file_name());
+        if entry.file_type().expect("a type").is_dir() {
+            copy(&entry.path(), &target);
+        } else {
+            std::fs::copy(entry.path(), target).expect("a copy");
+        }
+    }
+}

@@ -1,0 +1,15 @@
+//! Tests that need real files, sockets or several nodes. Unit tests of a single file are at the end of that file.
+
+mod age;
+mod as_of;
+mod cluster;
+mod durability;
+mod encoding;
+pub(crate) mod fixture;
+pub(crate) mod health;
+mod identity;
+mod log;
+mod partitions;
+mod peers;
+mod released;
+mod store;

@@ -1,0 +1,104 @@
+//! Checks that this build decides the log of each release exactly as that release did. A rule that changed for
+//! existing log entries would make the states of old and new nodes differ, so newer rules apply only from the entry on
+//! that adopts their number.
+
+use std::path::Path;
+use std::process::Command;
+
+use openraft::storage::RaftLogStorage as _;
+use openraft::{EntryPayload, RaftLogReader as _};
+use quartermaster_core::domain::ledger::open_batch;
+use quartermaster_core::domain::name::hex;
+use quartermaster_core::domain::record::Stored;
+use quartermaster_core::domain::state::{FIRST_RULES, RULES_6, RULES_7};
+
+use crate::apply::journal::stored;
+use crate::apply::state::{self, AppliedState};
+use crate::log::{LogOptions, LogStore};
+use crate::node::shared::Dirs;
+use crate::store::StateDb;
+
+/// How many log entries or rows are read at a time.
+const AT_A_TIME: u64 = 500;
+
+/// Unpacks the data directory of a stopped node of the first release.
+pub(crate) fn released(to: &Path) -> Dirs {
+    unpack("f014c14", to)
+}
+
+fn unpack(release: &str, to: &Path) -> Dirs {
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../tests/released/{release}/node.tar.gz"));
+    let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(to).status().expect("tar runs");
+    assert!(unpacked.success());
+    Dirs { root: to.join("node") }
+}
+
+/// All records, and the state after replaying them.
+fn journal(db: &StateDb) -> (Vec<Stored>, AppliedState) {
+    let (mut journal, mut applied_state) = (Vec::<Stored>::new(), AppliedState::default());
+    loop {
+        let after = journal.last().map_or(0, |last| last.seq);
+        let rows = db.range(after, AT_A_TIME as usize, 1 << 20).expect("rows");
+        if rows.is_empty() {
+            return (journal, applied_state);
+        }
+        for row in rows {
+            applied_state.replay_row(row.clone()).expect("the next record");
+            journal.push(stored(row).expect("a record"));
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_first_releases_log_is_decided_again_record_by_record() {
+    decide_again("f014c14", FIRST_RULES, "c8a3a7bff12a597e812471ddc4a05421d26a7894c0c7c5ead597b985588e2f74").await;
+}
+
+#[tokio::test]
+async fn the_second_releases_log_is_decided_again_record_by_record() {
+    decide_again("35f2d7e", RULES_6, "899b61884fa2ac330ccd226493a307a3f00d42ba73186885e7d3faebdd0d88d2").await;
+}
+
+#[tokio::test]
+async fn the_third_releases_log_is_decided_again_record_by_record() {
+    decide_again("7a7d9ae", RULES_7, "e3d40ca3bcc2f4ce21b42588e0809debc5cdb4c3a2e539a6e3f120d086e175b1").await;
+}
+
+/// `digest` is that of the state as the released versions encode it: nodes compare theirs during an upgrade.
+async fn decide_again(release: &str, rules: u32, digest: &str) {
+    let folder = tempfile::tempdir().expect("a folder");
+    let dirs = unpack(release, folder.path());
+    let mut log = LogStore::open(&dirs.log(), &dirs.wal(), LogOptions::default()).expect("its log opens");
+    let db = StateDb::open(&dirs.state()).expect("its state opens");
+    let (mut decided, mut again, mut next) = (AppliedState::default(), Vec::new(), 0);
+    loop {
+        let entries = log.get_log_reader().await.try_get_log_entries(next..next + AT_A_TIME).await.expect("entries");
+        if entries.is_empty() {
+            break;
+        }
+        for entry in entries {
+            assert_eq!(entry.log_id.index, next, "the log is whole from its first entry");
+            next += 1;
+            if let EntryPayload::Normal(batch) = entry.payload {
+                let (stamp, intents) = open_batch(&batch.0).expect("a batch");
+                decided.apply(&stamp, intents.map(|intent| intent.expect("an intent")), |one| again.push(one.stored));
+            }
+        }
+    }
+    let (written, replayed) = journal(&db);
+    assert!(written.len() > 300, "{} records", written.len());
+    for (old, new) in written.iter().zip(&again) {
+        assert_eq!(old, new, "record {} is decided differently", old.seq);
+    }
+    assert_eq!(written.len(), again.len());
+    assert_eq!(decided.ledger.state.rules, rules);
+    assert_eq!(hex(&decided.ledger.state_digest()), digest);
+    let (loaded, ..) = state::load(&db, |_, _| {}).expect("its checkpoint loads");
+    assert_eq!(loaded.ledger.state.heads, decided.ledger.state.heads);
+    assert_eq!(loaded.ledger.state_digest(), decided.ledger.state_digest(), "and it gives the same state");
+    assert!(
+        replayed.usage == decided.usage,
+        "and the same history of usage, whether it was decided here or read again"
+    );
+    log.handle().shutdown();
+}

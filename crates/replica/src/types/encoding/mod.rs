@@ -1,0 +1,115 @@
+//! How openraft's values are stored and sent.
+//!
+//! The encoding is positional, and openraft changes its types between releases. So each of them has a layout of our own
+//! in `layouts.rs`, and openraft is built without serde: no value of it can reach a disk or a peer in another way. A
+//! field of such a type is marked `#[serde(with = "encoding")]`.
+
+mod layouts;
+
+use std::sync::Arc;
+
+use quartermaster_core::codec::{self, Malformed};
+use serde::de::{DeserializeOwned, Error as _};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+/// A value that is encoded by way of a layout of our own.
+pub(crate) trait Encodable: Sized {
+    /// What is encoded in its place. Released builds read it, so it never changes.
+    type Layout: Serialize + DeserializeOwned;
+
+    /// The value in that layout.
+    fn to_layout(&self) -> Self::Layout;
+
+    /// The value again; an error if openraft does not accept it.
+    fn from_layout(layout: Self::Layout) -> Result<Self, Malformed>;
+}
+
+/// As [`codec::encode`].
+pub(crate) fn encode<T: Encodable>(format: u8, value: &T) -> Vec<u8> {
+    codec::encode(format, &value.to_layout())
+}
+
+/// As [`codec::decode`].
+pub(crate) fn decode<T: Encodable>(format: u8, bytes: &[u8]) -> Result<T, Malformed> {
+    T::from_layout(codec::decode(format, bytes)?)
+}
+
+/// For `#[serde(with)]`.
+pub(crate) fn serialize<T: Encodable, S: Serializer>(value: &T, to: S) -> Result<S::Ok, S::Error> {
+    value.to_layout().serialize(to)
+}
+
+/// For `#[serde(with)]`.
+pub(crate) fn deserialize<'de, T: Encodable, D: Deserializer<'de>>(from: D) -> Result<T, D::Error> {
+    T::from_layout(T::Layout::deserialize(from)?).map_err(D::Error::custom)
+}
+
+/// Implements [`Encodable`] for types that are their own layout.
+macro_rules! as_they_are {
+    ($($plain:ty),*) => {$(
+        impl Encodable for $plain {
+            type Layout = Self;
+
+            fn to_layout(&self) -> Self {
+                self.clone()
+            }
+
+            fn from_layout(layout: Self) -> Result<Self, Malformed> {
+                Ok(layout)
+            }
+        }
+    )*};
+}
+
+as_they_are!((), bool, u64, String);
+
+impl<T: Encodable> Encodable for Option<T> {
+    type Layout = Option<T::Layout>;
+
+    fn to_layout(&self) -> Self::Layout {
+        self.as_ref().map(T::to_layout)
+    }
+
+    fn from_layout(layout: Self::Layout) -> Result<Self, Malformed> {
+        layout.map(T::from_layout).transpose()
+    }
+}
+
+impl<T: Encodable, E: Encodable> Encodable for Result<T, E> {
+    type Layout = Result<T::Layout, E::Layout>;
+
+    fn to_layout(&self) -> Self::Layout {
+        self.as_ref().map(T::to_layout).map_err(E::to_layout)
+    }
+
+    fn from_layout(layout: Self::Layout) -> Result<Self, Malformed> {
+        match layout {
+            Ok(value) => T::from_layout(value).map(Ok),
+            Err(error) => E::from_layout(error).map(Err),
+        }
+    }
+}
+
+impl<T: Encodable> Encodable for Vec<T> {
+    type Layout = Vec<T::Layout>;
+
+    fn to_layout(&self) -> Self::Layout {
+        self.iter().map(T::to_layout).collect()
+    }
+
+    fn from_layout(layout: Self::Layout) -> Result<Self, Malformed> {
+        layout.into_iter().map(T::from_layout).collect()
+    }
+}
+
+impl<T: Encodable> Encodable for Arc<T> {
+    type Layout = T::Layout;
+
+    fn to_layout(&self) -> Self::Layout {
+        T::to_layout(self)
+    }
+
+    fn from_layout(layout: Self::Layout) -> Result<Self, Malformed> {
+        T::from_layout(layout).map(Arc::new)
+    }
+}

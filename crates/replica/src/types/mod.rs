@@ -1,0 +1,14 @@
+//! Data types that all layers of the replica share.
+
+pub(crate) mod encoding;
+mod health;
+mod phase;
+mod raft;
+mod request;
+
+pub use health::{FillsUp, LookupProblem, NodeHealth, Obstacles, Room, ShortPast};
+pub use phase::Phase;
+pub use raft::{Batch, Member, SnapshotFiles, TypeConfig};
+pub(crate) use raft::{OwnedDir, remove_snapshot};
+pub(crate) use request::SubmitWhen;
+pub use request::{Consistency, Page, PageBack, Unavailable};

@@ -1,0 +1,93 @@
+//! The types that openraft is configured with.
+
+use std::path::{Path, PathBuf};
+use std::{fmt, io};
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+openraft::declare_raft_types!(
+    /// Quartermaster's openraft types. A log entry holds a batch of intents. Applying one returns nothing to openraft:
+    /// each node answers its own callers when it applies their intents.
+    pub TypeConfig:
+        D = Batch,
+        R = (),
+        NodeId = u64,
+        Node = Member,
+);
+
+/// One log entry's payload: a batch as `domain::ledger` encodes it. Cloning is cheap.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Batch(pub Bytes);
+
+impl fmt::Debug for Batch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Batch({} bytes)", self.0.len())
+    }
+}
+
+impl fmt::Display for Batch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} bytes", self.0.len())
+    }
+}
+
+/// A member of the cluster with its addresses, as openraft's membership stores it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Member {
+    pub name: String,
+    /// Host and port where its peers reach it.
+    pub peer: String,
+    /// URL where clients reach it.
+    pub api: String,
+}
+
+impl fmt::Display for Member {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} at {}", self.name, self.peer)
+    }
+}
+
+/// A snapshot as openraft passes it on: a directory with the files of a RocksDB checkpoint of the `state` database.
+#[derive(Debug)]
+pub struct SnapshotFiles {
+    /// The directory of the files.
+    pub dir: PathBuf,
+    _remover: Option<OwnedDir>,
+}
+
+impl SnapshotFiles {
+    /// Files that stay until somebody removes them.
+    #[must_use]
+    pub const fn new(dir: PathBuf) -> SnapshotFiles {
+        SnapshotFiles { dir, _remover: None }
+    }
+
+    /// Files that are removed with this value, also if openraft drops it without sending them.
+    pub(crate) fn temporary(dir: PathBuf) -> SnapshotFiles {
+        SnapshotFiles { dir: dir.clone(), _remover: Some(OwnedDir(dir)) }
+    }
+}
+
+/// A directory that is removed with this value. That happens in another thread, because it may have many files.
+#[derive(Debug)]
+pub(crate) struct OwnedDir(pub PathBuf);
+
+impl Drop for OwnedDir {
+    fn drop(&mut self) {
+        let dir = std::mem::take(&mut self.0);
+        match tokio::runtime::Handle::try_current() {
+            Ok(runtime) => drop(runtime.spawn_blocking(move || remove_snapshot(&dir))),
+            Err(_) => remove_snapshot(&dir),
+        }
+    }
+}
+
+/// Removes the directory of an old snapshot.
+pub(crate) fn remove_snapshot(dir: &Path) {
+    if let Err(error) = std::fs::remove_dir_all(dir)
+        && error.kind() != io::ErrorKind::NotFound
+    {
+        tracing::warn!(%error, dir = %dir.display(), "cannot remove an old snapshot");
+    }
+}
