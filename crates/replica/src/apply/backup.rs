@@ -1,4 +1,4 @@
-//! The files of a backup: a copy of the state database, made by hard links while the node runs.
+//! Creates the files of a backup by hard-linking the state database while the node runs.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,10 +10,10 @@ use crate::Unavailable;
 use crate::node::shared::Shared;
 use crate::types::remove_snapshot;
 
-/// How many backups a node makes at a time: each keeps files on the disk that the node would delete.
+/// Maximum number of concurrent backups. Each one keeps files on disk that the node would otherwise delete.
 const AT_ONCE: usize = 1;
 
-/// Lets one backup after the other be made.
+/// Limits the number of concurrent backups.
 pub(crate) struct Turns(Arc<Semaphore>);
 
 impl Default for Turns {
@@ -26,7 +26,7 @@ impl Default for Turns {
 #[derive(Debug)]
 pub struct BackupFiles {
     dir: PathBuf,
-    /// The last record in it.
+    /// The position of the last record in the copy.
     pub seq: u64,
     /// The journal's digest at that record.
     pub digest: Hash,
@@ -47,7 +47,8 @@ impl Drop for BackupFiles {
     }
 }
 
-/// Copies the state database as of now. Goes on if nobody waits any more, so that the copy is removed.
+/// Copies the current state database. The copy runs in its own task, so that it is cleaned up even if the caller is
+/// cancelled.
 pub(crate) async fn copy(shared: &Arc<Shared>) -> Result<BackupFiles, Unavailable> {
     let copied = tokio::spawn(copy_files(Arc::clone(shared))).await;
     copied.unwrap_or_else(|error| Err(Unavailable::NotServing(error.to_string())))
@@ -56,7 +57,7 @@ pub(crate) async fn copy(shared: &Arc<Shared>) -> Result<BackupFiles, Unavailabl
 async fn copy_files(shared: Arc<Shared>) -> Result<BackupFiles, Unavailable> {
     let turn = Arc::clone(&shared.backups.0).try_acquire_owned().map_err(|_none| Unavailable::Busy)?;
     let dir = shared.snapshots.fresh_dir(&shared.dirs.snapshots(), "backup");
-    let failed = |error: &dyn std::fmt::Display| Unavailable::NotServing(format!("no backup can be made: {error}"));
+    let failed = |error: &dyn std::fmt::Display| Unavailable::NotServing(format!("cannot create a backup: {error}"));
     let position = shared.flusher.snapshot(dir.clone()).await.map_err(|error| failed(&error))?;
     let mut files = BackupFiles { dir, seq: position.seq, digest: Hash::default(), _turn: turn };
     let last = shared.journal.get(position.seq).map_err(|error| failed(&error))?;

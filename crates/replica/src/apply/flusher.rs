@@ -16,21 +16,20 @@ use crate::node::shared::Shared;
 use crate::types::Phase;
 use crate::{ignore, metrics};
 
-/// How many orders may be queued. Few are needed, because each comes from one task at a time.
+/// Maximum number of queued orders. A small queue is enough, because only a few tasks send them.
 const ORDERS_WAITING: usize = 64;
-/// How many nodes of a cluster write their checkpoints at different times: the largest usual size of a cluster.
+/// Number of distinct checkpoint offsets. This is the largest common cluster size, so each node gets its own.
 const PHASES: u64 = 5;
-/// A state whose checkpoint has at most so many bytes is small: it is written in a moment, so it gets extra checkpoints
-/// for questions about the past.
+/// Extra checkpoints, which speed up as-of queries, are only written while a checkpoint is at most this large.
 const SMALL_BYTES: u64 = 32 << 20;
-/// The least log bytes before an extra checkpoint.
+/// Minimum log growth between extra checkpoints.
 const EXTRA_BYTES: u64 = 16 << 20;
-/// The log also grows by so many times the checkpoint's size before it, so that it costs next to nothing.
+/// Minimum log growth between extra checkpoints as a multiple of the checkpoint's size, which keeps their cost low.
 const EXTRA_TIMES: u64 = 32;
-/// And so much time passes: each checkpoint syncs the disk, which the log needs under full load.
+/// Minimum time between extra checkpoints. Each one syncs the disk, which competes with the log under full load.
 const EXTRA_PAUSE: Duration = Duration::from_secs(20);
 
-/// How often data is written, flushed and checkpointed, and how much of the log and the journal is kept.
+/// Settings for writing, flushing and checkpointing, and for the retention of the log and the journal.
 #[derive(Debug, Clone, Copy)]
 pub struct FlushPolicy {
     /// The interval between two writes of the journal's tail. It is short so that the memory of written records is
@@ -38,13 +37,13 @@ pub struct FlushPolicy {
     pub write: Duration,
     /// The longest interval between two flushes.
     pub flush: Duration,
-    /// A checkpoint is due after this many applied log bytes, or after as many bytes as the last checkpoint has if that
-    /// is more. So both the replay at a restart and the cost of checkpoints follow the size of the state.
+    /// A checkpoint is due after this many applied log bytes, or after the size of the last checkpoint if that is larger.
+    /// Both the replay time after a restart and the cost of checkpoints are thus proportional to the size of the state.
     pub checkpoint_bytes: u64,
     /// The time after which a checkpoint is due if anything was applied.
     pub checkpoint: Duration,
-    /// How many bytes of the newest log entries are kept for lagging followers; those that lag more get a snapshot. The
-    /// log is purged when it has twice as many.
+    /// Bytes of recent log entries to keep for lagging followers; those further behind get a snapshot. The log is purged
+    /// when it reaches twice this size.
     pub keep_log_bytes: u64,
     /// Whether the oldest bulk records are dropped before their retention ends when the disk is nearly full.
     pub drop_when_full: bool,
@@ -64,8 +63,8 @@ impl Default for FlushPolicy {
 }
 
 impl FlushPolicy {
-    /// Whether a checkpoint is due. `grown` log bytes were applied and `since` has passed since the last one began;
-    /// `newest_bytes` is the size of the newest one.
+    /// Returns true if a checkpoint is due. `grown` and `since` are the log bytes applied and the time elapsed since the
+    /// last checkpoint began, and `newest_bytes` is that checkpoint's size.
     fn is_checkpoint_due(&self, grown: u64, since: Duration, newest_bytes: u64) -> bool {
         grown > 0 && (since >= self.checkpoint || grown >= self.checkpoint_bytes.max(newest_bytes))
     }
@@ -73,17 +72,17 @@ impl FlushPolicy {
 
 /// A request to the flusher.
 pub(crate) enum Order {
-    /// Write and flush all applied records, and copy the database by hard links into a new directory.
+    /// Write and flush all applied records, then hard-link the database into a new directory.
     Snapshot(PathBuf, oneshot::Sender<Result<Position, Unreadable>>),
     /// Begin a checkpoint now, unless one is being written.
     Checkpoint,
-    /// Write and flush all applied records, and end.
+    /// Write and flush all applied records, then exit.
     Stop,
-    /// End without writing, as if the process had been killed.
+    /// Exit without writing, as if the process had been killed.
     Abandon,
 }
 
-/// The handle on the flusher's thread.
+/// A handle to the flusher thread.
 pub(crate) struct Flusher {
     orders: Mutex<SyncSender<Order>>,
     thread: Mutex<Option<JoinHandle<()>>>,
@@ -92,7 +91,7 @@ pub(crate) struct Flusher {
 }
 
 impl Flusher {
-    /// The handle for a database that ends at `position`, and the queue of orders for [`Flusher::start`].
+    /// Creates the handle for a database that ends at `position`, and the order queue to pass to [`Flusher::start`].
     #[must_use]
     pub(crate) fn new(position: &Position) -> (Flusher, Receiver<Order>) {
         let (orders, received) = sync_channel(ORDERS_WAITING);
@@ -126,10 +125,10 @@ impl Flusher {
         Ok(())
     }
 
-    /// Notes that the database on disk has everything up to `position`. Returns whether that is more than before.
+    /// Records that everything up to `position` is on disk. Returns true if the flushed position advanced.
     pub(crate) fn mark_flushed(&self, position: &Position) -> bool {
         let (index, mut before) = (position.log.map_or(0, |log| log.index), 0);
-        // A flush may end after a newer snapshot was installed.
+        // A flush may finish after a newer snapshot was installed, so never move the position backward.
         self.flushed.send_modify(|flushed| before = std::mem::replace(flushed, index.max(*flushed)));
         index > before
     }
@@ -149,7 +148,7 @@ impl Flusher {
         wait.await.unwrap_or(Err(Unreadable::Closed))
     }
 
-    /// Ends the thread with this order and waits until it has ended. Blocks.
+    /// Sends a final order and blocks until the thread has exited.
     pub(crate) fn end(&self, order: Order) {
         self.order(order);
         let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
@@ -168,22 +167,22 @@ struct Worker {
     written: Option<Position>,
     flushed: Instant,
     last: Instant,
-    /// Log bytes that this node adds to its count, so that nodes write their checkpoints at different times.
+    /// Offset added to this node's count of log bytes, so that nodes write their checkpoints at different times.
     checkpoint_offset: u64,
     /// The counted log bytes when the last checkpoint began.
     bytes_at_checkpoint: u64,
     extra: Extra,
-    /// The thread that writes the last checkpoint.
+    /// The thread that is writing, or wrote, the latest checkpoint.
     checkpoint: Option<JoinHandle<()>>,
 }
 
-/// When the next extra checkpoint is due. They do not move the regular ones, which nodes write at different times.
+/// The schedule of extra checkpoints. It is separate so that it does not shift the staggered regular checkpoints.
 struct Extra {
     /// The applied log bytes at the last checkpoint of either kind.
     log_bytes: u64,
-    /// When that was.
+    /// The time of that checkpoint.
     at: Instant,
-    /// Where the last day had been closed then.
+    /// The position of the last day-closing record at that time.
     day_closed: Option<u64>,
     /// The size of that checkpoint, once it is known.
     bytes: Option<u64>,
@@ -195,7 +194,7 @@ impl Extra {
         Extra { log_bytes: shared.counters.log_bytes(), at: Instant::now(), day_closed, bytes: None }
     }
 
-    /// Whether the state is small, and a day has begun or the log has grown enough.
+    /// Returns true if the state is small and either a new day has begun or the log has grown enough.
     fn is_due(&mut self, shared: &Shared) -> bool {
         self.bytes = self.bytes.or_else(|| newest_bytes(shared).ok());
         let Some(bytes) = self.bytes.filter(|bytes| *bytes <= SMALL_BYTES) else { return false };
@@ -224,7 +223,7 @@ impl Worker {
                 Ok(Order::Checkpoint) => self.checkpoint(),
                 Ok(Order::Stop) => {
                     if let Err(error) = self.flush() {
-                        tracing::error!(%error, "the last flush failed; the log replays more at the next start");
+                        tracing::error!(%error, "the final flush failed; the next start will replay more of the log");
                     }
                     return;
                 }
@@ -238,7 +237,7 @@ impl Worker {
         let done =
             if self.flushed.elapsed() >= self.flush_policy.flush { self.flush().map(|_| ()) } else { self.write() };
         let failed = |what: &str, error: Unreadable| match error {
-            // A snapshot is being installed: the new database includes these records.
+            // A snapshot is being installed, and the new database already includes these records.
             Unreadable::Closed => {}
             error => self.shared.fail(&format!("{what}: {error}")),
         };
@@ -248,8 +247,8 @@ impl Worker {
                 self.write_checkpoint()
             }
             Ok(Ok(false)) => {}
-            Ok(Err(error)) => failed("the last checkpoint cannot be read", error),
-            Err(error) => failed("the journal cannot be written", error),
+            Ok(Err(error)) => failed("cannot read the last checkpoint", error),
+            Err(error) => failed("cannot write the journal", error),
         }
     }
 
@@ -262,7 +261,7 @@ impl Worker {
             return Ok(false);
         }
         let (grown, since) = (self.counted() - self.bytes_at_checkpoint, self.last.elapsed());
-        // If none is due even after an empty checkpoint, the size of the newest one does not matter.
+        // Skip the database read if no checkpoint would be due even after an empty one.
         if !self.flush_policy.is_checkpoint_due(grown, since, 0) {
             return Ok(false);
         }
@@ -296,7 +295,7 @@ impl Worker {
 
     /// Begins a regular checkpoint.
     fn checkpoint(&mut self) {
-        // two would write to the same file
+        // Two concurrent checkpoints would write to the same file.
         if self.is_writing_checkpoint() {
             return;
         }
@@ -305,14 +304,14 @@ impl Worker {
         self.write_checkpoint();
     }
 
-    /// Writes a checkpoint of the published state in a thread of its own, because a large state takes seconds.
+    /// Writes a checkpoint of the published state on a separate thread, because a large state takes seconds.
     fn write_checkpoint(&mut self) {
         self.extra = Extra::from_now(&self.shared);
         let shared = Arc::clone(&self.shared);
         let work = move || {
             let frozen = shared.published.newest();
             if matches!(*shared.phase.borrow(), Phase::Failed(_)) {
-                // Apply may have stopped in the middle of a record, which leaves no valid state.
+                // The state machine may have stopped in the middle of a record, so the state may be inconsistent.
                 return;
             }
             let seq = frozen.state.heads.seq;
@@ -330,7 +329,7 @@ impl Worker {
                     gauge!(metrics::SNAPSHOT_LAST_SUCCESS).set(metrics::value(crate::cluster::clock::wall().0 / 1000))
                 }
                 Err(Unreadable::Closed) => {}
-                Err(error) => shared.fail(&format!("a checkpoint cannot be written: {error}")),
+                Err(error) => shared.fail(&format!("cannot write a checkpoint: {error}")),
             }
         };
         match std::thread::Builder::new().name("checkpoint".to_owned()).spawn(work) {

@@ -1,18 +1,18 @@
-//! When the journal fills its disk, if it goes on growing as it did and retention drops what is due.
+//! Forecasts when the journal will fill its disk, given its recent growth and the retention settings.
 
 use std::collections::VecDeque;
 
-/// The forecast covers the retention, and at least so many days: audit records grow beyond any retention.
+/// Minimum length of a forecast. It extends beyond a short retention period because audit records are never dropped.
 const MIN_DAYS: u32 = 30;
 
-/// What the journal and its older checkpoints take and how they grow, in bytes.
+/// The size and growth of the journal and its older checkpoints, in bytes.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Growth {
-    /// The usage records and checkpoints of each closed day that is kept, the oldest first.
+    /// Size of the usage records and checkpoints of each retained closed day, oldest first.
     pub closed: VecDeque<u64>,
-    /// Those of the open day.
+    /// Size of the usage records and checkpoints of the open day.
     pub open: u64,
-    /// All audit records.
+    /// Size of all audit records.
     pub audit: u64,
     pub usage_per_day: u64,
     pub audit_per_day: u64,
@@ -21,8 +21,8 @@ pub(super) struct Growth {
 }
 
 impl Growth {
-    /// In how many hours the journal has grown by more than `room`, if at most so many closed days and bytes are kept.
-    /// `None` if it does not. With a negative `room`, it has to shrink by that much at once.
+    /// Returns the hours until the journal has grown by more than `room` when retaining at most `days` days and `bytes`
+    /// bytes, or `None` if it never does. A negative `room` means that it must shrink by that much immediately.
     pub(super) fn hours_until_full(&self, room: i128, days: u32, bytes: u64) -> Option<u32> {
         let (mut closed, mut open) = (self.closed.clone(), self.open);
         let before = closed.iter().sum::<u64>() + open + self.audit;

@@ -1,4 +1,4 @@
-//! The journal: the rows in the database, followed by a tail of newer records that are still in memory only.
+//! The journal: the records in the database, followed by a tail of newer records that are only in memory.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
@@ -17,11 +17,11 @@ use crate::PageBack;
 use crate::store::{Retention, Row, StateDb, StoreError, StoredRow};
 use crate::types::{TypeConfig, encoding};
 
-/// How many bytes one read of the database may return. A larger page is cut there, and the caller requests the rest.
+/// Maximum size of one database read. A larger page is truncated, and the caller requests the rest.
 pub(crate) const MAX_PAGE_BYTES: usize = 4 << 20;
-/// The tail's size in bytes above which this node accepts no more writes until the disk has caught up.
+/// Maximum size of the tail. Above it, this node rejects writes until the disk has caught up.
 pub(crate) const MAX_TAIL_BYTES: usize = 512 << 20;
-/// The meta row that holds the [`Position`] up to which the database goes.
+/// Key of the metadata row that holds the [`Position`] of the database's end.
 pub(crate) const POSITION_KEY: &str = "position";
 /// The format of that row.
 const POSITION_FORMAT: u8 = 1;
@@ -54,13 +54,13 @@ impl Position {
     /// Decodes the database's meta row.
     ///
     /// # Errors
-    /// When the bytes are no position.
+    /// Fails if the bytes are not a valid position.
     pub(crate) fn decode(bytes: &[u8]) -> Result<Position, Malformed> {
         codec::decode(POSITION_FORMAT, bytes)
     }
 }
 
-/// Why the journal cannot be read.
+/// An error while reading the journal.
 #[derive(Debug, thiserror::Error)]
 pub enum Unreadable {
     /// The database reports an error.
@@ -74,7 +74,7 @@ pub enum Unreadable {
     Closed,
 }
 
-/// The retention of records of this class.
+/// Returns the retention class for a record class.
 #[must_use]
 pub(crate) const fn retention(class: Class) -> Retention {
     match class {
@@ -83,7 +83,7 @@ pub(crate) const fn retention(class: Class) -> Retention {
     }
 }
 
-/// The record that a row holds.
+/// Converts a database row to the record that it holds.
 ///
 /// # Errors
 /// When the row is too short to begin with a digest.
@@ -97,8 +97,8 @@ pub(crate) fn stored(row: StoredRow) -> Result<Stored, Unreadable> {
     Ok(Stored { seq, class, digest, bytes: Bytes::from(bytes).slice(DIGEST_BYTES..) })
 }
 
-/// The records that were applied and are not in the database yet. They are kept in one piece per apply, so that apply
-/// only has to wait while the pieces' pointers are copied, and not for each record.
+/// Records that have been applied but not yet written to the database. They are stored as one chunk per apply, so
+/// that readers hold the lock only while they copy a few pointers.
 #[derive(Debug, Default)]
 struct Tail {
     chunks: VecDeque<Arc<Chunk>>,
@@ -106,7 +106,7 @@ struct Tail {
     position: Position,
 }
 
-/// Consecutive records; at least one.
+/// A non-empty run of consecutive records.
 #[derive(Debug)]
 struct Chunk {
     rows: Vec<Stored>,
@@ -123,24 +123,24 @@ impl Tail {
         self.chunks.push_back(Arc::new(Chunk { rows, bytes }));
     }
 
-    /// Drops the first `count` pieces, which are in the database now.
+    /// Drops the first `count` chunks once they are in the database.
     fn forget(&mut self, count: usize) {
         self.bytes -= self.chunks.drain(..count).map(|chunk| chunk.bytes).sum::<usize>();
     }
 
-    /// The position of its first record.
+    /// Returns the position of the first record.
     fn first(&self) -> Option<u64> {
         self.chunks.front().and_then(|chunk| chunk.rows.first()).map(|first| first.seq)
     }
 
-    /// Its records from this position on.
+    /// Iterates over the records from `seq` on.
     fn rows_from(&self, seq: u64) -> impl Iterator<Item = &Stored> {
         let before = self.chunks.partition_point(|chunk| chunk.rows.last().is_some_and(|last| last.seq < seq));
         let chunks = self.chunks.range(before..);
         chunks.flat_map(|chunk| &chunk.rows).skip_while(move |stored| stored.seq < seq)
     }
 
-    /// Its records before this position, the newest first.
+    /// Iterates over the records before `seq`, newest first.
     fn rows_before(&self, seq: u64) -> impl Iterator<Item = &Stored> {
         let upto = self.chunks.partition_point(|chunk| chunk.rows.first().is_some_and(|first| first.seq < seq));
         let chunks = self.chunks.range(..upto).rev();
@@ -153,12 +153,12 @@ pub(crate) struct Journal {
     db: RwLock<Option<StateDb>>,
     tail: Mutex<Tail>,
     last_seq: watch::Sender<u64>,
-    /// Locked while the tail is written, so that the database is not replaced meanwhile.
+    /// Held while the tail is written, so that the database cannot be replaced at the same time.
     writing: Mutex<()>,
 }
 
 impl Journal {
-    /// A journal on an open database that ends at `position`.
+    /// Creates a journal on an open database that ends at `position`.
     #[must_use]
     pub(crate) fn new(db: StateDb, position: Position) -> Journal {
         let sender = watch::Sender::new(position.seq);
@@ -170,16 +170,16 @@ impl Journal {
         self.tail.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Runs `work` on the database, which stays open meanwhile.
+    /// Runs `work` on the database, keeping it open for the duration.
     ///
     /// # Errors
-    /// The error of `work`, or that the journal is closed.
+    /// Fails if `work` fails or the journal is closed.
     pub(crate) fn with_db<T>(&self, work: impl FnOnce(&StateDb) -> Result<T, StoreError>) -> Result<T, Unreadable> {
         let db = self.db.read().unwrap_or_else(PoisonError::into_inner);
         Ok(work(db.as_ref().ok_or(Unreadable::Closed)?)?)
     }
 
-    /// Appends the records of an apply; readers see them at once.
+    /// Appends newly applied records. They are visible to readers immediately.
     pub(crate) fn append(&self, records: Vec<Stored>, position: Position) {
         let seq = position.seq;
         {
@@ -193,7 +193,7 @@ impl Journal {
     /// Moves the tail into the database and returns the database's new end. It is durable after the next flush.
     ///
     /// # Errors
-    /// On an I/O error, or when the journal is closed; the tail stays in memory then.
+    /// Fails on an I/O error or if the journal is closed. The tail then stays in memory.
     pub(crate) fn write_tail(&self) -> Result<Position, Unreadable> {
         let _one_at_a_time = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
         let (chunks, position) = {
@@ -210,7 +210,7 @@ impl Journal {
         Ok(position)
     }
 
-    /// How many bytes are only in memory.
+    /// Returns the size of the records that are only in memory.
     #[must_use]
     pub(crate) fn tail_bytes(&self) -> usize {
         self.tail().bytes
@@ -222,18 +222,18 @@ impl Journal {
         self.tail().position.clone()
     }
 
-    /// The position of the last record, and notice of its changes.
+    /// Subscribes to the position of the last record.
     #[must_use]
     pub(crate) fn subscribe(&self) -> watch::Receiver<u64> {
         self.last_seq.subscribe()
     }
 
-    /// Records after a position, in order. There are fewer than `limit` at the journal's end, and when they are large.
+    /// Returns up to `limit` records after a position, in order. The page is also limited by size.
     ///
     /// # Errors
     /// When the database cannot be read.
     pub(crate) fn page(&self, after: u64, limit: usize) -> Result<Vec<Stored>, Unreadable> {
-        // The tail is read first: records that leave it afterwards are in the database already.
+        // Read the tail first: any record that leaves it afterwards is already in the database, so none is missed.
         let (first, from_tail) = {
             let tail = self.tail();
             let from_tail: Vec<_> = tail.rows_from(after + 1).take(limit).cloned().collect();
@@ -255,18 +255,18 @@ impl Journal {
         Ok(page)
     }
 
-    /// The next audit records after a position, in order, and the journal's end. If there are none, none is up to there.
+    /// Returns the next audit records after a position, and the journal's end. An empty page means there are no more.
     ///
     /// # Errors
     /// When the database cannot be read.
     pub(crate) fn audit_page(&self, after: u64, limit: usize) -> Result<(Vec<Stored>, u64), Unreadable> {
-        // The tail is read first: records that leave it afterwards are in the database already.
+        // Read the tail first: any record that leaves it afterwards is already in the database, so none is missed.
         let (chunks, end) = {
             let tail = self.tail();
             (tail.chunks.clone(), tail.position.seq)
         };
         let mut rows = self.with_db(|db| db.audit_range(after, limit, MAX_PAGE_BYTES))?;
-        // a crash may have left rows beyond the end
+        // A crash may have left rows beyond the journal's end.
         rows.retain(|row| row.seq <= end);
         if !rows.is_empty() {
             return Ok((rows.into_iter().map(stored).collect::<Result<_, _>>()?, end));
@@ -276,13 +276,12 @@ impl Journal {
         Ok((audit.take(limit).cloned().collect(), end))
     }
 
-    /// Records before a position, the newest first. There are fewer than `limit` at the journal's beginning, and when
-    /// they are large.
+    /// Returns up to `limit` records before a position, newest first. The page is also limited by size.
     ///
     /// # Errors
     /// When the database cannot be read.
     pub(crate) fn page_back(&self, page: PageBack) -> Result<Vec<Stored>, Unreadable> {
-        // The tail is read first: records that leave it afterwards are in the database already.
+        // Read the tail first: any record that leaves it afterwards is already in the database, so none is missed.
         let (first, mut records) = {
             let tail = self.tail();
             let fits = |stored: &&Stored| !page.audit_only || stored.class == Class::Audit;
@@ -300,7 +299,7 @@ impl Journal {
         Ok(records)
     }
 
-    /// One record; `None` if this node has not applied it yet, or has dropped it.
+    /// Returns one record, or `None` if this node has not applied it yet or has dropped it.
     ///
     /// # Errors
     /// When the database cannot be read.
@@ -312,10 +311,10 @@ impl Journal {
         self.with_db(|db| db.get(seq))?.map(stored).transpose()
     }
 
-    /// Closes the database, lets `swap` replace it with another one, and goes on from there with an empty tail.
+    /// Closes the database, lets `swap` replace it, and continues from the new database with an empty tail.
     ///
     /// # Errors
-    /// The error of `swap`; the journal stays closed then.
+    /// Fails if `swap` fails. The journal then stays closed.
     pub(crate) fn replace<E>(&self, swap: impl FnOnce() -> Result<(StateDb, Position), E>) -> Result<(), E> {
         let _nothing_is_written = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
         let mut db = self.db.write().unwrap_or_else(PoisonError::into_inner);
@@ -329,7 +328,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Closes the database for good.
+    /// Closes the database permanently.
     pub(crate) fn close(&self) {
         let mut db = self.db.write().unwrap_or_else(PoisonError::into_inner);
         drop(db.take());

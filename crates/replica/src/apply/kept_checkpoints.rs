@@ -1,9 +1,9 @@
-//! Which checkpoints stay. A restart needs the newest, and one to fall back on. Questions about the past need older
-//! ones, as long as the records after them are kept:
+//! Decides which checkpoints to keep. A restart needs the newest one and a fallback. As-of queries need older ones,
+//! for as long as the records after them are retained:
 //!
-//! - the first of each license day, because the past begins there once the days before are dropped;
-//! - one for each stretch of the journal that is as large as a checkpoint. So they take no more room than the journal,
-//!   and replaying a stretch takes about as long as loading one.
+//! - the first of each license day, because history starts there once the earlier days are dropped;
+//! - one for each stretch of the journal that is as large as a checkpoint. These take no more space than the journal,
+//!   and replaying a stretch takes about as long as loading a checkpoint.
 
 use quartermaster_core::domain::cluster::settings::Settings;
 use quartermaster_core::domain::time::Day;
@@ -11,13 +11,13 @@ use quartermaster_core::domain::time::Day;
 use super::retention::dropped;
 use crate::store::{StateDb, StoreError};
 
-/// How many of the newest checkpoints always stay.
+/// Number of recent checkpoints that are always kept.
 const FOR_RESTART: usize = 2;
-/// The shortest stretch that gets a checkpoint, in bytes on disk: some 50,000 reports.
+/// Minimum size on disk of a stretch that gets its own checkpoint (about 50,000 reports).
 const LEAST_STRETCH_BYTES: u64 = 2 << 20;
-/// Most checkpoints besides those of days. Version 0.2 accepts 10,000 files in a snapshot.
+/// Maximum number of checkpoints besides the daily ones. Version 0.2 accepts at most 10,000 files in a snapshot.
 const MOST: usize = 2_000;
-/// They may take one part in so many of [`Settings::retention_bytes`].
+/// Those checkpoints may use at most [`Settings::retention_bytes`] divided by this number.
 const SHARE: u64 = 4;
 
 /// A checkpoint's position and size.
@@ -38,18 +38,18 @@ pub(crate) fn thin_out(db: &StateDb, days: &[(Day, u64)], settings: &Settings) -
     gone.iter().map(|kept| kept.seq).chain(surplus).try_for_each(|seq| db.remove_checkpoint(seq))
 }
 
-/// The size of the checkpoints that are kept for the past alone.
+/// Returns the total size of the checkpoints that are kept only for as-of queries.
 pub(super) fn bytes(db: &StateDb) -> Result<u64, StoreError> {
     Ok(older(db)?.iter().map(|kept| kept.bytes).sum())
 }
 
-/// The checkpoints that a restart does not need, the oldest first. Another thread may remove some meanwhile.
+/// Lists the checkpoints that a restart does not need, oldest first. Another thread may remove some concurrently.
 pub(super) fn older(db: &StateDb) -> Result<Vec<Kept>, StoreError> {
     let older = db.checkpoints()?.into_iter().skip(FOR_RESTART).rev();
     Ok(older.filter_map(|found| Some(Kept { seq: found.seq(), bytes: found.bytes().ok()? })).collect())
 }
 
-/// Which of these checkpoints go. Only the last one's stretch is measured: the others' were when they came.
+/// Returns the checkpoints to delete. Only the last stretch is measured; the others were checked when they were added.
 fn surplus(mut kept: Vec<Kept>, days: &[(Day, u64)], budget: u64, stretch: impl Fn(u64, u64) -> u64) -> Vec<u64> {
     let day = |seq: u64| days.partition_point(|(_, closed)| *closed <= seq);
     let before = |kept: &[Kept], at: usize| at.checked_sub(1).map_or(0, |before| kept[before].seq);

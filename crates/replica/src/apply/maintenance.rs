@@ -1,5 +1,5 @@
-//! The maintenance of the state database: after each flush, small tables are merged and some files are scrubbed, that is,
-//! read to verify their checksums.
+//! Maintenance of the state database. After each flush, small tables are merged and a few files are scrubbed (read in
+//! full to verify their checksums).
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,31 +13,31 @@ use crate::node::shared::Shared;
 use crate::store::{Damage, Scrubbed, StateDb, StoreError};
 use crate::types::{Room, ShortPast};
 
-/// How much is scrubbed after a flush: 64 GB take six hours.
+/// Bytes scrubbed after each flush. At this rate, 64 GB take six hours.
 const SCRUB_BYTES: u64 = 16 << 20;
-/// How much is scrubbed for one request.
+/// Bytes scrubbed for one API request.
 const REQUEST_BYTES: u64 = 32 << 20;
-/// The time from the end of one scrub of all files to the next.
+/// Time between the end of one full scrub and the start of the next.
 const SCRUB_PAUSE: Duration = Duration::from_secs(24 * 3_600);
-/// The pause after an error.
+/// Delay after an error.
 const RETRY: Duration = Duration::from_secs(60);
 
-/// What maintenance and retention found. It is kept here, so that nobody who asks for it has to wait for the disk.
+/// The results of maintenance and retention. They are cached so that status requests never wait for the disk.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Findings {
     /// The damaged files.
     pub damage: Damage,
-    /// Whether fewer days are kept than is set.
+    /// Set if fewer days are retained than configured.
     pub short_past: Option<ShortPast>,
-    /// Whether the disk has room for the journal.
+    /// The state of the disk's free space.
     pub room: Room,
 }
 
-/// What the maintenance shares with others.
+/// The maintenance state that other tasks can access.
 pub(crate) struct Maintenance {
     findings: Mutex<Findings>,
     is_scrub_asked: AtomicBool,
-    /// One request at a time reads the disk.
+    /// Allows only one scrub request to read the disk at a time.
     requests: Arc<Semaphore>,
 }
 
@@ -52,18 +52,18 @@ impl Default for Maintenance {
 }
 
 impl Maintenance {
-    /// What was found.
+    /// Locks and returns the latest results.
     pub(crate) fn findings(&self) -> MutexGuard<'_, Findings> {
         self.findings.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Begins a scrub of all files, unless one is under way.
+    /// Schedules a full scrub, unless one is in progress.
     pub(crate) fn scrub_soon(&self) {
         self.is_scrub_asked.store(true, Ordering::Relaxed);
     }
 }
 
-/// Runs until the task is aborted. The first scrub begins with the node.
+/// Runs maintenance until the task is aborted. The first scrub starts when the node does.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut flushed = shared.flusher.flushed.subscribe();
     let (mut next, mut ended) = (Some(0), Instant::now());
@@ -72,7 +72,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             next = next.or(Some(0));
         }
         let round = async {
-            // First, because it goes on when merging fails.
+            // Scrub first, so that it makes progress even if merging fails.
             if let Some(from) = next {
                 next = on_db(&shared, move |db| db.scrub(from, SCRUB_BYTES)).await?.next;
                 ended = Instant::now();
@@ -85,11 +85,11 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         let lacked_room = std::mem::replace(&mut shared.maintenance.findings().room.skips_merges, lacks_room);
         match done {
             Ok(()) | Err(Unreadable::Closed) => {}
-            // No pause: smaller merges go on, and so does the one that frees dropped rows.
+            // Do not pause: smaller merges can still succeed, including the one that frees dropped rows.
             Err(_) if lacks_room && lacked_room => {}
-            Err(error) if lacks_room => tracing::warn!(%error, "a merge of the journal's files waits for room"),
+            Err(error) if lacks_room => tracing::warn!(%error, "not enough disk space to merge the journal's files"),
             Err(error) => {
-                tracing::warn!(%error, "the journal's files could not be checked or merged; will retry");
+                tracing::warn!(%error, "cannot check or merge the journal's files; will retry");
                 sleep(RETRY).await;
             }
         }
@@ -99,15 +99,15 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 /// Scrubs the next files for a request. Also returns all damage that is known.
 ///
 /// # Errors
-/// On an I/O error that is no damage.
+/// Fails on an I/O error other than corruption.
 pub(crate) async fn scrub(shared: &Arc<Shared>, from: u64) -> Result<(Scrubbed, Damage), Unreadable> {
-    // The turn goes with the work, which continues if the request is cancelled.
+    // Move the permit into the blocking work, which continues even if the request is cancelled.
     let turn = Arc::clone(&shared.maintenance.requests).acquire_owned().await;
     let (scrubbed, _turn) = on_db(shared, move |db| Ok((db.scrub(from, REQUEST_BYTES)?, turn))).await?;
     Ok((scrubbed, shared.maintenance.findings().damage.clone()))
 }
 
-/// Works on the database in another thread, and takes note of the damage that is known afterwards.
+/// Runs `work` on the database on a blocking thread, then records any damage that the database has found.
 async fn on_db<T: Send + 'static>(
     shared: &Arc<Shared>,
     work: impl FnOnce(&StateDb) -> Result<T, StoreError> + Send + 'static,

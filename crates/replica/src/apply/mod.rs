@@ -1,4 +1,5 @@
-//! The apply path: turns committed entries into records and a new state, and flushes, retains and verifies them.
+//! The apply path: turns committed entries into journal records and a new state, then flushes, expires and verifies
+//! those records.
 
 pub(crate) mod backup;
 pub(crate) mod flusher;

@@ -1,5 +1,5 @@
-//! Retention of bulk records. They are kept up to a number of days and of bytes, whichever is reached first; then whole
-//! days are dropped. The chain head of each day remains in the audit chain and still proves its records.
+//! Retention of bulk records. Once they exceed the configured age or size, whole days are dropped. Each day's chain
+//! head remains in the audit chain, so a copy of its records can still be verified.
 
 use quartermaster_core::domain::cluster::settings::Settings;
 use quartermaster_core::domain::time::Day;
@@ -11,12 +11,12 @@ use crate::node::shared::Shared;
 use crate::store::{Retention, StateDb, StoreError};
 use crate::types::ShortPast;
 
-/// The meta row with the position up to which bulk rows were dropped.
+/// Key of the metadata row that holds the position up to which bulk rows were dropped.
 const DROPPED_KEY: &str = "dropped";
-/// The meta row with the position of the last drop for lack of room. It is only written under rules 8.
+/// Key of the metadata row that holds the position of the last drop caused by a full disk. Written only under rules 8.
 const DROPPED_FOR_ROOM_KEY: &str = "dropped_for_room";
 
-/// Why bulk rows are dropped.
+/// The reason for dropping bulk rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Cause {
     /// They exceed the retention settings.
@@ -34,13 +34,13 @@ pub(crate) fn sweep(shared: &Shared) -> Result<(), Unreadable> {
     let (settings, today) = (&published.state.settings, published.state.calendar.today);
     let position = shared.journal.position();
     if shared.journal.with_db(|db| sweep_db(db, &position, settings, today))? {
-        // the next sweep finds it
+        // The next sweep will find this checkpoint and drop the rows.
         shared.flusher.order(Order::Checkpoint);
     }
     note_short_past(shared, &position, settings, today)
 }
 
-/// Notes for the node's health whether fewer days are kept than is set, and whether a full disk is the reason.
+/// Records in the node's health whether fewer days are retained than configured, and whether a full disk caused that.
 pub(super) fn note_short_past(
     shared: &Shared,
     position: &Position,
@@ -56,14 +56,14 @@ pub(super) fn note_short_past(
     Ok(())
 }
 
-/// Drops what is due. Returns whether that has to wait for a checkpoint.
+/// Drops expired rows. Returns true if the drop has to wait for a checkpoint.
 pub(crate) fn sweep_db(db: &StateDb, position: &Position, settings: &Settings, today: Day) -> Result<bool, StoreError> {
     let dropped = dropped(db)?;
     let bytes = db.sizes().tables + kept_checkpoints::bytes(db)?;
     let Some(upto) = due(position, settings, today, dropped, bytes) else { return Ok(false) };
     let is_dropped = drop_upto(db, upto, position, settings, Cause::Expired)?;
     if is_dropped {
-        tracing::info!(first = dropped + 1, last = upto, "dropped expired bulk records; their days' chain heads stay");
+        tracing::info!(first = dropped + 1, last = upto, "dropped expired bulk records; the chain heads of their days are kept");
     }
     Ok(!is_dropped)
 }
@@ -83,7 +83,7 @@ pub(super) fn drop_upto(
     let end = upto.to_be_bytes();
     let mut meta = vec![(DROPPED_KEY, &end[..])];
     meta.extend((cause == Cause::NoRoom).then_some((DROPPED_FOR_ROOM_KEY, &end[..])));
-    // From the start, so that a table which an earlier day shared with these goes, too.
+    // Start at 0, so that a table shared with an earlier day is deleted too.
     db.drop_range(Retention::Bulk, 0, upto, &meta)?;
     kept_checkpoints::thin_out(db, &position.days, settings)?;
     Ok(true)
@@ -106,14 +106,14 @@ fn position_in(db: &StateDb, key: &str) -> Result<u64, StoreError> {
 fn due(position: &Position, settings: &Settings, today: Day, dropped: u64, bytes: u64) -> Option<u64> {
     let kept = || position.days.iter().filter(|(_, end)| *end > dropped);
     let oldest = today.back(settings.retention_days);
-    // by their number, too: a wrong clock must not delete what was used before
+    // Also count the days, so that a clock set too far ahead cannot expire recent records.
     let surplus = kept().count().saturating_sub(settings.retention_days as usize);
     let too_old = kept().take(surplus).filter(|(day, _)| *day < oldest).map(|(_, end)| *end).max();
     let too_many = kept().map(|(_, end)| *end).min().filter(|_| bytes > settings.retention_bytes);
     too_old.or(too_many)
 }
 
-/// How many closed days are kept, if one was dropped that is not too old.
+/// Returns the number of retained closed days if a day within the retention period has been dropped.
 fn days_if_short(position: &Position, settings: &Settings, today: Day, dropped: u64) -> Option<u32> {
     let (gone, kept) = position.days.split_at(position.days.partition_point(|(_, end)| *end <= dropped));
     let is_short = gone.last().is_some_and(|(day, _)| *day >= today.back(settings.retention_days));

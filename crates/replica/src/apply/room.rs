@@ -1,5 +1,5 @@
-//! Keeps the disk from filling up: warns when the retention does not fit it, and as a last resort drops the oldest days
-//! of usage records early. Each node does that for its own disk, in the same way as retention drops a day.
+//! Keeps the disk from filling up. Warns if the retention settings do not fit the disk, and as a last resort drops the
+//! oldest days of usage records early. Each node does this independently for its own disk.
 
 use std::time::{Duration, Instant};
 
@@ -16,26 +16,26 @@ use crate::node::shared::Shared;
 use crate::store::{Retention, Space, StateDb, StoreError};
 use crate::types::FillsUp;
 
-/// So many closed days are never dropped for room. Older ones take no more late reports, so their final totals are in
-/// audit records.
+/// Number of recent closed days that are never dropped early. Older days accept no late reports, so their final totals
+/// are already in audit records.
 const MIN_KEPT_DAYS: u32 = 4;
 const _: () = assert!(MIN_KEPT_DAYS as usize > MAX_LATE_DAYS);
-/// What a node needs free for its log, flushes and merges; on a small disk, an eighth of it.
+/// Free space that a node needs for its log, flushes and merges. A small disk reserves an eighth of its size instead.
 const RESERVE_BYTES: u64 = 512 << 20;
 /// The time between two forecasts.
 const FORECAST_INTERVAL: Duration = Duration::from_secs(15);
-/// The growth is measured since so many closed days, and the higher rate counts: a quiet day does not end the warning,
-/// and new slaves show within a day.
+/// Growth is measured over each of these numbers of closed days, and the higher rate is used. That way a quiet day
+/// does not clear the warning, and new slaves show up within a day.
 const MEASURED_DAYS: [usize; 2] = [1, 7];
-/// The least time that a growth is spread over, so that the first writes of a new cluster are not taken for a rate.
+/// Minimum period over which growth is averaged, so that a new cluster's first writes are not mistaken for a trend.
 const MIN_MEASURED_MS: u64 = 10 * 60_000;
-/// The pause after a drop that did not restore the reserve, as when snapshots of the file system keep deleted files.
+/// Delay after a drop that did not restore the reserve, for example because file system snapshots keep deleted files.
 const DROP_PAUSE: Duration = Duration::from_secs(3_600);
-/// How often a warning that has not become worse is logged again.
+/// Interval at which an unchanged warning is repeated.
 const REMINDER: Duration = Duration::from_secs(24 * 3_600);
 const HOUR_MS: u64 = 3_600_000;
 
-/// What is read of the state. The state itself is not held while the disk is waited for.
+/// The values copied from the state, so that the state is not held during disk I/O.
 struct Now {
     time: Moment,
     calendar: Calendar,
@@ -44,20 +44,20 @@ struct Now {
     position: Position,
 }
 
-/// Why nothing is dropped although the disk is nearly full.
+/// The reason why nothing is dropped although the disk is nearly full.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 enum Kept {
     #[error("drop_when_full is off")]
     TurnedOff,
-    #[error("that needs every node upgraded, and `quartermaster cluster upgrade --finalize`")]
+    #[error("dropping requires upgrading every node and running `quartermaster cluster upgrade --finalize`")]
     OldRules,
-    #[error("dropping all but the last four days would not free enough")]
+    #[error("dropping all but the last four days would not free enough space")]
     NotEnough,
-    #[error("a backup or a snapshot that is under way keeps their files")]
+    #[error("a backup or snapshot in progress still uses the files")]
     Linked,
-    #[error("the last drop has not freed enough")]
+    #[error("the last drop did not free enough space")]
     NotFreed,
-    #[error("a checkpoint has to be written first")]
+    #[error("a checkpoint must be written first")]
     NoCheckpoint,
 }
 
@@ -66,16 +66,16 @@ enum Kept {
 pub(crate) struct Watch {
     drop_when_full: bool,
     forecast_at: Option<Instant>,
-    /// When days were last dropped, unless the reserve has been free since.
+    /// The time of the last drop, unless the reserve has been restored since.
     dropped_at: Option<Instant>,
-    /// When the forecast was last logged, and its days.
+    /// The time of the last forecast warning, and the days left that it reported.
     warned: Option<(Instant, u32)>,
     /// The last reason that was logged while the disk is nearly full.
     kept: Option<Kept>,
 }
 
 impl Watch {
-    /// A watch that drops days only with `drop_when_full`.
+    /// Creates a watcher that drops days only if `drop_when_full` is true.
     pub(crate) fn new(drop_when_full: bool) -> Watch {
         Watch { drop_when_full, ..Watch::default() }
     }
@@ -98,7 +98,7 @@ impl Watch {
         } else if let Some(why) = self.make_room(shared, &now, reserve)?
             && self.kept.replace(why) != Some(why)
         {
-            tracing::warn!(free_bytes = space.free, %why, "the disk is nearly full, and no usage records are dropped");
+            tracing::warn!(free_bytes = space.free, %why, "the disk is nearly full, but no usage records can be dropped");
             if why == Kept::NoCheckpoint {
                 shared.flusher.order(Order::Checkpoint);
             }
@@ -107,7 +107,7 @@ impl Watch {
             self.forecast_at = Some(Instant::now());
             let may_drop = self.may_drop(now.rules).is_ok();
             let fills_up = shared.journal.with_db(|db| {
-                // Dropped rows that wait for their merge are as good as free.
+                // Count dropped rows that are waiting for a merge as free space.
                 let space = db.space()?;
                 let freed: u64 = db.freed_by_dropping(&[retention::dropped(db)?], space)?.into_iter().sum();
                 let free = space.free.saturating_add(freed);
@@ -122,7 +122,8 @@ impl Watch {
         Ok(())
     }
 
-    /// Only under rules 8: until then the way back is open, to versions that keep what the retention says.
+    /// Allows early drops only under rules 8. Before that, a downgrade is possible, and older versions expect the full
+    /// retention period.
     const fn may_drop(&self, rules: u32) -> Result<(), Kept> {
         match (self.drop_when_full, rules >= RULES_8) {
             (false, _) => Err(Kept::TurnedOff),
@@ -131,7 +132,7 @@ impl Watch {
         }
     }
 
-    /// Drops as few days as restore the reserve. Returns why it does not.
+    /// Drops the fewest days that restore the reserve. Returns the reason if it drops none.
     fn make_room(&mut self, shared: &Shared, now: &Now, reserve: u64) -> Result<Option<Kept>, Unreadable> {
         shared.snapshots.release();
         if let Err(why) = self.may_drop(now.rules) {
@@ -143,7 +144,7 @@ impl Watch {
         shared.journal.with_db(|db| {
             let (dropped, space) = (retention::dropped(db)?, db.space()?);
             let days = droppable(&now.position.days, now.calendar.today, dropped);
-            // The first choice is to drop nothing more: a merge may be about to free what was dropped before.
+            // Prefer to drop nothing: a merge may be about to free the space of an earlier drop.
             let ends: Vec<u64> = std::iter::once(dropped).chain(days.iter().map(|(_, end)| *end)).collect();
             let checkpoints = kept_checkpoints::older(db)?;
             let before =
@@ -161,8 +162,8 @@ impl Watch {
             (self.dropped_at, self.forecast_at) = (Some(Instant::now()), None);
             tracing::warn!(
                 days = count, %last_day, free_bytes = space.free,
-                "the disk is nearly full: the oldest usage records were dropped early; the days' totals and all audit \
-                 records stay. Enlarge the disk, or lower the retention"
+                "the disk is nearly full, so the oldest usage records were dropped early; daily totals and all audit \
+                     records are kept. Enlarge the disk or lower the retention"
             );
             Ok(None)
         })
@@ -172,40 +173,41 @@ impl Watch {
         let FillsUp { days_left, bytes_per_day, drops_records } = fills_up;
         if self.warned.is_none_or(|(at, days)| days_left < days || at.elapsed() >= REMINDER) {
             self.warned = Some((Instant::now(), days_left));
-            let then = if drops_records { "the oldest usage records are dropped early" } else { "this node stops" };
+            let then = if drops_records { "the oldest usage records will be dropped early" } else { "this node will stop" };
             tracing::warn!(
                 days_left,
                 bytes_per_day,
                 then,
-                "the retention does not fit the disk: enlarge the disk, or lower the retention"
+                "the disk is too small for the configured retention: enlarge the disk or lower the retention"
             );
         }
     }
 }
 
-/// What has to stay free: besides [`RESERVE_BYTES`], the next checkpoint, which is written before an older one is removed.
+/// Returns the space that must stay free: [`RESERVE_BYTES`] plus the next checkpoint, which is written before an older
+/// one is removed.
 fn reserve(db: &StateDb, space: Space) -> Result<u64, StoreError> {
     let checkpoint = db.newest_checkpoint()?.and_then(|newest| newest.bytes().ok()).unwrap_or(0);
     Ok(RESERVE_BYTES.min(space.total / 8) + checkpoint)
 }
 
-/// The kept days that may be dropped for room, with their ends. The last days stay both by their number and by their
-/// dates, so that neither a wrong clock nor an outage shortens them.
+/// Returns the days that may be dropped early, with their end positions. Recent days are protected both by count and
+/// by date, so that neither a wrong clock nor an outage reduces them.
 fn droppable(days: &[(Day, u64)], today: Day, dropped: u64) -> &[(Day, u64)] {
     let kept = &days[days.partition_point(|(_, end)| *end <= dropped)..];
     let older = &kept[..kept.len().saturating_sub(MIN_KEPT_DAYS as usize)];
     &older[..older.iter().rposition(|(day, _)| *day < today.back(MIN_KEPT_DAYS)).map_or(0, |last| last + 1)]
 }
 
-/// How many days to drop, given what is free after dropping none, one, and so on; `None` if no number restores the
-/// reserve. It aims a quarter higher, because the sizes are estimates and the journal grows meanwhile.
+/// Returns the number of days to drop, or `None` if no number restores the reserve. `free[n]` is the free space after
+/// dropping `n` days. It aims 25 % higher, because the sizes are estimates and the journal keeps growing.
 fn days_to_drop(free: &[u64], reserve: u64) -> Option<usize> {
     let first = free.iter().position(|free| *free >= reserve)?;
     let ample = free.iter().position(|free| *free >= reserve + reserve / 4);
     Some(if first == 0 { 0 } else { ample.unwrap_or(free.len() - 1) })
 }
 
-/// When the disk is full; with a `reserve`, when days are dropped to keep that free, if the last days fit beside it.
+/// Forecasts when the disk will be full. Given a `reserve` that dropping days can maintain, forecasts the first drop.
 fn forecast(growth: &Growth, settings: &Settings, free: u64, reserve: Option<u64>) -> Option<FillsUp> {
     let spare = reserve.map(|reserve| i128::from(free) - i128::from(reserve));
     let spare =
@@ -216,14 +218,14 @@ fn forecast(growth: &Growth, settings: &Settings, free: u64, reserve: Option<u64
     Some(FillsUp { days_left: hours / 24, bytes_per_day, drops_records: spare.is_some() })
 }
 
-/// Measures the journal by its files and its records' times, so a restart forgets nothing.
+/// Derives the journal's growth from its files and record times, so that the measurement survives a restart.
 fn growth(db: &StateDb, now: &Now) -> Result<Growth, StoreError> {
     let (dropped, checkpoints) = (retention::dropped(db)?, kept_checkpoints::older(db)?);
     let usage = |from: u64, to: u64| {
         let checkpoints = checkpoints.iter().filter(|kept| (from..to).contains(&kept.seq));
         db.bytes_within(Retention::Bulk, from, to) + checkpoints.map(|kept| kept.bytes).sum::<u64>()
     };
-    // Each kept day begins after one of these records, which are audit records: a day's end, or the very first.
+    // Each retained day starts after one of these audit records: the end of a day, or the very first record.
     let ends = now.position.days.iter().map(|(_, end)| *end).filter(|end| *end > dropped);
     let starts: Vec<u64> = std::iter::once(dropped.max(1)).chain(ends).collect();
     let mut growth = Growth {
@@ -237,7 +239,7 @@ fn growth(db: &StateDb, now: &Now) -> Result<Growth, StoreError> {
         let from = starts[starts.len().saturating_sub(days + 1)];
         let record =
             db.audit_range(from - 1, 1, 0)?.pop().and_then(|row| Record::decode(&stored(row).ok()?.bytes).ok());
-        // A record is later than now after cluster time was set back.
+        // A record can be in the future if cluster time was set back.
         let Some(ms) = record.and_then(|record| now.time.0.checked_sub(record.at.0)) else { continue };
         let per_day = |bytes: u64| {
             u64::try_from(u128::from(bytes) * u128::from(24 * HOUR_MS) / u128::from(ms.max(MIN_MEASURED_MS)))

@@ -1,4 +1,4 @@
-//! Snapshots for peers: copies of the state database by hard links, which are installed by swapping directories.
+//! Raft snapshots. A snapshot is a hard-linked copy of the state database, and is installed by swapping directories.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -25,7 +25,7 @@ type Meta = SnapshotMetaOf<TypeConfig>;
 pub(crate) struct Snapshots {
     /// The last log entry in the newest snapshot.
     index: Mutex<Option<u64>>,
-    /// Its files, for a short while.
+    /// The files of the newest snapshot, which are kept only briefly.
     current: Mutex<Option<Arc<(OwnedDir, Meta)>>>,
     next: AtomicU64,
 }
@@ -60,13 +60,13 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Builds a snapshot while apply goes on.
+/// Builds a snapshot while entries continue to be applied.
 pub(crate) struct Builder {
     shared: Arc<Shared>,
 }
 
 impl Builder {
-    /// A builder for this replica.
+    /// Creates a builder for the given replica.
     #[must_use]
     pub(crate) const fn new(shared: Arc<Shared>) -> Builder {
         Builder { shared }
@@ -84,7 +84,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
     }
 }
 
-/// Makes a new snapshot, the newest from now on.
+/// Takes a new snapshot and makes it the current one.
 async fn build(shared: &Shared) -> Result<Arc<(OwnedDir, Meta)>, io::Error> {
     let begun = Instant::now();
     let dir = shared.snapshots.fresh_dir(&shared.dirs.snapshots(), "own");
@@ -93,8 +93,8 @@ async fn build(shared: &Shared) -> Result<Arc<(OwnedDir, Meta)>, io::Error> {
     Ok(shared.snapshots.replace(dir, meta(&position)))
 }
 
-/// A snapshot from which a peer can go on with the entries that the log still has, as a directory of hard links that the
-/// caller owns. `None` while the log is whole.
+/// Returns a snapshot from which a peer can continue with the entries still in the log, as a directory of hard links
+/// that the caller owns. Returns `None` if the log has never been purged.
 ///
 /// # Errors
 /// On an I/O error.
@@ -102,7 +102,7 @@ pub(crate) async fn for_peer(shared: &Shared) -> Result<Option<SnapshotOf<TypeCo
     let purged = shared.raft().and_then(|raft| raft.metrics().borrow_watched().purged.map(|log| log.index));
     let mut current = lock(&shared.snapshots.current).clone().filter(|_| shared.snapshots.index() >= purged);
     if !shared.peers.snapshot_errors().is_empty() {
-        // It may have been refused for damage, or for tables that are merged by now.
+        // The peer may have rejected the last snapshot because of damage, or because of tables that are merged by now.
         shared.maintenance.scrub_soon();
         current = None;
     }
@@ -132,11 +132,11 @@ fn link_all(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Verifies the checksums of a snapshot that was received, before openraft gets it: an error while it is installed
-/// would end this node.
+/// Verifies the checksums of a received snapshot before openraft gets it, because an error during installation would
+/// stop this node.
 ///
 /// # Errors
-/// What is damaged.
+/// Fails with a description of the damage.
 pub(crate) async fn verify(dir: PathBuf) -> io::Result<()> {
     match tokio::task::spawn_blocking(move || StateDb::verify_files(&dir)).await? {
         Ok(()) => Ok(()),
@@ -147,17 +147,17 @@ pub(crate) async fn verify(dir: PathBuf) -> io::Result<()> {
     }
 }
 
-/// Verifies a snapshot, replaces the state database with it, and returns its state. Blocks: it reads all of it.
+/// Verifies a snapshot, replaces the state database with it, and returns its state. Blocks while reading all of it.
 ///
 /// # Errors
-/// When the snapshot is not valid, or on an I/O error. Before the replacement, nothing has changed.
+/// Fails if the snapshot is invalid or on an I/O error. An error before the replacement leaves the database unchanged.
 pub(crate) fn install(
     shared: &Shared,
     expected: &Meta,
     files: &SnapshotFiles,
 ) -> Result<(AppliedState, Position), Unloadable> {
     let begun = Instant::now();
-    tracing::info!(snapshot = %files.dir.display(), "installing a snapshot, as this node lags; it keeps running");
+    tracing::info!(snapshot = %files.dir.display(), "installing a snapshot because this node is too far behind");
     let (loaded, position) = {
         let db = StateDb::open(&files.dir)?;
         let (loaded, position, _) = state::load(&db, |_, _| {})?;
@@ -172,7 +172,7 @@ pub(crate) fn install(
     })?;
     shared.flusher.mark_flushed(&position);
     histogram!(metrics::RAFT_SNAPSHOT_INSTALL).record(begun.elapsed());
-    tracing::info!(seq = position.seq, took = ?begun.elapsed(), "the snapshot is installed");
+    tracing::info!(seq = position.seq, took = ?begun.elapsed(), "snapshot installed");
     Ok((loaded, position))
 }
 
@@ -184,7 +184,7 @@ fn check(shared: &Shared, expected: &Meta, loaded: &AppliedState, position: &Pos
     }
     if position.log != expected.last_log_id {
         let found = position.log.map_or(0, |log| log.index);
-        return Err(Unloadable::Damaged(format!("the snapshot ends at log entry {found}, unlike its metadata")));
+        return Err(Unloadable::Damaged(format!("the snapshot ends at log entry {found}, which does not match its metadata")));
     }
     Ok(())
 }

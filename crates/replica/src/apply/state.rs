@@ -22,22 +22,22 @@ use crate::store::{Checkpoint, REPLACE, StateDb, StoreError};
 const STATE: u8 = 0;
 /// The tag of the projection's chunks.
 const USAGE: u8 = 1;
-/// The tag of the projection's chunks with usage by slave. The first release does not know them, so they are written
-/// since [`RULES_6`] only.
+/// The tag of the projection's chunks with usage by slave. Version 0.1 cannot read them, so they are only written from
+/// [`RULES_6`] on.
 const SLAVES: u8 = 2;
-/// The tag of the projection's chunks with usage by hour, which is counted since [`RULES_6`] only.
+/// The tag of the projection's chunks with usage by hour, which is only counted from [`RULES_6`] on.
 const HOURS: u8 = 3;
-/// The tag of the projection's chunks with recent usage by pool, which is counted since rules 7 only.
+/// The tag of the projection's chunks with recent usage by pool, which is only counted from rules 7 on.
 const POOL_HOURS: u8 = 4;
-/// The tag of the projection's chunks with each pool's sourcetypes and slaves, which are counted since rules 7 only.
+/// The tag of the projection's chunks with each pool's sourcetypes and slaves, which are only counted from rules 7 on.
 const POOLS: u8 = 5;
 /// The format of the projection in a checkpoint.
 const USAGE_FORMAT: u8 = 1;
 /// The size of the projection's chunks in bytes.
 const CHUNK_BYTES: usize = 1 << 20;
-/// How many rows are read at a time during a replay.
+/// Maximum number of rows read at a time during a replay.
 const ROWS_AT_A_TIME: usize = 4_096;
-/// How many bytes of rows are read at a time during a replay.
+/// Maximum bytes read at a time during a replay.
 const ROW_BYTES_AT_A_TIME: usize = 8 << 20;
 
 /// The ledger and its projections, which always change together.
@@ -49,7 +49,7 @@ pub(crate) struct AppliedState {
     pub usage: UsageHistory,
 }
 
-/// Why the state cannot be loaded from a database.
+/// An error while loading the state from a database.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Unloadable {
     /// The database reports an error.
@@ -65,7 +65,7 @@ pub(crate) enum Unloadable {
 pub(crate) enum ReplayError {
     #[error("row {0} of the journal {1}")]
     Malformed(u64, Malformed),
-    #[error("row {0} of the journal does not continue the chain before it")]
+    #[error("row {0} of the journal does not continue the hash chain")]
     BrokenChain(u64),
 }
 
@@ -126,7 +126,7 @@ impl AppliedState {
         if replayed.map_err(malformed)? != *stored {
             return Err(ReplayError::BrokenChain(stored.seq));
         }
-        // The record may hold the request's own rows, with more names than a history takes.
+        // The record may hold the request's original rows, with more distinct names than the history keeps.
         squash(&mut reports, self.ledger.state.settings.squash_threshold);
         self.usage.fold_record(&record, &reports, sums);
         self.usage.read_counters(&record, &self.ledger.state);
@@ -137,7 +137,7 @@ impl AppliedState {
 /// Writes a checkpoint in chunks: first those of the state itself, then those of the projection.
 ///
 /// # Errors
-/// The error of `put`.
+/// Fails if `put` fails.
 pub(crate) fn chunks<E>(frozen: &FrozenState, mut put: impl FnMut(&[u8]) -> Result<(), E>) -> Result<(), E> {
     let mut tagged = |tag: u8, chunk: &[u8]| put(&[&[tag], chunk].concat());
     for chunk in encode_chunks(&frozen.state) {
@@ -176,7 +176,7 @@ pub(crate) fn from_chunks(
     scope: Scope,
 ) -> Result<AppliedState, Unloadable> {
     let damaged = |what: &str| Unloadable::Damaged(format!("the checkpoint at record {seq} {what}"));
-    let broken = |error: codec::Malformed| damaged(&format!("does not decode: {error}"));
+    let broken = |error: codec::Malformed| damaged(&format!("cannot be decoded: {error}"));
     let (mut state, mut usage, mut slaves, mut hours) = (Loader::default(), Vec::new(), Vec::new(), Vec::new());
     let (mut pool_hours, mut pools) = (Vec::new(), Vec::new());
     for chunk in chunks {
@@ -189,12 +189,12 @@ pub(crate) fn from_chunks(
             Some((&HOURS, chunk)) => hours.extend_from_slice(chunk),
             Some((&POOL_HOURS, chunk)) => pool_hours.extend_from_slice(chunk),
             Some((&POOLS, chunk)) => pools.extend_from_slice(chunk),
-            Some(_) | None => return Err(damaged("has a chunk of an unknown kind")),
+            Some(_) | None => return Err(damaged("has a chunk of an unknown type")),
         }
     }
     let state = state.finish().map_err(broken)?;
     if state.heads.seq != seq {
-        return Err(damaged("belongs to another position"));
+        return Err(damaged("contains the state of a different record"));
     }
     if scope == Scope::WithoutUsage {
         return Ok(AppliedState { ledger: Ledger { state }, usage: UsageHistory::default() });
@@ -215,11 +215,11 @@ pub(crate) fn from_chunks(
     Ok(AppliedState { ledger: Ledger { state }, usage })
 }
 
-/// Loads the state from a database: the newest readable checkpoint, and the rows after it. `progress` is called with
-/// the number of replayed rows and of all rows. Also returns the database's position and the number of rows.
+/// Loads the state from the newest readable checkpoint and replays the rows after it. `progress` receives the number of
+/// replayed rows and the total. Also returns the database's position and the number of replayed rows.
 ///
 /// # Errors
-/// When a row is missing, malformed, or not the one that comes next.
+/// Fails if a row is missing, malformed or out of sequence.
 pub(crate) fn load(
     db: &StateDb,
     mut progress: impl FnMut(u64, u64),
@@ -228,7 +228,7 @@ pub(crate) fn load(
         return Ok((AppliedState::default(), Position::default(), 0));
     };
     let position = Position::decode(&position)
-        .map_err(|error| Unloadable::Damaged(format!("the state database's position does not decode: {error}")))?;
+        .map_err(|error| Unloadable::Damaged(format!("cannot decode the state database's position: {error}")))?;
     let mut applied_state = AppliedState::default();
     for checkpoint in db.checkpoints()?.iter().filter(|checkpoint| checkpoint.seq() <= position.seq) {
         match read(checkpoint, Scope::Everything) {
@@ -236,7 +236,7 @@ pub(crate) fn load(
                 applied_state = read;
                 break;
             }
-            Err(error) => tracing::error!(%error, "a checkpoint cannot be read; the one before it is used"),
+            Err(error) => tracing::error!(%error, "cannot read a checkpoint; using the previous one"),
         }
     }
     let from = applied_state.ledger.state.heads.seq;

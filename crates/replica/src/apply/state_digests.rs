@@ -1,4 +1,5 @@
-//! Digests of the whole state at agreed positions, which are computed in the background to compare nodes.
+//! Digests of the whole state at agreed positions. Nodes compute them in the background and compare them to detect
+//! divergence.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -7,10 +8,10 @@ use quartermaster_core::domain::ledger::Ledger;
 use quartermaster_core::domain::name::Hash;
 use quartermaster_core::domain::state::State;
 
-/// How many digests are kept, so that a peer that lags by some hours can still be compared.
+/// Number of digests kept, so that a peer that lags by a few hours can still be compared.
 const KEPT: usize = 8;
 
-/// The newest digests of this node's state, and which nodes' digests differed.
+/// The newest digests of this node's state, and the nodes whose digests differed.
 #[derive(Clone, Default)]
 pub(crate) struct StateDigests {
     inner: Arc<Mutex<Known>>,
@@ -28,7 +29,7 @@ impl StateDigests {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Computes the digest of this state in a thread of its own, because a large state takes seconds.
+    /// Computes the digest of a state on a separate thread, because a large state takes seconds.
     pub(crate) fn compute(&self, seq: u64, state: Arc<State>) {
         let digests = self.clone();
         let work = move || {
@@ -57,7 +58,7 @@ impl StateDigests {
         match common {
             Some((seq, true)) if known.differing.insert(node) => {
                 tracing::error!(
-                    "the state at record {seq} differs from node {node}'s: one of the two must be replaced"
+                    "the state at record {seq} differs from that of node {node}: one of the two nodes must be replaced"
                 );
             }
             Some((_, false)) => _ = known.differing.remove(&node),
@@ -65,7 +66,7 @@ impl StateDigests {
         }
     }
 
-    /// Forgets the nodes that are no members any more.
+    /// Forgets the nodes that are no longer members.
     pub(crate) fn keep(&self, is_member: impl Fn(u64) -> bool) {
         self.lock().differing.retain(|&node| is_member(node));
     }

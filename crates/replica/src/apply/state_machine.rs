@@ -1,4 +1,4 @@
-//! The state machine for openraft: applies log entries in order, publishes the new state and answers waiting callers.
+//! The openraft state machine: applies log entries in order, publishes the new state and wakes the waiting callers.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -27,24 +27,24 @@ use crate::read::published_state::StateUpdate;
 use crate::types::{Batch, Phase, SnapshotFiles, TypeConfig};
 use crate::write::pending::PendingProposals;
 
-/// After this many records, a long apply publishes its progress, so that responses do not wait for the rest of it.
+/// A long apply publishes its progress after this many records, so that responses do not wait for the rest.
 const PUBLISH_AFTER_RECORDS: usize = 4_096;
-/// After this many bytes of entries, a long apply publishes its progress, too. One record may hold thousands of
-/// reports, and a node that catches up must not keep its leader waiting for all of them.
+/// A long apply also publishes its progress after this many bytes. One record may hold thousands of reports, and a
+/// node that is catching up must not keep its leader waiting for all of them.
 const PUBLISH_AFTER_BYTES: usize = 512 << 10;
-/// How many closed days are kept with their end positions: a bound that is larger than any retention needs.
+/// Maximum number of closed days whose end positions are remembered. This exceeds any retention period.
 const DAYS_KNOWN: usize = 4_000;
 
-/// The state machine. Nothing else changes the state.
+/// The state machine. It is the only writer of the replicated state.
 pub(crate) struct Machine {
     shared: Arc<Shared>,
     applied_state: AppliedState,
     position: Position,
-    /// The number of the rules that the node was last notified of.
+    /// The rules version that was last reported to `on_rules`.
     rules: u32,
 }
 
-/// The results of an apply that are not published yet.
+/// Results of applied entries that have not been published yet.
 #[derive(Default)]
 struct Unpublished {
     rows: Vec<Stored>,
@@ -54,12 +54,12 @@ struct Unpublished {
     /// The last such position, with the state at the end of its entry. All nodes compare their digests of this state.
     marked_state: Option<(u64, Arc<State>)>,
     log_bytes: u64,
-    /// Whether the settings changed, and the time zone perhaps.
+    /// True if the settings changed, which may include the time zone.
     settings_changed: bool,
 }
 
 impl Unpublished {
-    /// Keeps the parts of a record that are needed later; most of it is dropped at once.
+    /// Keeps the parts of a record that are needed for publishing and drops the rest.
     fn take(&mut self, applied: Applied, waiters: &PendingProposals, days: &mut Arc<Vec<(Day, u64)>>) {
         let Applied { record, stored } = applied;
         self.rows.push(stored);
@@ -188,11 +188,12 @@ impl Machine {
         self.shared.clock.observe(&published.state);
         self.shared.outages.committed();
         self.shared.counters.applied(rows.len(), published.index(), log_bytes);
+        // Append to the journal and publish before waking the callers, so that each can read its own write.
         self.shared.journal.append(rows, self.position.clone());
         update.publish(Arc::clone(&published));
         self.shared.waiters.answer(own_records, &published);
         if settings_changed {
-            // The next stamp has the open day's end in the new time zone.
+            // Propose an empty batch, whose stamp carries the end of the current day in the new time zone.
             self.shared.proposals.tick();
         }
         if let Some((seq, state)) = marked_state {
@@ -202,22 +203,22 @@ impl Machine {
 
     fn fatal(&self, reason: &str) -> io::Error {
         let reason =
-            format!("{reason}; this node stops, because going on would make its state differ from the others'");
+            format!("{reason}; stopping this node, because its state would diverge from that of the other nodes");
         self.shared.fail(&reason);
         io::Error::new(io::ErrorKind::InvalidData, reason)
     }
 }
 
-/// Why this node cannot apply a log entry, and so cannot go on.
+/// The reason why a log entry cannot be applied. This is fatal for the node.
 #[derive(Debug, thiserror::Error)]
 enum EntryError {
-    #[error("it does not decode: {0}; if other nodes run a newer build, install it here too")]
+    #[error("cannot decode the entry: {0}; if other nodes run a newer version, upgrade this node too")]
     Malformed(Malformed),
     #[error("a rule panicked")]
     Panic,
 }
 
-/// The next entries, up to the number of bytes that are published at once; none at the end.
+/// Reads the next entries, up to about `PUBLISH_AFTER_BYTES`. Returns an empty list at the end of the stream.
 async fn next_entries<Strm>(entries: &mut Strm) -> io::Result<Vec<EntryResponder<TypeConfig>>>
 where
     Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin,
@@ -257,7 +258,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
             }
             while some.len() > 0 {
                 if std::mem::replace(&mut shown, true) {
-                    // Let the tasks whose callers were answered run before more entries are applied.
+                    // Let the callers that were just woken run before more entries are applied.
                     tokio::task::yield_now().await;
                 }
                 self.apply_until_publish(&mut some)?;

@@ -1,7 +1,7 @@
-//! Verifies a stopped node's journal: computes both hash chains again from the stored bytes, and compares them with the
-//! stored digests and with the chain head that is recorded at the end of each day.
+//! Verifies a stopped node's journal: recomputes both hash chains from the stored bytes, and compares them with the
+//! stored digests and with the chain head recorded at the end of each day.
 //!
-//! Someone who can write the files can also compute matching chains. The journal is only proved unchanged when its last
+//! Anyone who can write the files can also compute matching chains. The journal is only proven unchanged if its last
 //! digest equals that of other nodes at the same position, or one that was recorded elsewhere.
 
 use std::path::Path;
@@ -26,17 +26,17 @@ const PAGE_BYTES: usize = 4 << 20;
 pub struct Verified {
     /// The last record's position.
     pub seq: u64,
-    /// The journal's digest at it.
+    /// The journal's digest at that record.
     pub digest: Hash,
-    /// Records that were checked.
+    /// Number of records checked.
     pub records: u64,
-    /// Records of old days that were dropped; the chain heads of their days in the audit chain still prove them.
+    /// Number of expired records that were dropped. The audit chain still holds the chain heads of their days.
     pub dropped: u64,
-    /// The audit chain's head at the position that was asked for, and the digest unless that day's records were dropped.
+    /// The audit chain's head at the requested position, and the digest there unless that day's records were dropped.
     pub asked: Option<(Hash, Option<Hash>)>,
 }
 
-/// Why a journal is not valid.
+/// The reason why a journal failed verification.
 #[derive(Debug, thiserror::Error)]
 pub enum Broken {
     /// The database cannot be read; a running node locks it.
@@ -46,11 +46,11 @@ pub enum Broken {
     #[error(transparent)]
     Row(#[from] Unreadable),
     /// The bytes do not decode as a record.
-    #[error("record {seq} does not decode: {why}")]
+    #[error("cannot decode record {seq}: {why}")]
     NoRecord {
-        /// Its position.
+        /// The position of the record.
         seq: u64,
-        /// Why.
+        /// The decoding error.
         why: String,
     },
     /// The record states another position, or belongs to the other chain.
@@ -60,13 +60,13 @@ pub enum Broken {
     #[error("record {0} is missing")]
     Missing(u64),
     /// The stored digest differs from the computed one.
-    #[error("record {0} or one before it was changed: its digest does not match")]
+    #[error("record {0} or an earlier one was modified: its digest does not match")]
     Changed(u64),
     /// The chain head that is recorded at a day's end differs from the computed one.
-    #[error("a record of the day that record {0} closed was changed")]
+    #[error("a record of the day closed by record {0} was modified")]
     DayChanged(u64),
     /// The journal ends before the position that the database states.
-    #[error("the journal ends at record {last} and should end at {position}")]
+    #[error("the journal ends at record {last}, but should end at {position}")]
     Short {
         /// The last record that exists.
         last: u64,
@@ -119,16 +119,16 @@ pub(crate) fn verify_database(
     })
 }
 
-/// The chains as far as they were computed.
+/// The state of both hash chains during verification.
 struct Chains {
     heads: Heads,
     /// The rules after the last record.
     rules: u32,
-    /// Whether the bulk chain's head is known. It is not within a day whose records were dropped.
+    /// True if the bulk chain's head is known. It is unknown within a day whose records were dropped.
     bulk_head_known: bool,
     /// Bulk records up to this position may have been dropped.
     droppable: u64,
-    /// A position, and what [`Verified::asked`] says about it.
+    /// The position to report in [`Verified::asked`].
     asked: Option<u64>,
     found: Option<(Hash, Option<Hash>)>,
     last: Hash,
@@ -191,7 +191,7 @@ impl Chains {
     }
 }
 
-/// The number of the rules that apply from this record on, if it changes them.
+/// Returns the new rules version if this record changes it.
 fn rules_of(record: &Record) -> Option<u32> {
     let Outcome::Done(events) = &record.outcome else { return None };
     events.iter().find_map(|event| match event {

@@ -1,5 +1,5 @@
-//! The first command of a cluster: a new one's, or that of a cluster that goes on from a backup or from one surviving
-//! disk. It waits in a file in the data directory until it is applied.
+//! Bootstraps a cluster by applying its first command, which either creates a new cluster or restores one from a backup
+//! or a surviving disk. The command is kept in a file in the data directory until it has been applied.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
@@ -31,18 +31,18 @@ use crate::store::durable;
 use crate::types::{Member, SubmitWhen, TypeConfig};
 use crate::write::submit;
 
-/// The format of both files.
+/// Format version of `init.bin` and `restore.bin`.
 const FORMAT: u8 = 1;
 
-/// What a data directory begins with.
+/// The command that bootstraps a cluster.
 pub(crate) enum FirstCommand {
-    /// A new cluster.
+    /// Create a new cluster.
     Init(InitCluster),
-    /// A cluster that goes on with the records that are there, under a new id.
+    /// Continue from the existing records under a new cluster id.
     Restore(RestoreCluster),
 }
 
-/// Writes the first command durably: all of it, or nothing.
+/// Writes the first command atomically and durably.
 pub(crate) fn write(path: &Path, first: &impl Serialize) -> io::Result<()> {
     durable::replace(path, &codec::encode(FORMAT, first), durable::PUBLIC)
 }
@@ -53,17 +53,17 @@ fn failed(why: impl ToString) -> StartError {
 
 fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, StartError> {
     let failed =
-        |what: &str, error: &dyn std::fmt::Display| StartError::Other(format!("{} {what}: {error}", path.display()));
+        |what: &str, error: &dyn std::fmt::Display| StartError::Other(format!("cannot {what} {}: {error}", path.display()));
     match quartermaster_types::text::read_bytes(path, quartermaster_types::text::MAX_FILE_BYTES) {
-        Ok(bytes) => codec::decode(FORMAT, &bytes).map(Some).map_err(|error| failed("does not decode", &error)),
+        Ok(bytes) => codec::decode(FORMAT, &bytes).map(Some).map_err(|error| failed("decode", &error)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(failed("cannot be read", &error)),
+        Err(error) => Err(failed("read", &error)),
     }
 }
 
 impl FirstCommand {
-    /// The command that is still to be applied by a node of this cluster, if any. What an interrupted rescue left is for
-    /// another cluster, and does not count.
+    /// Reads the command that still has to be applied, if any. A file left by an interrupted rescue names a different
+    /// cluster id and is ignored.
     pub(crate) fn read(dirs: &Dirs, cluster: &str) -> Result<Option<FirstCommand>, StartError> {
         let restore: Option<RestoreCluster> = read(&dirs.restore())?;
         if let Some(restore) = restore.filter(|restore| restore.cluster_id == cluster) {
@@ -72,7 +72,7 @@ impl FirstCommand {
         Ok(read(&dirs.init())?.map(FirstCommand::Init))
     }
 
-    /// Whether it goes on with the records of another cluster.
+    /// Returns true if the command restores the records of another cluster.
     pub(crate) const fn restores(&self) -> bool {
         matches!(self, FirstCommand::Restore(_))
     }
@@ -100,7 +100,7 @@ pub(crate) async fn make_only_member(log: &mut LogStore, node: u64, member: &Mem
 pub(crate) async fn begin(shared: &Arc<Shared>, raft: &Raft, first: FirstCommand) -> Result<(), StartError> {
     if !raft.is_initialized().await.map_err(failed)? {
         let members = BTreeMap::from([(shared.node, shared.member.clone())]);
-        raft.initialize(members).await.map_err(|error| failed(format!("the cluster cannot begin: {error}")))?;
+        raft.initialize(members).await.map_err(|error| failed(format!("cannot bootstrap the cluster: {error}")))?;
     }
     let file = match first {
         FirstCommand::Init(init) => {
@@ -118,24 +118,25 @@ pub(crate) async fn begin(shared: &Arc<Shared>, raft: &Raft, first: FirstCommand
             apply(shared, |state| state.cluster_id == restore.cluster_id, command).await?;
             shared.clock.release();
             forget_old_cluster(shared, raft).await?;
-            tracing::warn!(from = %restore.from, cluster = %restore.cluster_id, "the cluster is restored");
+            tracing::warn!(from = %restore.from, cluster = %restore.cluster_id, "cluster restored");
             shared.dirs.restore()
         }
     };
     if !shared.phase.borrow().runs() {
         return Ok(());
     }
-    // If a power cut brought the file back, a later version would adopt its own rules without asking the other members.
+    // Sync the removal. If a power cut brought the file back, a later version would adopt its own rules without
+    // asking the other members.
     let removed = std::fs::remove_file(&file).and_then(|()| durable::sync_dir(&shared.dirs.root));
     removed.map_err(|error| failed(format!("{}: {error}", file.display())))
 }
 
-/// Leaves nothing of the old cluster on disk, in the log or in a snapshot: a node that joins and is killed would find the
-/// old id there, and not start again. Until then, nobody can join, and the file of the first command stays.
+/// Removes all traces of the old cluster from the log and the snapshot. Otherwise a node that is killed while joining
+/// would find the old cluster id and refuse to restart. No node can join until this has finished.
 async fn forget_old_cluster(shared: &Shared, raft: &Raft) -> Result<(), StartError> {
     let index = shared.published.newest().index();
     let flushed = shared.flusher.flushed.subscribe().wait_for(|flushed| *flushed >= index).await.map(|_flushed| ());
-    flushed.map_err(|_ended| failed("the node stops"))?;
+    flushed.map_err(|_ended| failed("the node is stopping"))?;
     while shared.phase.borrow().runs() && !background::renew_snapshot(shared, raft).await {}
     raft.trigger().purge_log(index).await.map_err(failed)
 }
@@ -149,21 +150,21 @@ async fn apply(
     while shared.phase.borrow().runs() && !is_applied(&shared.published.newest().state) {
         match propose(shared, &command()).await {
             Ok(Outcome::Refused(refusal)) if !is_applied(&shared.published.newest().state) => {
-                return Err(failed(format!("the cluster cannot begin: {refusal:?}")));
+                return Err(failed(format!("cannot bootstrap the cluster: {refusal:?}")));
             }
             Ok(_) => {}
-            Err(error) => tracing::debug!(%error, "the first command is proposed again"),
+            Err(error) => tracing::debug!(%error, "retrying the bootstrap command"),
         }
     }
     Ok(())
 }
 
-/// Has one of a new cluster's initial commands decided. A refusal is fine: the command was applied before.
+/// Proposes one of a new cluster's initial commands. A refusal is harmless: it means the command was already applied.
 async fn grant(shared: &Arc<Shared>, command: &Command) {
     while shared.phase.borrow().runs() {
         match propose(shared, command).await {
             Ok(_) => return,
-            Err(error) => tracing::debug!(%error, "an initial command of the cluster is proposed again"),
+            Err(error) => tracing::debug!(%error, "retrying an initial command of the new cluster"),
         }
     }
 }

@@ -8,14 +8,14 @@ use quartermaster_core::domain::time::{Calendar, Day, MAX_LATE_DAYS, Moment};
 
 use super::zone::zone_or_utc;
 
-/// How far into a day its first moment is searched for when midnight does not exist: longer than any gap in a zone's
-/// history (a whole day was skipped in Apia in 2011).
+/// Maximum time searched for the first moment of a day that has no midnight. This is longer than any gap in any
+/// zone's history (Apia skipped a whole day in 2011).
 const LONGEST_GAP_MINUTES: i64 = 26 * 60;
-/// How many days the open day may be ahead of the date: reports of the time until it begins still count.
+/// Maximum number of days by which the open day may be ahead of the date, so that reports until it begins still count.
 const MOST_AHEAD: u32 = MAX_LATE_DAYS as u32;
 
-/// The license days around `moment`, while `open` is the open day. That one goes on until its own end, even if it has
-/// not begun yet: because the cluster got another zone, or because its time was set back.
+/// Returns the calendar at `moment`, given the currently open day. The open day lasts until its own end even if it has
+/// not begun yet, which happens after the zone is changed or cluster time is set back.
 #[must_use]
 pub(crate) fn calendar(zone: &TimeZone, moment: Moment, open: Day) -> Calendar {
     let today = day_of(zone, moment);
@@ -23,8 +23,8 @@ pub(crate) fn calendar(zone: &TimeZone, moment: Moment, open: Day) -> Calendar {
     around(zone, later(today, if ahead <= MOST_AHEAD { ahead } else { 0 }))
 }
 
-/// The license days at `moment` once the state's open day has ended; `None` until then. Since rules 7 the next day
-/// follows even if a new zone further west still has the old date.
+/// Returns the calendar at `moment` if the state's open day has ended. From rules 7 on, the next day opens even if a
+/// new zone further west still has the old date.
 #[must_use]
 pub fn next_calendar(state: &State, moment: Moment) -> Option<Calendar> {
     let open = Day(state.calendar.today.0 + u32::from(state.rules >= RULES_7));
@@ -32,8 +32,8 @@ pub fn next_calendar(state: &State, moment: Moment) -> Option<Calendar> {
     has_ended.then(|| calendar(&zone_or_utc(&state.settings.zone), moment, open))
 }
 
-/// The license days after cluster time is set back to `moment`. A day that was closed early, when time
-/// jumped ahead, stays closed. Later ones were closed under wrong dates and do not count.
+/// Returns the calendar after cluster time is set back to `moment`. A day that was closed early by a forward jump
+/// stays closed. Later days were closed under wrong dates and are ignored.
 #[must_use]
 pub(crate) fn calendar_back(zone: &TimeZone, moment: Moment, closed: impl Fn(Day) -> bool) -> Calendar {
     let today = number(day_of(zone, moment));
@@ -41,7 +41,7 @@ pub(crate) fn calendar_back(zone: &TimeZone, moment: Moment, closed: impl Fn(Day
     calendar(zone, moment, first.unwrap_or(Day(today)))
 }
 
-/// The license days around the open one.
+/// Returns the calendar in which `today` is the open day.
 fn around(zone: &TimeZone, today: Date) -> Calendar {
     let mut starts = [Moment(0); MAX_LATE_DAYS + 1];
     let mut day = today;
@@ -52,8 +52,8 @@ fn around(zone: &TimeZone, today: Date) -> Calendar {
     Calendar { today: Day(number(today)), starts, ends: start_of(zone, later(today, 1)) }
 }
 
-/// The last day that has begun at `moment`. This is not always the local date: when clocks are set back over midnight,
-/// the old date comes again, but the license day that has begun goes on.
+/// Returns the last day that has begun at `moment`. This is not always the local date: if clocks are set back across
+/// midnight, the old date recurs, but the license day that has begun continues.
 fn day_of(zone: &TimeZone, moment: Moment) -> Date {
     let ms = i64::try_from(moment.0).unwrap_or(i64::MAX);
     let local = zone.to_datetime(Timestamp::from_millisecond(ms).unwrap_or(Timestamp::MAX)).date();
@@ -61,8 +61,7 @@ fn day_of(zone: &TimeZone, moment: Moment) -> Date {
     if start_of(zone, next) <= moment { next } else { local }
 }
 
-/// The first moment of a day: midnight, or the earlier one if there are two, or the first moment after it if there is
-/// none.
+/// Returns the first moment of a day: midnight, the earlier of two midnights, or the end of the gap if there is none.
 fn start_of(zone: &TimeZone, day: Date) -> Moment {
     let midnight = day.at(0, 0, 0, 0);
     let found = (0..=LONGEST_GAP_MINUTES).find_map(|minute| {
@@ -77,12 +76,12 @@ fn start_of(zone: &TimeZone, day: Date) -> Moment {
     Moment(found.and_then(|at| u64::try_from(at.as_millisecond()).ok()).unwrap_or(0))
 }
 
-/// The day so many days later, up to the last one there is.
+/// Adds `days` to a date, saturating at the maximum date.
 fn later(day: Date, days: u32) -> Date {
     day.checked_add(SignedDuration::from_hours(24 * i64::from(days))).unwrap_or(day)
 }
 
-/// Days since 1970-01-01.
+/// Returns the number of days since 1970-01-01.
 fn number(day: Date) -> u32 {
     u32::try_from(day.duration_since(Date::constant(1970, 1, 1)).as_hours() / 24).unwrap_or(0)
 }

@@ -1,5 +1,6 @@
-//! Cluster time, which the leader stamps on batches: monotonic time since the last stamp, slewed to the wall clock. It
-//! never goes back, and makes a large step forward only when a majority agrees. Only this file reads the wall clock.
+//! Cluster time, with which the leader stamps batches. It follows the monotonic clock and is slewed toward the wall
+//! clock. It never goes backward, and takes a large step forward only if a majority agrees. Only this file reads the
+//! wall clock.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -14,22 +15,22 @@ use super::calendar::calendar;
 use super::time::must_be_set;
 use super::zone::zone_or_utc;
 
-/// A larger step forward than this needs a majority whose wall clocks agree: a wrong clock must not expire licenses.
+/// A larger forward step needs a majority of wall clocks to agree, so that one wrong clock cannot expire licenses.
 pub(crate) const FREE_STEP_MS: u64 = 60_000;
 
-/// A step forward by more than this waits for an administrator, because it drops usage records and ends licenses.
+/// A larger forward step needs an administrator's approval, because it drops usage records and expires licenses.
 pub(crate) const MAX_STEP_MS: u64 = 40 * DAY_MS;
 
-/// How far cluster time may be ahead of the wall clock and still wait for it. If it is further ahead, an administrator
-/// has to set it.
+/// Maximum time by which cluster time may be ahead and still slow down for the wall clock. Beyond that, an
+/// administrator has to set it.
 pub(crate) const MAX_WAIT_MS: u64 = DAY_MS;
 
 const DAY_MS: u64 = 24 * 3_600_000;
 
-/// How exactly clocks can be compared. A wall clock that moves by more against the monotonic one has jumped.
+/// Precision of clock comparisons. A wall clock that moves by more than this against the monotonic clock has jumped.
 const PRECISION_MS: u64 = 3_000;
 
-/// The wall clock, in milliseconds since 1970.
+/// Returns the wall clock time in milliseconds since the Unix epoch.
 #[must_use]
 #[expect(clippy::disallowed_methods, reason = "the only place that reads the wall clock, for the leader's stamps")]
 pub(crate) fn wall() -> Moment {
@@ -37,18 +38,18 @@ pub(crate) fn wall() -> Moment {
     Moment(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }
 
-/// What the voters' wall clocks said.
+/// The result of polling the voters' wall clocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Clocks {
-    /// A majority agrees, and is so many milliseconds ahead of this node's wall clock.
+    /// A majority agrees, and is this many milliseconds ahead of this node's wall clock.
     Agree(i64),
     /// No majority agrees, but a majority has reached the time of this node's wall clock.
     NoEarlier,
-    /// Neither.
+    /// No majority agrees or has reached this node's time.
     Disagree,
 }
 
-/// Both clocks of this machine at one instant.
+/// A simultaneous reading of the monotonic clock and the wall clock.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Reading {
     monotonic: Instant,
@@ -65,26 +66,26 @@ impl Reading {
     }
 }
 
-/// Whether requests may be judged by cluster time.
+/// Indicates whether cluster time is reliable enough to decide requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TimeStatus {
-    /// The clocks were not asked since this node started, or since its wall clock jumped.
+    /// The clocks have not been polled since this node started or its wall clock jumped.
     Unasked,
-    /// A step forward is due, or not applied yet.
+    /// A forward step is due or has not been applied yet.
     Behind,
-    /// A step forward waits for an administrator.
+    /// A forward step needs an administrator's approval.
     MustBeSet,
-    /// No step forward is due.
+    /// No forward step is due.
     InSync,
 }
 
-/// The clock for cluster time, as this node would stamp it.
+/// This node's view of cluster time.
 #[derive(Debug)]
 pub(crate) struct Clock {
     inner: Mutex<ClockState>,
     /// Whether this node's wall clock is far behind those of a majority.
     is_slow: AtomicBool,
-    /// Notified when a request waits for time to be settled.
+    /// Notified when a request is waiting for the clock sync.
     pub(super) awaited: Notify,
 }
 
@@ -92,23 +93,23 @@ pub(crate) struct Clock {
 struct ClockState {
     last: Moment,
     read: Instant,
-    /// How often an administrator has set cluster time, as far as this node has applied the log.
+    /// Number of times an administrator has set cluster time, as of the last applied entry.
     times_set: u32,
-    /// Whether the next reading may step to the wall clock within [`FREE_STEP_MS`]; true when this node begins to lead.
+    /// True if the next reading may step to the wall clock by up to [`FREE_STEP_MS`]. Set when this node becomes leader.
     fresh: bool,
-    /// Whether time stands still, because the cluster is being restored.
+    /// True while time is frozen during a restore.
     held: bool,
     rules: u32,
-    /// What the clocks said last, and when they were asked.
+    /// The result and time of the last poll of the clocks.
     asked: Option<(Clocks, Reading)>,
-    /// The time of a step that has begun, until a batch with that time is applied.
+    /// The target of a step in progress, until a batch with that time is applied.
     stepping: Option<Moment>,
     zone: Option<(String, TimeZone)>,
     calendar: Calendar,
 }
 
 impl Clock {
-    /// A clock without any stamp so far.
+    /// Creates a clock that has seen no stamp yet.
     #[must_use]
     pub(crate) fn new() -> Clock {
         let inner = ClockState {
@@ -130,15 +131,15 @@ impl Clock {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes the time of the last applied record: cluster time is not before it, and goes back to it if an
-    /// administrator has set the time since.
+    /// Advances the clock to the time of the last applied record. The clock moves back to that time only if an
+    /// administrator has set it.
     pub(crate) fn observe(&self, state: &State) {
         let mut inner = self.lock();
         let was_set = state.times_set > inner.times_set;
         inner.rules = state.rules;
         inner.stepping.take_if(|to| was_set || *to <= state.now.plus_ms(FREE_STEP_MS));
         if was_set && state.now >= state.calendar.ends {
-            // Only the next batch closes the day.
+            // The day is not closed until the next batch, so the step is still in progress.
             inner.stepping = Some(state.now);
         }
         if state.now > inner.last || was_set {
@@ -148,12 +149,12 @@ impl Clock {
         }
     }
 
-    /// Notes that the batch with this stamp is applied. It need not have made a record.
+    /// Records that the batch with this stamp was applied, even if it produced no record.
     pub(crate) fn stamp_applied(&self, stamp: &Stamp) {
         self.lock().stepping.take_if(|to| *to <= stamp.at);
     }
 
-    /// Goes back to the last record if a step is unfinished: another node leads now, and may not make it.
+    /// Abandons an unfinished step and returns to the last record's time, because the new leader may not take that step.
     pub(super) fn abandon_step(&self, state: &State) {
         let mut inner = self.lock();
         if inner.stepping.take().is_some() {
@@ -161,13 +162,12 @@ impl Clock {
         }
     }
 
-    /// Notes that this node begins to lead: its first stamp may step to its wall clock by at most [`FREE_STEP_MS`].
+    /// Records that this node became leader. Its first stamp may step to its wall clock by up to [`FREE_STEP_MS`].
     pub(crate) fn leadership_began(&self) {
         self.lock().fresh = true;
     }
 
-    /// A clock that goes on from this state. If `held`, the time of this node's stamps stands still until
-    /// [`Clock::release`].
+    /// Creates a clock that continues from `state`. If `held` is true, time is frozen until [`Clock::release`] is called.
     #[must_use]
     pub(crate) fn beginning(state: &State, held: bool) -> Clock {
         let clock = Clock::new();
@@ -176,14 +176,13 @@ impl Clock {
         clock
     }
 
-    /// Lets time go on from now.
+    /// Unfreezes the clock.
     pub(crate) fn release(&self) {
         let mut inner = self.lock();
         (inner.held, inner.fresh, inner.read) = (false, true, Instant::now());
     }
 
-    /// The stamp for a new batch: the current cluster time, and the calendar in the time zone with this name while this
-    /// day is open.
+    /// Returns the stamp for a new batch: the current cluster time, and the calendar for the given zone and open day.
     pub(crate) fn stamp(&self, zone: &str, open: Day) -> Stamp {
         let mut inner = self.lock();
         let at = if inner.held { inner.last } else { inner.advance(Reading::now()) };
@@ -196,36 +195,36 @@ impl Clock {
         inner.last.plus_ms(ms(inner.read.elapsed()))
     }
 
-    /// What the clocks said; `None` if they must be asked.
+    /// Returns the result of the last poll, or `None` if the clocks must be polled again.
     pub(super) fn clocks(&self) -> Option<Clocks> {
         self.lock().clocks(Reading::now())
     }
 
-    /// Notes what the clocks said when they were asked at `when`.
+    /// Records the result of a poll that started at `when`.
     pub(super) fn note(&self, clocks: Clocks, when: Reading) {
         self.lock().note(clocks, when);
         let is_slow = matches!(clocks, Clocks::Agree(ahead) if ahead > FREE_STEP_MS.cast_signed());
         self.is_slow.store(is_slow, Ordering::Relaxed);
     }
 
-    /// Whether a node that leads, or does not, may judge requests by cluster time.
+    /// Returns the status of cluster time. The threshold for a pending step depends on whether this node is the leader.
     pub(crate) fn status(&self, leads: bool) -> TimeStatus {
         self.lock().status(Reading::now(), leads)
     }
 
-    /// The step that cluster time still has to make, in milliseconds; mostly 0. Until the clocks were asked, this
-    /// node's own counts.
+    /// Returns the pending forward step in milliseconds, which is usually 0. Until the clocks have been polled, this
+    /// node's own clock is used.
     pub(crate) fn pending_step_ms(&self) -> u64 {
         Some(self.lock().lag_ms(Reading::now())).filter(|lag| *lag > FREE_STEP_MS).unwrap_or(0)
     }
 
-    /// Whether a moment has passed once the pending step is made. Takes no lock for a moment that is still to come.
+    /// Returns true if `moment` has passed once the pending step is taken. Takes no lock for a future moment.
     pub(crate) fn has_passed(&self, moment: Moment) -> bool {
         (moment <= wall() || self.is_slow.load(Ordering::Relaxed))
             && moment <= self.now().plus_ms(self.pending_step_ms())
     }
 
-    /// Wall clock minus cluster time, in milliseconds: what slewing has not corrected yet.
+    /// Returns the wall clock minus cluster time in milliseconds, which is the error that slewing has yet to correct.
     pub(crate) fn behind_ms(&self) -> i64 {
         let difference = i128::from(wall().0) - i128::from(self.now().0);
         i64::try_from(difference).unwrap_or(0)
@@ -243,7 +242,7 @@ impl ClockState {
         self.last.plus_ms(now.ms_since(self.read))
     }
 
-    /// What the clocks said, unless the wall clock has jumped since, as it does when a paused machine resumes.
+    /// Returns the result of the last poll, unless the wall clock has jumped since (as when a paused machine resumes).
     fn clocks(&self, now: Reading) -> Option<Clocks> {
         let (clocks, then) = self.asked?;
         (then.wall.plus_ms(now.ms_since(then.monotonic)).0.abs_diff(now.wall.0) <= PRECISION_MS).then_some(clocks)
@@ -251,14 +250,14 @@ impl ClockState {
 
     fn note(&mut self, clocks: Clocks, when: Reading) {
         let is_first = self.asked.replace((clocks, when)).is_none();
-        // After a short stop, reads must not go by the time of the last record either.
+        // Even after a short downtime, reads must not use the time of the last record.
         let lag = self.lag_ms(when);
         if is_first && !self.held && (PRECISION_MS..=FREE_STEP_MS).contains(&lag) {
             self.last = self.last.plus_ms(lag);
         }
     }
 
-    /// How far cluster time is behind the clocks of a majority, or behind this node's until they were asked.
+    /// Returns the lag of cluster time behind a majority's clocks, or behind this node's clock before the first poll.
     fn lag_ms(&self, now: Reading) -> u64 {
         let ahead = match self.clocks(now) {
             None => 0,
@@ -268,7 +267,7 @@ impl ClockState {
         now.wall.0.saturating_add_signed(ahead).saturating_sub(self.natural(now).0)
     }
 
-    /// The time that stamps are drawn to: this node's wall clock, unless a majority agrees on another time.
+    /// Returns the time that stamps converge to: this node's wall clock, unless a majority agrees on another time.
     fn target(&self, now: Reading) -> Moment {
         match self.clocks(now) {
             Some(Clocks::Agree(ahead)) if ahead.unsigned_abs() > FREE_STEP_MS => {
@@ -278,7 +277,7 @@ impl ClockState {
         }
     }
 
-    /// How far the next stamp would have to step, if that is far and a majority supports it.
+    /// Returns the size of the next step, if it is large and a majority supports it.
     fn step_ms(&self, now: Reading) -> Option<u64> {
         let ahead = self.target(now).0.saturating_sub(self.natural(now).0);
         (ahead > FREE_STEP_MS && self.clocks(now)? != Clocks::Disagree).then_some(ahead)
@@ -293,7 +292,7 @@ impl ClockState {
             return TimeStatus::InSync;
         }
         let Some(clocks) = self.clocks(now) else { return TimeStatus::Unasked };
-        // A follower waits only for a step that the leader is sure to see, too.
+        // A follower only waits for a step that is large enough for the leader to see it too.
         let step = if leads {
             self.step_ms(now)
         } else {
@@ -315,7 +314,7 @@ impl ClockState {
         } else if wall < natural {
             natural_or_slower(self.last, elapsed, wall)
         } else if self.step_ms(now).is_some_and(|step| !self.is_too_far(step)) {
-            tracing::warn!(cluster = %natural, clock = %wall, "cluster time steps to the clocks of a majority");
+            tracing::warn!(cluster = %natural, clock = %wall, "stepping cluster time to the majority's clocks");
             self.stepping = Some(wall);
             wall
         } else if ahead > FREE_STEP_MS {
@@ -330,7 +329,7 @@ impl ClockState {
         at
     }
 
-    /// The license days, with the zone's data as they are when a day begins.
+    /// Returns the calendar, using the zone data that was current when the day began.
     fn calendar(&mut self, name: &str, at: Moment, open: Day) -> Calendar {
         let known = self.zone.take().filter(|(known, _)| known == name);
         if let Some(known) = known.filter(|_| open == self.calendar.today && at < self.calendar.ends) {
@@ -344,8 +343,8 @@ impl ClockState {
     }
 }
 
-/// When cluster time is ahead of the wall clock, it runs at half speed until the wall clock has caught up, unless that
-/// would take forever. It never stops or goes back.
+/// Runs cluster time at half speed while it is ahead of the wall clock, unless catching up would take too long.
+/// Cluster time never stops or goes backward.
 fn natural_or_slower(last: Moment, elapsed: u64, wall: Moment) -> Moment {
     let natural = last.plus_ms(elapsed);
     let waits = wall < natural && natural.0 - wall.0 <= MAX_WAIT_MS;

@@ -1,5 +1,5 @@
-//! Settles cluster time before requests are judged by it. Every node asks the voters' clocks for itself, because its
-//! leader may run an earlier release, which serves first and steps later.
+//! Synchronizes cluster time with the voters' wall clocks before requests depend on it. Every node polls the clocks
+//! itself, because its leader may run an earlier release that serves requests before it steps the time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,18 +17,18 @@ use crate::node::shared::Shared;
 use crate::node::stats;
 use crate::peers::messages::{PeerCall, PeerReply};
 
-/// How often the clocks are asked, and how often at most a follower asks for a stamp.
+/// Interval between polls of the clocks, and the minimum interval between a follower's requests for a stamp.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// How often the clocks are asked while requests wait.
+/// Interval between polls while requests are waiting.
 const RETRY: Duration = Duration::from_millis(20);
-/// How long a peer may take to respond.
+/// Timeout for a peer's response.
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a node with a leader waits for missing clocks that could still make a majority.
+/// Time that a node with a leader waits for missing clocks that could still complete a majority.
 const MAJORITY_TIMEOUT: Duration = Duration::from_secs(5);
-/// How often the log repeats that cluster time stays wrong.
+/// Interval between repeated warnings that cluster time is wrong.
 const WARN_AGAIN: Duration = Duration::from_secs(3_600);
 
-/// The status of cluster time, for a request. If the request has to wait, time is settled at once.
+/// Returns the status of cluster time. If a request would have to wait, this also triggers an immediate sync.
 pub(crate) fn status(shared: &Shared) -> TimeStatus {
     let status = shared.clock.status(shared.leads());
     if matches!(status, TimeStatus::Unasked | TimeStatus::Behind) {
@@ -37,12 +37,12 @@ pub(crate) fn status(shared: &Shared) -> TimeStatus {
     status
 }
 
-/// Whether linearizable reads may be answered.
+/// Returns true if cluster time is reliable enough to serve linearizable reads.
 pub(crate) fn allows_reads(shared: &Shared) -> bool {
     matches!(status(shared), TimeStatus::InSync | TimeStatus::MustBeSet)
 }
 
-/// Whether an encoded intent is refused while time must be set, because it would count on the wrong license day.
+/// Returns true if the encoded intent must be rejected until time is set, because it would count on the wrong day.
 pub(crate) fn needs_right_time(intent: &[u8]) -> bool {
     Intent::decode(intent).is_ok_and(|intent| counts_on_a_day(&intent, &intent.command))
 }
@@ -86,7 +86,7 @@ fn counts_on_a_day(intent: &Intent, command: &Command) -> bool {
     }
 }
 
-/// Keeps asking the clocks, and has the step made that they call for.
+/// Polls the peers' clocks and steps cluster time when needed.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let (mut waits_since, mut stamped, mut warned) = (Instant::now(), None, None);
     loop {
@@ -96,7 +96,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         if known.is_some() || stats::quorum_lost(&shared).is_some() {
             waits_since = Instant::now();
         }
-        // An agreement outlasts the absence of those who agreed.
+        // Keep an earlier agreement while the nodes that agreed are unreachable.
         if is_final
             || known.map_or(waits_since.elapsed() > MAJORITY_TIMEOUT, |known| !matches!(known, Clocks::Agree(_)))
         {
@@ -119,7 +119,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     }
 }
 
-/// Whether something that is done once in an `interval` is to be done now.
+/// Returns true at most once per `interval`.
 fn is_due(last: &mut Option<Instant>, interval: Duration) -> bool {
     let is_due = last.is_none_or(|last| last.elapsed() >= interval);
     if is_due {
@@ -128,7 +128,7 @@ fn is_due(last: &mut Option<Instant>, interval: Duration) -> bool {
     is_due
 }
 
-/// Asks the voters' clocks until a majority agrees. Also returns whether further responses could change nothing.
+/// Polls the voters' clocks until a majority agrees. The flag is true if further responses cannot change the result.
 async fn ask(shared: &Shared) -> (Clocks, bool) {
     let voters: Vec<u64> = shared.published.newest().membership.voter_ids().collect();
     let mut responses: FuturesUnordered<_> = voters.iter().map(|&node| clock_ahead_ms(shared, node)).collect();
@@ -144,31 +144,31 @@ async fn ask(shared: &Shared) -> (Clocks, bool) {
     (said, !clocks.is_empty() && !clocks.contains(&None))
 }
 
-/// A node's wall clock minus this node's.
+/// Returns how far a node's wall clock is ahead of this node's.
 async fn clock_ahead_ms(shared: &Shared, node: u64) -> Option<i64> {
     if node == shared.node {
         return Some(0);
     }
     let deadline = Instant::now() + TIMEOUT;
     let Ok(PeerReply::Status(status)) = shared.peers.call(node, PeerCall::Status, deadline).await else { return None };
-    // A process that was stopped finds old responses.
+    // A process that was suspended may find an outdated response when it resumes.
     (Instant::now() <= deadline).then(|| status.wall_ms.saturating_sub_unsigned(clock::wall().0))
 }
 
-/// Has the leader write a record, which shows its time. A quiet cluster would write none for an hour.
+/// Makes the leader write a record, which reveals its time. An idle cluster would otherwise write none for an hour.
 async fn ask_for_stamp(shared: &Shared, leader: u64) {
     let rules = shared.published.newest().state.rules;
     let mark = Intent::encode_parts(rules, shared.waiters.next_id(), &system(), None, &Command::Mark, None);
     ignore(shared.peers.call(leader, PeerCall::Propose { intents: vec![mark] }, Instant::now() + TIMEOUT).await);
 }
 
-/// What an operator has to do about the clocks.
+/// Returns a warning for the operator if the clocks need attention.
 fn problem(shared: &Shared) -> Option<&'static str> {
     let Clocks::Agree(ahead) = shared.clock.clocks()? else {
-        return Some("the clocks of no majority of nodes agree, so cluster time may be wrong: correct the clocks");
+        return Some("no majority of the nodes' clocks agree, so cluster time may be wrong: correct the clocks");
     };
     if must_be_set(shared.clock.behind_ms().saturating_add(ahead), shared.published.newest().state.rules) {
-        return Some("cluster time is far from the clocks: correct them, or run `quartermaster cluster time --accept`");
+        return Some("cluster time is far from the nodes' clocks: correct them, or run `quartermaster cluster time --accept`");
     }
-    (ahead.unsigned_abs() > FREE_STEP_MS).then_some("this node's clock is far from those of a majority: correct it")
+    (ahead.unsigned_abs() > FREE_STEP_MS).then_some("this node's clock differs greatly from the majority: correct it")
 }

@@ -15,7 +15,7 @@ use crate::peers::History;
 use crate::store::{REPLACE, durable};
 use crate::types::TypeConfig;
 
-/// Makes the greetings of this node's connections use its real history.
+/// Supplies this node's history to the peer transport, which sends it in every greeting.
 pub(crate) fn announce(shared: &Arc<Shared>, log: LogHandle) {
     let has_entries = log.entries_probe();
     // Weak, because `shared` owns the closure.
@@ -24,7 +24,7 @@ pub(crate) fn announce(shared: &Arc<Shared>, log: LogHandle) {
         let Some(shared) = weak.upgrade() else { return History::default() };
         let bootstrap =
             bootstrap.get().copied().or_else(|| bootstrap_mark(&shared).map(|mark| *bootstrap.get_or_init(|| mark)));
-        // The metrics are used because openraft answers nothing while it saves a vote. They are empty just after a start.
+        // Use the metrics, because openraft does not respond while it saves a vote. They are empty right after startup.
         let newest = shared.raft().map(|raft| Arc::clone(&raft.server_metrics().borrow_watched().membership_config));
         let applied = Arc::clone(&shared.published.newest().membership);
         let newest = newest.filter(|newest| newest.log_id() >= applied.log_id()).unwrap_or(applied);
@@ -68,7 +68,7 @@ pub(crate) async fn stop_on_conflict(shared: Arc<Shared>, raft: Raft, log: LogHa
     evidence.mark_changed();
     while evidence.changed().await.is_ok() {
         let Some((peer, theirs)) = evidence.borrow_and_update().clone() else { continue };
-        // The greeting used openraft's metrics, which can lag. That is enough to close a connection, but not to stop.
+        // The greeting used openraft's metrics, which can lag. Check again with its current state before stopping the node.
         let newest = raft.with_raft_state(|state| Arc::clone(state.membership_state.effective())).await;
         let Ok(newest) = newest else { return };
         let Some(conflict) =

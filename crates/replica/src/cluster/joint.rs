@@ -1,8 +1,8 @@
-//! Finishes a change of the voters that was interrupted.
+//! Completes an interrupted membership change (Raft joint consensus).
 //!
-//! Such a change takes two log entries. After the first, a write needs a majority of the old voters and one of the new.
-//! openraft leaves the second entry to whoever asked for the change. If that leader dies or the request times out,
-//! three voters would forever need both of the two old ones.
+//! Changing the voters takes two log entries. After the first, a write needs a majority of both the old and the new
+//! voters. openraft leaves the second entry to the caller that requested the change. If that leader dies or the request
+//! times out, a cluster that grew from two voters to three would need both old voters forever.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,10 +13,10 @@ use openraft::async_runtime::WatchReceiver as _;
 
 use crate::node::shared::{Raft, Shared};
 
-/// How long a change may stay half done before the leader takes it over.
+/// Time that a change may remain half done before the leader completes it.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Runs until the task is aborted.
+/// Watches for interrupted changes until the task is aborted.
 pub(crate) async fn finish(shared: Arc<Shared>, raft: Raft) {
     let mut before = None;
     loop {
@@ -25,10 +25,10 @@ pub(crate) async fn finish(shared: Arc<Shared>, raft: Raft) {
         let is_joint = members.membership().get_joint_config().len() > 1;
         let half_done = members.log_id().filter(|_| is_joint && shared.leads() && shared.phase.borrow().serves());
         if half_done.is_some() && half_done == before {
-            // An empty change leads to the new voters alone.
+            // An empty change moves from the joint configuration to the new one.
             match raft.change_membership(ChangeMembers::AddVoterIds(BTreeSet::new()), false).await {
-                Ok(_) => tracing::info!("an interrupted change of the voters is finished"),
-                Err(error) => tracing::debug!(%error, "an interrupted change of the voters waits"),
+                Ok(_) => tracing::info!("completed an interrupted membership change"),
+                Err(error) => tracing::debug!(%error, "cannot complete an interrupted membership change yet"),
             }
         }
         before = half_done;

@@ -1,4 +1,4 @@
-//! Changes of the membership: adding a learner, promoting it to a voter, removing a node, and transferring leadership.
+//! Membership changes: adding a learner, promoting it to a voter, removing a node, and transferring leadership.
 //! Any node accepts such a request, and the leader carries it out.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,20 +26,20 @@ use crate::write::submit;
 
 /// A learner that lags by more log entries than this is not promoted, because writes might wait for it.
 const PROMOTE_LAG: u64 = 1_000;
-/// How long the leader may work on a change; the caller's deadline may be sooner.
+/// Maximum time that the leader spends on a change. The caller's deadline may be earlier.
 const CHANGE: Duration = Duration::from_secs(30);
-/// How old the last status of a peer may be.
+/// Maximum age of a peer's status for it to count as current.
 const STATUS_AGE: Duration = Duration::from_secs(3);
-/// The pause before a request is sent again.
+/// Delay before a request is retried.
 const AGAIN: Duration = Duration::from_millis(50);
 
-/// The cluster itself, as an actor.
+/// Returns the actor for commands that the cluster issues itself.
 #[must_use]
 pub(crate) fn system() -> Actor {
     Actor { user: "system".into(), credential: Credential::System }
 }
 
-/// Has the leader change the membership, on whichever node it is.
+/// Performs a membership change, forwarding it to the leader if necessary.
 ///
 /// # Errors
 /// When the change is not possible, or no leader carries it out before `deadline`.
@@ -47,7 +47,7 @@ pub(crate) async fn change(shared: &Arc<Shared>, change: MembersCall, deadline: 
     let (mut maybe_done, mut leadership) = (false, shared.leadership.subscribe());
     let work = async {
         loop {
-            // Not borrowed in the match itself: that would hold the lock during the wait, and block the Raft thread.
+            // Copy the value first. Borrowing in the match would hold the lock across an await and block the Raft thread.
             let leader = shared.leadership.borrow().leader;
             let attempt = async {
                 match leader {
@@ -60,7 +60,7 @@ pub(crate) async fn change(shared: &Arc<Shared>, change: MembersCall, deadline: 
             let before = std::mem::replace(&mut maybe_done, true);
             let done = tokio::select! {
                 done = attempt => done,
-                // A leader whose disk hangs may never answer.
+                // A leader whose disk hangs may never respond.
                 Ok(_) = leadership.wait_for(|now| now.leader.is_some() && now.leader != leader) => Err(Unavailable::Unknown),
             };
             match done {
@@ -92,7 +92,7 @@ async fn ask_leader(shared: &Shared, leader: u64, change: MembersCall, deadline:
 /// Changes the membership as the leader.
 ///
 /// # Errors
-/// When the change is not possible, or this node does not lead.
+/// Fails if the change is not possible or this node is not the leader.
 pub(crate) async fn change_as_leader(shared: &Arc<Shared>, change: MembersCall) -> Result<(), Unavailable> {
     let raft = shared.raft().ok_or(Unavailable::NoLeader)?;
     let work = async {
@@ -120,7 +120,7 @@ async fn settled(shared: &Shared, raft: &Raft) -> Result<(), Unavailable> {
     Err(Unavailable::NoLeader)
 }
 
-/// The voters, the learners, and by how many log entries each node lags, as the leader knows it.
+/// The voters, the learners, and each node's lag in log entries, as seen by the leader.
 struct MemberRoles {
     voters: BTreeSet<u64>,
     learners: BTreeSet<u64>,
@@ -149,7 +149,7 @@ async fn promote(raft: &Raft, node: u64) -> Result<(), Unavailable> {
         return Ok(());
     }
     if !roles.learners.contains(&node) {
-        return Err(refused(format!("node {node} is no learner; let it join first")));
+        return Err(refused(format!("node {node} is not a learner; it must join the cluster first")));
     }
     let lag = roles.lag.get(&node).copied().unwrap_or(u64::MAX);
     if lag > PROMOTE_LAG {
@@ -173,7 +173,7 @@ async fn remove(shared: &Arc<Shared>, raft: &Raft, node: u64) -> Result<(), Unav
         if node == shared.node {
             let successor =
                 rest.intersection(&synced).copied().find(|&voter| can_be_elected(shared, voter, &roles.voters));
-            let successor = successor.ok_or_else(|| refused("no other live voter can lead".to_owned()))?;
+            let successor = successor.ok_or_else(|| refused("no other live voter can take over as leader".to_owned()))?;
             return hand_over(shared, raft, successor).await;
         }
     }
@@ -185,8 +185,8 @@ async fn remove(shared: &Arc<Shared>, raft: &Raft, node: u64) -> Result<(), Unav
     record_removal(shared, node).await
 }
 
-/// Checks that the cluster commits during a change of the voters and after it, and that the node `needed` takes part.
-/// Only a log entry that a node has just synced shows that. Returns the nodes that did.
+/// Checks that the cluster can commit during and after a change of voters, and that the node `needed` takes part.
+/// Only a freshly synced log entry proves that. Returns the nodes that synced it.
 async fn check_harmless(
     raft: &Raft,
     needed: Option<u64>,
@@ -200,20 +200,19 @@ async fn check_harmless(
         [(before, "are"), (after, "would be")].into_iter().find_map(|(voters, are)| {
             let (live, count) = (voters.intersection(synced).count(), voters.len());
             (live * 2 <= count)
-                .then(|| format!("only {live} of {count} voters {are} live, which is no quorum; start one first"))
+                .then(|| format!("only {live} of {count} voters {are} live, which is not a quorum; start another voter first"))
         })
     };
     let synced = commits::probe(raft, |synced| harm(synced).is_none()).await.ok_or(Unavailable::NoLeader)?;
     harm(&synced).map_or(Ok(synced), |why| Err(refused(why)))
 }
 
-/// Whether nothing says that a node is cut off from most voters.
+/// Returns true unless the node is known to be cut off from a majority of the voters.
 fn can_be_elected(shared: &Shared, node: u64, voters: &BTreeSet<u64>) -> bool {
     shared.peer_statuses.health(node).is_none_or(|health| health.reaches_majority(node, voters))
 }
 
-/// Whether a node recently acknowledged a heartbeat of this leader, or reported its status, and its disk does not
-/// hang.
+/// Returns true if a node has recently acknowledged a heartbeat or reported its status, and its disk is not hanging.
 pub(crate) fn is_live(shared: &Shared, raft: &Raft, node: u64) -> bool {
     let recent = Duration::from_millis(2 * shared.timing.election_max_ms);
     let metrics = raft.metrics();
@@ -228,7 +227,7 @@ pub(crate) fn is_live(shared: &Shared, raft: &Raft, node: u64) -> bool {
 async fn record_removal(shared: &Arc<Shared>, node: u64) -> Result<(), Unavailable> {
     let known = shared.published.newest().state.nodes.by_id.get(&node).map(|node| node.removed.is_some());
     match known {
-        None => Err(refused(format!("node {node} is no member"))),
+        None => Err(refused(format!("node {node} is not a member"))),
         Some(true) => Ok(()),
         Some(false) => {
             let command = Command::Node(NodeCommand::Remove { node });
@@ -242,31 +241,31 @@ async fn record_removal(shared: &Arc<Shared>, node: u64) -> Result<(), Unavailab
 async fn transfer(shared: &Arc<Shared>, raft: &Raft, node: u64) -> Result<(), Unavailable> {
     let voters = member_roles(raft).voters;
     if !voters.contains(&node) {
-        return Err(refused(format!("node {node} is no voter")));
+        return Err(refused(format!("node {node} is not a voter")));
     }
     if node == shared.node {
-        // It is only the leader if it commits.
+        // This node already believes it is the leader. Commit an entry to confirm that.
         return change_result(raft.write_blank().await);
     }
     if !is_live(shared, raft, node) {
         return Err(refused(format!("node {node} is down, or its disk hangs")));
     }
     check_harmless(raft, Some(node), &voters, &voters).await?;
-    // What a node that has just started says of its peers may be out of date.
+    // A node that has just started may not have reached its peers yet, so give it time.
     let until = Instant::now() + STATUS_AGE;
     while !can_be_elected(shared, node, &voters) {
         if Instant::now() >= until {
-            return Err(refused(format!("node {node} does not reach a majority of the voters")));
+            return Err(refused(format!("node {node} cannot reach a majority of the voters")));
         }
         sleep(AGAIN).await;
     }
     hand_over(shared, raft, node).await
 }
 
-/// Hands leadership to a voter. Never succeeds: the caller sends its request to the new leader.
+/// Transfers leadership to a voter. Always returns an error, so that the caller retries with the new leader.
 async fn hand_over(shared: &Shared, raft: &Raft, node: u64) -> Result<(), Unavailable> {
     let mut leadership = shared.leadership.subscribe();
-    // openraft drops an attempt when the successor is not up to date at that moment, so it is repeated.
+    // openraft abandons a transfer if the successor is not up to date at that moment, so keep retrying.
     loop {
         raft.trigger().transfer_leader(node).await.map_err(|_gone| Unavailable::NoLeader)?;
         let within = Instant::now() + Duration::from_millis(2 * shared.timing.election_max_ms);
@@ -294,9 +293,9 @@ async fn update(
         let members = metrics.membership_config.membership().nodes();
         members.map(|(&node, member)| (node, member.clone())).collect()
     };
-    let known = members.get(&node).ok_or_else(|| refused(format!("node {node} is no member")))?;
+    let known = members.get(&node).ok_or_else(|| refused(format!("node {node} is not a member")))?;
     if let Some((other, _)) = members.iter().find(|(id, member)| **id != node && Some(&member.peer) == peer.as_ref()) {
-        return Err(refused(format!("node {other} has that peer address")));
+        return Err(refused(format!("node {other} already uses that peer address")));
     }
     let member = Member {
         name: known.name.clone(),
@@ -310,7 +309,7 @@ async fn update(
     if shared.published.newest().state.rules < RULES_7 {
         return Ok(());
     }
-    // The past and a restore know only the addresses that are in the journal.
+    // As-of queries and restores only see the addresses that are recorded in the journal.
     let deadline = Instant::now() + CHANGE;
     submit::submit(shared, &system(), None, &command, deadline, SubmitWhen::CatchingUpOrServing).await.map(drop)
 }
@@ -323,8 +322,8 @@ fn address_of(member: &Member) -> NodeAddress {
     }
 }
 
-/// Has the leader add a node. Its ticket need not name the leader, which may have joined later. A leader of version 0.2 or
-/// earlier takes no forwarded join, so then the node must ask it directly.
+/// Forwards a join request to the leader, which the ticket may not list. Leaders running 0.2 or earlier do not accept
+/// forwarded joins, so the joining node must contact them directly.
 pub(crate) async fn join(shared: &Arc<Shared>, node: u64, secret: String, member: Member) -> PeerReply {
     let leader = shared.leadership.borrow().leader;
     let Some(other) = leader.filter(|&leader| leader != shared.node) else {
@@ -341,9 +340,9 @@ pub(crate) async fn join_as_leader(shared: &Arc<Shared>, node: u64, secret: &str
     let Some(raft) = shared.raft().filter(|_| shared.leads()) else {
         return PeerReply::NotLeader { leader: shared.leadership.borrow().leader };
     };
-    // A node that repeats its call has never run. So a voter that calls has lost its disk, and with it its promises.
+    // A node only repeats its join if it has never run. A voter that joins again has lost its disk and its votes.
     if member_roles(raft).voters.contains(&node) {
-        return PeerReply::Refused(format!("node {node} votes already, and an id is never used again"));
+        return PeerReply::Refused(format!("node {node} is already a voter, and node ids are never reused"));
     }
     let address = address_of(&member);
     let join = JoinNode { node, hash: sha256(&[secret.as_bytes()]), address };
@@ -352,16 +351,16 @@ pub(crate) async fn join_as_leader(shared: &Arc<Shared>, node: u64, secret: &str
     let answer = submit::submit(shared, &system(), None, &command, deadline, SubmitWhen::CatchingUpOrServing).await;
     match answer.map(|answer| answer.outcome) {
         Ok(Outcome::Done(_) | Outcome::Counted(_) | Outcome::Repeated { .. }) => {}
-        // The rules know only how long ago it joined, and a boot takes longer than they allow.
+        // The rules accept a repeated join only for a short time, and a reboot can take longer.
         Ok(Outcome::Refused(Refusal::NoSuchTicket { .. })) if was_interrupted(shared, raft, &join) => {
             if !member_roles(raft).learners.contains(&node) && !all_voters_know_the_members(raft) {
                 return PeerReply::Busy;
             }
         }
-        Ok(Outcome::Refused(refusal)) => return PeerReply::Refused(format!("the ticket is not valid: {refusal:?}")),
+        Ok(Outcome::Refused(refusal)) => return PeerReply::Refused(format!("invalid ticket: {refusal:?}")),
         Err(_not_now) => return PeerReply::NotLeader { leader: shared.leadership.borrow().leader },
     }
-    // Only one change of the members can be under way, and nodes that form a cluster come all at once.
+    // Only one membership change can be in progress, and the nodes of a new cluster all join at once.
     let added = async {
         settled(shared, raft).await?;
         add_or_update_learner(raft, node, member).await
@@ -380,8 +379,8 @@ pub(crate) async fn join_as_leader(shared: &Arc<Shared>, node: u64, secret: &str
     }
 }
 
-/// Whether a node repeats a join that the cluster has accepted, and has neither voted nor stored anything for this leader.
-/// Then it has made no promise that an empty disk could break.
+/// Returns true if a node is repeating an accepted join and has neither voted nor stored anything for this leader.
+/// Such a node has acknowledged nothing that an empty disk could lose.
 fn was_interrupted(shared: &Shared, raft: &Raft, join: &JoinNode) -> bool {
     let published = shared.published.newest();
     let nodes = &published.state.nodes;
@@ -391,8 +390,8 @@ fn was_interrupted(shared: &Shared, raft: &Raft, join: &JoinNode) -> bool {
         && shared.peers.acknowledged(join.node).is_none()
 }
 
-/// Whether every voter has stored the newest list of members. A node that has joined but is not on that list may also be
-/// a voter whose removal was interrupted, and a voter with an older list would count its vote.
+/// Returns true if every voter has stored the newest membership. A joined node that is missing from it could be a voter
+/// whose removal was interrupted, and a voter with an older membership would still count its vote.
 fn all_voters_know_the_members(raft: &Raft) -> bool {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();

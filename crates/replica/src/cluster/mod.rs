@@ -1,4 +1,4 @@
-//! The cluster's members: changes of the membership, the status of peers, cluster time and the calendar.
+//! Coordination between nodes: bootstrap, membership, elections, peer status, cluster time and the calendar.
 
 pub(crate) mod bootstrap;
 pub(crate) mod calendar;

@@ -1,24 +1,24 @@
-//! Notices outages, so that the leader can mark its first batch after one. Each node watches for itself, because any may
-//! lead next. A start counts as an outage: the node cannot know whether the others went on.
+//! Detects outages, so that the leader can mark its first batch after one. Every node tracks this, because any may be
+//! the next leader. A restart counts as an outage, since the node cannot know whether the others kept running.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// An outage is so long without a commit, or such a step of cluster time. An idle leader commits every second, and an
-/// election takes less than three. It is also the shortest lease.
+/// A gap between commits, or a step of cluster time, of at least this length is an outage. An idle leader commits
+/// every second, and an election takes less than three. This is also the shortest seat lease.
 pub(crate) const OUTAGE: Duration = Duration::from_secs(5);
-/// A leader that has served for so long has recorded the outage before it.
+/// A leader that has served for this long is assumed to have recorded the preceding outage.
 const RECORDED_WITHIN: Duration = Duration::from_secs(3);
 
 pub(crate) struct Outages(Mutex<Watch>);
 
 struct Watch {
     last_commit: Instant,
-    /// When the newest outage was noticed, until the log is known to have it.
+    /// The time at which the latest outage was detected, until it is known to be in the log.
     unrecorded: Option<Instant>,
-    /// Since when a majority has confirmed another node as the leader.
+    /// The time since which a majority has confirmed another node as the leader.
     follows_since: Option<Instant>,
 }
 
@@ -47,7 +47,7 @@ impl Outages {
         watch.last_commit = now;
     }
 
-    /// Notes that no lease could be renewed up to now, although the cluster commits.
+    /// Records an outage during which the cluster could commit but no lease could be renewed.
     pub(crate) fn note(&self) {
         self.lock().unrecorded = Some(Instant::now());
     }
@@ -59,7 +59,7 @@ impl Outages {
         watch.unrecorded
     }
 
-    /// Notes that a batch with this outage is committed. Another one may have come since.
+    /// Records that a batch marking this outage was committed. A newer outage remains unrecorded.
     pub(crate) fn recorded(&self, outage: Instant) {
         self.lock().unrecorded.take_if(|newest| *newest == outage);
     }

@@ -17,27 +17,27 @@ const RECENT: Duration = Duration::from_secs(5);
 pub(crate) struct LastStatus {
     /// The reported status.
     pub status: PeerStatus,
-    /// Which build it runs.
+    /// The build that the node runs.
     pub build: Option<Build>,
-    /// Its health, if it tells it.
+    /// The node's health, if its version reports it.
     pub health: Option<NodeHealth>,
-    /// The last record that this node had applied when it asked.
+    /// The last record that this node had applied when it requested the status.
     pub own_seq: u64,
-    /// When the status was received.
+    /// The time at which the status was received.
     pub at: Instant,
-    /// Its wall clock minus this node's, in milliseconds.
+    /// The node's wall clock minus this node's, in milliseconds.
     pub skew_ms: i64,
 }
 
 /// The last status of each peer.
 #[derive(Default)]
 pub(crate) struct PeerStatuses {
-    /// When this node first asked each peer.
+    /// The time of the first status request to each peer.
     first_asked: Mutex<BTreeMap<u64, Instant>>,
-    /// When each peer last asked this node for its status, over a connection that the peer made.
+    /// The time of each peer's last status request, which proves that it can connect to this node.
     asked_by: Mutex<BTreeMap<u64, Instant>>,
     by_node: Mutex<BTreeMap<u64, LastStatus>>,
-    /// What this node tells its peers of its own disk.
+    /// The disk usage that this node reports to its peers.
     own_disk: Mutex<Option<Disk>>,
 }
 
@@ -93,7 +93,7 @@ impl PeerStatuses {
         asked.get(&node).is_some_and(|at| at.elapsed() < within)
     }
 
-    /// Notes that these peers are asked now, and removes those that are no members any more.
+    /// Starts a poll of the given peers, and forgets nodes that are no longer members.
     pub(crate) fn begin_poll(&self, peers: &[u64]) {
         self.lock().retain(|node, _| peers.contains(node));
         let mut first_asked = self.first_asked.lock().unwrap_or_else(PoisonError::into_inner);
@@ -103,7 +103,7 @@ impl PeerStatuses {
         }
     }
 
-    /// When this node first asked a peer for its status.
+    /// Returns the time of the first status request to a peer.
     #[must_use]
     pub(crate) fn first_asked(&self, node: u64) -> Option<Instant> {
         self.first_asked.lock().unwrap_or_else(PoisonError::into_inner).get(&node).copied()

@@ -1,4 +1,4 @@
-//! How far cluster time is from the nodes' wall clocks, and what an administrator would set it to.
+//! Compares cluster time with the nodes' wall clocks, and computes the time that an administrator would set.
 
 use quartermaster_core::domain::cluster::time::SetTime;
 use quartermaster_core::domain::state::RULES_6;
@@ -12,7 +12,7 @@ use crate::node::shared::Shared;
 use crate::{MemberStatus, Replica, Unavailable};
 
 impl Replica {
-    /// The step forward that cluster time still has to make, in milliseconds; mostly 0.
+    /// Returns the pending forward step of cluster time in milliseconds, which is usually 0.
     #[must_use]
     pub fn pending_step_ms(&self) -> u64 {
         self.clock().map_or(0, Clock::pending_step_ms)
@@ -32,14 +32,14 @@ impl Replica {
     }
 }
 
-/// A node's wall clock minus cluster time, in milliseconds; `None` if it was not heard of lately.
+/// Returns a node's wall clock minus cluster time in milliseconds, or `None` if it has not responded recently.
 #[must_use]
 pub(crate) fn clock_ahead_ms(shared: &Shared, node: u64) -> Option<i64> {
     let own = shared.clock.behind_ms();
     if node == shared.node { Some(own) } else { Some(own.saturating_add(shared.peer_statuses.skew_ms(node)?)) }
 }
 
-/// By how much the wall clocks of a majority of voters are ahead of cluster time, in milliseconds; `None` if no
+/// Returns how far a majority of the voters' clocks are ahead of cluster time in milliseconds, or `None` if no
 /// majority agrees.
 #[must_use]
 pub(crate) fn clocks_ahead_ms(members: &[MemberStatus]) -> Option<i64> {
@@ -47,7 +47,7 @@ pub(crate) fn clocks_ahead_ms(members: &[MemberStatus]) -> Option<i64> {
     majority(&voters.map(|member| member.clock_ahead_ms).collect::<Vec<_>>())
 }
 
-/// What a majority of clocks agrees on: the latest time that all of them have reached.
+/// Returns the latest time that all clocks of an agreeing majority have reached.
 pub(super) fn majority(clocks: &[Option<i64>]) -> Option<i64> {
     let mut known: Vec<i64> = clocks.iter().copied().flatten().collect();
     known.sort_unstable();
@@ -55,7 +55,7 @@ pub(super) fn majority(clocks: &[Option<i64>]) -> Option<i64> {
     known.windows(half + 1).rfind(|most| most[0].abs_diff(most[half]) <= FREE_STEP_MS).map(|most| most[0])
 }
 
-/// Whether cluster time does not get right by itself.
+/// Returns true if cluster time is too far off to correct itself.
 #[must_use]
 pub(crate) fn must_be_set(clocks_ahead_ms: i64, rules: u32) -> bool {
     let far = clocks_ahead_ms.unsigned_abs();
@@ -68,7 +68,7 @@ pub(crate) fn must_be_set(clocks_ahead_ms: i64, rules: u32) -> bool {
 /// When no majority agrees.
 pub(crate) fn right_time(shared: &Shared, members: &[MemberStatus]) -> Result<SetTime, Unavailable> {
     let ahead = clocks_ahead_ms(members).ok_or_else(|| Unavailable::Membership(disagreement(shared.node, members)))?;
-    // relative to this node's wall clock, because cluster time may have been set since the members were asked
+    // Compute relative to this node's wall clock, because cluster time may have been set since the last poll.
     let own = own_ahead(shared.node, members).unwrap_or_default();
     let to = Moment(clock::wall().0.saturating_add_signed(ahead.saturating_sub(own)));
     let state = &shared.published.newest().state;
@@ -89,7 +89,7 @@ fn disagreement(node: u64, members: &[MemberStatus]) -> String {
         Some(format!("{} has {}", member.member.name, Moment(wall.0.saturating_add_signed(ahead))))
     });
     let clocks: Vec<String> = clocks.collect();
-    format!("the clocks of no majority of nodes agree; correct them first: {}", clocks.join(", "))
+    format!("no majority of the nodes' clocks agree; correct them first: {}", clocks.join(", "))
 }
 
 #[cfg(test)]

@@ -7,22 +7,22 @@ use openraft::{Config, SnapshotPolicy};
 
 use crate::StartError;
 
-/// How long sending and installing a snapshot may take: many gigabytes over a slow connection.
+/// Timeout for sending and installing a snapshot, which may be many gigabytes over a slow connection.
 const SNAPSHOT_MS: u64 = 3_600_000;
-/// How long the answer to a heartbeat still counts: a long round trip, and the syncs that it waits for.
+/// Timeout for a heartbeat response. It allows for a long round trip and the syncs that the response waits for.
 const HEARTBEAT_ANSWER_MS: u64 = 2_000;
-/// How long the answer to a vote still counts: the same, after a new connection.
+/// Timeout for a vote response. It also allows for opening a new connection.
 const VOTE_ANSWER_MS: u64 = 3_000;
-/// Failed elections double the election timeout up to this.
+/// Upper limit of the election timeout, which doubles after each failed election.
 const LONGEST_BACKOFF_MS: u64 = 2_400;
-/// How long at least a leader sends heartbeats without a majority: several of its regular confirmations.
+/// Minimum time that a leader keeps sending heartbeats without a majority. It spans several periodic confirmations.
 const SHORTEST_QUORUM_LOSS: Duration = Duration::from_secs(2);
-/// A longer round trip was a stall, and is counted as this.
+/// Measured round trips are capped at this value, because a longer one indicates a stall rather than distance.
 const LONGEST_ROUND_TRIP: Duration = Duration::from_secs(1);
-/// The same for saving a vote.
+/// The measured time to save a vote is capped at this value, for the same reason.
 const LONGEST_VOTE: Duration = Duration::from_secs(2);
 
-/// Election timers. After the loss of a leader, the cluster has none for the longest timeout plus a random one.
+/// Election timers. After losing its leader, a cluster has none for `election_max_ms` plus a random election timeout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timing {
     /// The interval of the leader's heartbeats, in milliseconds.
@@ -33,7 +33,7 @@ pub struct Timing {
     pub election_max_ms: u64,
 }
 
-/// How slow the network and the disk are, as this node has measured it.
+/// Network and disk latency as measured by this node.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Delays {
     round_trip: Duration,
@@ -41,7 +41,7 @@ pub(crate) struct Delays {
 }
 
 impl Delays {
-    /// From the longest round trip to a peer, and the time that it took to save the last vote.
+    /// Takes the longest round trip to a peer and the time it took to save the last vote.
     pub(crate) fn new(round_trip: Duration, vote: Duration) -> Delays {
         Delays { round_trip: round_trip.min(LONGEST_ROUND_TRIP), vote: vote.min(LONGEST_VOTE) }
     }
@@ -51,65 +51,65 @@ impl Delays {
         self.round_trip
     }
 
-    /// How long it takes from a vote to the winner's first heartbeat: the others save their votes and answer, and the
-    /// winner connects (TCP, TLS, greeting).
+    /// Returns the expected time from a vote to the winner's first heartbeat: the voters save their votes and respond,
+    /// and the winner connects to them (TCP, TLS and greeting).
     pub(crate) fn election(self) -> Duration {
         self.vote + 4 * self.round_trip
     }
 }
 
 impl Default for Timing {
-    /// Timers for a failover within half a second.
+    /// Returns timers that fail over within half a second.
     fn default() -> Timing {
         Timing { heartbeat_ms: 50, election_min_ms: 150, election_max_ms: 300 }
     }
 }
 
 impl Timing {
-    /// Timers for correctness tests, which avoid needless elections on a machine that may stall.
+    /// Returns long timers for correctness tests, which avoid spurious elections on a machine that may stall.
     #[must_use]
     pub const fn wide() -> Timing {
         Timing { heartbeat_ms: 100, election_min_ms: 1_000, election_max_ms: 2_000 }
     }
 
-    /// How long a read barrier may take on a fast network before another one is tried, perhaps with another leader.
+    /// Returns the timeout of a read barrier on a fast network. After it, another barrier is tried.
     #[must_use]
     pub const fn barrier(&self) -> Duration {
         Duration::from_millis(2 * self.election_max_ms)
     }
 
-    /// How long a follower stays with a leader that it does not hear. Distance does not matter: it delays heartbeats,
-    /// but not the gaps between them.
+    /// Returns how long a follower stays loyal to a silent leader. This does not depend on distance, which delays
+    /// heartbeats but does not widen the gaps between them.
     pub(crate) const fn lease(&self) -> Duration {
         Duration::from_millis(self.election_max_ms)
     }
 
-    /// How long after sending what a majority has acknowledged a leader takes writes. The next acknowledgement may
-    /// come two round trips later.
+    /// Returns how long a leader accepts writes after sending a message that a majority acknowledged. The next
+    /// acknowledgement may arrive two round trips later.
     pub(crate) fn leader_lease(&self, delays: Delays) -> Duration {
         self.lease() + 2 * delays.round_trip
     }
 
-    /// The election timeout that the number `random` picks, doubled for each election that has failed.
+    /// Returns the election timeout selected by `random`, doubled for each failed election.
     pub(crate) fn election_timeout(&self, random: u64, failed: u64) -> Duration {
         let picked = self.election_min_ms + random % (self.election_max_ms - self.election_min_ms);
         let most = (LONGEST_BACKOFF_MS / self.election_max_ms).max(1);
         Duration::from_millis(picked * (1 << failed.min(u32::BITS.into())).min(most))
     }
 
-    /// After how long without a majority a leader pauses its heartbeats, and for how long: the nodes that still hear it
-    /// must have time to elect another one.
+    /// Returns the time without a majority after which a leader pauses its heartbeats. This is also the length of the
+    /// pause, which must give the nodes that still hear it time to elect another leader.
     pub(crate) fn quorum_loss(&self, delays: Delays) -> Duration {
         SHORTEST_QUORUM_LOSS.max(3 * self.lease()) + delays.election()
     }
 
-    /// openraft's settings. Its timers are off, and `election.rs` runs ours. What is left of them are limits on how
-    /// late an answer may be.
+    /// Returns openraft's configuration. Its own timers are disabled in favor of the `election` module, so its timeouts
+    /// only limit how late a response may arrive.
     ///
     /// # Errors
-    /// When the timers contradict each other, with the details.
+    /// Fails if the timers are inconsistent.
     pub fn config(&self, cluster: &str) -> Result<Arc<Config>, StartError> {
-        let contradiction = |how| StartError::Other(format!("the timers contradict each other: {how}"));
+        let contradiction = |how| StartError::Other(format!("inconsistent election timers: {how}"));
         if !(1..self.election_min_ms).contains(&self.heartbeat_ms) || self.election_min_ms >= self.election_max_ms {
             return Err(contradiction(format!("{self:?}")));
         }
@@ -121,7 +121,7 @@ impl Timing {
             election_timeout_min: vote_answer_ms,
             election_timeout_max: vote_answer_ms + 1,
             max_payload_entries: 1_000,
-            // This crate itself decides by bytes and time when to make snapshots and how much of the log to purge.
+            // This crate decides when to take snapshots and how much of the log to purge.
             install_snapshot_timeout: SNAPSHOT_MS,
             snapshot_policy: SnapshotPolicy::Never,
             replication_lag_threshold: u64::MAX / 2,

@@ -1,7 +1,7 @@
-//! Time zones by name. Their rules change several times a year, so the system's data count, which its updates keep new;
-//! the compiled ones do if they are newer, or if there are no others.
+//! Looks up time zones by name. Zone rules change several times a year, so the system's data is preferred. The
+//! built-in data is used if it is newer or the system has none.
 //!
-//! Nodes may have different data: only the node that makes a stamp uses them, never a rule.
+//! Nodes may have different zone data. That is safe, because only the leader uses it, to stamp a batch.
 
 use std::path::{Path, PathBuf};
 
@@ -10,9 +10,9 @@ use jiff::tz::TimeZone;
 use quartermaster_types::api::Timestamp;
 use quartermaster_types::text;
 
-/// Where Unix systems keep their time zones, unless `TZDIR` says otherwise.
+/// The system's time zone directory, unless `TZDIR` overrides it.
 const SYSTEM: &str = "/usr/share/zoneinfo";
-/// The file in it that begins with the data's version.
+/// The file in that directory whose first line holds the data's version.
 const VERSION_FILE: &str = "tzdata.zi";
 
 /// Whether this node knows a time zone with this IANA name.
@@ -27,7 +27,7 @@ pub(crate) fn zone(name: &str) -> Option<TimeZone> {
     zone_from(&std::env::var_os("TZDIR").map_or_else(|| SYSTEM.into(), PathBuf::from), name)
 }
 
-/// What else lies among the zones: the machine's own zone, a template, and copies that count leap seconds.
+/// Directory entries that are not real zones: the machine's own zone, a template, and copies with leap seconds.
 const NO_ZONES: [&str; 4] = ["localtime", "posixrules", "right", "posix"];
 
 fn zone_from(system: &Path, name: &str) -> Option<TimeZone> {
@@ -58,7 +58,7 @@ fn version(system: &Path) -> Option<String> {
 #[must_use]
 pub(crate) fn zone_or_utc(name: &str) -> TimeZone {
     zone(name).unwrap_or_else(|| {
-        tracing::error!(zone = name, "this node does not know the cluster's time zone: its days end at midnight UTC");
+        tracing::error!(zone = name, "the cluster's time zone is unknown on this node; using UTC for license days");
         TimeZone::UTC
     })
 }
@@ -74,25 +74,25 @@ impl Zone {
         Zone(zone_or_utc(name))
     }
 
-    /// What clocks in this zone show at a moment.
+    /// Converts a timestamp to local time in this zone.
     #[must_use]
     pub fn local(&self, at: Timestamp) -> NaiveDateTime {
         at.0.naive_utc() + TimeDelta::seconds(self.0.to_offset(instant(at)).seconds().into())
     }
 
-    /// The same as text, in a format of chrono's that has no zone in it.
+    /// Formats a timestamp as local time. The chrono format string must not refer to the zone.
     #[must_use]
     pub fn format(&self, at: Timestamp, format: &str) -> String {
         self.local(at).format(format).to_string()
     }
 
-    /// What the zone is called at a moment, such as `CEST`.
+    /// Returns the zone's abbreviation at a given time, such as `CEST`.
     #[must_use]
     pub fn abbreviation(&self, at: Timestamp) -> String {
         self.0.to_offset_info(instant(at)).abbreviation().to_owned()
     }
 
-    /// When clocks in this zone show this time. Of two such moments it is the first; in a gap, it is after the gap.
+    /// Converts local time to a timestamp. An ambiguous time resolves to the earlier one, and a gap to the time after it.
     #[must_use]
     pub fn moment(&self, local: NaiveDateTime) -> Option<Timestamp> {
         let [month, day, hour, minute, second] =

@@ -1,5 +1,5 @@
-//! The newest entries in memory: all that only the write-ahead log holds, and as many others as fit into a limit.
-//! Replication and apply read what was just appended, and need neither a database read nor decoding for it.
+//! An in-memory cache of the newest log entries: all that are only in the WAL, plus older ones up to a size limit.
+//! Replication and apply mostly read what was just appended, so they need no database read and no decoding.
 
 use std::collections::VecDeque;
 
@@ -7,7 +7,7 @@ use super::{Entry, LogId};
 
 /// The default limit. Payloads are shared with readers, not copied.
 pub(super) const CACHE_BYTES: usize = 64 << 20;
-/// Memory that an entry takes besides its encoded bytes.
+/// Memory overhead of an entry in addition to its encoded size.
 const ENTRY_BYTES: usize = 128;
 
 /// Consecutive entries, up to the last one of the log.
@@ -16,7 +16,7 @@ pub(crate) struct Cache {
     entries: VecDeque<(Entry, usize)>,
     bytes: usize,
     limit: usize,
-    /// Index of the first entry that the database does not hold yet. Entries from there on stay, whatever their size.
+    /// Index of the first entry that is not in the database yet. Entries from here on are never evicted.
     first_unwritten: u64,
     /// Index of the first entry that is not purged.
     first_unpurged: u64,
@@ -28,7 +28,7 @@ impl Cache {
         self.limit = bytes;
     }
 
-    /// The last entry it holds.
+    /// Returns the id of the last cached entry.
     pub(super) fn last(&self) -> Option<LogId> {
         self.entries.back().map(|(entry, _)| entry.log_id)
     }
@@ -38,12 +38,12 @@ impl Cache {
         self.first_unwritten
     }
 
-    /// How many bytes its entries take on disk.
+    /// Returns the encoded size of the cached entries.
     pub(crate) fn entry_bytes(&self) -> u64 {
         (self.bytes - self.entries.len() * ENTRY_BYTES) as u64
     }
 
-    /// The lowest index it holds.
+    /// Returns the index of the first cached entry.
     pub(super) fn first(&self) -> Option<u64> {
         self.entries.front().map(|(entry, _)| entry.log_id.index)
     }
@@ -55,13 +55,13 @@ impl Cache {
         self.shrink(bytes);
     }
 
-    /// Notes that the database holds all entries before `end`.
+    /// Records that the database holds all entries before `end`.
     pub(super) fn set_written(&mut self, end: u64) {
         self.first_unwritten = end;
         self.shrink(usize::MAX);
     }
 
-    /// Drops the oldest entries that need not stay until the limit is met, but only about so many bytes.
+    /// Evicts the oldest evictable entries to meet the limit, but no more than about `bytes` per call.
     fn shrink(&mut self, bytes: usize) {
         let least = self.limit.max(self.bytes.saturating_sub(bytes));
         let stay = self.first_unwritten.max(self.first_unpurged);
@@ -82,8 +82,8 @@ impl Cache {
         }
     }
 
-    /// Allows entries up to `index` to be dropped. They are dropped gradually as new ones come: to drop 100 MB at once
-    /// takes long, and new entries would need fresh memory.
+    /// Allows entries up to `index` to be evicted. Eviction happens gradually as new entries arrive, because freeing
+    /// 100 MB at once is slow and new entries would then need fresh memory.
     pub(super) fn purge(&mut self, index: u64) {
         self.first_unpurged = index + 1;
         if self.last().is_none_or(|last| last.index <= index) {
@@ -91,8 +91,8 @@ impl Cache {
         }
     }
 
-    /// The entries from `start` on, before `end`: as many as fit into `max_bytes`, but always at least one. Empty when
-    /// `start` is not in the cache.
+    /// Returns the entries in `start..end` that fit into `max_bytes`, but at least one. Returns none if `start` is not
+    /// cached.
     pub(super) fn read(&self, start: u64, end: u64, max_bytes: usize) -> Vec<Entry> {
         let Some(skip) = self.first().and_then(|first| start.checked_sub(first)) else { return Vec::new() };
         let Ok(skip) = usize::try_from(skip) else { return Vec::new() };
@@ -108,7 +108,7 @@ impl Cache {
         found
     }
 
-    /// The first entries that the database lacks, limited like [`Cache::read`].
+    /// Returns the oldest entries that are not in the database yet, limited as in [`Cache::read`].
     pub(super) fn read_unwritten(&self, max_bytes: usize) -> Vec<Entry> {
         let lacking = self.first_unwritten.max(self.first_unpurged).max(self.first().unwrap_or_default());
         self.read(lacking, u64::MAX, max_bytes)

@@ -1,13 +1,13 @@
-//! The Raft log on disk: openraft's log storage over the write-ahead log (WAL) and the `log` database.
+//! The Raft log on disk: implements openraft's log storage on the write-ahead log (WAL) and the `log` database.
 //!
-//! - **Sync** (`writer.rs`): one thread, the log writer, does all writes, in the order of openraft's calls. It takes
-//!   everything that waits, writes it to the WAL with one sync, and then acknowledges it.
-//! - **Recovery** (`recovery.rs`): at start, the newest entries are read from the WAL, and the database is compared
-//!   with it. A node that lost anything it acknowledged does not start.
+//! - **Sync** (`writer.rs`): a single thread performs all writes in the order of openraft's calls. It appends all
+//!   pending changes to the WAL, syncs once, and then acknowledges them.
+//! - **Recovery** (`recovery.rs`): at startup, the newest entries are read from the WAL and checked against the
+//!   database. A node that has lost anything it acknowledged does not start.
 //! - **File format**: `store/wal.rs` describes the WAL file, and `WalRecord` in `recovery.rs` what a record contains.
-//! - **Reads** (`reader.rs`): new entries are readable at once, from the cache; older ones come from the database.
+//! - **Reads** (`reader.rs`): new entries are served from the cache immediately, older ones from the database.
 //!
-//! After a failed write or sync, the log refuses all further writes.
+//! After a failed write or sync, all further writes fail.
 
 mod cache;
 mod reader;
@@ -43,23 +43,23 @@ pub(crate) type Vote = VoteOf<TypeConfig>;
 /// Called with the time it took to make each group of writes durable.
 pub type SyncObserver = Arc<dyn Fn(Duration) + Send + Sync>;
 
-/// How a vote was made durable.
+/// Timing of the sync that made a vote durable.
 #[derive(Debug, Clone, Copy)]
 pub struct VoteSync {
-    /// When that was done.
+    /// The time at which the sync finished.
     pub ended: Instant,
-    /// How long it took.
+    /// The duration of the sync.
     pub took: Duration,
 }
 
-/// How a log store is opened.
+/// Options for opening a log store.
 #[derive(Clone)]
 pub struct LogOptions {
-    /// Cache limit in bytes. Entries that only the WAL holds stay in memory even beyond it.
+    /// Cache limit in bytes. Entries that are only in the WAL stay in memory even if they exceed it.
     pub cache_bytes: usize,
-    /// Gives the WAL a random mark, which version 0.1 cannot read.
+    /// True to use the WAL format with a random mark, which version 0.1 cannot read.
     pub is_wal_marked: bool,
-    /// Called after each sync with the time it took; for the metrics.
+    /// Called with the duration of each sync, for the metrics.
     pub on_sync: Option<SyncObserver>,
 }
 
@@ -72,7 +72,7 @@ impl Default for LogOptions {
 /// Counters of the log store since it was opened.
 #[derive(Debug, Default)]
 pub struct LogStats {
-    /// Syncs of the `log` database: of its named values, or to flush entries into a file.
+    /// Syncs of the `log` database, either to save named values or to flush entries.
     pub log_syncs: AtomicU64,
     /// Syncs of the WAL: one for each group of acknowledgements.
     pub syncs: AtomicU64,
@@ -106,17 +106,17 @@ pub struct LogHandle {
 }
 
 impl LogStore {
-    /// Creates an empty log with its WAL. Only for `cluster init` and `cluster join`.
+    /// Creates an empty log and its WAL. Used only when a data directory is set up.
     ///
     /// # Errors
-    /// When one of them exists already, or cannot be written.
+    /// Fails if either already exists or cannot be written.
     pub fn create(log_dir: &Path, wal_path: &Path) -> Result<(), StoreError> {
         LogDb::create(log_dir)?.sync()?;
         Wal::create(wal_path, Shape::USUAL, &recovery::WalRecord::default().encode())?;
         Ok(())
     }
 
-    /// Opens and recovers the log, before any election.
+    /// Opens and recovers the log. This must finish before the node takes part in an election.
     ///
     /// # Errors
     /// When something is missing or damaged, or the log lacks something that this node acknowledged.
@@ -167,8 +167,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         self.shared.refuse_after_failure()?;
         let before = self.shared.view_mut().vote.replace(*vote);
-        // That the candidate has won is no new promise, and the leader says so again after a restart. Not writing it
-        // saves each node two syncs before the new leader's first entry.
+        // Learning that the chosen candidate has won commits this node to nothing new, and the leader repeats it after
+        // a restart. Skipping the write saves each node two syncs before the new leader's first entry.
         if vote.committed && before == Some(Vote { committed: false, ..*vote }) {
             return Ok(());
         }
@@ -179,7 +179,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
-        // Written to the database at shutdown. After a crash, the leader tells the node what is committed.
+        // This is only persisted at shutdown. After a crash, the node learns the committed position from the leader.
         self.shared.view_mut().committed = committed;
         Ok(())
     }
@@ -233,7 +233,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.shared.refuse_after_failure()?;
         self.shared.view_mut().purge(log_id);
         if state::next_index(last) <= end {
-            // A snapshot replaces the whole log, and this node will acknowledge its last entry.
+            // A snapshot replaces the whole log. This node will acknowledge its last entry, so that must be durable first.
             self.writer.wait(|done| Job::Commit { change: Change::Snapshot(log_id), done }).await?;
         }
         self.writer.send(Job::Purge);
@@ -254,7 +254,7 @@ impl LogHandle {
         &self.shared.stats
     }
 
-    /// How long the disk takes.
+    /// Returns the disk's sync times.
     #[must_use]
     pub fn sync_times(&self) -> Arc<SyncTimes> {
         Arc::clone(&self.shared.sync_times)
@@ -273,7 +273,7 @@ impl LogHandle {
         self.shared.view().vote.map(|vote| vote.leader_id)
     }
 
-    /// How the last vote since the start was made durable.
+    /// Returns the timing of the last vote that this process made durable.
     #[must_use]
     pub fn vote_sync(&self) -> Option<VoteSync> {
         self.shared.view().vote_sync
@@ -303,14 +303,14 @@ impl LogHandle {
         self.shared.view().live_bytes
     }
 
-    /// The error after which the store refuses all writes, if any.
+    /// Returns the error that made the store read-only, if any.
     #[must_use]
     pub fn failure(&self) -> Option<String> {
         self.shared.failure()
     }
 
-    /// Syncs all waiting writes, ends the log writer, and waits for it. Call it after `Raft::shutdown`; dropping the
-    /// [`LogStore`] does the same.
+    /// Syncs all pending writes and waits for the log writer to exit. Call this after `Raft::shutdown`. Dropping the
+    /// [`LogStore`] has the same effect.
     pub fn shutdown(&self) {
         self.writer.shutdown();
     }

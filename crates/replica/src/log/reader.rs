@@ -17,13 +17,13 @@ use super::state::{SharedLog, gap, next_index};
 use super::{Entry, Vote};
 use crate::types::TypeConfig;
 
-/// Maximum bytes of a bounded read, unless its first entry alone is larger. It is the size of one frame to a peer. A
-/// leader that searches for the end of a follower's log sends several in vain, which takes time on a slow link.
+/// Maximum size of a bounded read, and thus of one frame to a peer, unless the first entry alone is larger. It is small
+/// because a leader probing for the end of a follower's log sends several frames that are discarded.
 const READ_BYTES: usize = 256 << 10;
 
 type LeaderId = LeaderIdOf<TypeConfig>;
 
-/// Reads the log; one per replication stream.
+/// A reader of the log. Each replication stream has its own.
 #[derive(Clone)]
 pub struct LogReader {
     shared: Arc<SharedLog>,
@@ -34,8 +34,8 @@ impl LogReader {
         Self { shared }
     }
 
-    /// The entries of a range that the log holds now: all of them, or as many as fit into one read. Entries that are
-    /// purged or not appended yet are left out; a gap is an error.
+    /// Returns the entries in a range: all of them, or as many as fit into one read. Entries that are purged or not yet
+    /// appended are omitted, but a gap is an error.
     fn read(&self, start: u64, end: u64, all: bool) -> io::Result<Vec<Entry>> {
         loop {
             let (start, end, truncations) = {
@@ -48,7 +48,7 @@ impl LogReader {
         }
     }
 
-    /// Like [`LogReader::read`]; `None` when the log was truncated or purged meanwhile.
+    /// Like [`LogReader::read`], but returns `None` if the log was truncated or purged during the read.
     fn read_at(&self, start: u64, end: u64, all: bool, truncations: u64) -> io::Result<Option<Vec<Entry>>> {
         let mut found = Vec::new();
         let mut next = start;
@@ -68,8 +68,7 @@ impl LogReader {
         Ok(Some(found))
     }
 
-    /// Some entries from `start` on: from the cache if it has them, otherwise from the database, up to where the cache
-    /// begins.
+    /// Reads entries from `start` on: from the cache if possible, otherwise from the database up to the first cached entry.
     fn chunk(&self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let end = {
             let view = self.shared.view();
@@ -136,9 +135,9 @@ impl RaftLogReader<TypeConfig> for LogReader {
 /// An iterator over entries, which are read in chunks. It ends after the first error.
 struct Walk {
     reader: LogReader,
-    /// The leader that must still be in office, if any: another vote ends the iteration, because the log may change.
+    /// If set, iteration stops as soon as the vote no longer names this leader, because the log may then change.
     leader: Option<LeaderId>,
-    /// Whether an entry was returned. From then on, a missing next one is an error.
+    /// True once an entry has been returned. From then on, a missing entry is an error.
     begun: bool,
     next: u64,
     end: u64,
@@ -190,7 +189,7 @@ impl Iterator for Walk {
     }
 }
 
-/// The first index of a range, and the one after its last.
+/// Converts a range to an inclusive start and an exclusive end.
 fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
     let start = match range.start_bound() {
         Bound::Included(&start) => start,

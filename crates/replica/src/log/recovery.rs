@@ -1,8 +1,8 @@
-//! Recovery at start: reads the write-ahead log (WAL), and checks that the log holds everything that this node
-//! acknowledged. Only then may the node vote.
+//! Recovery at startup: reads the write-ahead log (WAL) and checks that the log holds everything this node
+//! acknowledged. The node may vote only after this check.
 //!
-//! Only the WAL holds the newest entries. They are read into the cache, where they were before. The database must hold
-//! all entries before them.
+//! The newest entries exist only in the WAL, and are loaded back into the cache. The database must hold all earlier
+//! entries.
 
 use std::path::Path;
 
@@ -16,18 +16,18 @@ use super::{Entry, LogId, Vote};
 use crate::store::{LogDb, StoreError, Wal};
 use crate::types::encoding::{self, Encodable};
 
-/// Maximum size of an entry in a WAL record, besides its bytes: index and length.
+/// Maximum overhead of an entry in a WAL record: its index and length.
 const ENTRY_BYTES: usize = 18;
 
-/// The payload of a WAL record. From its sync on, the node must not lose the entry `last` or a snapshot that replaced
-/// it, and must keep this vote or a higher one.
+/// The payload of a WAL record. Once it is synced, the node must never lose the entry `last` (or a snapshot that
+/// replaces it), and must keep this vote or a higher one.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct WalRecord {
     #[serde(with = "encoding")]
     pub(super) last: Option<LogId>,
     #[serde(with = "encoding")]
     pub(super) vote: Option<Vote>,
-    /// The entries that were appended since the record before. If `last` is neither among them nor in an earlier
+    /// The entries that were appended since the previous record. If `last` is neither among them nor in an earlier
     /// record, the database holds it and all entries before it.
     pub(super) entries: Vec<WalEntry>,
 }
@@ -44,22 +44,23 @@ impl WalRecord {
         codec::encode(VALUE_FORMAT, self)
     }
 
-    /// Appends its encoded bytes.
+    /// Appends the encoded record to `to`.
     pub(super) fn put(&self, to: &mut Vec<u8>) {
         codec::encode_into(VALUE_FORMAT, self, to);
     }
 }
 
-/// How many bytes these entries take in a WAL record, at most.
+/// Returns an upper bound on the size of these entries in a WAL record.
 pub(super) fn bytes_of(entries: &[WalEntry]) -> usize {
     entries.iter().map(|entry| entry.bytes.len() + ENTRY_BYTES).sum()
 }
 
-/// Recovers the log. Returns what it holds, and the last WAL record without its entries. It is an error if the log
-/// lacks anything that was acknowledged.
+/// Recovers the log and returns its view and the last WAL record, without entries. Fails if the log lacks anything
+/// that was acknowledged.
 pub(super) fn recover(db: &LogDb, wal: &mut Wal) -> Result<(View, WalRecord), StoreError> {
+    // A WAL that is older than the database, such as a restored copy, may hide later acknowledgements.
     if value(db, LSN)?.is_some_and(|seen: u64| seen > wal.lsn()) {
-        let detail = format!("it ends with record {}, and the log has seen later ones", wal.lsn());
+        let detail = format!("it ends at record {}, but the log database refers to later records", wal.lsn());
         return Err(damaged_wal(wal.path(), detail));
     }
     let mut view = View {
@@ -76,8 +77,8 @@ pub(super) fn recover(db: &LogDb, wal: &mut Wal) -> Result<(View, WalRecord), St
     Ok((view, last_record))
 }
 
-/// Reads all WAL records that count. Puts their entries into the view's cache, except those that a later record
-/// truncated, and returns the last record without its entries.
+/// Replays the valid WAL records into the cache, applying the truncations that they record. Returns the last record
+/// without its entries.
 fn replay(db: &LogDb, wal: &mut Wal, view: &mut View) -> Result<WalRecord, StoreError> {
     let mut last_record = WalRecord::default();
     let path = wal.path().to_owned();
@@ -98,7 +99,8 @@ fn replay(db: &LogDb, wal: &mut Wal, view: &mut View) -> Result<WalRecord, Store
     Ok(last_record)
 }
 
-/// Drops the entries from `end` on. If the others do not reach up to `end`, drops them too: the database holds them.
+/// Drops the cached entries from `end` on. If that leaves a gap before `end`, clears the cache: the database holds
+/// the earlier entries.
 fn truncate_cache(cache: &mut Cache, end: u64) {
     cache.truncate(end.checked_sub(1));
     if next_index(cache.last()) != end {
@@ -109,7 +111,7 @@ fn truncate_cache(cache: &mut Cache, end: u64) {
 /// Checks that the database holds all entries before those in the cache, and that the last acknowledged entry is there.
 fn check_database(db: &LogDb, view: &mut View, last_record: &WalRecord) -> Result<(), StoreError> {
     let end = view.cache.first_unwritten();
-    // Every entry is read once, so that a gap or a damaged table is found now, and not when a follower needs the entry.
+    // Read every entry once, so that a gap or a damaged table is found now rather than when a follower needs the entry.
     let mut next = view.first;
     let mut missing = None;
     view.live_bytes = view.cache.entry_bytes();
@@ -160,7 +162,7 @@ fn value<T: Encodable>(db: &LogDb, name: &str) -> Result<Option<T>, StoreError> 
     let value = encoding::decode(state::VALUE_FORMAT, &bytes).map_err(|error| StoreError::Damaged {
         what: "log",
         path: db.dir().to_owned(),
-        detail: format!("its {name} cannot be read: {error}"),
+        detail: format!("cannot decode the value `{name}`: {error}"),
     })?;
     Ok(Some(value))
 }

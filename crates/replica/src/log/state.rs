@@ -20,8 +20,8 @@ pub(super) const VOTE: &str = "vote";
 pub(super) const COMMITTED: &str = "committed";
 /// Key of the last purged entry.
 pub(super) const PURGED: &str = "purged";
-/// Key of the log sequence number that the last WAL record had when the values were synced. A WAL that ends before it
-/// is an older copy.
+/// Key of the sequence number of the last WAL record at the time the values were synced. A WAL that ends before this
+/// number is an outdated copy.
 pub(super) const LSN: &str = "turn";
 
 /// The log as openraft sees it.
@@ -36,7 +36,7 @@ pub(crate) struct View {
     /// The last entry; the last purged one when there is none.
     pub(super) last: Option<LogId>,
     pub(super) live_bytes: u64,
-    /// How often the log was truncated. A reader that sees it change starts again.
+    /// Number of truncations so far. A reader that sees this change restarts its read.
     pub(super) truncations: u64,
     pub(crate) cache: Cache,
 }
@@ -83,10 +83,10 @@ impl SharedLog {
         *self.acknowledged.write().unwrap_or_else(PoisonError::into_inner) = last;
     }
 
-    /// Records the first failure. What is durable is unknown from then on, so nothing more is written or acknowledged.
+    /// Records the first failure. It is unknown what is durable after that, so nothing more is written or acknowledged.
     pub(crate) fn fail(&self, error: &StoreError) -> StoreError {
         let first = self.failure.get_or_init(|| error.to_string());
-        tracing::error!(error = %error, %first, "the log store stops");
+        tracing::error!(error = %error, %first, "the log store has failed and no longer accepts writes");
         error.clone()
     }
 
@@ -139,8 +139,8 @@ impl View {
         }
     }
 
-    /// Subtracts the average size of so many entries from `live_bytes`. This is an estimate that needs no disk read,
-    /// and reaches 0 when all entries are gone.
+    /// Reduces `live_bytes` by the average size of `entries` entries. The estimate needs no disk read, and reaches 0
+    /// when all entries are gone.
     fn forget(&mut self, entries: u64) {
         let all = (next_index(self.last) - next_index(self.purged)).max(1);
         let share = u128::from(self.live_bytes) * u128::from(entries.min(all)) / u128::from(all);
@@ -152,16 +152,16 @@ pub(super) fn encode_entry(entry: &Entry) -> Vec<u8> {
     encoding::encode(ENTRY_FORMAT, entry)
 }
 
-/// The index after a log id's.
+/// Returns the index that follows `log_id`, or 0 for `None`.
 pub(crate) fn next_index(log_id: Option<LogId>) -> u64 {
     log_id.map_or(0, |log_id| log_id.index + 1)
 }
 
-/// Refuses an entry that does not follow the last one: it would leave a gap, or hide an entry that was never truncated.
+/// Rejects an entry that does not follow the last one, since it would leave a gap or overwrite an entry.
 pub(super) fn refuse_gap(last: Option<LogId>, next: LogId) -> io::Result<()> {
     match last {
         Some(last) if last.index + 1 != next.index => {
-            Err(io::Error::other(format!("the entry {next} does not follow the last one, {last}")))
+            Err(io::Error::other(format!("entry {next} does not follow the last entry, {last}")))
         }
         Some(_) | None => Ok(()),
     }
@@ -173,6 +173,6 @@ pub(super) fn gap(db: &LogDb, index: u64) -> StoreError {
 }
 
 pub(super) fn damaged(db: &LogDb, index: u64, error: &Malformed) -> StoreError {
-    let detail = format!("the entry at index {index} cannot be read: {error}");
+    let detail = format!("cannot decode the entry at index {index}: {error}");
     StoreError::Damaged { what: "log", path: db.dir().to_owned(), detail }
 }

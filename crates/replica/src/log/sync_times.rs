@@ -1,12 +1,12 @@
-//! How long the log's disk takes.
+//! Measures the sync latency of the log's disk.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// About so many of the last syncs make up the average.
+/// Approximate number of recent syncs in the moving average.
 const AVERAGED: u32 = 8;
 
-/// The times of the log writer's work. They can be read while it hangs.
+/// The log writer's sync times. They remain readable while the writer hangs.
 #[derive(Debug, Default)]
 pub struct SyncTimes(Mutex<Times>);
 
@@ -23,7 +23,7 @@ impl SyncTimes {
         self.lock().average
     }
 
-    /// How long the writer has been waiting for the disk; zero while it is idle.
+    /// Returns how long the writer has been waiting for the disk, or zero if it is idle.
     #[must_use]
     pub fn pending(&self) -> Duration {
         self.lock().busy_since.map_or(Duration::ZERO, |since| since.elapsed())

@@ -1,10 +1,9 @@
-//! The log writer: a thread that writes everything that waits to the write-ahead log (WAL), syncs it, and acknowledges
-//! it. Syncing on the leader's own thread cost 11 to 15 % of all reports, and a slow disk would also stop readers.
+//! The log writer: a thread that appends all pending changes to the write-ahead log (WAL), syncs it once, and
+//! acknowledges them. Syncing on the replica's thread would cost 11 to 15 % of throughput and let a slow disk block reads.
 //!
-//! WAL records contain the entries themselves, which normally stay there until they are purged; the cache holds them
-//! too. Only when the WAL is nearly full, because there was no purge for long, the oldest entries are written to the
-//! database. The WAL releases them once a file of the database has them. After a crash, the log is read from the WAL
-//! ([`super::recovery`]).
+//! WAL records contain the entries themselves, which normally stay in the WAL and the cache until they are purged. The
+//! oldest entries are moved to the database only if the WAL fills up before a purge, and the WAL releases them once
+//! the database has flushed them. After a crash, the log is read back from the WAL ([`super::recovery`]).
 
 use std::io;
 use std::mem;
@@ -26,13 +25,13 @@ use crate::types::{TypeConfig, encoding};
 /// Maximum size of a WAL record without its entries.
 const RECORD_OVERHEAD_BYTES: usize = 512;
 
-/// How many bytes of entries are written to the database at once when the WAL is nearly full. Callers wait meanwhile.
+/// Maximum bytes moved to the database in one step when the WAL is nearly full. Appends are blocked during a step.
 const DATABASE_WRITE_BYTES: usize = 4 << 20;
 
-/// How many jobs may wait: more than openraft has in flight, so that callers are blocked only when the disk hangs.
+/// Maximum number of queued jobs. This exceeds what openraft keeps in flight, so senders block only if the disk hangs.
 const WAITING_JOBS: usize = 4096;
 
-/// A job for the thread. Jobs are done in the order of openraft's calls.
+/// A job for the log writer. Jobs run in the order of openraft's calls.
 pub(super) enum Job {
     /// Make a change and all earlier ones durable, and acknowledge it.
     Commit { change: Change, done: Completion },
@@ -40,13 +39,13 @@ pub(super) enum Job {
     Truncate { to: Option<LogId>, done: Completion },
     /// Free the disk space of purged entries.
     Purge,
-    /// Do all waiting jobs, and end.
+    /// Finish all queued jobs, then exit.
     Stop,
 }
 
 /// A change to be made durable.
 pub(super) enum Change {
-    /// Entries up to this one.
+    /// New entries, ending at `last`.
     Entries { last: Option<LogId>, entries: Vec<WalEntry> },
     /// A vote.
     Vote(Vote),
@@ -54,7 +53,7 @@ pub(super) enum Change {
     Snapshot(LogId),
 }
 
-/// Who is notified when a job is done.
+/// The party to notify when a job is done.
 pub(super) enum Completion {
     Openraft(IOFlushed<TypeConfig>),
     Waiter(oneshot::Sender<io::Result<()>>),
@@ -65,13 +64,13 @@ impl Completion {
         let result = result.map_err(io::Error::from);
         match self {
             Completion::Openraft(callback) => callback.io_completed(result),
-            // A caller that no longer waits was shut down, and needs no result.
+            // A caller that is no longer waiting has been shut down and needs no result.
             Completion::Waiter(waiter) => drop(waiter.send(result)),
         }
     }
 }
 
-/// The thread's handle.
+/// A handle to the log writer thread.
 pub(super) struct LogWriter {
     jobs: SyncSender<Job>,
     thread: Mutex<Option<JoinHandle<()>>>,
@@ -117,7 +116,7 @@ impl LogWriter {
         let Some(thread) = thread else { return };
         self.send(Job::Stop);
         if thread.join().is_err() {
-            tracing::error!("the log writer thread had panicked");
+            tracing::error!("the log writer thread panicked");
         }
     }
 }
@@ -131,7 +130,7 @@ struct Worker {
     wal: Wal,
     /// The last record in the WAL, without its entries.
     last_record: WalRecord,
-    /// Whether the database is flushing entries that the WAL can release afterwards.
+    /// True while the database is flushing entries that the WAL can release afterwards.
     is_flushing: bool,
     on_sync: Option<SyncObserver>,
 }
@@ -204,6 +203,7 @@ impl Worker {
                 Change::Snapshot(last) => values.put_meta(PURGED, &encoding::encode(VALUE_FORMAT, last)),
             }
         }
+        // Sync the database first. Recovery rejects a WAL that records a vote or snapshot which the database lacks.
         if !values.is_empty() {
             self.sync(values)?;
         }
@@ -228,14 +228,14 @@ impl Worker {
         bytes + RECORD_OVERHEAD_BYTES <= self.wal.payload_bytes()
     }
 
-    /// Appends a record to the WAL, unless it is equal to the last one. Returns it without its entries, as the start of
-    /// the next one.
+    /// Appends a record to the WAL unless it equals the last one. Returns the record without its entries, as the
+    /// starting point for the next one.
     fn append_record(&mut self, mut record: WalRecord) -> Result<WalRecord, StoreError> {
         if record == self.last_record {
             return Ok(record);
         }
         if !self.fits_one_record(bytes_of(&record.entries)) {
-            // Too large for any record: it and all entries before it are flushed to the database first.
+            // The entries are too large for any WAL record, so flush them and all earlier entries to the database.
             record.entries.clear();
             while self.write_oldest()? {}
             self.flush(LogDb::flush)?;
@@ -254,7 +254,7 @@ impl Worker {
         Ok(record)
     }
 
-    /// Records the truncation in the WAL first: after a crash between the two steps, recovery truncates the log.
+    /// Truncates the log. The WAL records this first, so that recovery can finish the truncation after a crash.
     fn truncate(&mut self, to: Option<LogId>) -> Result<(), StoreError> {
         self.shared.refuse_after_failure()?;
         let end = to.max(self.shared.view().purged);
@@ -263,8 +263,8 @@ impl Worker {
         Ok(())
     }
 
-    /// Frees space in the WAL while no job waits, so that no caller has to wait for it later. After a failure, all
-    /// further writes are refused.
+    /// Frees WAL space while the writer is idle, so that appends do not have to wait for it later. Errors need no
+    /// handling here: they are recorded, and all further writes fail.
     fn free_wal_space(&mut self) {
         if self.shared.refuse_after_failure().is_err() || (self.is_flushing && self.shared.db.is_flushing()) {
             return;
@@ -277,7 +277,7 @@ impl Worker {
         }
     }
 
-    /// Writes some of the oldest entries that the database lacks to it. Returns false if there are none.
+    /// Copies the oldest entries that are only in the WAL to the database. Returns false if there are none.
     fn write_oldest(&self) -> Result<bool, StoreError> {
         let (entries, purged) = {
             let view = self.shared.view();
@@ -285,8 +285,8 @@ impl Worker {
         };
         let Some(last) = entries.last() else { return Ok(false) };
         let mut batch = LogBatch::default();
-        // Purged entries are not among them, and the job of that purge may still wait. The database must know of the
-        // purge before the WAL releases those entries.
+        // Purged entries are skipped, but the purge job may still be queued. The database must record the purge before
+        // the WAL releases those entries, or recovery would find a gap.
         if let Some(purged) = purged {
             batch.put_meta(PURGED, &encoding::encode(VALUE_FORMAT, &purged));
         }
@@ -305,7 +305,7 @@ impl Worker {
         Ok(())
     }
 
-    /// Lets the WAL release the entries that a file of the database holds.
+    /// Lets the WAL release the entries that the database has flushed.
     fn release_flushed(&mut self) {
         let end = self.shared.view().cache.first_unwritten();
         self.wal.release(end);
@@ -313,7 +313,7 @@ impl Worker {
 
     /// Makes the purge durable, and then deletes the purged entries. If that fails, the next purge deletes them.
     fn purge(&mut self) {
-        // The newest purge, which may be later than that of this job: the value in the database must never go back.
+        // Use the newest purge, which may be later than this job's: the stored value must never move backward.
         let Some(purged) = self.shared.view().purged else { return };
         let mut values = LogBatch::default();
         values.put_meta(PURGED, &encoding::encode(VALUE_FORMAT, &purged));
@@ -323,16 +323,16 @@ impl Worker {
         let end = state::next_index(Some(purged));
         self.wal.release(end);
         if let Err(error) = self.shared.db.drop_before(end) {
-            tracing::warn!(%error, "purged entries stay on disk until the next purge");
+            tracing::warn!(%error, "cannot delete purged log entries; will retry at the next purge");
         }
     }
 
-    /// At shutdown: saves what is committed, so that the next start need not ask the leader. Entries stay in the WAL.
+    /// Saves the committed position at shutdown, so that the next start can apply up to it without a leader.
     fn save_committed(&self) {
         let mut values = LogBatch::default();
         values.put_meta(COMMITTED, &encoding::encode(VALUE_FORMAT, &self.shared.view().committed));
         if let Err(error) = self.sync(values) {
-            tracing::warn!(%error, "the last committed entry was not saved at shutdown; the leader will send it");
+            tracing::warn!(%error, "cannot save the committed position at shutdown; it will be fetched from the leader");
         }
     }
 

@@ -22,33 +22,34 @@ use crate::types::{Phase, SubmitWhen};
 use crate::write::submit;
 use quartermaster_core::domain::state::RULES_7;
 
-/// How often peers are asked for their status; also the timeout of such a request.
+/// Interval between status requests to each peer, and the timeout of such a request.
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
-/// How often a majority is asked to confirm the leader.
+/// Interval at which a majority is asked to confirm the leader.
 const CONFIRM: Duration = Duration::from_millis(500);
-/// The pause after a failed confirmation. It is short, because requests may be refused until one succeeds.
+/// Delay after a failed confirmation. It is short, because requests may be rejected until a confirmation succeeds.
 const CONFIRM_AGAIN: Duration = Duration::from_millis(10);
-/// A node that has not asked for this one's status for so long cannot connect to it. Nodes ask at least every two seconds.
+/// A peer that has not polled this node's status for this long cannot connect to it. Peers poll at least every 2 seconds.
 const UNREACHED: Duration = Duration::from_millis(2_250);
-/// How often a leader checks that.
+/// Interval at which the leader checks that a majority can connect to it.
 const REACH_CHECK: Duration = Duration::from_millis(100);
-/// How often this node checks whether openraft still runs. If it has ended, requests get no response until the check.
+/// Interval between checks that openraft is still running. If it has stopped, requests hang until the next check.
 const HEALTH: Duration = Duration::from_millis(100);
-/// The longest time between two checks for due work. A nearer deadline is met to the millisecond.
+/// Maximum time between two checks for due work. An earlier deadline is met to the millisecond.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// How long to wait for the effect of a proposed time step before it is proposed again.
+/// Time to wait for a proposed tick to be applied before proposing another.
 const EFFECT_TIMEOUT: Duration = Duration::from_millis(200);
 /// How often all nodes compute the digest of their state for comparison.
 const DIGEST_INTERVAL: Duration = Duration::from_secs(3_600);
-/// How long a stopping node waits for its last responses, and then, besides the time of an election, for its successor.
+/// Time that a stopping node waits for pending writes, and then for its successor (plus the time of an election).
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
-/// How often expired bulk records are looked for.
+/// Interval between checks for expired bulk records.
 const SWEEP: Duration = Duration::from_secs(60);
-/// How often the disk's free space is looked at: under full load, the reserve lasts only some seconds.
+/// Interval between checks of free disk space. Under full load, the reserve lasts only a few seconds.
 const DISK_CHECK: Duration = Duration::from_secs(2);
-/// The most log entries that a purge leaves. Those of an idle cluster are so small that their bytes would fill months.
+/// Maximum number of log entries that a purge keeps. An idle cluster's entries are so small that the byte limit alone
+/// would keep them for months.
 const KEEP_ENTRIES: u64 = 500_000;
-/// How long a snapshot may take before the purge that depends on it is postponed.
+/// Time to wait for a snapshot before postponing the purge that depends on it.
 const SNAPSHOT: Duration = Duration::from_secs(300);
 
 /// Keeps [`Shared::leadership`] up to date.
@@ -62,7 +63,7 @@ pub(crate) async fn track_leadership(shared: Arc<Shared>, raft: Raft) {
         let changed = shared.leadership.send_if_modified(|before| std::mem::replace(before, leadership) != leadership);
         if changed && leadership.leader == Some(shared.node) {
             shared.clock.leadership_began();
-            tracing::info!(term = leadership.term, "this node leads");
+            tracing::info!(term = leadership.term, "this node is now the leader");
         }
         if metrics.changed().await.is_err() {
             return;
@@ -70,7 +71,7 @@ pub(crate) async fn track_leadership(shared: Arc<Shared>, raft: Raft) {
     }
 }
 
-/// Regularly has a majority confirm this node's leader, and logs when that begins to fail and when it works again.
+/// Periodically asks a majority to confirm this node's leader, and logs when the quorum is lost or restored.
 pub(crate) async fn confirm_leader(shared: Arc<Shared>) {
     let mut was_lost = false;
     loop {
@@ -82,8 +83,8 @@ pub(crate) async fn confirm_leader(shared: Arc<Shared>) {
             Some(age) if !was_lost && shared.peers.is_removed() => {
                 tracing::warn!(?age, "this node was removed from the cluster: stop it, and never start it again");
             }
-            Some(age) if !was_lost => tracing::warn!(?age, "no majority confirms a leader: this node takes no writes"),
-            None if was_lost => tracing::warn!("a majority confirms the leader again: this node takes writes"),
+            Some(age) if !was_lost => tracing::warn!(?age, "quorum lost: this node is not accepting writes"),
+            None if was_lost => tracing::warn!("quorum restored: this node is accepting writes again"),
             Some(_) | None => {}
         }
         was_lost = lost.is_some();
@@ -91,8 +92,8 @@ pub(crate) async fn confirm_leader(shared: Arc<Shared>) {
     }
 }
 
-/// Shuts openraft down when the node has failed, so that it neither votes nor acknowledges. When openraft ended by
-/// itself, reports that as the node's failure.
+/// Shuts openraft down when the node fails, so that it neither votes nor acknowledges entries. Conversely, marks the
+/// node as failed if openraft stops on its own.
 pub(crate) async fn watch_failure(shared: Arc<Shared>, raft: Raft) {
     let mut phase = shared.phase.subscribe();
     let metrics = raft.metrics();
@@ -104,7 +105,7 @@ pub(crate) async fn watch_failure(shared: Arc<Shared>, raft: Raft) {
         }
         if matches!(*phase.borrow(), Phase::Failed(_)) {
             if raft.shutdown().await.is_err() {
-                tracing::error!("openraft did not end cleanly");
+                tracing::error!("openraft did not shut down cleanly");
             }
             shared.waiters.clear();
             return;
@@ -116,7 +117,7 @@ pub(crate) async fn watch_failure(shared: Arc<Shared>, raft: Raft) {
     }
 }
 
-/// Before this node stops: waits until its callers have their responses, and hands leadership to a live voter.
+/// Prepares for shutdown: waits for pending writes, then transfers leadership to a live voter.
 pub(crate) async fn hand_over(shared: &Arc<Shared>, raft: &Raft) {
     shared.phase.send_if_modified(|phase| {
         let runs = phase.runs();
@@ -143,7 +144,7 @@ pub(crate) async fn hand_over(shared: &Arc<Shared>, raft: &Raft) {
     }
 }
 
-/// As the leader: proposes an empty batch when a deadline is due or an outage has ended, and repeats that while needed.
+/// On the leader, proposes an empty batch whenever a deadline is due or the end of an outage must be recorded.
 pub(crate) async fn advance_time(shared: Arc<Shared>) {
     let mut applied = shared.published.applied();
     loop {
@@ -152,7 +153,7 @@ pub(crate) async fn advance_time(shared: Arc<Shared>) {
             (next_deadline(state), state.rules >= RULES_7 && !state.seats.deadlines.is_empty())
         };
         let now = shared.clock.now();
-        // While time must be set, no lease can be renewed: every batch would record an outage.
+        // No lease can be renewed until an administrator sets the time, and every batch would record another outage.
         let waits = has_leases && shared.clock.status(shared.leads()) == TimeStatus::MustBeSet;
         if shared.leads() && !waits && (due <= now || (has_leases && shared.outages.unrecorded().is_some())) {
             applied.borrow_and_update();
@@ -165,7 +166,7 @@ pub(crate) async fn advance_time(shared: Arc<Shared>) {
     }
 }
 
-/// As the leader: has all nodes compute the digest of their state every hour.
+/// On the leader, proposes an hourly mark at which all nodes compute a digest of their state.
 pub(crate) async fn request_state_digests(shared: Arc<Shared>) {
     loop {
         sleep(DIGEST_INTERVAL).await;
@@ -173,7 +174,7 @@ pub(crate) async fn request_state_digests(shared: Arc<Shared>) {
             let deadline = Instant::now() + Duration::from_secs(10);
             let marked = submit::submit(&shared, &system(), None, &Command::Mark, deadline, SubmitWhen::Serving).await;
             if let Err(error) = marked {
-                tracing::info!(%error, "the hourly state digest could not be requested");
+                tracing::info!(%error, "cannot request the hourly state digest");
             }
         }
     }
@@ -209,8 +210,8 @@ pub(crate) async fn poll_peers(shared: Arc<Shared>) {
     }
 }
 
-/// Hands leadership over when this node can connect to a majority, but a majority cannot connect to it. Its heartbeats
-/// arrive, so no other node would be elected, but it gets none of the requests that other nodes forward.
+/// Transfers leadership if this node can connect to a majority but a majority cannot connect to it. Its heartbeats
+/// still arrive, so no election would start, yet it would never receive forwarded requests.
 pub(crate) async fn give_up_unreachable_leadership(shared: Arc<Shared>, raft: Raft) {
     let mut since = Instant::now();
     loop {
@@ -225,14 +226,14 @@ pub(crate) async fn give_up_unreachable_leadership(shared: Arc<Shared>, raft: Ra
         since = Instant::now();
         let members = Arc::clone(&shared.published.newest().membership);
         let live = members.voter_ids().filter(|&node| node != shared.node && is_live(&shared, &raft, node));
-        // A node that reaches this one may be behind the same firewall. Otherwise they take turns.
+        // Prefer a node that cannot reach this one, since one that can may be behind the same firewall. Otherwise rotate.
         let successor = live.min_by_key(|&node| {
             let hangs = shared.peer_statuses.health(node).is_some_and(|health| health.disk_hangs().is_some());
             (hangs, shared.peer_statuses.is_reached_by(node, UNREACHED), node < shared.node)
         });
         if let Some(successor) = successor {
             let address = &shared.member.peer;
-            tracing::warn!(%address, successor, "other nodes cannot connect to this peer address: another node takes over");
+            tracing::warn!(%address, successor, "other nodes cannot connect to this node's peer address; transferring leadership");
             ignore(raft.trigger().transfer_leader(successor).await);
         }
     }
@@ -244,8 +245,8 @@ fn is_reached_by_majority(shared: &Shared) -> bool {
     voters.iter().filter(|&&node| reaches(node)).count() * 2 > voters.len()
 }
 
-/// When the log holds twice the bytes or entries to keep: makes a new snapshot and purges the log up to it, except for the newest
-/// entries, which lagging followers may still need.
+/// Takes a snapshot and purges the log whenever it holds twice the bytes or entries to keep. The newest entries are
+/// kept for lagging followers.
 pub(crate) async fn purge(shared: Arc<Shared>, raft: Raft, log: LogHandle, keep: u64) {
     loop {
         sleep(POLL_INTERVAL).await;
@@ -257,6 +258,7 @@ pub(crate) async fn purge(shared: Arc<Shared>, raft: Raft, log: LogHandle, keep:
         if !renew_snapshot(&shared, &raft).await {
             continue;
         }
+        // Never purge beyond the flushed position: after a crash, later records are rebuilt from the log.
         let flushed = *shared.flusher.flushed.borrow();
         if raft.trigger().purge_log(upto.min(flushed)).await.is_err() {
             return;
@@ -264,7 +266,7 @@ pub(crate) async fn purge(shared: Arc<Shared>, raft: Raft, log: LogHandle, keep:
     }
 }
 
-/// Makes a new snapshot, up to which the log can be purged; `false` if that takes too long.
+/// Takes a new snapshot so that the log can be purged. Returns false on timeout.
 pub(crate) async fn renew_snapshot(shared: &Shared, raft: &Raft) -> bool {
     let before = shared.snapshots.index();
     if raft.trigger().snapshot().await.is_err() {
@@ -275,11 +277,11 @@ pub(crate) async fn renew_snapshot(shared: &Shared, raft: &Raft) -> bool {
             sleep(EFFECT_TIMEOUT).await;
         }
     };
-    // openraft learns of the snapshot shortly after it is made, and ignores a purge beyond the one that it knows.
+    // openraft learns of the snapshot with a short delay, and ignores a purge beyond the last snapshot it knows.
     timeout(SNAPSHOT, fresh).await.is_ok() && wait_until_snapshot_known(raft, shared).await
 }
 
-/// Waits until openraft knows the newest snapshot; `false` if that takes too long.
+/// Waits until openraft knows about the newest snapshot. Returns false on timeout.
 async fn wait_until_snapshot_known(raft: &Raft, shared: &Shared) -> bool {
     let wanted = shared.snapshots.index();
     let known = async {
@@ -290,8 +292,8 @@ async fn wait_until_snapshot_known(raft: &Raft, shared: &Shared) -> bool {
     timeout(SNAPSHOT, known).await.is_ok()
 }
 
-/// Drops bulk records, whole days at a time, when they are too old or take too much space. Frees past states and the
-/// newest snapshot, too. In between it watches the disk; one task does both, so that two drops never overlap.
+/// Drops whole days of bulk records that are too old or take too much space, and frees unused as-of states and
+/// snapshots. The same task also watches free disk space, so that two deletions never overlap.
 pub(crate) async fn sweep(shared: Arc<Shared>, drop_when_full: bool) {
     let (mut watch, mut swept) = (Watch::new(drop_when_full), Instant::now());
     loop {
@@ -314,7 +316,7 @@ pub(crate) async fn sweep(shared: Arc<Shared>, drop_when_full: bool) {
         let Ok((done, next)) = done.await else { continue };
         watch = next;
         if let (Err(error), true) = (done, is_due) {
-            tracing::warn!(%error, "bulk records could not be dropped, or the disk not be measured; will retry");
+            tracing::warn!(%error, "cannot drop expired bulk records or measure free disk space; will retry");
         }
     }
 }

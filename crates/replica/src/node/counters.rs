@@ -9,7 +9,7 @@ use ::metrics::{Histogram, histogram};
 use crate::metrics;
 use crate::write::batcher::Attempt;
 
-/// How many applies are kept with their size, to compute how far the log may be purged.
+/// Maximum number of applies whose sizes are remembered for computing how far the log may be purged.
 const MAX_APPLIES: usize = 100_000;
 
 /// The counters and histograms of a replica.
@@ -20,7 +20,7 @@ pub(crate) struct Counters {
     pub log_bytes: AtomicU64,
     /// Intents committed from this node.
     pub committed: AtomicU64,
-    /// Intents that were surely not proposed and were tried again.
+    /// Intents that were retried after an attempt that definitely failed.
     pub repeated: AtomicU64,
     /// Intents whose attempt ended without a known outcome.
     pub unclear: AtomicU64,
@@ -28,12 +28,12 @@ pub(crate) struct Counters {
     pub forwarded: AtomicU64,
     /// Journal rows replayed at the last start.
     pub replayed: AtomicU64,
-    /// How long intents of this node waited for their record. The histograms are kept here because looking up a series
-    /// costs more than recording a value.
+    /// Time that this node's intents waited for their records. The histograms are cached here, because looking up a
+    /// series costs more than recording a value.
     pub waited: Histogram,
-    /// How long each apply took.
+    /// Duration of each apply.
     pub apply_duration: Histogram,
-    /// How many records each apply produced.
+    /// Number of records that each apply produced.
     pub apply_batch: Histogram,
     sizes: Mutex<Sizes>,
 }
@@ -63,7 +63,7 @@ impl Default for Counters {
 }
 
 impl Counters {
-    /// The counters of a node that has replayed so many journal rows at its start.
+    /// Creates the counters of a node that replayed `rows` journal rows at startup.
     #[must_use]
     pub(crate) fn after_replay(rows: u64) -> Counters {
         Counters { replayed: AtomicU64::new(rows), ..Counters::default() }

@@ -1,4 +1,4 @@
-//! The handle on a replica. The replica runs in a thread of its own, so that requests do not delay Raft heartbeats.
+//! The handle to a replica. The replica runs on its own thread, so that request handling cannot delay Raft heartbeats.
 
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -32,14 +32,14 @@ use crate::types::{NodeHealth, Phase};
 use crate::write::submit;
 use crate::{Consistency, MemberStatus, Page, PageBack, Reply, Status, Unavailable, View, ignore};
 
-/// The most records in one page: a page is held in memory.
+/// Maximum number of records in one page, which is held in memory.
 const PAGE_RECORDS: usize = 10_000;
-/// After how long without a status a member counts as down; it is asked every second.
+/// A member counts as down after this long without a status response. Members are polled every second.
 const DOWN_MS: u64 = 4_000;
-/// How long hanging tasks may delay the end of the thread.
+/// Maximum time that hanging tasks may delay the exit of the replica's thread.
 const END: Duration = Duration::from_secs(2);
 
-/// How to end a replica; the sender is notified when it is closed.
+/// A request to shut the replica down. The sender is notified once everything is closed.
 enum End {
     Stop(oneshot::Sender<()>),
     Abandon(oneshot::Sender<()>),
@@ -48,10 +48,10 @@ enum End {
 /// A replica that is starting, running or stopping.
 pub struct Cluster {
     node: u64,
-    /// The replica's thread.
+    /// The runtime of the replica's thread.
     runtime: Handle,
     shared: OnceLock<Arc<Shared>>,
-    /// Dropped at the end, because it keeps the log database open.
+    /// Dropped at shutdown, because it keeps the log database open.
     log: Mutex<Option<LogHandle>>,
     phase: Arc<watch::Sender<Phase>>,
     end: Mutex<Option<oneshot::Sender<End>>>,
@@ -59,8 +59,8 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts a replica in a thread of its own and returns at once; [`Cluster::phase`] tells its progress. `listener`
-    /// accepts the connections of peers.
+    /// Starts a replica on its own thread and returns immediately. Use [`Cluster::phase`] to follow its progress.
+    /// `listener` accepts connections from peers.
     ///
     /// # Errors
     /// When the thread or its runtime cannot be created.
@@ -89,7 +89,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Runs the replica until it is ended. Returns the sender to notify when the runtime has shut down.
+    /// Runs the replica until it is told to stop. Returns the sender to notify once the runtime has shut down.
     async fn run(
         &self,
         options: Options,
@@ -140,28 +140,28 @@ impl Cluster {
         if let Some(thread) = thread
             && tokio::task::spawn_blocking(move || thread.join()).await.is_err()
         {
-            tracing::error!("the replica's thread did not end cleanly");
+            tracing::error!("the replica thread did not shut down cleanly");
         }
     }
 
-    /// The runtime of the replica's thread, for short tasks that would otherwise be woken from that thread. Ends with
-    /// [`Cluster::stop`].
+    /// Returns the replica's runtime. Short tasks that the replica wakes can run there to avoid a cross-thread wakeup.
+    /// The runtime shuts down in [`Cluster::stop`].
     #[must_use]
     pub const fn runtime(&self) -> &Handle {
         &self.runtime
     }
 
-    /// Stops the replica: hands over leadership, flushes and closes the databases. Returns when all is closed.
+    /// Stops the replica: transfers leadership, then flushes and closes the databases.
     pub async fn stop(&self) {
         self.end(End::Stop).await;
     }
 
-    /// Ends the replica like a crash, as far as this is possible within one process: nothing is handed over or flushed.
+    /// Simulates a crash: stops the replica without transferring leadership or flushing.
     pub async fn abandon(&self) {
         self.end(End::Abandon).await;
     }
 
-    /// The replica's phase, and notice of its changes.
+    /// Subscribes to the replica's phase.
     #[must_use]
     pub fn phase(&self) -> watch::Receiver<Phase> {
         self.phase.subscribe()
@@ -180,8 +180,8 @@ impl Cluster {
         if phase.serves() { self.shared() } else { Err(Unavailable::NotServing(phase.to_string())) }
     }
 
-    /// For reads that may be old: a node that waits for a majority shows what it has. One that has just joined has
-    /// nothing, not even users.
+    /// Returns the shared state for a read that may be stale. This works without a quorum, except on a node that has
+    /// just joined and has no data yet.
     pub(crate) fn readable(&self) -> Result<&Arc<Shared>, Unavailable> {
         match self.shared.get() {
             Some(shared) if self.phase.borrow().runs() && !shared.published.newest().state.cluster_id.is_empty() => {
@@ -194,7 +194,7 @@ impl Cluster {
     /// See [`crate::Replica::submit`].
     ///
     /// # Errors
-    /// When this node cannot carry it out.
+    /// Fails if this node cannot apply the command.
     pub fn submit(
         &self,
         origin: Option<&Origin>,
@@ -230,7 +230,7 @@ impl Cluster {
     /// See [`crate::Replica::journal`].
     ///
     /// # Errors
-    /// When it cannot be read.
+    /// Fails if the journal cannot be read.
     pub async fn journal(&self, page: Page, wait: Duration) -> Result<Vec<Stored>, Unavailable> {
         let shared = Arc::clone(self.readable()?);
         let limit = page.limit.min(PAGE_RECORDS);
@@ -245,7 +245,7 @@ impl Cluster {
     /// See [`crate::Replica::journal_back`].
     ///
     /// # Errors
-    /// When it cannot be read.
+    /// Fails if the journal cannot be read.
     pub async fn journal_back(&self, page: PageBack) -> Result<Vec<Stored>, Unavailable> {
         let shared = Arc::clone(self.readable()?);
         blocking(move || shared.journal.page_back(PageBack { limit: page.limit.min(PAGE_RECORDS), ..page })).await
@@ -336,17 +336,17 @@ impl Cluster {
         }
     }
 
-    /// The numbers behind the metrics; `None` before the replica has started.
+    /// Returns the values for the metrics, or `None` if the replica has not started yet.
     #[must_use]
     pub fn stats(&self) -> Option<Stats> {
         let (shared, log) = (self.shared.get()?, self.log().clone()?);
         Some(stats::stats(shared, &log))
     }
 
-    /// The replica's shared parts, for the tests of this module.
+    /// Returns the replica's shared state, for tests.
     #[cfg(test)]
     pub(crate) fn parts(&self) -> &Arc<Shared> {
-        self.shared.get().expect("it has started")
+        self.shared.get().expect("the replica has started")
     }
 }
 
@@ -387,7 +387,7 @@ fn roles(shared: &Shared, leader: Option<u64>, applied_seq: u64) -> Vec<MemberSt
             behind_records: if own {
                 Some(furthest_peer.saturating_sub(applied_seq))
             } else {
-                // A status is up to a second old, so it is compared with how far this node was then.
+                // A status is up to a second old, so compare it with this node's position at the time it was requested.
                 last_status.as_ref().map(|heard| {
                     let here = if ago(heard.at) > DOWN_MS { applied_seq } else { heard.own_seq };
                     here.max(furthest_peer).saturating_sub(heard.status.applied_seq)

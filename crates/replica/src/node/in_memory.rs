@@ -1,4 +1,4 @@
-//! A replica without peers or disk, for API transcripts. Its user sets the clock, and ids are predictable.
+//! A replica without peers or a disk, for API tests. The caller sets the clock, and ids are predictable.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -41,7 +41,7 @@ struct Inner {
 }
 
 impl InMemory {
-    /// An empty ledger, with the clock at `stamp`.
+    /// Creates an empty ledger with the clock at `stamp`.
     #[must_use]
     pub fn new(stamp: Stamp) -> InMemory {
         InMemory {
@@ -111,7 +111,7 @@ impl InMemory {
         SetTime { to, calendar }
     }
 
-    /// Keeps a checkpoint of the current state, in the bytes that a node writes.
+    /// Stores a checkpoint of the current state, encoded exactly as a real node would.
     pub fn checkpoint(&self) {
         let mut inner = self.lock();
         let (View { state, usage, .. }, mut chunks) = (inner.view(), Vec::new());

@@ -1,4 +1,4 @@
-//! The files of a stopped node, or of a backup: loaded on trial, and made the beginning of a restored cluster.
+//! Operations on the files of a stopped node or a backup: checking them, and turning them into a restored cluster.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -20,11 +20,11 @@ use crate::peers::messages::Vote;
 use crate::store::StateDb;
 use crate::types::Member;
 
-/// How many log entries are applied at a time.
+/// Number of log entries applied at a time.
 const ENTRIES_AT_A_TIME: u64 = 1_024;
 
-/// Loads the state database in `dir` as a node would, and recomputes the journal's chains. Blocks. `seen` is called with
-/// the number of records that were read, and of all.
+/// Loads the state database in `dir` as a node would, and recomputes the journal's hash chains. Blocks. `seen` receives
+/// the number of records read so far and the total.
 ///
 /// # Errors
 /// When something is missing or was changed.
@@ -34,13 +34,13 @@ pub fn check(dir: &Path, mut seen: impl FnMut(u64, u64)) -> Result<(State, Verif
     let (loaded, position, _) = state::load(&db, |_, _| {}).map_err(StartError::other)?;
     let state = loaded.ledger.state;
     if (position.seq, state.journal_digest()) != (verified.seq, verified.digest) {
-        return Err(StartError::Other("the state is not that of the journal's last record".to_owned()));
+        return Err(StartError::Other("the state does not match the journal's last record".to_owned()));
     }
     Ok((state, verified))
 }
 
-/// Makes a log for the state database in a data directory, as that of a node which got the database by snapshot. So nodes
-/// that join later get a snapshot, too.
+/// Creates a log for an existing state database, as if the database had arrived in a snapshot. Nodes that join later
+/// therefore get a snapshot too.
 ///
 /// # Errors
 /// When there is a log already, or on an I/O error.
@@ -53,12 +53,12 @@ pub async fn make_log(data_dir: &Path, node: u64) -> Result<(), StartError> {
     let last = last.ok_or_else(|| StartError::Other("the backup is empty".to_owned()))?;
     LogStore::create(&dirs.log(), &dirs.wal())?;
     let mut log = LogStore::open(&dirs.log(), &dirs.wal(), LogOptions::default())?;
-    // the term goes on from that of the last entry
+    // Continue from the term of the last entry.
     log.save_vote(&Vote::new(last.leader_id.term, node)).await.map_err(StartError::other)?;
     log.purge(last).await.map_err(StartError::other)
 }
 
-/// Leaves the first command of a restored cluster for the node's next start. It counts only for a node of that cluster.
+/// Writes the first command of a restored cluster for the node's next start. A node of any other cluster ignores it.
 /// Blocks.
 ///
 /// # Errors
@@ -69,17 +69,17 @@ pub fn write_first_command(data_dir: &Path, restore: &RestoreCluster) -> Result<
         .map_err(|error| StartError::Other(format!("cannot write {}: {error}", path.display())))
 }
 
-/// What a stopped node holds, its log included.
+/// The data of a stopped node, including the effect of its log.
 #[derive(Debug)]
 pub struct Survivor {
-    /// The state after its last log entry.
+    /// The state after the last log entry.
     pub state: State,
-    /// The members as it knows them, by id.
+    /// The members known to the node, by id.
     pub members: Vec<(u64, Member)>,
 }
 
-/// Loads the state of a stopped node, and applies all entries of its log. Nobody can say any more which of the last ones
-/// a majority had; whoever goes on from this node takes them all.
+/// Loads the state of a stopped node and applies its whole log. It is no longer possible to tell which of the last
+/// entries were committed, so all of them are kept.
 ///
 /// # Errors
 /// When something is missing or damaged.

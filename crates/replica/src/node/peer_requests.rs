@@ -1,4 +1,4 @@
-//! Handles the requests of this node's peers.
+//! Handles requests from peers. This connects the peer transport to the rest of the replica.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ pub(crate) struct PeerRequests {
 }
 
 impl PeerRequests {
-    /// A handler for this replica.
+    /// Creates a handler for the given replica.
     #[must_use]
     pub(crate) const fn new(shared: Arc<Shared>, log: LogHandle) -> PeerRequests {
         PeerRequests { shared, log }
@@ -70,11 +70,9 @@ impl PeerRequests {
         if !self.shared.leads() {
             return self.not_leader();
         }
+        // An idle follower sends an empty batch every second, only to probe for free capacity.
         if !intents.is_empty() {
-            // An idle follower sends an empty batch every second, only to ask whether there is room.
-            if !intents.is_empty() {
-                self.shared.counters.forwarded();
-            }
+            self.shared.counters.forwarded();
         }
         match self.shared.proposals.forwarded(intents).await {
             Some(Attempt::Committed) => PeerReply::Proposed,
@@ -94,19 +92,19 @@ async fn install_snapshot(
 ) -> Result<SnapshotResponse, Stopped> {
     let dir = files.dir.clone();
     if let Err(reason) = snapshot::verify(dir.clone()).await {
-        tracing::warn!(%reason, "a snapshot is refused");
+        tracing::warn!(%reason, "rejected a snapshot");
         drop(OwnedDir(dir));
         return Err(Stopped(reason.to_string()));
     }
     let snapshot = SnapshotOf::<TypeConfig, SnapshotFiles> { meta, snapshot: files };
     let response = raft.install_full_snapshot(vote, snapshot).await;
     let response = response.map_err(|fatal| Stopped(fatal.to_string()))?;
-    // An installed snapshot has moved away, but one that was not needed any more is still there.
+    // Installing a snapshot moves its files, but a snapshot that openraft no longer needed is still there.
     drop(OwnedDir(dir));
     Ok(response)
 }
 
-/// The result of a membership change as the reply to the node that requested it.
+/// Converts the result of a membership change into the reply for the node that requested it.
 fn change_reply(done: Result<(), Unavailable>, shared: &Shared) -> PeerReply {
     match done {
         Ok(()) => PeerReply::Done,
@@ -168,7 +166,7 @@ impl RequestHandler for PeerRequests {
         meta: SnapshotMeta,
         files: SnapshotFiles,
     ) -> Result<SnapshotResponse, Stopped> {
-        // In a task of its own, so that the files are also removed if the connection is closed meanwhile.
+        // Spawn a task, so that the files are removed even if the connection closes in the meantime.
         let installed = tokio::spawn(install_snapshot(self.raft()?.clone(), vote, meta, files)).await;
         installed.unwrap_or_else(|error| Err(Stopped(error.to_string())))
     }
@@ -185,7 +183,7 @@ impl RequestHandler for PeerRequests {
             {
                 members::join_as_leader(&self.shared, node, &secret, member).await
             }
-            // Only members forward joins. This may be a new one, and a refusal would be final.
+            // Only members may forward joins. The sender may be a member that this node does not know yet, so let it retry.
             PeerCall::Join { .. } => PeerReply::Busy,
             PeerCall::Acknowledged => PeerReply::Acknowledged(self.shared.peers.acknowledged(from)),
             PeerCall::Status => {

@@ -19,10 +19,10 @@ use crate::peers::messages::MembersCall;
 use crate::store::{Damage, Scrubbed};
 use crate::{BackupFiles, Cluster, Consistency, Page, PageBack, Phase, Reply, Stats, Status, Unavailable, View};
 
-/// A node's handle on the replicated state. Cheap to clone.
+/// A handle to the replicated state. Cheap to clone.
 #[derive(Clone)]
 pub enum Replica {
-    /// One ledger in memory, with a clock that tests set: for API transcripts.
+    /// A single in-memory ledger with a manual clock, for API tests.
     InMemory(Arc<InMemory>),
     /// A node of a cluster, of any size.
     Cluster(Arc<Cluster>),
@@ -30,10 +30,10 @@ pub enum Replica {
 
 impl Replica {
     /// Proposes the command and waits until this node has applied it. The node retries the proposal until `deadline`;
-    /// the command is never carried out twice. It is proposed at once, so the arguments need not outlive this call.
+    /// the command is never applied twice. It is proposed immediately, so the arguments need not outlive this call.
     ///
     /// # Errors
-    /// When this node cannot carry it out. A refusal by the rules is no error, but an `Outcome::Refused`.
+    /// Fails if this node cannot apply the command. A refusal by the rules is not an error, but an `Outcome::Refused`.
     pub fn submit(
         &self,
         actor: &Actor,
@@ -82,7 +82,7 @@ impl Replica {
         }
     }
 
-    /// Records of the journal, in order; waits up to `wait` for the first one when there is none yet.
+    /// Returns journal records in order. If there are none yet, waits up to `wait` for the first one.
     ///
     /// # Errors
     /// When this node does not serve, or the records cannot be read.
@@ -93,8 +93,8 @@ impl Replica {
         }
     }
 
-    /// Records of the journal before a position, the newest first. Only the first of them is sure to be there: ask again
-    /// for what is before the last one.
+    /// Returns journal records before a position, newest first. The page may be short; to continue, request the records
+    /// before the last one returned.
     ///
     /// # Errors
     /// When this node does not serve, or the records cannot be read.
@@ -105,8 +105,8 @@ impl Replica {
         }
     }
 
-    /// The next audit records after a position, and the journal's end. If there are none, none is up to there. Bulk
-    /// records are not read.
+    /// Returns the next audit records after a position, and the position of the journal's end. An empty page means that
+    /// there are no audit records up to that end. Bulk records are not read.
     ///
     /// # Errors
     /// When this node does not serve, or the records cannot be read.
@@ -128,11 +128,11 @@ impl Replica {
         }
     }
 
-    /// Verifies the checksums of this node's next files, from a position of the journal on. Also returns all damage
-    /// that the node knows of.
+    /// Verifies the checksums of the next few files, starting at a journal position. Also returns all damage that this
+    /// node knows of.
     ///
     /// # Errors
-    /// When the files cannot be read for another reason than damage.
+    /// Fails if the files cannot be read for a reason other than damage.
     pub async fn scrub(&self, from: u64) -> Result<(Scrubbed, Damage), Unavailable> {
         match self {
             Replica::InMemory(_) => Ok((Scrubbed { bytes: 0, next: None }, Damage::new())),
@@ -140,10 +140,10 @@ impl Replica {
         }
     }
 
-    /// A copy of the files with everything that this node has applied.
+    /// Returns a copy of the database files that includes everything this node has applied.
     ///
     /// # Errors
-    /// When they cannot be copied, or another backup is being made.
+    /// Fails if the files cannot be copied or another backup is in progress.
     pub async fn backup(&self) -> Result<BackupFiles, Unavailable> {
         match self {
             Replica::InMemory(_) => Err(Unavailable::Membership("this node has no files".to_owned())),
@@ -151,13 +151,13 @@ impl Replica {
         }
     }
 
-    /// Promotes a learner that has caught up to a voter.
+    /// Promotes a caught-up learner to a voter.
     ///
     /// # Errors
     /// When there is no such learner, or no quorum.
     pub async fn promote(&self, node: u64, deadline: Instant) -> Result<(), Unavailable> {
         match self {
-            Replica::InMemory(_) => Err(Unavailable::Membership(format!("node {node} is no learner"))),
+            Replica::InMemory(_) => Err(Unavailable::Membership(format!("node {node} is not a learner"))),
             Replica::Cluster(cluster) => cluster.change(MembersCall::Promote(node), deadline).await,
         }
     }
@@ -168,12 +168,12 @@ impl Replica {
     /// When there is no such member, or the remaining members would have no quorum.
     pub async fn remove(&self, node: u64, deadline: Instant) -> Result<(), Unavailable> {
         match self {
-            Replica::InMemory(_) => Err(Unavailable::Membership(format!("node {node} is no member"))),
+            Replica::InMemory(_) => Err(Unavailable::Membership(format!("node {node} is not a member"))),
             Replica::Cluster(cluster) => cluster.change(MembersCall::Remove(node), deadline).await,
         }
     }
 
-    /// Changes the addresses of a member; absent ones stay.
+    /// Changes the addresses of a member. An address given as `None` is left unchanged.
     ///
     /// # Errors
     /// When there is no such member, another one has the peer address, or there is no quorum.
@@ -185,12 +185,12 @@ impl Replica {
         deadline: Instant,
     ) -> Result<(), Unavailable> {
         match self {
-            Replica::InMemory(_) => Err(Unavailable::Membership(format!("node {node} is no member"))),
+            Replica::InMemory(_) => Err(Unavailable::Membership(format!("node {node} is not a member"))),
             Replica::Cluster(cluster) => cluster.change(MembersCall::Update { node, peer, api }, deadline).await,
         }
     }
 
-    /// The command that sets cluster time by the wall clocks of a majority.
+    /// Returns the command that sets cluster time to the wall clock time of a majority.
     ///
     /// # Errors
     /// When no majority agrees.
@@ -201,18 +201,18 @@ impl Replica {
         }
     }
 
-    /// Hands leadership to a voter.
+    /// Transfers leadership to a voter.
     ///
     /// # Errors
-    /// When it is no voter, or does not take over before `deadline`.
+    /// Fails if the node is not a voter or does not take over before `deadline`.
     pub async fn transfer(&self, node: u64, deadline: Instant) -> Result<(), Unavailable> {
         match self {
-            Replica::InMemory(_) => Err(Unavailable::Membership(format!("node {node} is no voter"))),
+            Replica::InMemory(_) => Err(Unavailable::Membership(format!("node {node} is not a voter"))),
             Replica::Cluster(cluster) => cluster.change(MembersCall::Transfer(node), deadline).await,
         }
     }
 
-    /// The phase of this node, from its start to its end, and notice of its changes.
+    /// Subscribes to this node's lifecycle phase.
     #[must_use]
     pub fn phase(&self) -> watch::Receiver<Phase> {
         match self {
@@ -221,7 +221,7 @@ impl Replica {
         }
     }
 
-    /// The numbers behind the metrics; `None` before there are any.
+    /// Returns the values for the metrics, or `None` if they are not available yet.
     #[must_use]
     pub fn stats(&self) -> Option<Stats> {
         match self {
@@ -230,7 +230,7 @@ impl Replica {
         }
     }
 
-    /// Stops this node: hands over leadership, flushes and closes the databases. Returns when all is closed.
+    /// Stops this node: transfers leadership, then flushes and closes the databases.
     pub async fn stop(&self) {
         match self {
             Replica::InMemory(_) => {}

@@ -1,4 +1,4 @@
-//! The data that all parts of a running replica share.
+//! The state that all tasks of a running replica share.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -56,74 +56,74 @@ pub(crate) struct Dirs {
 }
 
 impl Dirs {
-    /// The log database.
+    /// Returns the directory of the log database.
     #[must_use]
     pub(crate) fn log(&self) -> PathBuf {
         self.root.join("log")
     }
 
-    /// The state database.
+    /// Returns the directory of the state database.
     #[must_use]
     pub(crate) fn state(&self) -> PathBuf {
         self.root.join("state")
     }
 
-    /// The write-ahead log (WAL).
+    /// Returns the path of the write-ahead log (WAL). The file name dates from the first release.
     #[must_use]
     pub(crate) fn wal(&self) -> PathBuf {
         self.root.join("promise")
     }
 
-    /// This node's own snapshots; removed at each start.
+    /// Returns the directory of this node's own snapshots, which is cleared at startup.
     #[must_use]
     pub(crate) fn snapshots(&self) -> PathBuf {
         self.root.join("snapshots/own")
     }
 
-    /// Snapshots from other nodes, while they are received.
+    /// Returns the directory for snapshots that are being received.
     #[must_use]
     pub(crate) fn received(&self) -> PathBuf {
         self.root.join("snapshots/received")
     }
 
-    /// The first command of a new cluster, until it is applied.
+    /// Returns the file that holds a new cluster's first command until it is applied.
     #[must_use]
     pub(crate) fn init(&self) -> PathBuf {
         self.root.join("init.bin")
     }
 
-    /// The first command of a cluster that goes on from a backup or from this disk, until it is applied.
+    /// Returns the file that holds a restored or rescued cluster's first command until it is applied.
     #[must_use]
     pub(crate) fn restore(&self) -> PathBuf {
         self.root.join("restore.bin")
     }
 
-    /// The reason why the peers have rejected this data directory. While the file exists, the node does not start.
+    /// Returns the file that records why peers rejected this data directory. The node does not start while it exists.
     #[must_use]
     pub(crate) fn conflict(&self) -> PathBuf {
         self.root.join("conflict")
     }
 }
 
-/// The shared parts of one replica.
+/// The parts of a replica, through which its tasks reach each other.
 pub(crate) struct Shared {
     /// This node's id.
     pub node: u64,
     /// This node's name and addresses.
     pub member: Member,
-    /// The paths of its data.
+    /// The paths of this node's data.
     pub dirs: Dirs,
     /// Election timers.
     pub timing: Timing,
     /// All records that this node has.
     pub journal: Arc<Journal>,
-    /// Questions about earlier states.
+    /// The queue and cache of as-of queries.
     pub as_of: AsOf,
     /// The state that readers see.
     pub published: PublishedState,
     /// Cluster time.
     pub clock: Clock,
-    /// The callers that wait for a record.
+    /// The callers that are waiting for a write to be applied.
     pub waiters: PendingProposals,
     /// The queue of intents to propose.
     pub proposals: Proposals,
@@ -137,28 +137,28 @@ pub(crate) struct Shared {
     pub peer_statuses: PeerStatuses,
     /// Snapshots for peers.
     pub snapshots: Snapshots,
-    /// Backups, one after the other.
+    /// Limits the node to one backup at a time.
     pub backups: Turns,
     /// Digests of the whole state, for comparison with other nodes.
     pub state_digests: StateDigests,
     /// The thread that writes applied records to disk.
     pub flusher: Flusher,
-    /// What is known of the state database's files.
+    /// The results of compaction and checksum verification.
     pub maintenance: Maintenance,
-    /// How long the log's disk takes.
+    /// The sync latency of the log's disk.
     pub sync_times: Arc<SyncTimes>,
-    /// Whether this node waits for a commit.
+    /// Detects stalled commits.
     pub commits: Commits,
-    /// Whether this node gets no writes through.
+    /// Set while this node has a leader but cannot get writes committed.
     pub busy: Busy,
-    /// What hinders the other nodes.
+    /// The obstacles that other nodes have reported.
     pub peer_obstacles: PeerObstacles,
     pub outages: Outages,
     /// Counters and histograms.
     pub counters: Counters,
     /// The current leader and term.
     pub leadership: watch::Sender<Leadership>,
-    /// Whether the last regular confirmation of the leader has failed. Only then can this node be cut off.
+    /// True if the last periodic confirmation of the leader failed. This lets most requests skip the quorum check.
     pub is_unconfirmed: AtomicBool,
     /// This node's phase.
     pub phase: Arc<watch::Sender<Phase>>,
@@ -166,20 +166,20 @@ pub(crate) struct Shared {
     pub first_zone: Option<String>,
     /// openraft, once it is running.
     pub raft: OnceLock<Raft>,
-    /// Notified of the number of the rules in use.
+    /// Called when the active rules version changes.
     pub on_rules: Option<RulesObserver>,
-    /// When the first of this node's certificates ends; see [`crate::Options`].
+    /// The earliest expiry of this node's certificates; see [`crate::Options`].
     pub certificates_end: Arc<AtomicU64>,
 }
 
 impl Shared {
-    /// openraft, once it is built.
+    /// Returns openraft's handle, or `None` during startup.
     #[must_use]
     pub(crate) fn raft(&self) -> Option<&Raft> {
         self.raft.get()
     }
 
-    /// What this node tells about itself.
+    /// Returns the build information that this node reports to its peers.
     #[must_use]
     pub(crate) fn build(&self) -> Build {
         Build {
@@ -189,25 +189,25 @@ impl Shared {
         }
     }
 
-    /// Whether this node leads, as far as it knows.
+    /// Returns true if this node believes that it is the leader.
     #[must_use]
     pub(crate) fn leads(&self) -> bool {
         self.leadership.borrow().leader == Some(self.node)
     }
 
-    /// Refuses a request that needs a majority while this node is cut off, so that its client can try another node.
+    /// Fails fast while this node is cut off from the majority, so that the client can try another node.
     pub(crate) fn check_quorum(&self) -> Result<(), Unavailable> {
         let is_cut_off = self.is_unconfirmed.load(Ordering::Relaxed) && stats::quorum_lost(self).is_some();
         if is_cut_off { Err(Unavailable::NoLeader) } else { Ok(()) }
     }
 
-    /// The measured delays of the network alone.
+    /// Returns the measured network latency, without the disk's.
     #[must_use]
     pub(crate) fn network_delays(&self) -> Delays {
         Delays::new(self.peers.longest_round_trip(), Duration::ZERO)
     }
 
-    /// How long it may take to get a read index: a follower asks the leader, and that asks the others.
+    /// Returns the timeout for getting a read index. It allows two round trips: follower to leader, and leader to quorum.
     #[must_use]
     pub(crate) fn barrier_timeout(&self) -> Duration {
         self.timing.barrier() + 2 * self.network_delays().round_trip()
@@ -227,7 +227,7 @@ impl Shared {
         self.peers.set_members(&members);
     }
 
-    /// Reports an unrecoverable failure at run time; this node answers no more requests.
+    /// Marks the node as failed after an unrecoverable error. It serves no further requests.
     pub(crate) fn fail(&self, reason: &str) {
         tracing::error!("{reason}");
         self.phase.send_if_modified(|phase| {
@@ -239,7 +239,7 @@ impl Shared {
         });
     }
 
-    /// Proposes again the intents that may have been in entries that this node skipped by installing a snapshot.
+    /// Re-proposes pending intents after a snapshot install, which may have skipped the entries that contained them.
     pub(crate) fn propose_again(self: &Arc<Self>) {
         self.waiters.proposed_numbers().into_iter().for_each(|number| self.proposals.propose(number));
     }

@@ -1,4 +1,5 @@
-//! Starts a replica from its data directory, in steps up to serving requests, and shuts it down.
+//! Starts a replica from its data directory and shuts it down. Startup opens the databases, replays the journal, checks
+//! for a rolled-back disk, spawns the tasks, and catches up with the leader before it serves requests.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -47,18 +48,18 @@ use crate::types::{Member, Phase};
 use crate::write::batcher;
 use crate::write::pending::PendingProposals;
 
-/// How long to wait for peers to report what this node has acknowledged. Running peers respond within four round trips,
-/// and the nodes of a cluster that starts as a whole must not wait long for each other.
+/// Time to wait for peers to report what this node has acknowledged. Running peers respond within four round trips,
+/// and nodes that all start at once must not wait long for each other.
 const ACKNOWLEDGED_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// The timeout of one attempt to catch up, or to have an initial command applied.
+/// Timeout of one attempt to catch up or to apply a bootstrap command.
 pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often the replay progress is updated.
 const PROGRESS: Duration = Duration::from_millis(100);
 
-/// Called with the number of the rules in use; an error is the reason why this node cannot go on.
+/// A callback that receives the active rules version. If it fails, the node stops.
 pub type RulesObserver = Arc<dyn Fn(u32) -> std::io::Result<()> + Send + Sync>;
 
-/// The options that a replica is started with.
+/// Options for starting a replica.
 #[derive(Clone)]
 pub struct Options {
     /// The data directory.
@@ -69,27 +70,27 @@ pub struct Options {
     pub cluster: String,
     /// This node's name and addresses.
     pub member: Member,
-    /// How connections between peers are protected.
+    /// The security of connections between peers.
     pub security: Security,
     /// Election timers.
     pub timing: Timing,
-    /// How often data is written, flushed and checkpointed.
+    /// Intervals for writing, flushing and checkpointing.
     pub flush_policy: FlushPolicy,
-    /// Which threads read the state.
+    /// The threads that read the state.
     pub readers: Readers,
-    /// Whether the cluster has adopted newer rules than version 0.1 knows, so that its formats are not needed.
+    /// True if the cluster has adopted newer rules than version 0.1 supports, so its file formats are no longer needed.
     pub is_upgraded: bool,
     /// Called with the duration of each sync of the log.
     pub on_sync: Option<SyncObserver>,
-    /// Called with the number of the rules in use, before any of their results can be read.
+    /// Called with the active rules version before any result of those rules becomes visible.
     pub on_rules: Option<RulesObserver>,
-    /// When the first of this node's certificates ends, in seconds since 1970; 0: not known.
+    /// The earliest expiry of this node's certificates, in Unix seconds; 0 if unknown.
     pub certificates_end: Arc<AtomicU64>,
-    /// Other addresses to try for nodes, besides those that the cluster knows.
+    /// Additional peer addresses to try, by node id.
     pub peer_address: BTreeMap<u64, String>,
 }
 
-/// Why a node cannot start, in words for its operator.
+/// The reason why a node cannot start. The message is written for operators.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// The data on disk cannot be used.
@@ -123,12 +124,12 @@ pub fn create(dir: &Path, first: Option<&InitCluster>) -> Result<(), StartError>
     std::fs::File::open(dir).and_then(|dir| dir.sync_all()).map_err(made)
 }
 
-/// A running replica, with what is needed to stop it.
+/// A running replica and the handles needed to stop it.
 pub(crate) struct Running {
-    /// Its shared parts.
+    /// The state that the replica's tasks share.
     pub shared: Arc<Shared>,
     raft: Raft,
-    /// The handle on the log.
+    /// A handle to the log.
     pub log: LogHandle,
     ends: watch::Sender<bool>,
     serving: tokio::task::JoinHandle<()>,
@@ -164,7 +165,7 @@ fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<Opened, Start
     let (held, expected) = (&applied_state.ledger.state.cluster_id, options.cluster.as_str());
     if !held.is_empty() && held.as_str() != expected && !first.as_ref().is_some_and(FirstCommand::restores) {
         return Err(StartError::Other(format!(
-            "the data in {} is of cluster {held}, not of {expected}",
+            "the data in {} belongs to cluster {held}, not {expected}",
             options.dir.display()
         )));
     }
@@ -174,7 +175,7 @@ fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<Opened, Start
     Ok(Opened { log, db, applied_state, position, replayed, first })
 }
 
-/// Starts a replica on this runtime. Returns when it runs, which is before it serves requests.
+/// Starts a replica on the current runtime. Returns once its tasks are running, which is before it serves requests.
 ///
 /// # Errors
 /// When the node cannot start.
@@ -189,7 +190,7 @@ pub(crate) async fn start(
     let opened = tokio::task::spawn_blocking(move || open(&opening, &shown)).await.map_err(StartError::other)??;
     let Opened { mut log, db, applied_state, position, replayed, first } = opened;
     let handle = log.handle();
-    // the records on disk are still those of the old cluster
+    // A restore is pending as long as the records on disk still belong to the old cluster.
     let restores = first.as_ref().is_some_and(FirstCommand::restores)
         && applied_state.ledger.state.cluster_id.as_str() != options.cluster;
     if restores && handle.last().is_some() {
@@ -267,15 +268,15 @@ async fn build_raft(
     let showing = tokio::spawn(show_progress(Arc::clone(shared), last));
     let built = Raft::build(shared.node, config, shared.peers.clone(), log, machine).await;
     showing.abort();
-    built.map_err(|fatal| StartError::Other(format!("the log and the state do not fit together: {fatal}")))
+    built.map_err(|fatal| StartError::Other(format!("the log is inconsistent with the stored state: {fatal}")))
 }
 
-/// A random number that tells this run of the node from all others.
+/// Returns a random number that distinguishes this process from earlier runs of the node.
 fn fresh_run() -> u64 {
     uuid::Uuid::new_v4().as_u64_pair().0
 }
 
-/// Updates the replay progress while openraft is built: that applies the log entries after the loaded state.
+/// Reports replay progress while openraft starts up and applies the log entries that follow the loaded state.
 async fn show_progress(shared: Arc<Shared>, last: u64) {
     let from = *shared.published.applied().borrow();
     loop {
@@ -306,8 +307,8 @@ async fn find_rollback(
         answers.into_iter().flatten().find(|(_, acknowledged)| log_went_back(vote, last, acknowledged))?;
     let ends = last.map_or_else(|| "is empty".to_owned(), |last| format!("ends at entry {}", last.index));
     Some(format!(
-        "the log {ends}, but this node has acknowledged entry {} to node {node}: its disk went back, and what it \
-         acknowledged is lost, so it must not vote; {REPLACE}",
+        "the log {ends}, but this node acknowledged entry {} to node {node}: the disk was rolled back and \
+             acknowledged writes are missing, so the node must not vote; {REPLACE}",
         acknowledged.last.index
     ))
 }
@@ -332,10 +333,8 @@ fn run(
     };
     let serving = tokio::spawn(serve(listener, serving, end));
     let mut tasks = tokio::task::JoinSet::new();
-    let again = || (Arc::clone(&shared), raft.clone());
-    let ((for_lead, its_raft), (for_failure, another)) = (again(), again());
-    tasks.spawn(background::track_leadership(for_lead, its_raft));
-    tasks.spawn(background::watch_failure(for_failure, another));
+    tasks.spawn(background::track_leadership(Arc::clone(&shared), raft.clone()));
+    tasks.spawn(background::watch_failure(Arc::clone(&shared), raft.clone()));
     tasks.spawn(crate::cluster::election::run(Arc::clone(&shared), raft.clone(), log.clone()));
     tasks.spawn(batcher::run(Arc::clone(&shared), queue));
     tasks.spawn(linearizable::run(Arc::clone(&shared), log.clone(), readers));
@@ -358,7 +357,7 @@ fn run(
     Ok(Running { shared, raft, log, ends, serving, tasks })
 }
 
-/// Initializes the cluster if necessary, catches up, and begins to serve requests.
+/// Bootstraps the cluster if necessary, catches up, and starts serving requests.
 async fn become_ready(shared: Arc<Shared>, raft: Raft, first: Option<FirstCommand>) {
     if let Some(first) = first
         && let Err(error) = bootstrap::begin(&shared, &raft, first).await
@@ -366,7 +365,7 @@ async fn become_ready(shared: Arc<Shared>, raft: Raft, first: Option<FirstComman
         shared.fail(&error.to_string());
         return;
     }
-    // One read barrier covers everything that any node committed before this start, and waits until time is settled.
+    // One read barrier covers everything committed before this start, and also waits for the clock sync.
     while shared.reads.fresh(&shared, Instant::now() + ATTEMPT_TIMEOUT).await.is_err() {
         if !shared.phase.borrow().runs() {
             return;
@@ -382,13 +381,13 @@ async fn become_ready(shared: Arc<Shared>, raft: Raft, first: Option<FirstComman
 }
 
 impl Running {
-    /// Stops the replica: hands over leadership, flushes and closes the databases.
+    /// Stops the replica: transfers leadership, then flushes and closes the databases.
     pub(crate) async fn stop(self) {
         background::hand_over(&self.shared, &self.raft).await;
         self.close(Order::Stop).await;
     }
 
-    /// Ends the replica without handing over or flushing, like a crash, as far as this is possible within one process.
+    /// Simulates a crash: stops the replica without transferring leadership or flushing.
     pub(crate) async fn abandon(self) {
         self.close(Order::Abandon).await;
     }
@@ -402,12 +401,12 @@ impl Running {
             fine
         });
         if self.raft.shutdown().await.is_err() {
-            tracing::error!("openraft did not end cleanly");
+            tracing::error!("openraft did not shut down cleanly");
         }
         self.ends.send_replace(true);
         self.tasks.shutdown().await;
         if self.serving.await.is_err() {
-            tracing::error!("serving peers did not end cleanly");
+            tracing::error!("the peer server did not shut down cleanly");
         }
         self.shared.waiters.clear();
         let (shared, log) = (self.shared, self.log);
@@ -417,7 +416,7 @@ impl Running {
             shared.journal.close();
         });
         if closed.await.is_err() {
-            tracing::error!("closing the databases did not end cleanly");
+            tracing::error!("the databases did not close cleanly");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The numbers behind a replica's metrics.
+//! Collects the values for a replica's metrics.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -16,7 +16,7 @@ use crate::store::Sizes;
 /// The counters and measurements of a replica. Indexes are those of log entries; `None` means that there is none.
 #[derive(Debug, Clone, Default)]
 pub struct Stats {
-    /// Whether this node leads.
+    /// True if this node is the leader.
     pub is_leader: bool,
     pub term: u64,
     /// The last entry.
@@ -31,7 +31,7 @@ pub struct Stats {
     pub snapshot: Option<u64>,
     /// The last purged entry.
     pub purged: Option<u64>,
-    /// As the leader: how many entries each peer is behind.
+    /// On the leader, the number of entries by which each peer lags.
     pub lag: BTreeMap<u64, u64>,
     /// The last applied record.
     pub applied_seq: u64,
@@ -43,7 +43,7 @@ pub struct Stats {
     pub records: u64,
     /// Intents committed through this node.
     pub committed_intents: u64,
-    /// Intents proposed again because they surely were not proposed before.
+    /// Intents that were retried after an attempt that definitely failed.
     pub repeated_intents: u64,
     /// Intents proposed again because the outcome of the first attempt was unknown.
     pub unclear_intents: u64,
@@ -61,7 +61,7 @@ pub struct Stats {
     pub clock_behind_ms: i64,
     /// The largest difference between another node's wall clock and this one's, in milliseconds.
     pub clock_skew_ms: u64,
-    /// How long ago this node last knew that it was up to date.
+    /// Time since this node last knew that it was up to date.
     pub age: Duration,
     /// The sizes of the log database.
     pub log_sizes: Sizes,
@@ -73,13 +73,13 @@ pub struct Stats {
     pub reverted: Vec<u64>,
     /// Whether this node's state differs from another node's.
     pub state_differs: bool,
-    /// How many files of the state database are known to be damaged.
+    /// Number of state database files that are known to be damaged.
     pub damaged_files: u64,
-    /// How long the sync of the log that is under way has taken.
+    /// Elapsed time of the log sync in progress.
     pub pending_sync: Duration,
 }
 
-/// How long ago this node last knew that it was up to date.
+/// Returns the time since this node last knew that it was up to date.
 #[must_use]
 pub(crate) fn age(shared: &Shared) -> Duration {
     let acked = shared.raft().and_then(|raft| {
@@ -95,17 +95,17 @@ pub(crate) fn age(shared: &Shared) -> Duration {
 /// short enough for the clients that send requests to it.
 const CUT_OFF: Duration = Duration::from_secs(3);
 
-/// How long no majority has confirmed this node's leader, or has committed an entry that is due; `None` while one does.
-/// The leader's heartbeats do not count, because it also sends them without a majority.
+/// Returns how long the quorum has been lost, or `None` if it is present. The quorum is lost if no majority confirms
+/// the leader or commits pending entries. Heartbeats do not count, because a leader also sends them without a majority.
 ///
-/// Readiness, status and metrics use this to tell whether this node
-/// accepts writes. [`super::background::confirm_leader`] regularly asks for the confirmation.
+/// Readiness, status and metrics use this to tell whether this node accepts writes.
+/// [`super::background::confirm_leader`] requests the confirmations.
 #[must_use]
 pub(crate) fn quorum_lost(shared: &Shared) -> Option<Duration> {
     Some(age(shared).max(commits::stalled(shared))).filter(|age| *age > CUT_OFF)
 }
 
-/// All current numbers.
+/// Collects the current values.
 #[must_use]
 pub(crate) fn stats(shared: &Shared, log: &LogHandle) -> Stats {
     let count = |counter: &std::sync::atomic::AtomicU64| counter.load(Ordering::Relaxed);

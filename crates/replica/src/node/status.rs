@@ -25,11 +25,11 @@ pub struct Status {
     pub applied_seq: u64,
     /// The journal's digest at that record.
     pub digest: Hash,
-    /// How long no majority has confirmed the leader; `None` while one does, and this node takes writes.
+    /// Time since a majority last confirmed the leader; `None` while the quorum is present.
     pub quorum_lost: Option<Duration>,
-    /// Whether this node has a leader, but gets no writes through.
+    /// True if this node has a leader but cannot get writes committed.
     pub is_busy: bool,
-    /// Why this node has failed for good; `None` while it starts, runs or stops.
+    /// The reason for a permanent failure; `None` while the node is starting, running or stopping.
     pub failure: Option<String>,
     /// Whether the other members say that this node was removed.
     pub is_removed: bool,
@@ -37,12 +37,11 @@ pub struct Status {
     pub members: Vec<MemberStatus>,
     /// The nodes whose history conflicts with this node's, by id.
     pub rejected: BTreeMap<u64, Conflict>,
-    /// By how much the wall clocks of a majority are ahead of cluster time, in milliseconds; `None` if no majority
-    /// agrees.
+    /// Milliseconds by which a majority's wall clocks are ahead of cluster time; `None` if no majority agrees.
     pub clocks_ahead_ms: Option<i64>,
     /// Whether cluster time is so far off that an administrator must set it.
     pub must_set_time: bool,
-    /// Why this node does not serve, or how its state differs from another node's; `None` if all is well.
+    /// The reason why this node is not serving, or how its state differs from another node's; `None` if it is healthy.
     pub problem: Option<String>,
 }
 
@@ -50,10 +49,10 @@ pub struct Status {
 const RECENT_MS: u64 = 5_000;
 
 impl Status {
-    /// The newest rules that all members know.
+    /// Returns the newest rules version that all members support.
     ///
     /// # Errors
-    /// Says why there are none above `current`, although this build knows some.
+    /// Fails with the reason if this build supports rules newer than `current` but the cluster cannot adopt them.
     pub fn newest_common_rules(&self, current: u32) -> Result<u32, Unavailable> {
         let newest_known = Build::own().newest_rules;
         let mut newest = u32::MAX;
@@ -61,11 +60,11 @@ impl Status {
             let name = &member.member.name;
             let build = Some(member).filter(|member| member.is_recent()).and_then(|member| member.build.as_ref());
             let build = build.ok_or_else(|| {
-                Unavailable::Membership(format!("node {name} was not heard of lately: bring it back, or remove it"))
+                Unavailable::Membership(format!("node {name} has not responded recently: bring it back or remove it"))
             })?;
             if build.newest_rules <= current && newest_known > current {
                 return Err(Unavailable::Membership(format!(
-                    "node {name} runs {} and knows no newer rules: upgrade it first",
+                    "node {name} runs {}, which does not support newer rules: upgrade it first",
                     build.version
                 )));
             }
@@ -79,38 +78,38 @@ impl Status {
 #[derive(Debug, Clone, Default)]
 pub struct MemberStatus {
     pub id: u64,
-    /// Its name and addresses.
+    /// The member's name and addresses.
     pub member: Member,
     /// `leader`, `follower` or `learner`.
     pub role: MemberRole,
-    /// The last record that it is known to have applied; `None` if it has not reported one.
+    /// The last record that the member is known to have applied; `None` if it has not reported one.
     pub applied_seq: Option<u64>,
-    /// How many records it is behind the member that is furthest; `None` if it has not reported.
+    /// Number of records by which the member lags the most advanced one; `None` if it has not reported.
     pub behind_records: Option<u64>,
-    /// How long ago it last responded, in milliseconds; `None` if never.
+    /// Milliseconds since the member last responded; `None` if it never has.
     pub last_contact_ms: Option<u64>,
-    /// Since when it has not responded, by this node's wall clock; `None` while it responds.
+    /// The wall clock time at which the member stopped responding; `None` while it responds.
     pub down_since: Option<Moment>,
-    /// Which build it runs; `None` if it has not reported one.
+    /// The build that the member runs; `None` if it has not reported one.
     pub build: Option<Build>,
-    /// Its wall clock minus cluster time, in milliseconds; `None` if it was not heard of lately.
+    /// The member's wall clock minus cluster time, in milliseconds; `None` if it has not responded recently.
     pub clock_ahead_ms: Option<i64>,
-    /// The last round trip from this node to it; `None` for this node itself, and while it is down.
+    /// The last round trip time to the member; `None` for this node itself and while the member is down.
     pub round_trip: Option<Duration>,
-    /// Its health; `None` if it was not heard of lately, or its build does not tell.
+    /// The member's health; `None` if it has not responded recently or its version does not report health.
     pub health: Option<NodeHealth>,
-    /// What else hinders it, as far as it has told lately.
+    /// Other problems that the member has recently reported.
     pub obstacles: crate::types::Obstacles,
 }
 
 impl MemberStatus {
-    /// Whether nothing says that it cannot acknowledge a write.
+    /// Returns true unless the member is known to be unable to acknowledge a write.
     #[must_use]
     pub fn can_sync(&self) -> bool {
         self.down_since.is_none() && self.health.as_ref().is_none_or(|health| health.disk_hangs().is_none())
     }
 
-    /// Whether it was heard of lately.
+    /// Returns true if the member has responded recently.
     #[must_use]
     pub fn is_recent(&self) -> bool {
         self.last_contact_ms.is_some_and(|ms| ms <= RECENT_MS)

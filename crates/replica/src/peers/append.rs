@@ -1,6 +1,5 @@
-//! Append streams, the sending side: requests are written as they come, answers come back in order, and the connection
-//! outlives the sessions. Heartbeats and read barriers are sessions of one request each, so a session must cost
-//! nothing.
+//! The sending side of append streams. Requests are pipelined, responses arrive in order, and one connection serves
+//! many sessions. Each heartbeat is a session with a single request, so starting a session must be cheap.
 
 use std::collections::VecDeque;
 use std::future::Future as _;
@@ -18,15 +17,15 @@ use super::client::{Peer, Peers, lock};
 use super::framing::{Link, LinkError};
 use super::messages::{Append, AppendRequest, AppendResult, Appended, LogId, Purpose, Vote, WIRE_FORMAT};
 
-/// Most unanswered requests on one connection. The receiver queues as many.
+/// Maximum number of requests in flight on one connection. The receiver's queue has the same size.
 pub(super) const MAX_IN_FLIGHT: usize = 64;
-/// A connection is dropped when requests wait and no answer has come for so long: longer than a slow disk takes to
-/// sync, shorter than people are willing to wait.
+/// A connection is dropped if requests are pending and no response has arrived for this long. It is longer than a
+/// slow disk takes to sync.
 pub(crate) const STALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// A request also gets the time that its bytes take at this rate, 256 kbit/s. The sender cannot see them move: they wait
-/// in the buffers of the system and of the network.
+/// Each request also gets the time to transfer its bytes at this rate (256 kbit/s). The sender cannot observe their
+/// progress, because they sit in kernel and network buffers.
 const SLOWEST_BYTES_PER_SECOND: u32 = 32_000;
-/// A connection that was not used for so long is not used again: the receiver closes it soon.
+/// A connection that has been idle for this long is not reused, because the receiver is about to close it.
 const IDLE: Duration = Duration::from_secs(120);
 
 /// A request that was sent.
@@ -34,22 +33,22 @@ struct SentRequest {
     session: u64,
     vote: Vote,
     previous: Option<LogId>,
-    /// What the peer was known to have when the request was sent.
+    /// The last entry that the peer was known to have when the request was sent.
     known: Option<LogId>,
-    /// When it was sent, if it carried no entries: its answer then measures the round trip.
+    /// The send time if the request carried no entries. Its response then measures the round trip.
     heartbeat: Option<Instant>,
-    /// Its size.
+    /// The size of the request.
     bytes: u32,
 }
 
 struct OpenLink {
     link: Link,
     unanswered: VecDeque<SentRequest>,
-    /// When the peer last answered, or had nothing to answer.
+    /// The last time at which the peer responded or had no pending requests.
     last_answer: Instant,
 }
 
-/// The sender's end of one append connection: made when it is needed, kept as long as it works.
+/// The sending end of an append connection, which is opened on demand and kept for as long as it works.
 pub(crate) struct Appender {
     peers: Peers,
     peer: Arc<Peer>,
@@ -71,8 +70,8 @@ impl Appender {
         Self { peers, peer, open: None, connecting: None, session: 0 }
     }
 
-    /// Begins a session: the answers to `requests`, in order. Ends with the requests, after the first conflict or
-    /// higher vote, or with an error.
+    /// Starts a session that yields the responses to `requests` in order. It ends after the last request, the first
+    /// conflict or higher vote, or an error.
     pub(crate) async fn session<S>(&mut self, requests: S) -> Result<Session<'_, S>, LinkError>
     where
         S: Stream<Item = AppendRequest> + Send + Unpin + 'static,
@@ -82,8 +81,8 @@ impl Appender {
         Ok(Session { appender: self, requests: Some(requests), unanswered: 0, ended: false, stalled: None })
     }
 
-    /// Makes sure that there is a connection. When the future is dropped, connecting continues, and the next call finds
-    /// it done: the timeout of a heartbeat is shorter than a handshake may take.
+    /// Opens the connection if necessary. Connecting continues in the background if the future is dropped, because a
+    /// handshake may take longer than a heartbeat's timeout.
     async fn connect(&mut self) -> Result<(), LinkError> {
         if lock(&self.peer.rollback_guard).reverted() {
             self.open = None;
@@ -113,8 +112,7 @@ impl Appender {
 }
 
 impl OpenLink {
-    /// Reads the answers that came after their session had ended. An error means that the connection is no longer
-    /// usable.
+    /// Reads responses that arrived after their session ended. An error means that the connection is unusable.
     fn catch_up(&mut self, peer: &Peer) -> Result<(), LinkError> {
         while let Some(appended) = self.link.reader.expect::<Appended>().now_or_never() {
             if let (_, Err(LinkError::Reverted)) = self.take_answer(peer, appended?)? {
@@ -122,12 +120,12 @@ impl OpenLink {
             }
         }
         if Instant::now() > self.deadline() || self.unanswered.len() >= MAX_IN_FLIGHT {
-            return Err(LinkError::Slow("an answer"));
+            return Err(LinkError::Slow("waiting for a response"));
         }
         Ok(())
     }
 
-    /// When the connection is given up, unless an answer comes.
+    /// Returns the time at which the connection is dropped unless a response arrives.
     fn deadline(&self) -> Instant {
         let limit =
             |next: &SentRequest| STALL_TIMEOUT + Duration::from_secs(next.bytes.into()) / SLOWEST_BYTES_PER_SECOND;
@@ -150,8 +148,8 @@ impl OpenLink {
         Ok(())
     }
 
-    /// Finds the request that `appended` answers, and records what the peer acknowledged, even when the session is
-    /// over. Returns the request's session, and the result for openraft.
+    /// Matches a response to its request and records what the peer acknowledged, even if the session has ended.
+    /// Returns the request's session and the result for openraft.
     fn take_answer(
         &mut self,
         peer: &Peer,
@@ -175,7 +173,7 @@ impl OpenLink {
 }
 
 impl SentRequest {
-    /// Records what the peer acknowledges. Returns true when the peer has less than it once acknowledged.
+    /// Records the peer's acknowledgement. Returns true if the peer has lost entries that it acknowledged earlier.
     fn goes_back(&self, peer: &Peer, result: &AppendResult) -> bool {
         let mut guard = lock(&peer.rollback_guard);
         let missing = match result {
@@ -195,7 +193,7 @@ impl SentRequest {
                 node = peer.node,
                 %missing,
                 "the peer has lost log entries that it had acknowledged: its disk was wiped or restored from an older \
-                 copy. This node rejects it now; remove it from the cluster, and let it join again with a new id"
+                     copy. It is rejected from now on; replace it with `quartermaster cluster prepare --replace HOST`"
             );
         }
         guard.reverted()
@@ -205,9 +203,9 @@ impl SentRequest {
 /// One session of an [`Appender`].
 pub(crate) struct Session<'a, S> {
     appender: &'a mut Appender,
-    /// `None` when it has ended.
+    /// The request stream; `None` once it has ended.
     requests: Option<S>,
-    /// Unanswered requests of this session.
+    /// Number of this session's requests that have no response yet.
     unanswered: usize,
     ended: bool,
     stalled: Option<Pin<Box<Sleep>>>,
@@ -253,10 +251,10 @@ where
             self.stalled = None;
             return if self.requests.is_none() { Poll::Ready(None) } else { Poll::Pending };
         }
-        self.poll_stalled(context).map(|()| Some(Err(LinkError::Slow("an answer"))))
+        self.poll_stalled(context).map(|()| Some(Err(LinkError::Slow("waiting for a response"))))
     }
 
-    /// Sends the requests that are ready, as far as there is space for them.
+    /// Sends the requests that are ready, up to the in-flight limit.
     fn poll_send(&mut self, context: &mut Context<'_>) -> Result<(), LinkError> {
         let Appender { peer, open, session, .. } = &mut *self.appender;
         let open = open.as_mut().ok_or(LinkError::Closed)?;
@@ -283,7 +281,7 @@ where
         }
     }
 
-    /// The next answer to a request of this session.
+    /// Polls for the next response that belongs to this session.
     fn poll_answer(&mut self, context: &mut Context<'_>) -> Poll<Result<AppendResult, LinkError>> {
         let Appender { peer, open, session, .. } = &mut *self.appender;
         let Some(open) = open.as_mut() else { return Poll::Ready(Err(LinkError::Closed)) };
@@ -305,7 +303,7 @@ where
         }
     }
 
-    /// Ready when requests wait and no answer has come for too long.
+    /// Becomes ready if requests are pending and no response has arrived for too long.
     fn poll_stalled(&mut self, context: &mut Context<'_>) -> Poll<()> {
         let end = self.appender.open.as_ref().map_or_else(Instant::now, OpenLink::deadline);
         let sleep = self.stalled.get_or_insert_with(|| Box::pin(tokio::time::sleep_until(end)));

@@ -1,5 +1,5 @@
-//! The call connection to a peer: many requests at once, with responses in any order. It is made when it is first
-//! needed, and again after it broke. Pings detect a dead peer, and measure the round trip.
+//! The call connection to a peer, which multiplexes requests whose responses may arrive in any order. It is opened on
+//! demand and reopened after a failure. Pings detect a dead peer and measure the round trip.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -15,14 +15,14 @@ use super::messages::{
     MembersCall, PeerCall, PeerReply, Purpose, Request, RequestBody, Response, ResponseBody, WIRE_FORMAT,
 };
 
-/// Most requests that wait for one connection. More are refused, and stay with their callers.
+/// Maximum number of requests queued for one connection. Further requests fail without being sent.
 const WAITING_CALLS: usize = 1_024;
-/// How often a ping is sent.
+/// Interval between pings.
 const PING_EVERY: Duration = Duration::from_secs(1);
-/// A connection is dead when nothing arrives for so long, which is several pings.
+/// A connection is considered dead after this long without a message, which spans several pings.
 const SILENCE: Duration = Duration::from_secs(4);
 
-/// The first set of messages that contains a request.
+/// Returns the oldest message set that contains the request.
 const fn messages_needed(request: &RequestBody) -> u8 {
     match request {
         RequestBody::Call(PeerCall::Obstacles) => 4,
@@ -39,18 +39,18 @@ pub(super) struct Job {
     reply: oneshot::Sender<Result<ResponseBody, RequestFailed>>,
 }
 
-/// Why a request got no response.
+/// The reason why a request got no response.
 enum RequestFailed {
-    /// It was not sent.
+    /// The request was not sent.
     NotSent(LinkError),
-    /// It may have arrived.
+    /// The request may have reached the peer.
     Lost(LinkError),
 }
 
 /// Requests that were sent, by their ids.
 #[derive(Default)]
 struct Pending {
-    /// The newest set of messages that the peer knows.
+    /// The newest message set that the peer supports.
     messages: u8,
     last: u64,
     waiting: HashMap<u64, oneshot::Sender<Result<ResponseBody, RequestFailed>>>,
@@ -94,7 +94,7 @@ impl Peers {
         let given = open.try_send(job);
         *calls = Some(open);
         given.map_err(|error| match error {
-            mpsc::error::TrySendError::Full(_) => LinkError::Slow("handing over a call"),
+            mpsc::error::TrySendError::Full(_) => LinkError::Slow("queueing a call"),
             mpsc::error::TrySendError::Closed(_) => LinkError::Closed,
         })
     }
@@ -106,10 +106,10 @@ impl Peers {
         Ok(open)
     }
 
-    /// Asks the node `node` at `address` to add this node to the cluster. For a node that is not a member yet.
+    /// Asks `node` at `address` to add this node, which is not a member yet, to the cluster.
     ///
     /// # Errors
-    /// When it does not answer before `deadline`.
+    /// Fails if there is no response before `deadline`.
     pub async fn join(
         &self,
         node: u64,
@@ -134,7 +134,7 @@ impl Peers {
     }
 }
 
-/// The reply to a call.
+/// Extracts the reply to a call from a response.
 pub(super) fn as_reply(node: u64, body: ResponseBody) -> Result<PeerReply, CallFailed> {
     match body {
         ResponseBody::Reply(reply) => Ok(reply),
@@ -150,7 +150,7 @@ fn left_ms(deadline: Instant) -> u32 {
     u32::try_from(left).unwrap_or(u32::MAX).max(1)
 }
 
-/// Runs one connection, until it breaks or nobody holds the sending side of `jobs` any more.
+/// Runs one connection until it fails or all senders of `jobs` are dropped.
 async fn run(local: Local, peer: Arc<Peer>, mut jobs: mpsc::Receiver<Job>) {
     let pending = Mutex::new(Pending::default());
     let error = match peer.connect(local, Purpose::Calls).await {
@@ -162,7 +162,7 @@ async fn run(local: Local, peer: Arc<Peer>, mut jobs: mpsc::Receiver<Job>) {
                 error = read_responses(&peer, &pending, reader) => error,
             };
             if error != LinkError::Closed {
-                tracing::info!(node = peer.node, %error, "the call connection broke");
+                tracing::info!(node = peer.node, %error, "lost the call connection to a peer");
             }
             peer.record_failure();
             error
@@ -179,7 +179,7 @@ async fn run(local: Local, peer: Arc<Peer>, mut jobs: mpsc::Receiver<Job>) {
     }
 }
 
-/// Sends the requests, and pings.
+/// Sends queued requests and periodic pings.
 async fn send_requests(pending: &Mutex<Pending>, jobs: &mut mpsc::Receiver<Job>, mut writer: Writer) -> LinkError {
     let mut ping = interval(PING_EVERY);
     ping.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -198,7 +198,7 @@ async fn send_requests(pending: &Mutex<Pending>, jobs: &mut mpsc::Receiver<Job>,
     }
 }
 
-/// Sends a request, together with all others that wait.
+/// Sends a request together with all others that are queued.
 async fn send(
     pending: &Mutex<Pending>,
     jobs: &mut mpsc::Receiver<Job>,
@@ -222,7 +222,7 @@ async fn read_responses(peer: &Peer, pending: &Mutex<Pending>, mut reader: Reade
         let response: Response = match timeout(SILENCE, reader.expect()).await {
             Ok(Ok(response)) => response,
             Ok(Err(error)) => return error,
-            Err(_) => return LinkError::Slow("any sign of life"),
+            Err(_) => return LinkError::Slow("waiting for a ping response"),
         };
         let mut pending = lock(pending);
         if let Some(asked) = pending.pings.remove(&response.id) {
@@ -234,7 +234,7 @@ async fn read_responses(peer: &Peer, pending: &Mutex<Pending>, mut reader: Reade
 }
 
 impl Pending {
-    /// The job's request; `None` when nobody waits for the response any more, or the peer does not know the call.
+    /// Registers a job and returns its request, or `None` if the caller is gone or the peer does not support the call.
     fn register(&mut self, job: Job) -> Option<Request> {
         if job.reply.is_closed() {
             return None;
@@ -248,7 +248,7 @@ impl Pending {
         Some(Request { id: self.last, within_ms: left_ms(job.deadline), body: job.body })
     }
 
-    /// A ping. Also forgets the requests whose callers no longer wait.
+    /// Creates a ping, and forgets the requests whose callers are gone.
     fn ping(&mut self) -> Request {
         self.waiting.retain(|_, reply| !reply.is_closed());
         self.last += 1;

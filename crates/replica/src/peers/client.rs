@@ -1,4 +1,4 @@
-//! The client side: what this node knows of each peer, and the connections to it.
+//! The client side of the peer transport: per-peer state and outgoing connections.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
@@ -19,18 +19,18 @@ use super::presence::Presence;
 use super::rollback_guard::RollbackGuard;
 use crate::types::Member;
 
-/// The first wait after a failed connection: less than an election takes.
+/// Initial delay after a failed connection attempt. It is shorter than an election.
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
-/// How often the wait doubles: up to a third of a second, so that a peer that comes back is soon reached again.
+/// Number of times the delay doubles. It stays under a third of a second, so that a returning peer is reached quickly.
 const PAUSE_DOUBLINGS: u32 = 5;
 
-/// How this node identifies itself to its peers.
+/// The identity that this node presents to its peers.
 #[derive(Clone)]
 pub struct Local {
-    /// Its id.
+    /// This node's id.
     pub node: u64,
     pub cluster: String,
-    /// How connections are protected.
+    /// The security of peer connections.
     pub security: Security,
 }
 
@@ -56,47 +56,47 @@ impl<T> Current<T> {
         Arc::clone(&lock(&self.0))
     }
 
-    /// Replaces it, for all clones.
+    /// Replaces the configuration for all clones.
     pub fn set(&self, config: Arc<T>) {
         *lock(&self.0) = config;
     }
 }
 
-/// How connections between peers are protected.
+/// The security of connections between peers.
 #[derive(Clone)]
 pub enum Security {
-    /// Both sides show a certificate of the cluster's CA.
+    /// Mutual TLS with certificates issued by the cluster's CA.
     Tls {
-        /// For connections that come in.
+        /// The configuration for incoming connections.
         server: Current<rustls::ServerConfig>,
-        /// For connections that go out.
+        /// The configuration for outgoing connections.
         client: Current<rustls::ClientConfig>,
-        /// The cluster as certificates name it: by the id that it began with, also after a restore.
+        /// The cluster id in the certificates. This is the original id, which a restore does not change.
         authority: String,
     },
-    /// No protection. Only loopback addresses are served and called, and the greeting is trusted.
+    /// No encryption or authentication. Only loopback addresses are allowed, and the greeting is trusted.
     PlainLoopback,
 }
 
-/// Why a peer did not answer a call.
+/// The reason why a call to a peer failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CallFailed {
     /// The call certainly did not reach the peer.
-    #[error("node {node} cannot be reached: {reason}")]
+    #[error("cannot reach node {node}: {reason}")]
     Unreachable {
         /// The peer.
         node: u64,
         reason: String,
     },
-    /// The call was sent, the connection broke before the answer; it may have been done.
-    #[error("the connection to node {node} broke before it answered: {reason}")]
+    /// The connection failed after the call was sent, so the peer may have executed it.
+    #[error("lost the connection to node {node} before it responded: {reason}")]
     Lost {
         /// The peer.
         node: u64,
         reason: String,
     },
-    /// The call may have been sent, the deadline passed before the answer; it may have been done.
-    #[error("node {node} did not answer before the deadline")]
+    /// The deadline passed before the response arrived, so the peer may have executed the call.
+    #[error("timed out waiting for a response from node {node}")]
     Deadline {
         /// The peer.
         node: u64,
@@ -104,19 +104,19 @@ pub enum CallFailed {
 }
 
 impl CallFailed {
-    /// Whether the peer has certainly not received the call.
+    /// Returns true if the peer definitely did not receive the call.
     #[must_use]
     pub const fn surely_not_sent(&self) -> bool {
         matches!(self, CallFailed::Unreachable { .. })
     }
 }
 
-/// Plain counters of one peer.
+/// Traffic counters for one peer.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Traffic {
-    /// Bytes of frames sent to it.
+    /// Bytes sent to the peer.
     pub sent_bytes: u64,
-    /// Bytes of frames received from it.
+    /// Bytes received from the peer.
     pub received_bytes: u64,
     /// Connections that failed or broke.
     pub failures: u64,
@@ -124,7 +124,7 @@ pub struct Traffic {
     pub round_trip_us: Option<u64>,
 }
 
-/// The client for all peers. Cheap to clone; openraft's network factory.
+/// The client for all peers, and openraft's network factory. Cheap to clone.
 #[derive(Clone)]
 pub struct Peers {
     inner: Arc<Inner>,
@@ -132,7 +132,7 @@ pub struct Peers {
 
 struct Inner {
     local: Local,
-    /// Other addresses to try.
+    /// Alternative peer addresses, by node id.
     addresses: BTreeMap<u64, String>,
     peers: Mutex<BTreeMap<u64, Arc<Peer>>>,
     /// Changes whenever a heartbeat is due.
@@ -142,31 +142,31 @@ struct Inner {
 
 /// One peer: its address, what it acknowledged, and the connection for calls.
 pub(crate) struct Peer {
-    /// Its id.
+    /// The peer's node id.
     pub(crate) node: u64,
     member: Mutex<Member>,
-    /// Another address to try.
+    /// An alternative address to try.
     other_address: Option<String>,
-    /// What it acknowledged.
+    /// Tracks the entries that the peer has acknowledged.
     pub(super) rollback_guard: Mutex<RollbackGuard>,
     /// Sends to the task that owns the call connection, if there is one.
     pub(super) calls: Mutex<Option<mpsc::Sender<Job>>>,
-    /// Why the last snapshot for it failed, while it is tried again.
+    /// The error of the last snapshot transfer, while it is being retried.
     pub(super) snapshot_error: Mutex<Option<String>>,
-    /// What its connections to this node say about it.
+    /// The peer's liveness, as indicated by its incoming connections.
     pub(super) presence: watch::Sender<Presence>,
     history: Arc<HistoryCheck>,
     pause: Mutex<Pause>,
     count: Arc<Bytecount>,
     failures: AtomicU64,
     round_trip_us: AtomicU64,
-    /// The newest set of messages that it knew on the last connection for calls; 0 before the first.
+    /// The newest message set that the peer supported on the last call connection; 0 before the first.
     messages: AtomicU8,
-    /// Whether it rejected the last connection because this node is no member.
+    /// True if the peer rejected the last connection because this node is not a member.
     says_removed: AtomicBool,
 }
 
-/// When a peer may be tried again.
+/// The backoff state of connection attempts to a peer.
 #[derive(Default)]
 struct Pause {
     failures: u32,
@@ -175,8 +175,7 @@ struct Pause {
     until: Option<Instant>,
 }
 
-/// Takes the lock, even after another thread panicked while holding it: what these locks protect is consistent after
-/// every statement.
+/// Locks a mutex and ignores poisoning, because the protected values are consistent after every statement.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -192,14 +191,14 @@ impl Drop for Inner {
 }
 
 impl Peers {
-    /// No peers yet. Connections are made when they are first needed.
+    /// Creates a client without peers. Connections are opened on demand.
     #[must_use]
     pub fn new(local: Local) -> Self {
         Self::with_addresses(local, BTreeMap::new())
     }
 
-    /// The same, with other addresses to try for some peers: for when so many have moved that the cluster cannot note
-    /// their new ones.
+    /// Like [`Peers::new`], with alternative addresses for some peers. These are needed if so many nodes have moved that
+    /// the cluster cannot commit their new addresses.
     #[must_use]
     pub fn with_addresses(local: Local, addresses: BTreeMap<u64, String>) -> Self {
         Self {
@@ -213,7 +212,7 @@ impl Peers {
         }
     }
 
-    /// How this node identifies itself.
+    /// Returns the identity that this node presents to its peers.
     #[must_use]
     pub fn local(&self) -> &Local {
         &self.inner.local
@@ -224,8 +223,7 @@ impl Peers {
         &self.inner.history
     }
 
-    /// Sets the members to those that the log has now: updates addresses, and drops everything about nodes that are no
-    /// longer members.
+    /// Applies a new membership: updates addresses and forgets nodes that are no longer members.
     pub fn set_members(&self, members: &BTreeMap<u64, Member>) {
         let mut peers = lock(&self.inner.peers);
         peers.retain(|node, peer| {
@@ -243,16 +241,16 @@ impl Peers {
     /// Sends a call to a member.
     ///
     /// # Errors
-    /// When it does not answer before `deadline`.
+    /// Fails if there is no response before `deadline`.
     pub async fn call(&self, node: u64, call: PeerCall, deadline: Instant) -> Result<PeerReply, CallFailed> {
         let Some(peer) = self.get(node) else {
-            return Err(CallFailed::Unreachable { node, reason: "it is no known member".to_owned() });
+            return Err(CallFailed::Unreachable { node, reason: "it is not a known member".to_owned() });
         };
         as_reply(node, self.request(&peer, RequestBody::Call(call), deadline).await?)
     }
 
-    /// Which build a member runs; `None` when it does not answer before `deadline`. The first release does not know
-    /// this call.
+    /// Asks a member which build it runs. Returns `None` if it does not respond before `deadline`. Version 0.1 does not
+    /// support this call.
     pub async fn build(&self, node: u64, deadline: Instant) -> Option<Build> {
         match self.call(node, PeerCall::Build, deadline).await {
             Ok(PeerReply::Build(build)) => Some(build),
@@ -263,8 +261,8 @@ impl Peers {
         }
     }
 
-    /// The candidate that a member voted for last, or the leader that it has accepted since; `None` when it does not
-    /// answer before `deadline`.
+    /// Asks a member which candidate it last voted for, or which leader it has accepted since. Returns `None` if it does
+    /// not respond before `deadline`.
     pub async fn followed_leader(&self, node: u64, deadline: Instant) -> Option<LeaderId> {
         match self.request(&self.get(node)?, RequestBody::Ping, deadline).await {
             Ok(ResponseBody::Pong(leader)) => leader,
@@ -272,27 +270,27 @@ impl Peers {
         }
     }
 
-    /// Peers whose log was found to be shorter than they had acknowledged to this node as leader. This node does not
-    /// communicate with them until they are removed, or this process restarts.
+    /// Returns the peers that have lost entries which they acknowledged to this node. They are rejected until they are
+    /// removed or this process restarts.
     #[must_use]
     pub fn reverted(&self) -> Vec<u64> {
         let peers = lock(&self.inner.peers);
         peers.values().filter(|peer| lock(&peer.rollback_guard).reverted()).map(|peer| peer.node).collect()
     }
 
-    /// Whether the log of `node` was found to be shorter; see [`Peers::reverted`].
+    /// Returns true if `node` has lost acknowledged entries; see [`Peers::reverted`].
     #[must_use]
     pub fn is_reverted(&self, node: u64) -> bool {
         self.get(node).is_some_and(|peer| lock(&peer.rollback_guard).reverted())
     }
 
-    /// What `node` acknowledged to this node as leader: the answer to [`PeerCall::Acknowledged`].
+    /// Returns the last entry that `node` acknowledged while this node was the leader.
     #[must_use]
     pub fn acknowledged(&self, node: u64) -> Option<Acknowledged> {
         self.get(node).and_then(|peer| lock(&peer.rollback_guard).acknowledged().cloned())
     }
 
-    /// Whether a member says that this node is none any more, and no member says otherwise.
+    /// Returns true if a member reports that this node was removed, and no member contradicts it.
     #[must_use]
     pub fn is_removed(&self) -> bool {
         let peers = lock(&self.inner.peers);
@@ -300,7 +298,7 @@ impl Peers {
         peers.values().any(says_so) && peers.values().all(|peer| says_so(peer) || lock(&peer.pause).failures > 0)
     }
 
-    /// Counters of every peer.
+    /// Returns the traffic counters of every peer.
     #[must_use]
     pub fn traffic(&self) -> BTreeMap<u64, Traffic> {
         lock(&self.inner.peers).values().map(|peer| (peer.node, peer.traffic())).collect()
@@ -312,12 +310,12 @@ impl Peers {
         self.all().into_iter().flat_map(of_peer).flatten().collect()
     }
 
-    /// All peers.
+    /// Returns all peers.
     pub(super) fn all(&self) -> Vec<Arc<Peer>> {
         lock(&self.inner.peers).values().cloned().collect()
     }
 
-    /// The longest of the last round trips to the peers that can be reached.
+    /// Returns the longest recent round trip to a reachable peer.
     #[must_use]
     pub fn longest_round_trip(&self) -> Duration {
         let peers = lock(&self.inner.peers);
@@ -325,13 +323,13 @@ impl Peers {
         Duration::from_micros(reached.map(|peer| peer.round_trip_us.load(Ordering::Relaxed)).max().unwrap_or(0))
     }
 
-    /// Sends the heartbeats again that have no answer yet. openraft sends a peer one at a time, so a distant one would
-    /// hear its leader only once in a round trip.
+    /// Resends heartbeats that have no response yet. openraft sends one at a time per peer, so a distant peer would
+    /// otherwise hear from its leader only once per round trip.
     pub fn repeat_heartbeats(&self) {
         self.inner.heartbeats.send_replace(());
     }
 
-    /// Notice of [`Peers::repeat_heartbeats`].
+    /// Subscribes to calls of [`Peers::repeat_heartbeats`].
     pub(super) fn heartbeats(&self) -> watch::Receiver<()> {
         self.inner.heartbeats.subscribe()
     }
@@ -385,12 +383,12 @@ impl Peer {
         }
     }
 
-    /// Stores the newest set of messages that the peer knows.
+    /// Stores the newest message set that the peer supports.
     pub(super) fn set_messages(&self, messages: u8) {
         self.messages.store(messages, Ordering::Relaxed);
     }
 
-    /// A connection for `purpose`, unless the last failure is too recent or the peer's log went back.
+    /// Opens a connection for `purpose`, unless the peer is in backoff or its log was rolled back.
     pub(super) async fn connect(&self, local: Local, purpose: Purpose) -> Result<Link, LinkError> {
         if lock(&self.rollback_guard).reverted() {
             return Err(LinkError::Reverted);
@@ -420,13 +418,13 @@ impl Peer {
         Ok(link)
     }
 
-    /// The address for the next connection. If there are two, they take turns until one works.
+    /// Returns the address for the next connection. If there are two, they alternate until one works.
     pub(super) fn address(&self) -> String {
         let other = self.other_address.clone().filter(|_| lock(&self.pause).failures.is_multiple_of(2));
         other.unwrap_or_else(|| lock(&self.member).peer.clone())
     }
 
-    /// An error when the last failure is too recent.
+    /// Fails if the peer is still in backoff.
     pub(super) fn check_pause(&self) -> Result<(), LinkError> {
         match lock(&self.pause).until {
             Some(until) if until > Instant::now() => Err(LinkError::Paused),

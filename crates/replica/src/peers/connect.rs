@@ -1,4 +1,4 @@
-//! Making a connection: the lookup of the name, and then TCP, TLS and the greeting within one deadline.
+//! Opens a connection to a peer: resolves its name, then runs the TCP, TLS and greeting handshakes under one deadline.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use super::framing::{Bytecount, Channel, Link, LinkError};
 use super::messages::{GREETING_FORMAT, Hello, MAGIC, NEWEST_MESSAGES, Purpose, Welcome};
 use crate::identity::PeerName;
 
-/// Timeout for making a connection, the greeting included.
+/// Timeout for opening a connection, including the greeting.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Connects to `node` at `address`.
@@ -26,7 +26,7 @@ pub(super) async fn connect(
     purpose: Purpose,
     count: Arc<Bytecount>,
 ) -> Result<Link, LinkError> {
-    // A lookup that takes longer goes on, and a later attempt gets its answer.
+    // A slower lookup continues in the background, and a later attempt uses its result.
     let resolved = resolver().resolve_address(&address, CONNECT_TIMEOUT).await?;
     let connecting = async {
         let mut link = Link::new(open(&local, node, &address, &resolved).await?);

@@ -1,5 +1,5 @@
-//! Limits the connections of each peer. A peer that lost its connections without notice makes new ones: the newest few
-//! for each purpose are kept and older ones are closed, so that dead connections do not use up the limit for live ones.
+//! Limits the number of connections per peer. A peer that silently loses its connections opens new ones, so the newest
+//! few for each purpose are kept and older ones are closed. Dead connections thus cannot crowd out live ones.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -8,8 +8,8 @@ use tokio::sync::Notify;
 
 use super::messages::Purpose;
 
-/// Most connections of one peer for one purpose: entries and heartbeats need two, and each may be made again while the
-/// old one is not yet known to be dead.
+/// Maximum number of connections per peer and purpose. Entries and heartbeats need one each, and each may be reopened
+/// before the old one is known to be dead.
 const MAX_PER_PURPOSE: usize = 4;
 
 type Kinds = BTreeMap<(u64, u8), VecDeque<Arc<Notify>>>;

@@ -1,5 +1,5 @@
-//! Frames: a length, a format number and one value. A frame that is too large or malformed ends its connection and
-//! nothing else.
+//! Message framing. A frame consists of a length, a format number and one value. An oversized or malformed frame closes
+//! only its own connection.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -19,25 +19,24 @@ use tokio_util::codec::{FramedRead, FramedWrite, LengthDelimitedCodec};
 use super::history::Conflict;
 use super::messages::{Rejected, WIRE_FORMAT};
 
-/// Largest frame after the greeting, in bytes: several times the largest append that the log reader makes, and less
-/// than the codec decodes at most.
+/// Maximum frame size after the greeting. This is several times the largest append, and below the codec's limit.
 pub(crate) const MAX_FRAME_BYTES: usize = 128 << 20;
-/// Largest frame before the peer is authenticated, and on a connection that is only for joining, in bytes.
+/// Maximum frame size before the peer is authenticated, and on join connections.
 pub(crate) const MAX_GREETING_BYTES: usize = 16 << 10;
-/// Most bytes that wait to be sent. Beyond that, writing waits, too.
+/// Maximum number of buffered outgoing bytes. Beyond this, writes wait.
 const WRITE_AHEAD_BYTES: usize = 256 << 10;
-/// A peer that accepts no data for so long is considered dead.
+/// A peer that accepts no data for this long is considered dead.
 const SEND_TIMEOUT: Duration = Duration::from_secs(30);
-/// A frame's length field.
+/// Size of a frame's length field.
 const LENGTH_BYTES: usize = 4;
 
-/// Why a connection ended.
+/// The reason why a connection ended.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum LinkError {
     /// The peer has closed the connection.
     #[error("the connection was closed")]
     Closed,
-    /// An error of the system or of TLS.
+    /// An operating system or TLS error.
     #[error("{0}")]
     Io(String),
     /// The peer sent something that is not part of this protocol.
@@ -47,30 +46,31 @@ pub(crate) enum LinkError {
     #[error("a message of {0} bytes is too large for a frame")]
     TooLong(usize),
     /// A timeout.
-    #[error("{0} took too long")]
+    #[error("{0} timed out")]
     Slow(&'static str),
     /// The peer rejected this connection.
-    #[error("the peer refuses: {0}")]
+    #[error("the peer rejected the connection: {0}")]
     Rejected(#[from] Rejected),
-    /// The last attempt failed a moment ago, and the next one has to wait.
-    #[error("the last attempt failed a moment ago, and the next one has to wait")]
+    /// The peer is in backoff after a recent failure.
+    #[error("waiting to retry after a failed connection attempt")]
     Paused,
     /// The peer's log lacks entries that the peer had acknowledged.
-    #[error("its log went back: it lacks entries that it acknowledged; remove it, and let it join again with a new id")]
+    #[error("the peer has lost log entries that it had acknowledged; replace it with `quartermaster cluster prepare \
+         --replace HOST`")]
     Reverted,
     /// The peer cannot be the member that it claims to be.
-    #[error("the peer is rejected: {0}")]
+    #[error("rejected the peer: {0}")]
     Conflict(Conflict),
     /// The peer has shown that this node cannot be the member that it claims to be.
-    #[error("the peer rejects this node: {0}")]
+    #[error("the peer rejected this node: {0}")]
     OwnConflict(Conflict),
-    /// The peer has newer connections of this kind.
-    #[error("the peer has newer connections of this kind")]
+    /// The peer has opened newer connections for the same purpose.
+    #[error("replaced by a newer connection from the same peer")]
     Replaced,
     /// Without TLS only loopback is allowed.
     #[error("{0} is not a loopback address, and this cluster runs without TLS")]
     NotLoopback(String),
-    /// The peer does not know this message.
+    /// The peer does not support this message.
     #[error("the peer runs an older build")]
     OlderBuild,
     /// The peer sent a message that is not expected at this point.
@@ -91,9 +91,9 @@ impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> Channel for T {}
 /// Numbers of bytes sent and received.
 #[derive(Debug, Default)]
 pub(crate) struct Bytecount {
-    /// Sent.
+    /// Bytes sent.
     pub sent: AtomicU64,
-    /// Received.
+    /// Bytes received.
     pub received: AtomicU64,
 }
 
@@ -103,7 +103,7 @@ pub(crate) struct Link {
     pub reader: Reader,
     /// The sending half.
     pub writer: Writer,
-    /// The newest set of messages that both sides know; 1 until the greeting is done.
+    /// The newest message set that both sides support; 1 until the greeting is done.
     pub messages: u8,
 }
 
@@ -120,7 +120,7 @@ pub(crate) struct Writer {
 }
 
 impl Link {
-    /// Frames over `channel`. Only small ones are accepted until [`Link::trust`].
+    /// Wraps `channel` in framing. Only small frames are accepted until [`Link::trust`] is called.
     #[must_use]
     pub(crate) fn new(channel: Box<dyn Channel>) -> Self {
         let (read, write) = tokio::io::split(channel);
@@ -135,7 +135,7 @@ impl Link {
         }
     }
 
-    /// The peer is authenticated: large frames are accepted, and its bytes are counted in `count`.
+    /// Marks the peer as authenticated: accepts large frames, and counts its traffic in `count`.
     pub(crate) fn trust(&mut self, count: &Arc<Bytecount>) {
         self.reader.frames.decoder_mut().set_max_frame_length(MAX_FRAME_BYTES);
         self.reader.count = Arc::clone(count);
@@ -144,17 +144,17 @@ impl Link {
 }
 
 impl Reader {
-    /// The next value; `None` when the peer has closed the connection. Nothing is lost when the future is dropped.
+    /// Reads the next value, or `None` if the peer closed the connection. This is cancellation safe.
     pub(crate) async fn read<T: DeserializeOwned>(&mut self, format: u8) -> Result<Option<T>, LinkError> {
         std::future::poll_fn(|context| self.poll_read(format, context)).await
     }
 
-    /// The next value of the wire format; the end of the connection is an error.
+    /// Reads the next value in the wire format, treating a closed connection as an error.
     pub(crate) async fn expect<T: DeserializeOwned>(&mut self) -> Result<T, LinkError> {
         self.read(WIRE_FORMAT).await?.ok_or(LinkError::Closed)
     }
 
-    /// As [`Reader::read`], polled.
+    /// The polling version of [`Reader::read`].
     pub(crate) fn poll_read<T: DeserializeOwned>(
         &mut self,
         format: u8,
@@ -193,7 +193,7 @@ impl Writer {
         Ok(SinkExt::<Bytes>::close(&mut self.frames).await?)
     }
 
-    /// Ready when the buffer has space for another value.
+    /// Becomes ready when the buffer has space for another value.
     pub(crate) fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), LinkError>> {
         Sink::<Bytes>::poll_ready(Pin::new(&mut self.frames), context).map_err(LinkError::from)
     }
@@ -214,7 +214,7 @@ impl Writer {
         Ok(field)
     }
 
-    /// As [`Writer::flush`], polled.
+    /// The polling version of [`Writer::flush`].
     pub(crate) fn poll_flush(&mut self, context: &mut Context<'_>) -> Poll<Result<(), LinkError>> {
         Sink::<Bytes>::poll_flush(Pin::new(&mut self.frames), context).map_err(LinkError::from)
     }

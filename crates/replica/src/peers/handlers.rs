@@ -1,4 +1,4 @@
-//! Serves the established connections: append streams, answered in order, and calls, answered as they finish.
+//! Serves established connections. Append streams get their responses in order, and calls as they complete.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -19,16 +19,16 @@ use super::messages::{
 use super::server::ServerState;
 use super::{RequestHandler, Stopped};
 
-/// A connection on which nothing arrives for so long is closed. The peer makes a new one when it needs it.
+/// Idle timeout of a connection. The peer reconnects when it needs to.
 const IDLE: Duration = Duration::from_secs(600);
-/// Most calls that are handled at a time on one connection. For more, the answer is that this node is busy.
+/// Maximum number of concurrent calls on one connection. Further calls get a busy response.
 const CALLS: usize = 1_024;
-/// The longest that a call may take, whatever the caller's timeout.
+/// Maximum duration of a call, regardless of the caller's timeout.
 const LONGEST_CALL: Duration = Duration::from_secs(60);
 /// The error for requests that followed a failed one.
 const DROPPED: &str = "an earlier request of the stream failed";
 
-/// The append stream into the node, while it runs.
+/// An active append stream into openraft.
 struct Running {
     requests: mpsc::Sender<AppendRequest>,
     answers: BoxStream<'static, Result<AppendResult, Stopped>>,
@@ -39,7 +39,7 @@ struct Appends<'a, I> {
     state: &'a ServerState<I>,
     from: u64,
     running: Option<Running>,
-    /// Sessions of the requests that the running stream has not answered.
+    /// The sessions of the requests that the active stream has not responded to yet.
     waiting: VecDeque<u64>,
     /// The session whose stream failed. Its remaining requests are dropped.
     failed: Option<u64>,
@@ -57,14 +57,14 @@ pub(super) async fn serve_appends<I: RequestHandler>(
         let room = appends.waiting.len() < MAX_IN_FLIGHT;
         tokio::select! {
             append = timeout(IDLE, reader.read::<Append>(WIRE_FORMAT)), if room => {
-                match append.unwrap_or(Err(LinkError::Slow("the next request")))? {
+                match append.unwrap_or(Err(LinkError::Slow("waiting for the next request")))? {
                     Some(append) => appends.forward(append, writer).await?,
                     None => return Ok(()),
                 }
             }
             answer = next_answer(&mut appends.running) => appends.send_answer(answer, writer).await?,
         }
-        // Send all answers that are ready together.
+        // Send all responses that are ready in one flush.
         while let Some(answer) = next_answer(&mut appends.running).now_or_never() {
             appends.send_answer(answer, writer).await?;
         }
@@ -93,12 +93,12 @@ impl<I: RequestHandler> Appends<'_, I> {
             Running { requests, answers: self.state.handler.append(self.from, Box::pin(incoming)) }
         });
         self.waiting.push_back(session);
-        // The channel has space: it holds as many requests as may wait. If the stream has ended, its answers show that.
+        // The channel is as large as the in-flight limit, so it has space. If the stream has ended, its responses say so.
         drop(running.requests.try_send(request));
         Ok(())
     }
 
-    /// Sends an answer to the peer. After a failure the stream is over, and its remaining requests are dropped.
+    /// Sends a response to the peer. A failure ends the stream, and its remaining requests are dropped.
     async fn send_answer(
         &mut self,
         answer: Option<Result<AppendResult, Stopped>>,
@@ -145,12 +145,12 @@ pub(super) async fn serve_calls<I: RequestHandler>(
     let Link { reader, writer, messages: _ } = link;
     let (responses, mut finished) = mpsc::channel::<Response>(CALLS);
     let permits = Arc::new(Semaphore::new(CALLS));
-    // Dropping the set cancels calls for which nobody waits any more.
+    // Dropping the set cancels the calls that are still running when the connection closes.
     let mut working = JoinSet::new();
     let read = async {
         loop {
             let request = timeout(IDLE, reader.read::<Request>(WIRE_FORMAT)).await;
-            let Some(request) = request.unwrap_or(Err(LinkError::Slow("the next call")))? else {
+            let Some(request) = request.unwrap_or(Err(LinkError::Slow("waiting for the next call")))? else {
                 return Ok::<(), LinkError>(());
             };
             while working.try_join_next().is_some() {}
@@ -169,7 +169,7 @@ pub(super) async fn serve_calls<I: RequestHandler>(
             working.spawn(async move {
                 let limit = Duration::from_millis(request.within_ms.into()).min(LONGEST_CALL);
                 let answered = timeout(limit, handle_request(&state, from, purpose, request.body)).await;
-                // After a timeout nothing is sent: the caller has given up by then.
+                // Send nothing after a timeout, because the caller has already given up.
                 if let Ok(body) = answered {
                     drop(responses.send(Response { id, body }).await);
                 }
@@ -203,9 +203,9 @@ async fn handle_request<I: RequestHandler>(
     let response = match body {
         RequestBody::Call(call) if purpose == Purpose::Join => match &call {
             PeerCall::Join { node, .. } if *node == from => Ok(ResponseBody::Reply(handler.call(from, call).await)),
-            _ => Ok(ResponseBody::Failed("only a node's own join belongs on this connection".to_owned())),
+            _ => Ok(ResponseBody::Failed("a node may only send its own join request on this connection".to_owned())),
         },
-        _ if purpose == Purpose::Join => Ok(ResponseBody::Failed("only a join belongs on this connection".to_owned())),
+        _ if purpose == Purpose::Join => Ok(ResponseBody::Failed("only a join request is allowed on this connection".to_owned())),
         RequestBody::Ping => Ok(ResponseBody::Pong(handler.followed_leader())),
         RequestBody::Vote(request) => handler.vote(request).await.map(ResponseBody::Vote),
         RequestBody::PreVote(request) => handler.pre_vote(request).await.map(ResponseBody::Vote),

@@ -16,18 +16,18 @@ use super::client::lock;
 use super::framing::{Link, LinkError};
 use super::messages::WIRE_FORMAT;
 
-/// The first message set that contains [`History`].
+/// The oldest message set that contains [`History`].
 const HISTORY_MESSAGES: u8 = 4;
 /// The maximum number of rejected peers that are remembered.
 const MAX_REJECTED: usize = 64;
-/// How long a rejected node that is not a member is reported after its last connection.
+/// Time for which a rejected non-member stays in the status after its last connection.
 const REPORT_STRANGER_FOR: Duration = Duration::from_secs(10);
 
 /// A summary of a node's data. It is a message between peers, so its fields cannot change.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct History {
     /// The bootstrap mark: the journal's digest after its first record. That record contains a random number, so no two
-    /// foundings have the same mark. `None` until the node has applied it.
+    /// bootstraps have the same mark. `None` until the node has applied it.
     pub bootstrap: Option<Hash>,
     /// Whether the node has ever stored a log entry.
     pub has_log: bool,
@@ -36,25 +36,25 @@ pub(crate) struct History {
     pub is_strict: bool,
     /// The voters that the node knows of.
     pub voters: BTreeSet<u64>,
-    /// The log index of the last membership change that an only voter cannot have missed.
+    /// The log index of the last membership change that a sole voter cannot have missed.
     pub membership: Option<u64>,
     /// If the node is the only voter: the log index of the last membership change in its log.
     pub only_voter_at: Option<u64>,
 }
 
-/// Why a node cannot be the member that it claims to be.
+/// The reason why a node cannot be the member that it claims to be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Conflict {
     /// The bootstrap marks differ.
-    #[error("it belongs to another cluster that was founded under the same id")]
+    #[error("it belongs to another cluster that was created with the same id")]
     OtherBootstrap,
-    /// It has lost its votes and the entries that it acknowledged.
+    /// The node has lost its votes and the entries that it acknowledged.
     #[error("it is a voter, but its log is empty")]
     Emptied,
-    /// It has lost membership changes, and may have committed writes alone since.
+    /// The node has lost membership changes, and may have committed writes on its own since.
     #[error("its data is an old copy from the time when it was the only voter")]
     RolledBack,
-    /// It cannot show a bootstrap mark.
+    /// The node cannot present a bootstrap mark.
     #[error("it runs version 0.3 or older, and the cluster has adopted rules 8")]
     Unmarked,
 }
@@ -146,7 +146,7 @@ impl HistoryCheck {
         self.record(peer, self.own().is_strict.then_some(Conflict::Unmarked))
     }
 
-    /// The histories are in the order in which they were taken.
+    /// Compares the histories, which must be given in the order in which they were taken.
     fn compare(&self, node: u64, peer: u64, [before, theirs, after]: [&History; 3]) -> Result<(), LinkError> {
         if let Some(conflict) = after.has_lost(node, theirs) {
             self.evidence.send_replace(Some((peer, theirs.clone())));
@@ -163,7 +163,7 @@ impl HistoryCheck {
         };
         if rejected.len() < MAX_REJECTED || rejected.contains_key(&peer) {
             let previous = rejected.insert(peer, (conflict, Instant::now()));
-            // The peer tries again several times a second.
+            // Log only changes, because the peer retries several times a second.
             if previous.is_none_or(|(previous, _)| previous != conflict) {
                 tracing::error!("rejected node {peer}: {conflict}; `quartermaster status` shows the next step");
             }

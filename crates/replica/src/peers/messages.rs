@@ -15,16 +15,14 @@ use crate::types::{Member, NodeHealth, Obstacles, TypeConfig, encoding};
 
 /// The format number of everything after the greeting.
 pub const WIRE_FORMAT: u8 = 1;
-/// The newest set of messages that this build knows, all of them in [`WIRE_FORMAT`]. The first release knows set 1, and
-/// closes a connection on which it receives anything else. So newer messages are only sent to peers that greet with a
-/// higher number.
+/// The newest message set that this build supports, all in [`WIRE_FORMAT`]. Version 0.1 supports set 1 and closes any
+/// connection on which it receives something else, so newer messages are only sent to peers that announce a higher set.
 ///
 /// - 2: [`PeerCall::Build`], [`MembersCall::Update`]
 /// - 3: [`PeerCall::Health`], and a [`PeerCall::Join`] that a member forwards
 /// - 4: [`PeerCall::Obstacles`]; and after the [`Welcome`], both sides send a summary of their history, except on a connection for joining
 pub const NEWEST_MESSAGES: u8 = 4;
-/// The format number of the greeting itself. It never changes, so that any two releases can tell each other why they
-/// refuse.
+/// The format number of the greeting. It never changes, so that any two releases can exchange the reason for a rejection.
 pub const GREETING_FORMAT: u8 = 1;
 /// The first bytes of a greeting. They distinguish a peer from a stray client of another protocol.
 pub const MAGIC: [u8; 8] = *b"QMSTRPR1";
@@ -39,31 +37,31 @@ pub type LeaderId = alias::LeaderIdOf<TypeConfig>;
 pub type SnapshotMeta = alias::SnapshotMetaOf<TypeConfig>;
 /// Log entries for a follower; a heartbeat when there are none.
 pub type AppendRequest = openraft::raft::AppendEntriesRequest<TypeConfig>;
-/// A follower's answer to one [`AppendRequest`].
+/// A follower's response to one [`AppendRequest`].
 pub type AppendResult = openraft::raft::StreamAppendResult<TypeConfig>;
 /// A candidate's request for a vote.
 pub type VoteRequest = openraft::raft::VoteRequest<TypeConfig>;
-/// A voter's answer.
+/// A voter's response.
 pub type VoteResponse = openraft::raft::VoteResponse<TypeConfig>;
 /// A leader's request that the receiver take over leadership.
 pub type TransferRequest = openraft::raft::TransferLeaderRequest<TypeConfig>;
-/// The receiver's answer.
+/// The response to a [`TransferRequest`].
 pub type TransferResponse = openraft::raft::TransferLeaderResponse<TypeConfig>;
-/// The answer to an installed snapshot.
+/// The response to an installed snapshot.
 pub type SnapshotResponse = openraft::raft::SnapshotResponse<TypeConfig>;
-/// Why openraft did not get an answer.
+/// The error that openraft gets for a failed request.
 pub type RpcError = RPCError<TypeConfig>;
 
-/// What a connection is for, as its greeting says.
+/// The purpose of a connection, as stated in its greeting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Purpose {
-    /// Log entries or heartbeats, answered in order.
+    /// Log entries or heartbeats, with responses in order.
     Append,
-    /// Votes and [`PeerCall`]s, answered in any order.
+    /// Votes and [`PeerCall`]s, with responses in any order.
     Calls,
     /// One snapshot.
     Snapshot,
-    /// Only [`PeerCall::Join`]: the caller holds a ticket and is no member yet.
+    /// Only [`PeerCall::Join`]: the caller holds a ticket and is not a member yet.
     Join,
 }
 
@@ -72,57 +70,57 @@ pub enum Purpose {
 pub struct Hello {
     /// [`MAGIC`].
     pub magic: [u8; 8],
-    /// The newest messages that the sender knows: [`NEWEST_MESSAGES`].
+    /// The newest message set that the sender supports: [`NEWEST_MESSAGES`].
     pub newest: u8,
     /// The sender's cluster.
     pub cluster: String,
     /// The sender's id; over TLS it must be the certificate's.
     pub node: u64,
-    /// The node that the sender means to reach.
+    /// The node that the sender intends to reach.
     pub target: u64,
-    /// What the connection is for.
+    /// The purpose of the connection.
     pub purpose: Purpose,
 }
 
-/// The first frame back.
+/// The first frame from the side that accepts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Welcome {
-    /// The connection is accepted, and both sides know these messages.
+    /// The connection is accepted.
     Accepted {
         /// The lower of both sides' [`NEWEST_MESSAGES`].
         format: u8,
     },
-    /// The connection is closed after this.
+    /// The connection is rejected and will be closed.
     No(Rejected),
 }
 
-/// Why a connection was rejected.
+/// The reason why a connection was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Rejected {
     /// The greeting is malformed.
-    #[error("that is not the greeting of a peer")]
+    #[error("invalid peer greeting")]
     NoPeer,
-    /// The two are of different clusters.
+    /// The nodes belong to different clusters.
     #[error("it belongs to another cluster")]
     OtherCluster,
-    /// The address belongs to another node than the caller looks for.
-    #[error("it is node {0}, not the node looked for")]
+    /// The address belongs to a different node than the caller expected.
+    #[error("it is node {0}, not the expected node")]
     OtherNode(u64),
     /// The certificate is another node's.
-    #[error("the certificate belongs to node {0}, not to the node that was named")]
+    #[error("the certificate belongs to node {0}, not to the node named in the greeting")]
     OtherCertificate(u64),
-    /// The caller is no member, or not any longer.
+    /// The caller is not a member.
     #[error("it does not know this node as a member")]
     NoMember,
     /// Too many connections.
     #[error("it has too many connections")]
     Full,
     /// The caller's log lacks entries that the caller had acknowledged.
-    #[error("this node's disk went back: it lacks entries that this node had acknowledged; replace this node")]
+    #[error("this node's disk was rolled back and lacks entries that it had acknowledged; replace this node")]
     WentBack,
 }
 
-/// A request to a peer that is not part of Raft. Grows only at the end.
+/// A request to a peer that is not part of Raft. New variants must be added at the end.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PeerCall {
     /// To the leader: propose these encoded intents. Answer: [`PeerReply::Proposed`].
@@ -156,26 +154,26 @@ pub enum PeerCall {
     Build,
     /// The receiver's health. Answer: [`PeerReply::Health`]. Only for peers that know this call ([`NEWEST_MESSAGES`]).
     Health,
-    /// What hinders the receiver. Answer: [`PeerReply::Obstacles`]. Only for peers that know this call ([`NEWEST_MESSAGES`]).
+    /// The receiver's obstacles. Answer: [`PeerReply::Obstacles`]. Only for peers that know this call ([`NEWEST_MESSAGES`]).
     Obstacles,
 }
 
-/// A change of the members, as an operator asked for it on any node. Grows only at the end.
+/// A membership change requested by an operator. New variants must be added at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MembersCall {
-    /// Makes a learner that has caught up a voter.
+    /// Promotes a caught-up learner to a voter.
     Promote(u64),
-    /// Removes a node for good.
+    /// Removes a node permanently.
     Remove(u64),
-    /// Hands leadership to a voter.
+    /// Transfers leadership to a voter.
     Transfer(u64),
-    /// Changes a member's addresses; absent ones stay. Only for peers that know this call ([`NEWEST_MESSAGES`]).
+    /// Changes the given addresses of a member. Only for peers that know this call ([`NEWEST_MESSAGES`]).
     Update {
         /// The member's id.
         node: u64,
-        /// Host and port where its peers reach it.
+        /// The host and port at which peers reach the member.
         peer: Option<String>,
-        /// URL where clients reach it.
+        /// The URL at which clients reach the member.
         api: Option<String>,
     },
 }
@@ -196,7 +194,7 @@ impl fmt::Debug for PeerCall {
     }
 }
 
-/// What a peer answers to a [`PeerCall`]. Grows only at the end.
+/// The response to a [`PeerCall`]. New variants must be added at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PeerReply {
     /// The intents were handed to the log; the caller waits for its own apply.
@@ -216,50 +214,49 @@ pub enum PeerReply {
         /// All members, the caller among them.
         members: BTreeMap<u64, Member>,
     },
-    /// What the caller once acknowledged to the peer; `None` when the peer has not led it since it started.
+    /// The last entry that the caller acknowledged to the peer; `None` if the peer has not been its leader since starting.
     Acknowledged(Option<Acknowledged>),
     /// The peer's status.
     Status(PeerStatus),
     /// The peer is overloaded; nothing was done.
     Busy,
-    /// The peer refused, for this reason; nothing was done.
+    /// The peer rejected the call for the given reason; nothing was done.
     Refused(String),
-    /// It was done.
+    /// The call succeeded.
     Done,
-    /// It may still be done: the peer lost leadership meanwhile.
+    /// The outcome is unknown, because the peer lost leadership in the meantime.
     Unclear,
     /// The peer's build.
     Build(Build),
     /// The peer's health.
     Health(NodeHealth),
-    /// What hinders the peer.
+    /// The peer's obstacles.
     Obstacles(Obstacles),
 }
 
-/// Which build a node runs, and when its certificates end.
+/// The build that a node runs, its certificate expiry and its disk usage.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Build {
     pub version: String,
-    /// The newest rules that it knows.
+    /// The newest rules version that the node supports.
     pub newest_rules: u32,
-    /// When the first of the node's certificates from the cluster's authority ends, in seconds since 1970; 0: not
-    /// known.
+    /// The earliest expiry of the node's certificates from the cluster's CA, in Unix seconds; 0 if unknown.
     pub certificates_end: u64,
-    /// The disk that the node's data are on.
+    /// The file system that holds the node's data.
     pub disk: Option<Disk>,
 }
 
 /// The size of a file system.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Disk {
-    /// What the node can still write.
+    /// Free space available to the node.
     pub free_bytes: u64,
-    /// All of it.
+    /// Total size.
     pub total_bytes: u64,
 }
 
 impl Build {
-    /// This build.
+    /// Returns the information for this build.
     #[must_use]
     pub fn own() -> Build {
         Build {
@@ -270,7 +267,7 @@ impl Build {
         }
     }
 
-    /// The first release, which cannot report its build.
+    /// Returns the information for version 0.1, which cannot report its build.
     #[must_use]
     pub fn first_release() -> Build {
         Build { version: "0.1.0".to_owned(), newest_rules: FIRST_RULES, certificates_end: 0, disk: None }
@@ -293,7 +290,7 @@ pub struct Acknowledged {
 pub struct PeerStatus {
     /// The last applied record.
     pub applied_seq: u64,
-    /// The journal's digest at it.
+    /// The journal's digest at that record.
     pub digest: Hash,
     /// Digests of the state at the newest checkpoints, by their positions.
     pub states: Vec<(u64, Hash)>,
@@ -306,13 +303,13 @@ pub struct PeerStatus {
 pub struct Request {
     /// Chosen by the caller, unique on its connection.
     pub id: u64,
-    /// How long the caller waits for the response, in milliseconds.
+    /// The caller's timeout in milliseconds.
     pub within_ms: u32,
     /// The request itself.
     pub body: RequestBody,
 }
 
-/// The requests on a call connection. Grows only at the end.
+/// The requests on a call connection. New variants must be added at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RequestBody {
     /// Checks that the peer is alive, asks which leader it follows, and measures the round trip.
@@ -323,20 +320,20 @@ pub enum RequestBody {
     PreVote(#[serde(with = "encoding")] VoteRequest),
     /// The leader asks the peer to take over leadership.
     Transfer(#[serde(with = "encoding")] TransferRequest),
-    /// Everything that is not Raft.
+    /// A request that is not part of Raft.
     Call(PeerCall),
 }
 
-/// The answer to a [`Request`].
+/// The response to a [`Request`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Response {
     /// The request's id.
     pub id: u64,
-    /// The answer.
+    /// The response itself.
     pub body: ResponseBody,
 }
 
-/// The responses on a call connection. Grows only at the end.
+/// The responses on a call connection. New variants must be added at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ResponseBody {
     /// To [`RequestBody::Ping`]: the candidate that the peer voted for last, or the leader that it has accepted since.
@@ -354,19 +351,19 @@ pub enum ResponseBody {
 /// A request on an append connection.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Append {
-    /// The sender's session. After a conflict the sender begins a new one, and ignores answers to older ones.
+    /// The sender's session. After a conflict, the sender starts a new one and ignores responses to older ones.
     pub session: u64,
     /// The entries.
     #[serde(with = "encoding")]
     pub request: AppendRequest,
 }
 
-/// The answers on an append connection come in the requests' order.
+/// A response on an append connection. Responses arrive in the order of the requests.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Appended {
     /// The request's session.
     pub session: u64,
-    /// The answer; `Err` when the node has stopped, or dropped the request after an earlier one's conflict.
+    /// The result; `Err` if the node has stopped, or dropped the request because an earlier one had a conflict.
     #[serde(with = "encoding")]
     pub result: Result<AppendResult, String>,
 }
@@ -389,7 +386,7 @@ pub enum SnapshotPart {
     Chunk(Bytes),
     /// The file is complete.
     End {
-        /// SHA-256 of it.
+        /// The file's SHA-256 digest.
         digest: Hash,
     },
 }
@@ -397,19 +394,19 @@ pub enum SnapshotPart {
 /// One file of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileHead {
-    /// Its name inside the directory.
+    /// The file name within the snapshot directory.
     pub name: String,
-    /// Its length in bytes.
+    /// The file's length in bytes.
     pub length: u64,
 }
 
 /// The receiver's messages on a snapshot connection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SnapshotAnswer {
-    /// The snapshot is still arriving, or being installed. Versions 0.1 and 0.2 say so only while they install it.
+    /// The snapshot is still being received or installed. Versions 0.1 and 0.2 only send this while installing.
     Working,
-    /// Done.
+    /// The snapshot was installed.
     Installed(#[serde(with = "encoding")] SnapshotResponse),
-    /// Refused, and why; the connection is closed after this.
+    /// The snapshot was rejected for the given reason. The connection is closed after this.
     Refused(String),
 }

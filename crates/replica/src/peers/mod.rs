@@ -1,8 +1,8 @@
-//! The network between peers: who may connect, the requests and responses, and what this node knows of each peer.
+//! The transport between peers: authentication, requests and responses, and per-peer state.
 //!
-//! There are two kinds of connection to a peer: append streams (one for entries, one for heartbeats), whose answers
-//! come in order, and one call connection for everything small, so that a large append never delays a vote. A snapshot
-//! has a connection of its own.
+//! There are two main kinds of connection to a peer: append streams (one for entries, one for heartbeats), whose
+//! responses arrive in order, and one call connection for all small requests, so that a large append never delays a
+//! vote. Each snapshot gets its own connection.
 
 pub(crate) mod raft_network;
 
@@ -40,23 +40,21 @@ pub use server::{ServeOptions, Timeouts, serve};
 
 use super::types::SnapshotFiles;
 
-/// This node has stopped, and handles no more requests.
+/// The error returned when this node has stopped and handles no more requests.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Stopped(pub String);
 
-/// Handles the requests of peers. The network has already checked who the peer is.
+/// Handles requests from peers. The transport has already authenticated the peer.
 pub trait RequestHandler: Send + Sync + 'static {
     /// Whether `node` may open a connection for `purpose`. It is called again for every request on the connection, and
     /// must not block.
     ///
-    /// A member may do everything but join. A node that holds a ticket may join ([`Purpose::Join`]). A removed node may
-    /// do nothing. A node whose own log is still empty knows no members: it accepts any node of its cluster, which the
-    /// certificate has proved.
+    /// A member may do everything except join. A node that holds a ticket may join ([`Purpose::Join`]). A removed node may
+    /// do nothing. A node whose log is still empty knows no members, so it accepts any node with a certificate of its cluster.
     fn may_connect(&self, node: u64, purpose: Purpose) -> bool;
 
-    /// Appends entries; answers come in order, and end after a conflict or a higher vote
-    /// (`Raft::stream_append`).
+    /// Appends entries. Responses are in order, and end after a conflict or a higher vote (see `Raft::stream_append`).
     fn append(
         &self,
         from: u64,
@@ -66,19 +64,19 @@ pub trait RequestHandler: Send + Sync + 'static {
     /// The candidate that this node voted for last, or the leader that it has accepted since. It must not block.
     fn followed_leader(&self) -> Option<LeaderId>;
 
-    /// A candidate asks for this node's vote.
+    /// Handles a vote request.
     fn vote(&self, request: VoteRequest) -> impl Future<Output = Result<VoteResponse, Stopped>> + Send;
 
-    /// A candidate asks whether it would get this node's vote.
+    /// Handles a pre-vote request.
     fn pre_vote(&self, request: VoteRequest) -> impl Future<Output = Result<VoteResponse, Stopped>> + Send;
 
-    /// The leader asks this node to take over leadership.
+    /// Handles the leader's request to take over leadership.
     fn transfer_leader(
         &self,
         request: TransferRequest,
     ) -> impl Future<Output = Result<TransferResponse, Stopped>> + Send;
 
-    /// A whole snapshot has arrived, complete and synced to disk. The callee owns the directory.
+    /// Installs a snapshot that has been received in full and synced to disk. The callee owns the directory.
     fn install_snapshot(
         &self,
         vote: Vote,

@@ -1,5 +1,5 @@
-//! Notices that a peer's process has ended: all its connections to this node have closed, and its port refuses new ones.
-//! A machine that has lost power or its link shows neither. Only its silence tells.
+//! Detects that a peer's process has exited: all its connections to this node have closed, and its port refuses new ones.
+//! A machine that lost power or its network shows neither sign, and is only detected by a timeout.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -13,21 +13,21 @@ use super::client::{Peer, Peers};
 use super::connect::CONNECT_TIMEOUT;
 use crate::ignore;
 
-/// How often the port is tried: a process that ends closes its files one after the other.
+/// Number of attempts to probe the port. An exiting process closes its sockets one by one, so the first may still connect.
 const PROBES: usize = 3;
 const BETWEEN_PROBES: Duration = Duration::from_millis(10);
 
-/// What a peer's connections to this node say about it.
+/// A peer's liveness, as indicated by its incoming connections.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Presence {
-    /// It has none, and may run.
+    /// The peer has no connections, but may be running.
     #[default]
     Unknown,
-    /// It has so many.
+    /// The peer has this many connections.
     Connected(usize),
-    /// The last one has closed, and its port was not tried since.
+    /// The last connection has closed, and the port has not been probed since.
     Disconnected,
-    /// Then its port refused a connection, at this time.
+    /// The port refused a connection at this time.
     Gone(Instant),
 }
 
@@ -62,7 +62,7 @@ impl Peers {
         self.all().into_iter().map(count).sum()
     }
 
-    /// For how long a peer is known to be gone.
+    /// Returns how long a peer has been known to be gone.
     pub(crate) fn gone_for(&self, node: u64) -> Option<Duration> {
         let presence = *self.get(node)?.presence.borrow();
         if let Presence::Gone(since) = presence { Some(since.elapsed()) } else { None }
@@ -75,7 +75,7 @@ impl Peers {
             ignore(peer.presence.subscribe().wait_for(|presence| *presence == Presence::Disconnected).await);
             let is_refused = refuses(&peer).await;
             let found = if is_refused { Presence::Gone(Instant::now()) } else { Presence::Unknown };
-            // It may have connected meanwhile.
+            // The peer may have reconnected during the probe.
             let note = |presence: &mut Presence| {
                 let is_away = *presence == Presence::Disconnected;
                 *presence = if is_away { found } else { *presence };

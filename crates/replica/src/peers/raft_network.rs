@@ -23,18 +23,18 @@ use super::snapshot_retry::Retries;
 use super::{Appender, CallFailed, LinkError, Peer, Peers, STALL_TIMEOUT};
 use crate::types::{Member, SnapshotFiles, TypeConfig};
 
-/// How long openraft waits at first after it could not reach a peer. The wait doubles each time.
+/// Initial backoff after openraft fails to reach a peer. It doubles each time.
 const FIRST_BACKOFF: Duration = Duration::from_millis(20);
-/// The longest such wait: a peer that comes back hears from its leader before it would call an election.
+/// Maximum backoff. It is short enough that a returning peer hears from its leader before it starts an election.
 const LONGEST_BACKOFF: Duration = Duration::from_millis(150);
 
-/// A client for one peer, as openraft owns it: one for entries, one for heartbeats, one for each snapshot or vote. Each
-/// has its own append connection, made when it is first used; all share the peer's call connection.
+/// openraft's client for one peer. openraft creates one for entries, one for heartbeats, and one per snapshot or vote.
+/// Each opens its own append connection on demand, and all share the peer's call connection.
 pub struct Network {
     peers: Peers,
     peer: Arc<Peer>,
     appender: Appender,
-    /// There once a snapshot has failed.
+    /// The retry state; set once a snapshot transfer has failed.
     retries: Option<Retries>,
     is_for_heartbeats: bool,
 }
@@ -62,8 +62,7 @@ struct Ends {
 }
 
 impl Ends {
-    /// The error for an established connection that broke: openraft tries again at once, unless the peer is
-    /// unreachable.
+    /// Converts the failure of an established connection. openraft retries immediately unless the peer is unreachable.
     fn broken(self, error: &LinkError, action: RPCTypes) -> RpcError {
         match error {
             LinkError::Slow(_) => RPCError::Timeout(self.timeout(action, STALL_TIMEOUT)),
@@ -153,8 +152,8 @@ impl NetStreamAppend<TypeConfig> for Network {
     {
         Box::pin(async move {
             let ends = self.ends();
-            // openraft waits for its backoff where it makes the first request. Connecting before that request is there
-            // would turn a peer that is down into a loop that takes a whole core.
+            // openraft applies its backoff while producing the first request. Connecting before that request exists would
+            // busy-loop whenever a peer is down.
             let mut input = input.peekable();
             let first = Pin::new(&mut input).peek().await;
             let unreachable = |error: LinkError| RPCError::Unreachable(Unreachable::new(&error));

@@ -1,18 +1,17 @@
-//! The rollback guard: it knows what a peer has stored, and detects when the peer has less of it later, because its
-//! disk was restored from an older copy, or wiped under the same node id. openraft itself only asserts this in debug
-//! builds.
+//! Tracks the entries that a peer has stored, and detects if it later has fewer because its disk was restored from an
+//! older copy or wiped under the same node id. openraft itself only asserts this in debug builds.
 
 use super::messages::{Acknowledged, LogId, Vote};
 
-/// Whether a node's log ends before what it once acknowledged, although it has seen no later leader that could have
-/// truncated the log. Then it has lost entries that others rely on, and must not vote.
+/// Returns true if a node's log ends before an entry that it acknowledged, and no later leader could have truncated it.
+/// Such a node has lost entries that others rely on, and must not vote.
 #[must_use]
 pub fn log_went_back(vote: Option<&Vote>, last_log: Option<&LogId>, acknowledged: &Acknowledged) -> bool {
     let saw_a_later_leader = vote.is_some_and(|vote| vote.leader_id > acknowledged.leader);
     !saw_a_later_leader && last_log < Some(&acknowledged.last)
 }
 
-/// What one peer acknowledged to this node as leader, and whether it was found to have less than that.
+/// The entries that one peer acknowledged to this node as leader, and whether it has since lost any.
 #[derive(Debug, Default)]
 pub(super) struct RollbackGuard {
     acknowledged: Option<Acknowledged>,
@@ -20,26 +19,26 @@ pub(super) struct RollbackGuard {
 }
 
 impl RollbackGuard {
-    /// What the peer acknowledged last to this node, in this node's latest leadership.
+    /// Returns the peer's last acknowledgement from this node's latest term as leader.
     #[must_use]
     pub(super) const fn acknowledged(&self) -> Option<&Acknowledged> {
         self.acknowledged.as_ref()
     }
 
-    /// Whether the peer was found to have less than it had acknowledged.
+    /// Returns true if the peer has lost acknowledged entries.
     #[must_use]
     pub(super) const fn reverted(&self) -> bool {
         self.reverted
     }
 
-    /// What the peer is known to have, for a request that is about to be sent under `vote`. Only what was acknowledged
-    /// before the request was sent can prove anything against its answer.
+    /// Returns the last entry that the peer is known to have, for a request about to be sent under `vote`. Only entries
+    /// acknowledged before the request was sent can contradict its response.
     #[must_use]
     pub(super) fn known(&self, vote: &Vote) -> Option<LogId> {
         self.acknowledged.as_ref().filter(|known| known.leader == vote.leader_id).map(|known| known.last)
     }
 
-    /// Records that the peer has stored everything up to `last`, as it told this node as the leader of `vote`.
+    /// Records that the peer acknowledged everything up to `last` to this node as the leader of `vote`.
     pub(super) fn record_stored(&mut self, vote: &Vote, last: LogId) {
         match &mut self.acknowledged {
             Some(known) if known.leader == vote.leader_id => known.last = known.last.max(last),

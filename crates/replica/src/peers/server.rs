@@ -24,33 +24,33 @@ use crate::identity::{PeerName, peer_name};
 
 /// Timeout for the TLS handshake and the greeting of a new connection.
 const GREETING: Duration = Duration::from_secs(5);
-/// Most connections that have not finished their greeting. More are closed at once.
+/// Maximum number of connections that have not finished their greeting. Further ones are closed immediately.
 const GREETINGS: usize = 64;
-/// Most open connections of authenticated peers: every member of the largest cluster has a handful.
+/// Maximum number of authenticated connections. Each member of the largest cluster needs a handful.
 const CONNECTIONS: usize = 512;
-/// How often a rejected connection is logged: the peer tries again many times a second.
+/// Minimum interval between log lines about rejected connections, since a rejected peer retries many times a second.
 const REJECTION_LOG_PAUSE: Duration = Duration::from_secs(10);
-/// The wait before the next try when no connection can be accepted, for instance because no file descriptor is left.
+/// Delay after a failed accept, for example when the process is out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// The parameters of [`serve`].
 pub struct ServeOptions<I> {
-    /// How this node identifies itself, and which peers it rejects because their log went back.
+    /// This node's identity and its per-peer state.
     pub peers: Peers,
     /// Handles the requests of peers.
     pub handler: Arc<I>,
-    /// Where snapshots are received; each in a directory of its own.
+    /// The directory for incoming snapshots, each of which gets a subdirectory.
     pub snapshots: PathBuf,
-    /// How long it waits for a peer.
+    /// Timeouts for waiting on a peer.
     pub timeouts: Timeouts,
 }
 
-/// How long the server waits for a peer. The default is for production, shorter ones are for tests.
+/// The server's timeouts. Production uses the defaults; tests use shorter ones.
 #[derive(Debug, Clone, Copy)]
 pub struct Timeouts {
-    /// For the TLS handshake and the greeting of a new connection.
+    /// Timeout for the TLS handshake and the greeting of a new connection.
     pub greeting: Duration,
-    /// For the next part of a snapshot.
+    /// Timeout for the next part of a snapshot.
     pub snapshot: Duration,
 }
 
@@ -69,7 +69,7 @@ pub(super) struct ServerState<I> {
     connection_permits: Arc<Semaphore>,
     connection_limit: Arc<ConnectionLimit>,
     snapshot_turn: Turn,
-    /// When a rejected connection was last logged.
+    /// The time at which a rejected connection was last logged.
     rejection_logged: Mutex<Option<Instant>>,
 }
 
@@ -106,7 +106,7 @@ pub async fn serve<I: RequestHandler>(
             Ok(((stream, from), Ok(permit))) => {
                 connections.spawn(handle_connection(Arc::clone(&state), stream, from, permit, stopping.clone()));
             }
-            Ok(((_, from), Err(_))) => tracing::warn!(%from, "too many unfinished greetings; closed a connection"),
+            Ok(((_, from), Err(_))) => tracing::warn!(%from, "too many pending peer handshakes; closed a connection"),
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a peer's connection");
                 sleep(ACCEPT_PAUSE).await;
@@ -177,8 +177,7 @@ impl<I: RequestHandler> ServerState<I> {
     }
 }
 
-/// Does the TLS handshake and the greeting. Returns the connection, the peer's greeting, and a permit for the
-/// connection.
+/// Performs the TLS handshake and the greeting. Returns the connection, the peer's greeting and a connection permit.
 async fn greet<I: RequestHandler>(
     state: &ServerState<I>,
     stream: TcpStream,
@@ -215,7 +214,7 @@ async fn open(
         Security::Tls { server, .. } => {
             let stream = TlsAcceptor::from(server.get()).accept(stream).await?;
             let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-            let certificate = certificate.ok_or_else(|| LinkError::Io("the peer shows no certificate".to_owned()))?;
+            let certificate = certificate.ok_or_else(|| LinkError::Io("the peer presented no certificate".to_owned()))?;
             let name = peer_name(certificate).map_err(|error| LinkError::Io(error.to_string()))?;
             Ok((Box::new(stream), Some(name)))
         }

@@ -1,5 +1,5 @@
-//! Receives snapshots: into a new directory, which is checked and synced before anything uses it, and removed when the
-//! snapshot is incomplete.
+//! Receives snapshots. Each goes into a new directory, which is verified and synced before use, and removed if the
+//! transfer is incomplete.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -19,17 +19,17 @@ use crate::types::SnapshotFiles;
 
 /// Prefix of the directories of snapshots that are being received.
 const INCOMING: &str = "incoming-";
-/// How often the sender is told that receiving or installing continues.
+/// Interval between progress messages to the sender.
 const WORKING_EVERY: Duration = Duration::from_secs(1);
-/// Longest file name.
+/// Maximum length of a file name.
 const NAME_BYTES: usize = 255;
 
-/// Why a snapshot was refused.
+/// The reason why a snapshot was rejected.
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
     #[error("{0}")]
     Invalid(String),
-    #[error("cannot write it: {0}")]
+    #[error("cannot write the snapshot: {0}")]
     Disk(#[from] std::io::Error),
     #[error(transparent)]
     Link(#[from] LinkError),
@@ -49,8 +49,8 @@ pub(crate) async fn remove_unfinished(snapshots: &Path) {
     }
 }
 
-/// One snapshot is received at a time. A new one ends the one that is still arriving, whose sender may be cut off and
-/// lead no more. It waits for one that is being installed.
+/// Allows one incoming snapshot at a time. A new transfer cancels one that is still arriving, whose sender may no
+/// longer be the leader, but waits for one that is being installed.
 #[derive(Default)]
 pub(super) struct Turn {
     held: Mutex<()>,
@@ -83,7 +83,7 @@ impl SnapshotReceiver<'_> {
         let received = async {
             tokio::select! {
                 biased;
-                () = replaced => Err(invalid("a newer one has begun")),
+                () = replaced => Err(invalid("a newer snapshot transfer has started")),
                 received = self.receive_files(&mut link.reader, &dir) => received,
             }
         };
@@ -94,7 +94,7 @@ impl SnapshotReceiver<'_> {
                 install(link, handler, vote, meta, dir).await?
             }
             Err(refusal) => {
-                tracing::warn!(from, %refusal, "a snapshot was not received completely");
+                tracing::warn!(from, %refusal, "cannot receive a snapshot");
                 drop(guard);
                 SnapshotAnswer::Refused(refusal.to_string())
             }
@@ -109,7 +109,7 @@ impl SnapshotReceiver<'_> {
 
     async fn receive_files(&self, reader: &mut Reader, dir: &Path) -> Result<(Vote, SnapshotMeta), Refusal> {
         let SnapshotPart::Begin { vote, meta, files } = self.next(reader).await? else {
-            return Err(invalid("its first part is missing"));
+            return Err(invalid("the snapshot header is missing"));
         };
         check_names(&files)?;
         fs::create_dir_all(self.snapshots).await?;
@@ -139,12 +139,12 @@ impl SnapshotReceiver<'_> {
                 }
                 SnapshotPart::End { digest: expected } => {
                     if left != 0 || expected != digest.finish() {
-                        return Err(invalid(format!("{name} did not arrive as it was sent")));
+                        return Err(invalid(format!("{name} was corrupted in transit")));
                     }
                     file.flush().await?;
                     return Ok(file.sync_all().await?);
                 }
-                SnapshotPart::Begin { .. } => return Err(invalid("its first part comes twice")),
+                SnapshotPart::Begin { .. } => return Err(invalid("duplicate snapshot header")),
             }
         }
     }
@@ -172,7 +172,7 @@ impl Drop for Unfinished {
     }
 }
 
-/// Installs the snapshot, and tells the sender meanwhile that this is in progress.
+/// Installs the snapshot while sending progress messages.
 async fn install<I: RequestHandler>(
     link: &mut Link,
     handler: &I,
@@ -187,31 +187,31 @@ async fn install<I: RequestHandler>(
     })
 }
 
-/// Does `work`, and tells the sender meanwhile that it is in progress.
+/// Runs `work` while sending progress messages.
 async fn reporting<T>(writer: &mut Writer, work: impl Future<Output = T>) -> Result<T, LinkError> {
     let mut work = std::pin::pin!(work);
     let mut working = interval(WORKING_EVERY);
     let mut sent = Ok(());
     loop {
         tokio::select! {
-            // An install must not stop halfway because the sender has gone: that error is returned only now.
+            // An install must not stop halfway if the sender disconnects, so a send error is only returned now.
             done = &mut work => return sent.map(|()| done),
             _ = working.tick(), if sent.is_ok() => sent = writer.send(WIRE_FORMAT, &SnapshotAnswer::Working).await,
         }
     }
 }
 
-/// Accepts only names of files in one directory, and each name only once. Only the size of a frame limits their number,
-/// to some millions: version 0.2 adds a file every few seconds.
+/// Checks that all file names are plain and unique. Their number is limited only by the frame size (to a few million),
+/// because version 0.2 adds a file every few seconds.
 fn check_names(files: &[FileHead]) -> Result<(), Refusal> {
     let mut seen = BTreeSet::new();
     for FileHead { name, .. } in files {
         let plain = !name.is_empty() && name.len() <= NAME_BYTES && name != "." && name != "..";
         if !plain || name.contains(['/', '\\', '\0']) {
-            return Err(invalid("a file name is not valid"));
+            return Err(invalid("invalid file name"));
         }
         if !seen.insert(name) {
-            return Err(invalid("a file comes twice"));
+            return Err(invalid("duplicate file name"));
         }
     }
     Ok(())

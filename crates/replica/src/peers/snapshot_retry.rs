@@ -1,4 +1,4 @@
-//! What happens between two attempts to send a snapshot. openraft would try again at once, and forever.
+//! Backoff between attempts to send a snapshot. openraft on its own would retry immediately and forever.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,16 +9,16 @@ use tokio::time::{Instant, sleep};
 use super::client::{Peer, Peers, lock};
 use super::snapshot_send::SendError;
 
-/// The pause after the first failure. It doubles each time.
+/// Delay after the first failure. It doubles each time.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
-/// The longest pause.
+/// Maximum delay between attempts.
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
-/// How often a peer that is down is asked whether it is back, and how long its answer may take.
+/// Timeout of a ping that checks whether a peer is back.
 const PING: Duration = Duration::from_secs(2);
 /// The pause between two such pings.
 const PING_PAUSE: Duration = Duration::from_millis(100);
 
-/// The failures of one transfer. Its last error shows in [`Peers::snapshot_errors`] until this is dropped.
+/// The retry state of one transfer. Its last error appears in [`Peers::snapshot_errors`] until this is dropped.
 pub(super) struct Retries {
     peer: Arc<Peer>,
     pause: Duration,
@@ -29,10 +29,10 @@ impl Retries {
         Retries { peer, pause: FIRST_PAUSE }
     }
 
-    /// Reports a failed attempt, and waits until the next one is due: for a peer that is down, when it is back.
+    /// Reports a failed attempt and waits until the next one is due. If the peer is down, waits for it to come back.
     pub(super) async fn wait(&mut self, peers: &Peers, error: &SendError) {
         if !matches!(error, SendError::Connect(_)) {
-            tracing::warn!(node = self.peer.node, %error, retry_in = ?self.pause, "a node did not get its snapshot");
+            tracing::warn!(node = self.peer.node, %error, retry_in = ?self.pause, "cannot send a snapshot to a peer; will retry");
             *lock(&self.peer.snapshot_error) = Some(error.to_string());
             sleep(self.pause).await;
             self.pause = (self.pause * 2).min(LONGEST_PAUSE);
@@ -50,7 +50,7 @@ impl Drop for Retries {
 }
 
 impl Peers {
-    /// The peers that this node tries in vain to give a snapshot, and why the last attempt failed.
+    /// Returns the peers to which this node cannot send a snapshot, with the last error of each.
     #[must_use]
     pub fn snapshot_errors(&self) -> BTreeMap<u64, String> {
         let error = |peer: Arc<Peer>| Some((peer.node, lock(&peer.snapshot_error).clone()?));

@@ -1,5 +1,5 @@
-//! Sends snapshots: the files of a directory, in chunks, over a connection of their own. The whole transfer has no time
-//! limit, but it fails when it makes no progress for too long.
+//! Sends snapshots: the files of a directory, in chunks, over a dedicated connection. The transfer has no overall time
+//! limit, but fails if it stalls.
 
 use std::future::poll_fn;
 use std::path::Path;
@@ -19,14 +19,14 @@ use super::messages::{
     FileHead, Purpose, SnapshotAnswer, SnapshotMeta, SnapshotPart, SnapshotResponse, Vote, WIRE_FORMAT,
 };
 
-/// Largest chunk of a file in one frame, in bytes.
+/// Maximum size of a file chunk in one frame.
 pub(crate) const CHUNK_BYTES: usize = 512 << 10;
-/// A transfer that makes no progress for so long has failed.
+/// A transfer fails if it makes no progress for this long.
 pub(super) const SNAPSHOT_STALL: Duration = Duration::from_secs(30);
-/// How long to wait for the reason of a peer that accepts no more data.
+/// Time to wait for the rejection reason after the peer stops accepting data.
 const LAST_WORDS: Duration = Duration::from_millis(100);
 
-/// Why a snapshot was not installed on the peer.
+/// The reason why a snapshot was not installed on the peer.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SendError {
     /// This node cannot read its own files.
@@ -38,8 +38,8 @@ pub(crate) enum SendError {
     /// The connection broke.
     #[error(transparent)]
     Link(#[from] LinkError),
-    /// The peer refused the snapshot.
-    #[error("the peer refuses the snapshot: {0}")]
+    /// The peer rejected the snapshot.
+    #[error("the peer rejected the snapshot: {0}")]
     Refused(String),
 }
 
@@ -59,10 +59,10 @@ impl Peers {
         let begin = SnapshotPart::Begin { vote, meta, files: files.clone() };
         let progress = Notify::new();
         let mut sender = PartSender { writer, progress: &progress };
-        // The peer may refuse at any time: then nothing more needs to be sent.
+        // The peer may reject the snapshot at any time, which ends the transfer early.
         let response = tokio::select! {
             answer = read_result(&mut reader, &progress) => answer?,
-            // A peer that refuses closes the connection, and its reason may have arrived.
+            // A peer that rejects the snapshot closes the connection, but its reason may already have arrived.
             Err(error) = sender.send_all(&begin, dir, &files) => {
                 return Err(match timeout(LAST_WORDS, read_result(&mut reader, &progress)).await {
                     Ok(Err(refused @ SendError::Refused(_))) => refused,
@@ -94,13 +94,13 @@ async fn list_files(dir: &Path) -> std::io::Result<Vec<FileHead>> {
     Ok(files)
 }
 
-/// Returns when there was no progress for too long.
+/// Resolves once the transfer has stalled.
 async fn stalled(progress: &Notify) {
     while timeout(SNAPSHOT_STALL, progress.notified()).await.is_ok() {}
 }
 
-/// Waits for the result. The peer's reports that it is still working count as progress: on a slow link, the buffers on
-/// the way hold minutes of data.
+/// Waits for the result. The peer's progress messages count as progress, because on a slow link the network buffers
+/// can hold minutes of data.
 async fn read_result(reader: &mut Reader, progress: &Notify) -> Result<SnapshotResponse, SendError> {
     loop {
         match reader.expect().await? {
@@ -140,7 +140,7 @@ impl PartSender<'_> {
             self.send(&SnapshotPart::Chunk(Bytes::from(chunk))).await?;
         }
         if file.limit() != 0 {
-            return Err(SendError::Files(std::io::Error::other("a file became shorter while it was sent")));
+            return Err(SendError::Files(std::io::Error::other("a file shrank while it was being sent")));
         }
         Ok(self.send(&SnapshotPart::End { digest: digest.finish() }).await?)
     }

@@ -6,11 +6,12 @@ use quartermaster_core::domain::record::Stored;
 
 use crate::{Page, Replica, Unavailable};
 
-/// Records read at a time. Work that nobody waits for any more ends with its page.
+/// Number of records read at a time. Cancelled work stops at the end of its page.
 const PAGE: usize = 4_000;
 
 impl Replica {
-    /// Gives `add` every audit record up to `last`, which this node must have applied. It runs on a thread that may block.
+    /// Folds every audit record up to `last` into `sum`, calling `add` on a blocking thread. This node must have
+    /// applied `last`.
     ///
     /// # Errors
     /// When the journal cannot be read, or `add` fails.
@@ -33,5 +34,5 @@ impl Replica {
 }
 
 fn failed(why: impl Display) -> Unavailable {
-    Unavailable::NotServing(format!("the audit records cannot be read: {why}"))
+    Unavailable::NotServing(format!("cannot read the audit records: {why}"))
 }

@@ -1,11 +1,11 @@
-//! The leader's read index: a log index that covers every write acknowledged so far. It is valid if no other leader was
-//! elected, which a quorum must confirm. No more peers are asked than a quorum needs.
+//! The leader's read index: a log index that covers every write acknowledged so far. It is valid only if no newer
+//! leader has been elected, which a quorum must confirm. Only as many peers as a quorum needs are asked at first.
 //!
-//! Why the responses of a quorum are enough: a newer leader that acknowledged anything before the read began was
-//! elected before it, by a majority. Every quorum includes a node of that majority, which stored its vote before it
-//! granted it. So this node names the newer leader, and the read is not answered. This needs neither clocks nor leases.
-//! A restarted leader must not lead until it is elected again (`enable_leader_restore` is off): it could lack entries
-//! that it had acknowledged.
+//! A quorum is sufficient for this reason: if a newer leader acknowledged a write before the read began, a majority
+//! had already elected it. Every quorum includes a node of that majority, which stored its vote before granting it.
+//! That node reports the newer leader, and the read is not served. The argument needs neither clocks nor leases.
+//! A restarted leader must be elected again (`enable_leader_restore` is off), because it could lack entries that it
+//! had acknowledged.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -21,10 +21,10 @@ use crate::node::shared::Shared;
 use crate::peers::messages::LeaderId;
 use crate::types::TypeConfig;
 
-/// When the peers that are asked first take longer than this, all others are asked, too.
+/// If the first peers have not responded after this long, all remaining voters are asked too.
 const ASK_ALL_AFTER: Duration = Duration::from_millis(5);
 
-/// The peers that last confirmed this node as the leader: they are asked first.
+/// The peers that confirmed this node's leadership most recently. They are asked first.
 #[derive(Default)]
 pub(crate) struct Followers(Mutex<BTreeSet<u64>>);
 
@@ -48,18 +48,18 @@ struct Claim {
 }
 
 impl Claim {
-    /// `None` when `node` does not lead, or has not written a log entry in its term yet.
+    /// Returns `None` if `node` is not the leader, or has not yet written a log entry in its term.
     fn from_state(state: &RaftState<TypeConfig>, node: u64) -> Option<Claim> {
         let vote = state.vote_ref();
         let id = Some(vote.leader_id).filter(|leader| vote.committed && leader.node_id == node)?;
-        // All writes that its predecessors have acknowledged are before its own first entry.
+        // Every write that an earlier leader acknowledged precedes this leader's first entry.
         let own =
             [state.local_committed(), state.log_ids.last()].into_iter().flatten().find(|log| log.leader_id == id)?;
         let voters = state.membership_state.effective().get_joint_config().clone();
         Some(Claim { id, index: own.index, voters })
     }
 
-    /// How many more followers a quorum needs at least.
+    /// Returns the minimum number of additional followers needed for a quorum.
     fn missing(&self, followers: &BTreeSet<u64>) -> usize {
         let missing =
             |voters: &BTreeSet<u64>| (voters.len() / 2 + 1).saturating_sub(voters.intersection(followers).count());
@@ -67,7 +67,7 @@ impl Claim {
     }
 }
 
-/// Whether a quorum follows the leader. Asks the peers that did so `last` first, and all others if that takes too long.
+/// Returns true if a quorum follows the leader. Asks the peers in `last` first, and the others if those are slow.
 async fn has_quorum<F: Future<Output = Option<LeaderId>>>(
     claim: &Claim,
     followers: &mut BTreeSet<u64>,
@@ -92,8 +92,8 @@ async fn has_quorum<F: Future<Output = Option<LeaderId>>>(
     true
 }
 
-/// As the leader: an index that covers every write acknowledged so far, once a quorum has confirmed the leadership. If
-/// a peer requests the index, `asking` has its id and the leader that it follows.
+/// Returns an index that covers every acknowledged write, once a quorum has confirmed this node's leadership. If a
+/// peer requested the index, `asking` holds its id and the leader it follows, which counts as its confirmation.
 pub(crate) async fn read_index(shared: &Shared, asking: Option<(u64, LeaderId)>) -> Option<u64> {
     let node = shared.node;
     let claim = shared.raft()?.with_raft_state(move |state| Claim::from_state(state, node)).await.ok()??;

@@ -1,4 +1,5 @@
-//! Linearizable reads: all waiting requests share one read barrier. They can only join a barrier that has not started.
+//! Linearizable reads. All waiting requests share one read barrier. A request can only join a barrier that has not
+//! started yet, because an earlier read index could miss a write that was acknowledged just before the request.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -15,9 +16,9 @@ use crate::peers::messages::{PeerCall, PeerReply};
 use crate::write::gather::wait_to_fill;
 use crate::{Unavailable, ignore};
 
-/// The pause after a failed barrier; a change of the leader ends it sooner.
+/// Delay after a failed barrier. A leader change cuts it short.
 const BETWEEN_BARRIERS: Duration = Duration::from_millis(20);
-/// How long a barrier waits for this node to apply its index. A new barrier would only have a later one.
+/// Time that a barrier waits for this node to apply its index. It is long because a retry would only get a later index.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The queue of requests that wait for the next barrier.
@@ -37,10 +38,10 @@ pub(crate) fn queue() -> (Reads, Readers) {
 }
 
 impl Reads {
-    /// A state that includes every write that any node acknowledged before this call.
+    /// Returns a state that includes every write that any node acknowledged before this call.
     ///
     /// # Errors
-    /// When no quorum confirms it before `deadline`.
+    /// Fails if no quorum confirms the read before `deadline`.
     pub(crate) async fn fresh(
         &self,
         shared: &Shared,
@@ -87,7 +88,7 @@ pub(crate) async fn run(shared: Arc<Shared>, log: LogHandle, Readers(mut readers
     }
 }
 
-/// Waits until this node has applied every write that was acknowledged before; `false` if no leader confirms the index.
+/// Waits until this node has applied every write acknowledged so far. Returns false if no leader confirms a read index.
 async fn barrier(shared: &Shared, log: &LogHandle, leadership: Leadership) -> bool {
     let deadline = tokio::time::Instant::now() + shared.barrier_timeout();
     let asked = read_index(shared, log, leadership.leader, deadline);
@@ -99,12 +100,12 @@ async fn barrier(shared: &Shared, log: &LogHandle, leadership: Leadership) -> bo
     tokio::select! {
         biased;
         applied = timeout(APPLY_TIMEOUT, applied.wait_for(|applied| *applied >= index)) => matches!(applied, Ok(Ok(_))),
-        // The log of another leader may end before the index.
+        // A new leader's log may end before this index, so the index might never be applied.
         _ = changed.wait_for(|now| *now != leadership) => false,
     }
 }
 
-/// An index that covers every write that was acknowledged before.
+/// Gets an index from the leader that covers every write acknowledged so far.
 async fn read_index(
     shared: &Shared,
     log: &LogHandle,

@@ -1,7 +1,8 @@
-//! The state that readers see: one immutable state at a time, which apply replaces.
+//! The state that readers see: an immutable snapshot that the state machine replaces after each apply.
 //!
-//! The parts of a state that change are copied if the state is still referenced. So no task keeps a reference while it
-//! waits. If the same thread applies and answers requests, even the published reference is dropped during an update.
+//! The state is copy-on-write: parts that change are copied if they are still referenced. Tasks therefore must not
+//! hold a reference while they wait. If one thread both applies entries and serves requests, even the published
+//! reference is dropped during an update, so that nothing is copied.
 
 use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
 use std::time::{Duration, Instant};
@@ -27,33 +28,33 @@ pub(crate) struct FrozenState {
 }
 
 impl FrozenState {
-    /// The index of the last included log entry; 0 for none, as no entry with content has this index.
+    /// Returns the index of the last included log entry, or 0 if there is none. No batch is ever stored at index 0.
     #[must_use]
     pub(crate) fn index(&self) -> u64 {
         self.log.as_ref().map_or(0, |log| log.index)
     }
 }
 
-/// Which threads read the state. This decides what happens to the newest state while apply changes it.
+/// The threads that read the state, which determines how the state machine updates it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Readers {
-    /// Readers on other threads can always get it and never wait; the parts that change are copied.
+    /// Readers run on other threads and never block. The parts of the state that change are copied.
     OtherThreads,
-    /// It is changed in place, and readers on other threads wait. Those on the thread that applies never have to.
+    /// Readers run on the state machine's thread, so the state is changed in place. Any other thread blocks meanwhile.
     SameThread,
 }
 
-/// The published state: apply replaces it, and readers take references to it.
+/// The published state. The state machine replaces it, and readers take references to it.
 pub(crate) struct PublishedState {
     newest: RwLock<Arc<FrozenState>>,
     readers: Readers,
     applied: watch::Sender<u64>,
-    /// When this node last knew that the newest state was up to date with the cluster.
+    /// The last time at which this node knew its state to be up to date.
     fresh: RwLock<Instant>,
 }
 
 impl PublishedState {
-    /// Begins with this state.
+    /// Publishes `first` as the initial state.
     #[must_use]
     pub(crate) fn new(first: FrozenState, readers: Readers) -> PublishedState {
         let applied = watch::Sender::new(first.index());
@@ -66,8 +67,8 @@ impl PublishedState {
         Arc::clone(&self.newest.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Begins an update of the newest state. Only a node that has failed drops it without [`StateUpdate::publish`], as
-    /// there is no valid state then.
+    /// Begins an update of the published state. The caller must finish it with [`StateUpdate::publish`], unless the
+    /// node has failed and there is no valid state to publish.
     pub(crate) fn begin_update(&self) -> StateUpdate<'_> {
         let held = match self.readers {
             Readers::OtherThreads => None,
@@ -80,25 +81,25 @@ impl PublishedState {
         StateUpdate { published: self, held }
     }
 
-    /// The log index that was applied last, and notice of its changes.
+    /// Subscribes to the index of the last applied log entry.
     #[must_use]
     pub(crate) fn applied(&self) -> watch::Receiver<u64> {
         self.applied.subscribe()
     }
 
-    /// Whether all log entries up to `index` are included.
+    /// Returns true if all log entries up to `index` have been applied.
     #[must_use]
     pub(crate) fn has_applied(&self, index: u64) -> bool {
         *self.applied.borrow() >= index
     }
 
-    /// Notes that the newest state was up to date at this instant.
+    /// Records that the published state was up to date at the given instant.
     pub(crate) fn mark_fresh(&self, at: Instant) {
         let mut fresh = self.fresh.write().unwrap_or_else(PoisonError::into_inner);
         *fresh = at.max(*fresh);
     }
 
-    /// How long ago this node last knew that it was up to date.
+    /// Returns the time since the state was last known to be up to date.
     #[must_use]
     pub(crate) fn age(&self) -> Duration {
         self.fresh.read().unwrap_or_else(PoisonError::into_inner).elapsed()

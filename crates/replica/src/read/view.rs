@@ -15,7 +15,7 @@ use quartermaster_core::projection::usage::UsageHistory;
 use super::published_state::FrozenState;
 use crate::Reply;
 
-/// How far the state that is shown may be behind the running clock.
+/// Maximum lag of a view's time behind the running clock. Tolerating some lag avoids a clone on most reads.
 const SHOWN_MS: u64 = 1_000;
 
 /// An immutable snapshot of the state.
@@ -25,13 +25,13 @@ pub struct View {
     pub state: Arc<State>,
     /// Usage by day and dimension, as of the same record.
     pub usage: Arc<UsageHistory>,
-    /// How long ago this node last knew that it was up to date; zero for a linearizable read.
+    /// Time since this node last knew that it was up to date; zero for a linearizable read.
     pub age: Duration,
 }
 
 impl View {
-    /// The same state at a later moment. When nothing is written, the last record's time is an old one, and what is shown, such as
-    /// silent slaves or licenses that have ended, goes by the running clock.
+    /// Advances the view's time to `now`. In an idle cluster the last record is old, but silent slaves and expired
+    /// licenses must still be reported according to the running clock.
     pub(crate) fn at(self, now: Moment) -> View {
         if now <= self.state.now.plus_ms(SHOWN_MS) {
             return self;
@@ -44,10 +44,10 @@ impl View {
         View { state: Arc::clone(&published.state), usage: Arc::clone(&published.usage), age }
     }
 
-    /// What a command would become now, and the state after it. Nothing is proposed or recorded.
+    /// Performs a dry run: returns the command's outcome and the resulting state without proposing or recording it.
     ///
     /// # Panics
-    /// Never: each intent has a record.
+    /// Panics if the ledger produces no record for the intent, which would be a bug.
     #[must_use]
     pub fn preview(&self, actor: &Actor, command: Command) -> Reply {
         let mut ledger = Ledger { state: State::clone(&self.state) };

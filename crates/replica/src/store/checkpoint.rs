@@ -13,7 +13,7 @@ use super::state_db::StateDb;
 use crate::store::durable;
 
 const WHAT: &str = "checkpoint";
-/// What a file begins with; the digits are the format version. Chunks follow: length, checksum, bytes.
+/// The magic bytes at the start of the file; the digits are the format version. Chunks follow: length, checksum, bytes.
 const MAGIC: &[u8; 8] = b"qmckpt01";
 /// Name prefix of a finished checkpoint; its sequence number follows.
 const FINISHED: &str = "checkpoint-";
@@ -58,7 +58,7 @@ impl<'a> CheckpointWriter<'a> {
             file.write_all(MAGIC)?;
             Ok(file)
         });
-        let file = begun.map_err(|error| StoreError::system(WHAT, &path, "make", &error))?;
+        let file = begun.map_err(|error| StoreError::system(WHAT, &path, "create", &error))?;
         Ok(Self { db, seq, path, file, chunks: 0, unsynced: 0 })
     }
 
@@ -108,7 +108,7 @@ impl<'a> CheckpointWriter<'a> {
 }
 
 impl StateDb {
-    /// Removes the checkpoint as of `seq`, if there is one. Whoever is reading it can finish.
+    /// Removes the checkpoint at `seq`, if there is one. Readers that have it open are not affected.
     ///
     /// # Errors
     /// When the file cannot be removed.
@@ -122,7 +122,7 @@ impl Checkpoint {
     /// The finished checkpoints in a directory, the newest first.
     pub(super) fn all(dir: &Path) -> Result<Vec<Self>, StoreError> {
         let files = fs::read_dir(dir).and_then(Iterator::collect::<io::Result<Vec<_>>>);
-        let files = files.map_err(|error| StoreError::system(WHAT, dir, "look for", &error))?;
+        let files = files.map_err(|error| StoreError::system(WHAT, dir, "list", &error))?;
         let seq = |file: &fs::DirEntry| file.file_name().to_str()?.strip_prefix(FINISHED)?.parse().ok();
         let mut found: Vec<_> =
             files.iter().filter_map(|file| Some(Self { seq: seq(file)?, path: file.path() })).collect();
@@ -144,13 +144,13 @@ impl Checkpoint {
         Ok(())
     }
 
-    /// The sequence number as of which it was taken.
+    /// Returns the sequence number of the last record that the checkpoint includes.
     #[must_use]
     pub const fn seq(&self) -> u64 {
         self.seq
     }
 
-    /// The name of its file.
+    /// Returns the checkpoint's file name.
     pub(crate) fn name(&self) -> String {
         self.path.file_name().unwrap_or_default().to_string_lossy().into_owned()
     }
@@ -160,7 +160,7 @@ impl Checkpoint {
         self.chunks()?.try_for_each(|chunk| chunk.map(drop))
     }
 
-    /// Its size in bytes.
+    /// Returns the checkpoint's size in bytes.
     ///
     /// # Errors
     /// When the file cannot be read.
@@ -169,7 +169,7 @@ impl Checkpoint {
         Ok(about.len())
     }
 
-    /// Its chunks.
+    /// Opens the checkpoint for reading its chunks.
     ///
     /// # Errors
     /// When the file cannot be read, or is not a checkpoint.
@@ -180,7 +180,7 @@ impl Checkpoint {
         let path = self.path.clone();
         let mut chunks = CheckpointChunks { path, file: BufReader::new(file), left, read: 0, ended: false };
         if chunks.array()? != *MAGIC {
-            return Err(chunks.damaged("it does not begin like a checkpoint"));
+            return Err(chunks.damaged("the file has no checkpoint header"));
         }
         Ok(chunks)
     }
@@ -193,7 +193,7 @@ impl CheckpointChunks {
 
     /// Reads exactly `bytes.len()` bytes.
     fn fill(&mut self, bytes: &mut [u8]) -> Result<(), StoreError> {
-        self.left = self.left.checked_sub(bytes.len() as u64).ok_or_else(|| self.damaged("it is cut off"))?;
+        self.left = self.left.checked_sub(bytes.len() as u64).ok_or_else(|| self.damaged("the file is truncated"))?;
         self.file.read_exact(bytes).map_err(|error| StoreError::system(WHAT, &self.path, "read", &error))
     }
 
@@ -213,9 +213,9 @@ impl CheckpointChunks {
             return if self.number()? == self.read { Ok(None) } else { Err(self.damaged("chunks are missing")) };
         }
         let sum = self.number()?;
-        // Checked before memory is allocated, because a damaged length can be any number.
+        // Check before allocating, because a corrupt length can be arbitrarily large.
         if u64::from(length) > self.left {
-            return Err(self.damaged("it is cut off"));
+            return Err(self.damaged("the file is truncated"));
         }
         let mut chunk = vec![0; length as usize];
         self.fill(&mut chunk)?;
@@ -235,7 +235,7 @@ impl Iterator for CheckpointChunks {
             return None;
         }
         let next = self.chunk().transpose();
-        // After an error nothing more comes.
+        // Stop iterating after an error.
         self.ended = !matches!(next, Some(Ok(_)));
         next
     }

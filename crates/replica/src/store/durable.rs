@@ -1,5 +1,5 @@
-//! Writes and renames files so that a crash leaves the old one or the new one, whole. Also syncs the files of other
-//! programs.
+//! Writes and renames files so that a crash leaves either the old or the new version intact. Also syncs files that
+//! other programs wrote.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Write as _};
@@ -11,10 +11,10 @@ pub const PRIVATE: u32 = 0o600;
 /// The mode of a file that everybody can read.
 pub const PUBLIC: u32 = 0o644;
 
-/// Writes a file that must not exist yet, and syncs its name. It has its mode from the first byte on.
+/// Creates a new file with the given mode, and syncs it and its directory entry.
 ///
 /// # Errors
-/// When it exists, or on an I/O error.
+/// Fails if the file exists, or on an I/O error.
 pub fn create(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     write_new(path, bytes, mode)?;
     sync_name(path);
@@ -27,7 +27,7 @@ fn write_new(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     file.sync_all()
 }
 
-/// Writes a file as `NAME.new`, and then gives it its name.
+/// Atomically replaces a file by writing `NAME.new` and renaming it.
 ///
 /// # Errors
 /// On an I/O error.
@@ -51,7 +51,7 @@ fn parent(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// Syncs the names in a directory.
+/// Syncs a directory's entries.
 ///
 /// # Errors
 /// On an I/O error.
@@ -59,10 +59,10 @@ pub fn sync_dir(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }
 
-/// Syncs a file that another program wrote, and its name. `cp`, `install` and most editors do not sync, so a power cut
-/// in the next half minute would leave the file empty.
+/// Syncs a file that another program wrote, and its directory entry. `cp`, `install` and most editors do not sync, so a
+/// power cut in the next half minute would leave the file empty.
 ///
-/// A failure is only logged, because the file is usable all the same. Pipes and devices are left alone.
+/// A failure is only logged, because the file is still usable. Pipes and devices are skipped.
 pub fn sync_foreign(path: &Path) {
     if path.is_file() {
         try_sync(path);
@@ -86,7 +86,7 @@ pub fn sync_foreign_dir(dir: &Path) {
     sync_name(dir);
 }
 
-/// Syncs the directory that has this name in it, if this user may read that.
+/// Syncs the directory that contains `path`, if this user may read it.
 fn sync_name(path: &Path) {
     try_sync(parent(path));
 }
@@ -94,14 +94,14 @@ fn sync_name(path: &Path) {
 fn try_sync(path: &Path) {
     use ErrorKind::{InvalidInput, NotFound, PermissionDenied, ReadOnlyFilesystem, Unsupported};
     match File::open(path).and_then(|file| file.sync_all()) {
-        // Whoever reads the file reports the first two. The others mean that the file system has nothing to sync.
+        // The first two errors are reported when the file is read. The others mean that there is nothing to sync.
         Err(error)
             if !matches!(
                 error.kind(),
                 NotFound | PermissionDenied | InvalidInput | ReadOnlyFilesystem | Unsupported
             ) =>
         {
-            tracing::warn!(path = %path.display(), %error, "cannot sync this file: a power cut may damage it");
+            tracing::warn!(path = %path.display(), %error, "cannot sync this file; a power cut may damage it");
         }
         Ok(()) | Err(_) => {}
     }

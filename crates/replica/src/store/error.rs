@@ -3,119 +3,118 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// How to replace a node that lost data it had acknowledged. It names only commands, for operators without the docs.
-pub const REPLACE: &str = "replace this node: on another one run `quartermaster cluster remove ID` and `quartermaster \
-    cluster ticket`, then join with an empty data directory";
+/// Instructions for replacing a node that lost acknowledged data. They name commands, so that no manual is needed.
+pub const REPLACE: &str = "to replace this node, move its data directory away, run `quartermaster cluster prepare --replace HOST`, \
+     and start the node with the new prepared file";
 
 /// A storage error: what is wrong, where, and what to do.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StoreError {
     /// Data that must exist is missing. It is not created here.
     #[error(
-        "there is no {what} at {}; a node's data is made only by `quartermaster cluster init` or `quartermaster \
-         cluster join`; if it was there before, {}", path.display(), REPLACE
+        "{what} not found at {}; a new node is set up with `quartermaster cluster prepare` and `quartermaster serve \
+             --prepared`; if the data was lost, the node must be replaced: {}", path.display(), REPLACE
     )]
     Missing {
-        /// Which part of the data.
+        /// The affected part of the data.
         what: &'static str,
-        /// Where it was expected.
+        /// The expected location.
         path: PathBuf,
     },
-    /// Something exists already, and would be overwritten.
-    #[error("there is something at {} already; a new {what} is never written over it", path.display())]
+    /// Existing data would be overwritten.
+    #[error("cannot create a new {what}: {} already exists", path.display())]
     Exists {
-        /// Which part of the data was to be created.
+        /// The part of the data that was to be created.
         what: &'static str,
-        /// Where it is.
+        /// The location of the data.
         path: PathBuf,
     },
-    /// Another process has it open.
-    #[error("another process holds the {what} at {}; stop that one first: {detail}", path.display())]
+    /// Another process has the data open.
+    #[error("the {what} at {} is in use by another process; stop that process first: {detail}", path.display())]
     InUse {
-        /// Which part of the data.
+        /// The affected part of the data.
         what: &'static str,
-        /// Where it is.
+        /// The location of the data.
         path: PathBuf,
         /// The error text of RocksDB.
         detail: String,
     },
-    /// The stored bytes are not those that were written.
+    /// The stored data is corrupt.
     #[error(
-        "the {what} is damaged: {detail} (at {}); it is not opened, because a node must not guess what it once had: \
-         {}", path.display(), REPLACE
+        "the {what} is damaged: {detail} (at {}); the node cannot safely use it; {}", path.display(), REPLACE
     )]
     Damaged {
-        /// Which part of the data.
+        /// The affected part of the data.
         what: &'static str,
-        /// Where it is.
+        /// The location of the data.
         path: PathBuf,
-        /// What was found.
+        /// A description of the damage.
         detail: String,
     },
     /// The data has a layout from before the first release.
     #[error(
-        "the {what} at {} was written by a build from before the first release, 0.1.0, and cannot be read: begin a new \
-         cluster with `quartermaster cluster init` in an empty data directory, and install its licenses there",
+        "the {what} at {} was written by a build from before the first release, 0.1.0, and cannot be read: create a \
+             new cluster with `quartermaster cluster prepare`, and install the licenses there",
         path.display()
     )]
     Unreleased {
-        /// Which part of the data.
+        /// The affected part of the data.
         what: &'static str,
-        /// Where it is.
+        /// The location of the data.
         path: PathBuf,
     },
     /// The log lacks entries that this node acknowledged.
     #[error(
-        "the log is shorter than what was acknowledged: it {found}, and this node acknowledged entries up to {acknowledged} \
-         (at {}); a node that forgets must not vote: {}", path.display(), REPLACE
+        "the log is shorter than what was acknowledged: it {found}, but this node acknowledged entries up to \
+             {acknowledged} (at {}); a node that has lost data must not vote; {}", path.display(), REPLACE
     )]
     Forgotten {
-        /// Where the log is.
+        /// The location of the log.
         path: PathBuf,
-        /// What the log holds.
+        /// A description of what the log holds.
         found: String,
         /// The last acknowledged entry, from the write-ahead log.
         acknowledged: String,
     },
-    /// The log lacks the vote that this node gave.
+    /// The log lacks a vote that this node cast.
     #[error(
-        "the vote is gone: the log {found}, and this node voted {acknowledged} (at {}); a node that forgets must not \
-         vote: {}", path.display(), REPLACE
+        "the vote is missing: the log {found}, but this node voted {acknowledged} (at {}); a node that has lost data \
+             must not vote; {}", path.display(), REPLACE
     )]
     VoteGone {
-        /// Where the log is.
+        /// The location of the log.
         path: PathBuf,
-        /// What the log holds.
+        /// A description of what the log holds.
         found: String,
         /// The last vote, from the write-ahead log.
         acknowledged: String,
     },
     /// The disk or the operating system returned an error.
-    #[error("cannot {doing} the {what} at {}: {detail}; look at the disk (space, permissions, errors)", path.display())]
+    #[error("cannot {doing} the {what} at {}: {detail}; check the disk for free space, permissions and I/O errors", path.display())]
     Refused {
-        /// What was tried.
+        /// The operation that failed.
         doing: &'static str,
-        /// Which part of the data.
+        /// The affected part of the data.
         what: &'static str,
-        /// Where it is.
+        /// The location of the data.
         path: PathBuf,
         /// The error text.
         detail: String,
     },
-    /// A merge of tables was skipped, and nothing has changed.
-    #[error("it needs {needed} bytes free at {}, and there are {free}", path.display())]
+    /// A compaction was skipped for lack of disk space. Nothing has changed.
+    #[error("compaction needs {needed} free bytes at {}, but only {free} are available", path.display())]
     NoRoom {
-        /// Where the tables are.
+        /// The location of the tables.
         path: PathBuf,
-        /// The bytes that have to be free.
+        /// The required free space in bytes.
         needed: u64,
-        /// The bytes that are.
+        /// The available free space in bytes.
         free: u64,
     },
-    /// An earlier write failed; all further writes are refused until a restart.
-    #[error("the {what} refuses all writes since an earlier failure: {detail}; restart the node")]
+    /// An earlier write failed, so all further writes fail until a restart.
+    #[error("the {what} no longer accepts writes because of an earlier failure: {detail}; restart the node")]
     Stopped {
-        /// Which part of the data.
+        /// The affected part of the data.
         what: &'static str,
         /// The first failure.
         detail: String,
@@ -123,7 +122,7 @@ pub enum StoreError {
 }
 
 impl StoreError {
-    /// Converts an error of RocksDB to the variant that tells the operator what to do.
+    /// Converts a RocksDB error to the variant that tells the operator what to do.
     pub(super) fn rocks(what: &'static str, path: &Path, doing: &'static str, error: &rocksdb::Error) -> Self {
         let (path, detail) = (path.to_owned(), error.to_string());
         let of_the_lock = detail.contains("lock hold by current process") || detail.contains("While lock file");
@@ -134,7 +133,7 @@ impl StoreError {
         }
     }
 
-    /// Converts an error of the operating system.
+    /// Converts an operating system error.
     pub(super) fn system(what: &'static str, path: &Path, doing: &'static str, error: &io::Error) -> Self {
         StoreError::Refused { doing, what, path: path.to_owned(), detail: error.to_string() }
     }

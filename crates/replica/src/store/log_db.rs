@@ -91,7 +91,7 @@ impl LogDb {
     fn open_with(dir: &Path, create: bool) -> Result<Self, StoreError> {
         let families = [ENTRIES, VALUES].map(|name| (name, tuning::log(create)));
         let db = DB::open_cf_with_opts(&tuning::log(create), dir, families)
-            .map_err(|error| StoreError::rocks(WHAT, dir, if create { "make" } else { "open" }, &error))?;
+            .map_err(|error| StoreError::rocks(WHAT, dir, if create { "create" } else { "open" }, &error))?;
         Ok(Self { db, dir: dir.to_owned() })
     }
 
@@ -131,10 +131,10 @@ impl LogDb {
         Ok(())
     }
 
-    /// Makes durable everything that was written before this call, including entries, and waits for it.
+    /// Blocks until everything written before this call, including entries, is durable.
     ///
     /// # Errors
-    /// When the flush fails; what is durable is unknown then.
+    /// Fails if the flush fails. It is then unknown what is durable.
     pub fn flush(&self) -> Result<(), StoreError> {
         self.flush_and(true)
     }
@@ -162,21 +162,21 @@ impl LogDb {
         waiting.ok().flatten() != Some(0)
     }
 
-    /// Deletes files that hold only entries before `first`, which must not be read any more. Such entries in other
-    /// files stay for a while.
+    /// Deletes the files that hold only entries before `first`. Such entries may remain in other files, but must no
+    /// longer be read.
     ///
     /// # Errors
     /// When files cannot be deleted.
     pub fn drop_before(&self, first: u64) -> Result<(), StoreError> {
         let Some(last) = first.checked_sub(1) else { return Ok(()) };
         let (from, to) = (entry_key(0), entry_key(last));
-        self.db.delete_file_in_range(from, to).map_err(|error| self.error("drop files of", &error))
+        self.db.delete_file_in_range(from, to).map_err(|error| self.error("delete files of", &error))
     }
 
-    /// Makes durable the values that were written before this call.
+    /// Makes all values written before this call durable.
     ///
     /// # Errors
-    /// When the sync fails; what is durable is unknown then.
+    /// Fails if the sync fails. It is then unknown what is durable.
     pub fn sync(&self) -> Result<(), StoreError> {
         #[cfg(test)]
         super::slow_disk::wait(self.dir());
@@ -206,11 +206,10 @@ impl LogDb {
         self.db.get(entry_key(index)).map_err(|error| self.error("read", &error))
     }
 
-    /// The stored entries of a range, in order, as of this call: as many as fit into `max_bytes`, but always the first
-    /// one.
+    /// Returns the stored entries in a range, in order: as many as fit into `max_bytes`, but at least one.
     ///
     /// # Errors
-    /// When one cannot be read.
+    /// Fails if an entry cannot be read.
     pub fn entries(&self, range: Range<u64>, max_bytes: usize) -> Result<Vec<(u64, Vec<u8>)>, StoreError> {
         let mut found = Vec::new();
         let mut bytes = 0;
@@ -228,7 +227,7 @@ impl LogDb {
     /// Passes the entries of a range to `visit`, in order, until it returns false.
     ///
     /// # Errors
-    /// When one cannot be read.
+    /// Fails if an entry cannot be read.
     pub fn each_entry(&self, range: Range<u64>, mut visit: impl FnMut(u64, &[u8]) -> bool) -> Result<(), StoreError> {
         if range.is_empty() {
             return Ok(());

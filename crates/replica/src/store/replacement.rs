@@ -1,4 +1,4 @@
-//! Replaces the files of the `state` database by those of a snapshot: all or none of them, even if the node is killed.
+//! Atomically replaces the files of the `state` database with those of a snapshot, even if the node is killed.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use super::error::StoreError;
 use super::state_db::{StateDb, WHAT};
 
 impl StateDb {
-    /// Replaces a database, which must be closed, by a snapshot. After a crash, either the old or the new one is there;
+    /// Replaces a closed database with a snapshot. After a crash, either the old or the new database is intact, and
     /// [`StateDb::open`] cleans up.
     ///
     /// # Errors
@@ -28,10 +28,10 @@ impl StateDb {
         finish(dir)
     }
 
-    /// Makes the files of a closed database durable, such as those that were unpacked.
+    /// Syncs the files of a closed database, for example after unpacking a backup.
     ///
     /// # Errors
-    /// When one cannot be synced.
+    /// Fails if a file cannot be synced.
     pub fn sync_files(dir: &Path) -> Result<(), StoreError> {
         let sync = || fs::read_dir(dir)?.try_for_each(|file| fs::File::open(file?.path())?.sync_all());
         sync().map_err(|error: std::io::Error| StoreError::system("snapshot", dir, "sync", &error))?;
@@ -45,7 +45,7 @@ fn old_of(dir: &Path) -> PathBuf {
     dir.with_file_name(name)
 }
 
-/// Where the database is: a crash in the middle of a replacement leaves only the old one.
+/// Returns the directory that holds the database. A crash during a replacement may leave only the old one.
 pub(super) fn present(dir: &Path) -> PathBuf {
     let old = old_of(dir);
     if !dir.join("CURRENT").exists() && old.exists() { old } else { dir.to_owned() }
@@ -59,7 +59,7 @@ pub(super) fn finish(dir: &Path) -> Result<(), StoreError> {
         return Ok(());
     }
     let done = if dir.join("CURRENT").exists() { fs::remove_dir_all(&old) } else { fs::rename(&old, dir) };
-    done.map_err(|error| StoreError::system(WHAT, &old, "clear away", &error))
+    done.map_err(|error| StoreError::system(WHAT, &old, "clean up", &error))
 }
 
 pub(super) fn sync_dir(dir: &Path) -> Result<(), StoreError> {

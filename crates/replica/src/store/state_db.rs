@@ -1,8 +1,8 @@
 //! The `state` database: the rows of the journal, named values, and checkpoints in the same directory.
 //!
-//! It has no write-ahead log. A crash loses everything from some point after the last flush on, and the caller writes
-//! it again. Rows are written before the named value that says how far they go, so a crash may leave rows beyond it.
-//! These are written again with the same bytes.
+//! The database has no write-ahead log. A crash may lose anything after the last flush, and the caller then writes it
+//! again. Rows are written before the named value that records their end, so a crash may leave rows beyond that end.
+//! These are later overwritten with identical bytes.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,7 +25,7 @@ pub(super) const WHAT: &str = "state";
 const AUDIT: u8 = b'k';
 /// Key prefix of blocks of bulk rows; the sequence number of the last row follows.
 const BULK: u8 = b'b';
-/// Column family of bulk rows. It grows at its end, and is dropped from its beginning.
+/// Column family of bulk rows, which are appended at the end and dropped from the beginning.
 const BULK_FAMILY: &str = "passing";
 /// Column family of audit rows, which only grows at its end.
 const AUDIT_FAMILY: &str = rocksdb::DEFAULT_COLUMN_FAMILY_NAME;
@@ -37,7 +37,7 @@ pub(crate) const FAMILIES: [&str; 3] = [AUDIT_FAMILY, BULK_FAMILY, VALUES_FAMILY
 /// Maximum size of one write of many rows. Larger ones take more memory and are no faster.
 pub(super) const MAX_WRITE_BYTES: usize = 1 << 20;
 
-/// How long a row is kept.
+/// The retention class of a row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Retention {
     /// Audit rows: forever.
@@ -65,20 +65,20 @@ impl Retention {
 /// A row to be written.
 #[derive(Debug, Clone, Copy)]
 pub struct Row<'a> {
-    /// Its sequence number, unique over audit and bulk rows.
+    /// The sequence number, which is unique across audit and bulk rows.
     pub seq: u64,
-    /// How long it is kept.
+    /// The row's retention class.
     pub retention: Retention,
-    /// Its bytes in two parts, which are stored one after the other.
+    /// The row's bytes in two parts, which are stored concatenated.
     pub parts: [&'a [u8]; 2],
 }
 
 /// A row that was read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredRow {
-    /// Its sequence number.
+    /// The row's sequence number.
     pub seq: u64,
-    /// How long it is kept.
+    /// The row's retention class.
     pub retention: Retention,
     pub bytes: Vec<u8>,
 }
@@ -95,12 +95,12 @@ pub struct StateDb {
     pub(super) compacting: Mutex<()>,
     /// Held while rows are appended.
     pub(super) appending: Mutex<()>,
-    /// Held while the copy exists whose checksums are verified.
+    /// Held while the hard-linked copy for checksum verification exists.
     pub(super) checking: Mutex<()>,
     pub(super) damaged_files: Mutex<Damage>,
 }
 
-/// What a database is opened for.
+/// The mode in which a database is opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Access {
     Create,
@@ -138,7 +138,7 @@ impl StateDb {
         Ok(db)
     }
 
-    /// Opens an existing database to read it. Changes nothing, not even after a crash.
+    /// Opens an existing database read-only. This changes nothing on disk, even after a crash.
     ///
     /// # Errors
     /// As [`StateDb::open`].
@@ -362,7 +362,7 @@ impl StateDb {
         match retention {
             Retention::Audit => Ok(vec![StoredRow { seq: self.seq_of(&key)?, retention, bytes: bytes.into_vec() }]),
             Retention::Bulk => {
-                record_block::rows(&bytes).ok_or_else(|| self.damaged("a block of rows ends within a row"))
+                record_block::rows(&bytes).ok_or_else(|| self.damaged("a block of rows is truncated"))
             }
         }
     }
@@ -371,7 +371,7 @@ impl StateDb {
         key.get(1..9)
             .and_then(|seq| seq.try_into().ok())
             .map(u64::from_be_bytes)
-            .ok_or_else(|| self.damaged("a row's key has a wrong length"))
+            .ok_or_else(|| self.damaged("a row key has an invalid length"))
     }
 
     pub(crate) fn family(&self, retention: Retention) -> &ColumnFamily {
@@ -387,7 +387,7 @@ impl StateDb {
     }
 
     fn column_family(&self, family: &str) -> &ColumnFamily {
-        self.db.cf_handle(family).expect("it is opened with all its families")
+        self.db.cf_handle(family).expect("the database is opened with all its column families")
     }
 
     pub(super) fn write(&self, batch: WriteBatch) -> Result<(), StoreError> {
@@ -441,8 +441,8 @@ pub(super) fn row_key(retention: Retention, seq: u64) -> [u8; 9] {
     key
 }
 
-/// Merges the rows of both retentions in the order that `audit_first` gives: at most `limit`, and as many as fit into
-/// `max_bytes`, but always the first one.
+/// Merges the rows of both retention classes in the order given by `audit_first`. Returns at most `limit` rows and
+/// `max_bytes` bytes, but at least one row.
 pub(super) fn merge(
     mut audit: impl Iterator<Item = Result<StoredRow, StoreError>>,
     mut bulk: impl Iterator<Item = Result<StoredRow, StoreError>>,

@@ -1,10 +1,10 @@
-//! The write-ahead log (WAL) of a node: one file, `promise`, synced before anything is acknowledged.
+//! A node's write-ahead log (WAL): a single file that is synced before anything is acknowledged.
 //!
-//! A WAL of our own is needed because RocksDB opens a database without an error when its log was cut short or removed.
-//! This module stores bytes; `replica::log` defines what they mean.
+//! We need our own WAL because RocksDB opens a database without an error even if its log was truncated or removed.
+//! This module only stores bytes; the `log` module defines their meaning.
 //!
 //! - **Sync**: [`Wal::append`] writes one record and syncs the file before it returns.
-//! - **Recovery**: [`Wal::open`] scans the file for the records that count, and [`Wal::replay`] reads them in order.
+//! - **Recovery**: [`Wal::open`] scans the file for the live records, and [`Wal::replay`] reads them in order.
 //! - **Reuse**: [`Wal::release`] frees segments whose entries are no longer needed.
 //!
 //! # File format
@@ -20,11 +20,11 @@
 //! | any | payload |
 //! | 4 | CRC-32 of all of the above |
 //!
-//! The mark is `qmprom01` as long as version 0.1 may have to read the file. [`Wal::marked`] replaces it by random bytes, so
-//! that nothing that a client sends can pass for a record.
+//! The mark is `qmprom01` as long as version 0.1 may have to read the file. [`Wal::marked`] replaces it with random
+//! bytes, so that data sent by a client can never be mistaken for a record.
 //!
 //! Segments before a gap in the sequence numbers were released. A record that a crash left half written was never
-//! acknowledged and does not count. It damages no other record, because no two share a page.
+//! acknowledged and is ignored. It cannot damage another record, because no two share a page.
 
 use std::collections::VecDeque;
 use std::fs::{self, File, OpenOptions};
@@ -41,7 +41,7 @@ use rustix::io::Errno;
 use super::error::StoreError;
 
 const WHAT: &str = "write-ahead log";
-/// What each record begins with.
+/// The magic bytes at the start of each record.
 type Mark = [u8; 8];
 /// The mark that version 0.1 reads.
 const FIRST_MARK: Mark = *b"qmprom01";
@@ -49,18 +49,18 @@ const FIRST_MARK: Mark = *b"qmprom01";
 const PAGE_BYTES: usize = 4096;
 /// Disk space is allocated in steps of this size, because a sync takes longer when it has to allocate.
 const ALLOCATION_BYTES: usize = 64 << 10;
-/// A payload's length.
+/// Size of a record's length field.
 const LENGTH_BYTES: usize = 4;
-/// Mark, LSN, length.
+/// Size of a record's header: mark, LSN and length.
 const HEAD_BYTES: usize = 8 + 8 + LENGTH_BYTES;
-/// How many segments builds before the first release had.
+/// Number of segments in files from before the first release.
 const UNRELEASED_SEGMENTS: usize = 2;
-/// The checksum after the payload.
+/// Size of the checksum after the payload.
 const SUM_BYTES: usize = 4;
 /// Space is low when at most one in this many segments is free.
 const LOW_SPACE_DIVISOR: usize = 8;
 
-/// How many segments a WAL file has, and how long each is.
+/// The number and size of a WAL file's segments.
 #[derive(Debug, Clone, Copy)]
 pub struct Shape {
     pub(super) segment_bytes: usize,
@@ -68,9 +68,9 @@ pub struct Shape {
 }
 
 impl Shape {
-    /// For a node. The file has room for twice what the log holds when it is purged (`replica::FlushPolicy`).
+    /// The production shape. The file holds twice as much as the log does when it is purged (see `FlushPolicy`).
     pub const USUAL: Self = Self { segment_bytes: 4 << 20, segments: 64 };
-    /// For tests, which fill it quickly.
+    /// A shape that tests can fill quickly.
     #[cfg(test)]
     pub(crate) const SMALL: Self = Self { segment_bytes: 4 * PAGE_BYTES, segments: 8 };
 
@@ -78,7 +78,7 @@ impl Shape {
         (self.segment_bytes * self.segments) as u64
     }
 
-    /// Where each segment begins in the file.
+    /// Returns the file offset of each segment.
     fn segment_offsets(self) -> impl DoubleEndedIterator<Item = u64> {
         (0..self.segments).map(move |nth| (nth * self.segment_bytes) as u64)
     }
@@ -93,8 +93,8 @@ pub struct Wal {
     mark: Mark,
     /// Segments with records that are still needed, the oldest first. The last one is written to.
     live: VecDeque<Segment>,
-    /// Segments that can be written over; the last one is used next. Those that were never written to are used after
-    /// all others, because they take no disk space yet.
+    /// Reusable segments; the last one is used next. Segments that were never written are used last, because they take
+    /// no disk space yet.
     free: Vec<Segment>,
     /// Log sequence number of the last record.
     lsn: u64,
@@ -105,11 +105,11 @@ pub struct Wal {
 #[derive(Debug)]
 struct Segment {
     offset: u64,
-    /// How many of its bytes hold records.
+    /// Number of bytes that hold records.
     used: usize,
-    /// How many of its bytes are allocated on disk.
+    /// Number of bytes that are allocated on disk.
     allocated: usize,
-    /// The log entries in it that no later record truncated all have an index below this one.
+    /// An exclusive upper bound on the indexes of this segment's log entries that have not been truncated.
     end: u64,
 }
 
@@ -129,7 +129,7 @@ impl Wal {
     fn empty(path: &Path, shape: Shape, mark: Mark) -> Result<Self, StoreError> {
         let error = |error: io::Error| match error.kind() {
             io::ErrorKind::AlreadyExists => StoreError::Exists { what: WHAT, path: path.to_owned() },
-            _ => StoreError::system(WHAT, path, "make", &error),
+            _ => StoreError::system(WHAT, path, "create", &error),
         };
         let file = OpenOptions::new().read(true).write(true).create_new(true).open(path).map_err(error)?;
         file.set_len(shape.file_bytes()).map_err(error)?;
@@ -139,18 +139,17 @@ impl Wal {
         Ok(Self { file, path: path.to_owned(), shape, mark, live, free, lsn: 0, pages })
     }
 
-    /// Syncs a new file and its name.
+    /// Syncs a new file and its directory entry.
     fn sync_new(&self) -> Result<(), StoreError> {
         let synced = self.file.sync_all().and_then(|()| File::open(folder(&self.path))?.sync_all());
         synced.map_err(|error| StoreError::system(WHAT, &self.path, "sync", &error))
     }
 
-    /// Gives the file a random mark if it still has the first one: copies the records that count to a new file, which
-    /// then takes the old one's place. Version 0.1 cannot read it. To be called before the file is
-    /// [replayed](Wal::replay).
+    /// Gives the file a random mark if it still has the original one, by copying the live records to a new file that
+    /// replaces it. Version 0.1 cannot read the result. Call this before the file is [replayed](Wal::replay).
     ///
     /// # Errors
-    /// When a file cannot be read or written. The old one is unchanged then.
+    /// Fails if a file cannot be read or written. The old file is then unchanged.
     pub fn marked(self) -> Result<Self, StoreError> {
         if self.mark != FIRST_MARK {
             return Ok(self);
@@ -186,7 +185,7 @@ impl Wal {
     /// Opens an existing file. No segment can be released before the file is [replayed](Wal::replay).
     ///
     /// # Errors
-    /// When the file is missing, or a record that counts cannot be read.
+    /// Fails if the file is missing or a live record cannot be read.
     pub fn open(path: &Path, shape: Shape) -> Result<Self, StoreError> {
         let file = OpenOptions::new().read(true).write(true).open(path).map_err(|error| match error.kind() {
             io::ErrorKind::NotFound => StoreError::Missing { what: WHAT, path: path.to_owned() },
@@ -199,10 +198,10 @@ impl Wal {
             return Err(StoreError::Unreleased { what: WHAT, path: path.to_owned() });
         }
         if length != shape.file_bytes() {
-            return Err(damaged(format!("it is {length} bytes long")));
+            return Err(damaged(format!("unexpected file size of {length} bytes")));
         }
-        // What is read must be on disk. After a crash of the process alone the page cache holds more, and after a failed
-        // sync it holds pages that are never written again.
+        // Recovery must only see what is on disk. After a process crash the page cache may hold more, and after a failed
+        // sync it holds pages that will never be written.
         file.sync_data().map_err(|error| StoreError::system(WHAT, path, "sync", &error))?;
         uncache(&file).map_err(error)?;
         let Some(mark) = find_mark(&file, shape).map_err(error)? else {
@@ -217,7 +216,7 @@ impl Wal {
         };
         let lsn = newest.last;
         if highest > lsn {
-            return Err(damaged(format!("what follows record {lsn} is damaged, and later ones are complete")));
+            return Err(damaged(format!("the data after record {lsn} is corrupt, but later records are intact")));
         }
         let gap = found.windows(2).rposition(|pair| pair[0].used == 0 || pair[0].last + 1 != pair[1].first);
         let live = found.split_off(gap.map_or(0, |before| before + 1));
@@ -234,11 +233,11 @@ impl Wal {
         Ok(Self { file, ..Self::open(path, shape)? })
     }
 
-    /// Passes the payload of each record that counts to `visit`, in order. `visit` returns the `end` that
-    /// [`Wal::append`] was called with.
+    /// Passes the payload of each live record to `visit`, in order. `visit` must return the `end` with which
+    /// [`Wal::append`] was called.
     ///
     /// # Errors
-    /// Those of `visit`, or when the file cannot be read.
+    /// Fails if `visit` fails or the file cannot be read.
     pub fn replay(&mut self, mut visit: impl FnMut(&[u8]) -> Result<u64, StoreError>) -> Result<(), StoreError> {
         let mut bytes = vec![0; self.shape.segment_bytes];
         for nth in 0..self.live.len() {
@@ -256,7 +255,7 @@ impl Wal {
         uncache(&self.file).map_err(|error| StoreError::system(WHAT, &self.path, "read", &error))
     }
 
-    /// The first of the records that the scan has found.
+    /// Parses the record at the start of `pages`, which the scan has already validated.
     fn record<'a>(&self, pages: &'a [u8]) -> Result<(u64, &'a [u8]), StoreError> {
         unframe(self.mark, pages).ok_or_else(|| StoreError::Damaged {
             what: WHAT,
@@ -277,7 +276,7 @@ impl Wal {
         self.lsn
     }
 
-    /// How long a payload may be, in bytes.
+    /// Returns the maximum size of a payload.
     #[must_use]
     pub const fn payload_bytes(&self) -> usize {
         self.shape.segment_bytes - HEAD_BYTES - SUM_BYTES
@@ -295,12 +294,12 @@ impl Wal {
         self.free.is_empty()
     }
 
-    /// Appends a record and syncs the file: the record is durable on return. `payload` adds its bytes to the buffer and
-    /// must leave those before them alone. `end` is the index after the last log entry; entries of earlier records from
-    /// there on are truncated.
+    /// Appends a record and syncs the file, so the record is durable on return. `payload` must append its bytes to the
+    /// buffer without changing earlier ones. `end` is the index after the last log entry; entries of earlier records
+    /// from that index on are truncated.
     ///
     /// # Errors
-    /// When there is no room, or the write fails; whether the record is durable is unknown then.
+    /// Fails if the WAL is full or the write fails. It is then unknown whether the record is durable.
     pub fn append(&mut self, end: u64, payload: impl FnOnce(&mut Vec<u8>)) -> Result<(), StoreError> {
         #[cfg(test)]
         super::slow_disk::wait(&self.path);
@@ -322,7 +321,7 @@ impl Wal {
             let next = self.free.pop().ok_or_else(|| io::Error::other("no segment is free"))?;
             self.live.push_back(Segment { used: 0, ..next });
         }
-        let newest = self.live.back_mut().expect("one was begun");
+        let newest = self.live.back_mut().expect("a segment has been started");
         if newest.used + bytes > newest.allocated {
             newest.allocated = (newest.used + bytes).next_multiple_of(ALLOCATION_BYTES).min(most);
             self.pages.resize(newest.allocated - newest.used, 0);
@@ -356,8 +355,8 @@ fn folder(path: &Path) -> &Path {
     path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// Drops the file from the page cache. The kernel caches what was read at once as one piece, and would search megabytes
-/// at each sync of a few pages. That took 10 of the 50 µs of a sync.
+/// Drops the file from the page cache. The kernel caches a large read as one piece, and would then scan megabytes for
+/// each sync of a few pages, which costs about 10 of its 50 µs.
 #[cfg(target_os = "linux")]
 fn uncache(file: &File) -> io::Result<()> {
     Ok(rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed)?)
@@ -368,7 +367,7 @@ const fn uncache(_file: &File) -> io::Result<()> {
     Ok(())
 }
 
-/// How many bytes a payload takes in the file.
+/// Returns the space that a payload takes in the file.
 const fn pages_of(payload_bytes: usize) -> usize {
     (HEAD_BYTES + payload_bytes + SUM_BYTES).next_multiple_of(PAGE_BYTES)
 }
@@ -387,7 +386,7 @@ fn frame(pages: &mut Vec<u8>, mark: Mark, lsn: u64, payload: impl FnOnce(&mut Ve
     Ok(())
 }
 
-/// The LSN and payload of a complete record; `None` when there is none.
+/// Returns the LSN and payload of the record at the start of `pages`, or `None` if it is incomplete.
 fn unframe(mark: Mark, pages: &[u8]) -> Option<(u64, &[u8])> {
     let rest = pages.strip_prefix(&mark)?;
     let (lsn, rest) = rest.split_first_chunk::<8>()?;
@@ -398,7 +397,7 @@ fn unframe(mark: Mark, pages: &[u8]) -> Option<(u64, &[u8])> {
     (crc32(&pages[..HEAD_BYTES + length]) == sum).then_some((u64::from_be_bytes(*lsn), payload))
 }
 
-/// What a scan found in one segment.
+/// The result of scanning one segment.
 #[derive(Default)]
 struct SegmentScan {
     offset: u64,
@@ -406,14 +405,14 @@ struct SegmentScan {
     first: u64,
     /// LSN of the last of these records. What follows is from an earlier use of the segment, or half written.
     last: u64,
-    /// How many bytes these records take.
+    /// Total size of these records.
     used: usize,
     /// The highest LSN of all complete records in the segment.
     highest: u64,
 }
 
-/// The mark of the first segment that begins with a complete record. Nothing but records of this file is at the start of
-/// a segment.
+/// Returns the mark of the first segment that begins with a complete record. Client data is never at the start of a
+/// segment, so it cannot forge the mark.
 fn find_mark(file: &File, shape: Shape) -> io::Result<Option<Mark>> {
     let mut bytes = vec![0; shape.segment_bytes];
     for at in shape.segment_offsets() {
@@ -442,8 +441,8 @@ fn scan(file: &File, shape: Shape, mark: Mark) -> io::Result<Vec<SegmentScan>> {
     Ok(found)
 }
 
-/// Whether a segment was ever written to. The others need not be read, and a new file has hardly anything else. File
-/// systems have reported holes where data was, so the first page decides, too.
+/// Returns true if a segment was ever written, so that a scan can skip the others. Some file systems have reported
+/// holes where there was data, so the first page is checked too.
 fn is_written(file: &File, part: Range<u64>) -> io::Result<bool> {
     let mut page = [0; PAGE_BYTES];
     file.read_exact_at(&mut page, part.start)?;

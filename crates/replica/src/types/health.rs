@@ -5,90 +5,90 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// A disk hangs when a sync has taken this long: four times the slowest that a cluster works with.
+/// A disk counts as hanging once a sync has taken this long, which is four times the slowest supported sync time.
 const HANGS_AFTER: Duration = Duration::from_secs(2);
 
-/// What a node says about itself. It is a message between peers, so it cannot change.
+/// The health that a node reports about itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeHealth {
-    /// Whether a majority confirms its leader and commits, and it is not busy.
+    /// True if a majority confirms the node's leader and commits, and the node is not busy.
     pub takes_writes: bool,
-    /// The peers that answer it.
+    /// The peers that respond to the node.
     pub reaches: BTreeSet<u64>,
-    /// The average time of its last syncs; `None` before the first.
+    /// The average duration of recent syncs; `None` before the first.
     pub sync: Option<Duration>,
-    /// How long the sync that is under way has taken.
+    /// Elapsed time of the sync in progress.
     pub pending_sync: Duration,
-    /// The names of its first damaged files.
+    /// The names of the first few damaged files.
     pub damaged_files: Vec<String>,
-    /// As the leader: the peers that need a snapshot and did not get it, and why.
+    /// On the leader, the peers that need a snapshot but did not get it, with the error.
     pub snapshot_errors: BTreeMap<u64, String>,
-    /// Whether it keeps fewer days than is set.
+    /// Set if the node retains fewer days than configured.
     pub short_past: Option<ShortPast>,
 }
 
-/// Whether a node's disk has room for its journal. It is a message between peers, so it cannot change.
+/// The state of a node's free disk space.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Room {
-    /// Present if the retention does not fit the disk.
+    /// Set if the disk is too small for the configured retention.
     pub fills_up: Option<FillsUp>,
-    /// Whether a merge of tables waits for room.
+    /// True if a merge of tables is waiting for free space.
     pub skips_merges: bool,
-    /// Whether its [`ShortPast`] is the result of a full disk.
+    /// True if the node's [`ShortPast`] was caused by a full disk.
     pub dropped_for_room: bool,
 }
 
-/// When a disk is full, at the journal's recent growth.
+/// A forecast of when a disk will be full, based on the journal's recent growth.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FillsUp {
-    /// The whole days until then.
+    /// Whole days until the disk is full.
     pub days_left: u32,
-    /// That growth.
+    /// The journal's recent growth.
     pub bytes_per_day: u64,
-    /// Whether the node then drops its oldest usage records and goes on. Otherwise it stops.
+    /// True if the node will then drop its oldest usage records and continue. Otherwise it will stop.
     pub drops_records: bool,
 }
 
-/// A node has dropped days that its retention would still keep.
+/// Describes a node that has dropped days within its retention period.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShortPast {
-    /// How many closed days it has.
+    /// Number of closed days that the node still has.
     pub days: u32,
-    /// How much of the limit on bytes is taken by audit records, which are never dropped.
+    /// The part of the size limit that is taken by audit records, which are never dropped.
     pub audit_bytes: u64,
 }
 
 impl NodeHealth {
-    /// How long its disk has been hanging; `None` while it does not.
+    /// Returns how long the node's disk has been hanging, or `None` if it is not.
     #[must_use]
     pub fn disk_hangs(&self) -> Option<Duration> {
         Some(self.pending_sync).filter(|pending| *pending >= HANGS_AFTER)
     }
 
-    /// Whether it could win an election among these voters.
+    /// Returns true if the node reaches enough of these voters to win an election.
     #[must_use]
     pub fn reaches_majority(&self, own: u64, voters: &BTreeSet<u64>) -> bool {
         voters.iter().filter(|voter| **voter == own || self.reaches.contains(voter)).count() * 2 > voters.len()
     }
 }
 
-/// What hinders a node. It is a message between peers, so it cannot change.
+/// Problems that a node reports in addition to its [`NodeHealth`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Obstacles {
-    /// Whether it has a leader, but gets no writes through.
+    /// True if the node has a leader but cannot get writes committed.
     pub is_busy: bool,
     /// The names of peers whose lookups fail or are slow.
     pub lookups: Vec<LookupProblem>,
-    /// Whether its disk has room for the journal.
+    /// The state of the node's free disk space.
     pub room: Room,
 }
 
-/// A peer's host name whose lookup fails or is slow. It is a message between peers, so it cannot change.
+/// A peer's host name whose lookup is failing or slow.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LookupProblem {
     pub host: String,
-    /// What is wrong, for people.
+    /// A human-readable description of the problem.
     pub error: String,
-    /// Whether the node has an address for it nevertheless.
+    /// True if the node still has a cached address for the host.
     pub has_address: bool,
 }

@@ -1,38 +1,38 @@
-//! The phases of a node, from its start to its end.
+//! The lifecycle phases of a node.
 
 use std::fmt;
 
-/// The phase of a node. Health checks are answered in every phase; requests only while the node serves.
+/// The phase of a node. Health checks work in every phase; other requests only while the node is serving.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Phase {
-    /// Checks and opens the data on disk.
+    /// The node is checking and opening its data.
     #[default]
     Opening,
-    /// Replays the journal's rows after the newest checkpoint, then the log entries after them.
+    /// The node is replaying the journal rows after the newest checkpoint, then the log entries after those.
     Replaying {
-        /// How many are done.
+        /// Number of rows or entries replayed so far.
         done: u64,
-        /// How many there are.
+        /// Total number of rows or entries to replay.
         total: u64,
     },
-    /// Has replayed its own data, and gets from the other nodes what it missed.
+    /// The node has replayed its own data and is fetching what it missed from the other nodes.
     CatchingUp,
-    /// Answers requests.
+    /// The node is serving requests.
     Serving,
-    /// Shuts down as requested.
+    /// The node is shutting down.
     Stopping,
-    /// Does not run any more, for this reason.
+    /// The node has stopped for the given reason.
     Failed(String),
 }
 
 impl Phase {
-    /// Whether requests are answered.
+    /// Returns true if the node is serving requests.
     #[must_use]
     pub const fn serves(&self) -> bool {
         matches!(self, Phase::Serving)
     }
 
-    /// Whether the replica works, even if it does not answer requests yet.
+    /// Returns true if the replica is running, even if it is not serving requests yet.
     #[must_use]
     pub const fn runs(&self) -> bool {
         matches!(self, Phase::Serving | Phase::CatchingUp)
@@ -45,7 +45,7 @@ impl fmt::Display for Phase {
             Phase::Opening => f.write_str("it is opening its data"),
             Phase::Replaying { done, total } => write!(f, "it is replaying {done} of {total} records"),
             Phase::CatchingUp => f.write_str("it is catching up with the other nodes"),
-            Phase::Serving => f.write_str("it serves"),
+            Phase::Serving => f.write_str("it is serving requests"),
             Phase::Stopping => f.write_str("it is stopping"),
             Phase::Failed(reason) => f.write_str(reason),
         }

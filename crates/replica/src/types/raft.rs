@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 openraft::declare_raft_types!(
     /// Quartermaster's openraft types. A log entry holds a batch of intents. Applying one returns nothing to openraft:
-    /// each node answers its own callers when it applies their intents.
+    /// each node responds to its own callers when it applies their intents.
     pub TypeConfig:
         D = Batch,
         R = (),
@@ -36,9 +36,9 @@ impl fmt::Display for Batch {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     pub name: String,
-    /// Host and port where its peers reach it.
+    /// The host and port at which peers reach the member.
     pub peer: String,
-    /// URL where clients reach it.
+    /// The URL at which clients reach the member.
     pub api: String,
 }
 
@@ -57,19 +57,19 @@ pub struct SnapshotFiles {
 }
 
 impl SnapshotFiles {
-    /// Files that stay until somebody removes them.
+    /// Wraps a directory without taking ownership of it.
     #[must_use]
     pub const fn new(dir: PathBuf) -> SnapshotFiles {
         SnapshotFiles { dir, _remover: None }
     }
 
-    /// Files that are removed with this value, also if openraft drops it without sending them.
+    /// Wraps a directory that is removed on drop, even if openraft drops the snapshot without sending it.
     pub(crate) fn temporary(dir: PathBuf) -> SnapshotFiles {
         SnapshotFiles { dir: dir.clone(), _remover: Some(OwnedDir(dir)) }
     }
 }
 
-/// A directory that is removed with this value. That happens in another thread, because it may have many files.
+/// A directory that is removed on drop. Removal runs on a blocking thread, because there may be many files.
 #[derive(Debug)]
 pub(crate) struct OwnedDir(pub PathBuf);
 

@@ -1,13 +1,13 @@
 //! Options and errors of requests to a replica.
 
-/// In which phase of this node a command may be submitted: requests need a serving node, its own commands do not.
+/// The phases in which a command may be submitted. Client requests need a serving node; the node's own commands do not.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SubmitWhen {
     Serving,
     CatchingUpOrServing,
 }
 
-/// How fresh a read must be.
+/// The consistency level of a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Consistency {
     /// Sees every write that was acknowledged anywhere before the read began.
@@ -16,46 +16,46 @@ pub enum Consistency {
     Stale,
 }
 
-/// Why this node could not carry out a request. This is never recorded; the caller may retry here or on another node.
+/// The reason why this node could not serve a request. It is never recorded; the caller may retry here or elsewhere.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unavailable {
     /// No leader is known, or it cannot be reached; nothing was proposed.
-    #[error("no leader is known: the cluster has no quorum, or an election is under way")]
+    #[error("no leader is known: the cluster has no quorum, or an election is in progress")]
     NoLeader,
     /// The deadline passed after the command was proposed.
-    #[error("no answer before the deadline; the write may or may not have happened")]
+    #[error("timed out waiting for the write to be committed; it may or may not have been applied")]
     Unknown,
-    /// This node accepts no more requests for now; nothing was proposed.
-    #[error("this node is busy: too many requests wait here or at the leader")]
+    /// This node is overloaded; nothing was proposed.
+    #[error("this node is busy: too many requests are waiting here or at the leader")]
     Busy,
     /// The request is larger than a log entry may be; nothing was proposed.
-    #[error("the request is too large: {bytes} bytes, at most {most}")]
+    #[error("the request is too large: {bytes} bytes exceeds the limit of {most}")]
     TooLarge {
-        /// Its size.
+        /// The size of the request.
         bytes: usize,
         /// The limit.
         most: usize,
     },
     /// The node is starting, stopping, or has failed; nothing was proposed.
-    #[error("this node does not serve: {0}")]
+    #[error("this node is not serving requests: {0}")]
     NotServing(String),
-    /// A step of cluster time waits for an administrator; nothing was proposed.
-    #[error("cluster time is far behind the nodes' clocks, and waits for an administrator to set it")]
+    /// A large step of cluster time needs an administrator's approval; nothing was proposed.
+    #[error("cluster time is far behind the nodes' clocks and must be set by an administrator")]
     TimeNotSet,
-    /// The requested change of the members is not possible.
+    /// The requested membership change is not possible.
     #[error("{0}")]
     Membership(String),
 }
 
 impl Unavailable {
-    /// Whether the write surely did not happen. Only then is it safe to send it again without an idempotency key.
+    /// Returns true if the write was definitely not applied. Only then is a retry without an idempotency key safe.
     #[must_use]
     pub const fn surely_not_done(&self) -> bool {
         !matches!(self, Unavailable::Unknown)
     }
 }
 
-/// Which journal records a reader wants.
+/// A range of journal records, read oldest first.
 #[derive(Debug, Clone, Copy)]
 pub struct Page {
     /// Records after this position.
@@ -64,13 +64,13 @@ pub struct Page {
     pub limit: usize,
 }
 
-/// Which journal records a reader wants who begins with the newest.
+/// A range of journal records, read newest first.
 #[derive(Debug, Clone, Copy)]
 pub struct PageBack {
     /// Records before this position.
     pub before: u64,
     /// The maximum number of records.
     pub limit: usize,
-    /// Whether to leave out the records of usage, heartbeats and deadlines, which are most of them.
+    /// True to omit usage, heartbeat and deadline records, which make up most of the journal.
     pub audit_only: bool,
 }

@@ -1,4 +1,5 @@
-//! Batches waiting intents into log entries, without a timer, and proposes them again until their records are applied.
+//! Groups waiting intents into log entries and proposes them, retrying until they are committed. There is no batching
+//! timer: a batch contains whatever was queued while the previous one was in flight.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,19 +22,18 @@ use crate::types::Batch;
 use crate::{Unavailable, ignore, next_calendar};
 use quartermaster_core::domain::state::RULES_7;
 
-/// The most intents in one log entry: enough that many share one sync of the disk, few enough that an apply takes well
-/// under 20 ms.
+/// Maximum number of intents in one log entry. Large enough that many writes share a disk sync, and small enough that
+/// applying the entry takes well under 20 ms.
 pub(crate) const MAX_BATCH_INTENTS: usize = 2_048;
-/// The most bytes in one log entry, for the same reason: about 2,500 small reports. One larger intent may exceed it.
+/// Maximum size of a log entry (about 2,500 small reports). A single large intent may exceed it.
 pub(crate) const MAX_BATCH_BYTES: usize = 256 << 10;
-/// The largest intent in bytes: a full usage request, or a license of any realistic size.
+/// Maximum size of one intent. This covers a full usage request or any realistic license.
 pub(crate) const MAX_INTENT_BYTES: usize = 8 << 20;
-/// How long an attempt may take before the intents are proposed again. A new leader ends the wait sooner, so it only
-/// takes this long when the leader hangs.
+/// Timeout of one proposal attempt. A leader change ends the attempt earlier, so this only matters if the leader hangs.
 const ATTEMPT: Duration = Duration::from_secs(5);
-/// The pause after a failed attempt; a new leader ends it sooner.
+/// Delay before a failed attempt is retried. A leader change cuts it short.
 const BETWEEN_ATTEMPTS: Duration = Duration::from_millis(50);
-/// How many batches that other nodes forwarded may wait here.
+/// Maximum number of batches forwarded by other nodes that may be queued here.
 const MAX_FORWARDED: usize = 256;
 
 /// The result of an attempt to propose a batch.
@@ -41,26 +41,26 @@ const MAX_FORWARDED: usize = 256;
 pub(crate) enum Attempt {
     /// The batch is committed.
     Committed,
-    /// This attempt has surely put the batch into no log.
+    /// This attempt definitely did not append the batch to any log.
     NotProposed,
-    /// The batch may still be committed.
+    /// The outcome is unknown: the batch may still be committed.
     Unclear,
 }
 
-/// An item that waits to be proposed.
+/// An item in the proposal queue.
 enum Item {
-    /// An intent that a caller on this node waits for, by its number.
+    /// The number of an intent that was submitted on this node.
     Own(u64),
-    /// A batch that another node forwards to this one as the leader.
+    /// A batch that a follower forwarded to this node.
     Forwarded(Vec<Bytes>, Forwarder),
     /// An empty batch, whose stamp advances cluster time.
     Tick,
 }
 
-/// The node that waits for a forwarded batch.
+/// The reply channel of a forwarded batch.
 struct Forwarder {
     answer: oneshot::Sender<Attempt>,
-    /// Stays with the batch and not with the call, which may be cancelled while the batch is still queued.
+    /// The permit is held by the batch, not by the call, which may be cancelled while the batch is still queued.
     _permit: OwnedSemaphorePermit,
 }
 
@@ -89,22 +89,22 @@ pub(crate) fn queue() -> (Proposals, Queue) {
 }
 
 impl Proposals {
-    /// Proposes the intent with this number, which a caller waits for.
+    /// Queues the pending intent with the given number.
     pub(crate) fn propose(&self, number: u64) {
         // The receiver is only dropped when the node stops; all callers get an error then.
         ignore(self.items.send(Item::Own(number)));
     }
 
-    /// Advances cluster time in the log, if this node leads.
+    /// Queues an empty batch to advance cluster time. Has no effect unless this node is the leader.
     pub(crate) fn tick(&self) {
         ignore(self.items.send(Item::Tick));
     }
 
-    /// Proposes a batch that another node forwarded; `None` when too many wait.
+    /// Proposes a batch that another node forwarded. Returns `None` if the queue is full.
     pub(crate) async fn forwarded(&self, intents: Vec<Bytes>) -> Option<Attempt> {
         let permit = Arc::clone(&self.forwarded).try_acquire_owned().ok()?;
         if intents.is_empty() {
-            // A follower only asks whether there is room.
+            // An empty batch is a follower's probe for free capacity.
             return Some(Attempt::NotProposed);
         }
         let (answer, answered) = oneshot::channel();
@@ -112,7 +112,7 @@ impl Proposals {
         Some(if sent { answered.await.unwrap_or(Attempt::Unclear) } else { Attempt::NotProposed })
     }
 
-    /// Leaves no room for forwarded batches until the result is dropped.
+    /// Takes all permits for forwarded batches until the result is dropped.
     #[cfg(test)]
     pub(crate) fn take_all_places(&self) -> Vec<OwnedSemaphorePermit> {
         // A probe may hold one for a moment.
@@ -122,7 +122,7 @@ impl Proposals {
             .collect()
     }
 
-    /// Returns the number of forwarded batches that are queued or under way.
+    /// Returns the number of forwarded batches that are queued or in flight.
     #[cfg(test)]
     pub(crate) fn forwarded_count(&self) -> usize {
         MAX_FORWARDED - self.forwarded.available_permits()
@@ -161,7 +161,8 @@ impl PendingBatch {
                 if !fits && !self.intents.is_empty() {
                     return Some(Item::Forwarded(intents, forwarder));
                 }
-                // Earlier releases forward what they should refuse. That must not hold up a login in the same batch.
+                // Nodes before 0.3 forward these intents unchecked. Drop only those, so that a login in the same batch
+                // still succeeds.
                 let count = intents.len();
                 intents.retain(|intent| !is_refused(intent));
                 match intents.len() {
@@ -186,10 +187,10 @@ impl PendingBatch {
     }
 }
 
-/// Batches and proposes the waiting items until the node stops.
+/// Batches and proposes queued items until the node stops.
 pub(crate) async fn run(shared: Arc<Shared>, Queue(mut queue): Queue) {
     let (mut window, mut left_over) = (Window::default(), None);
-    // A step of time, or the end of an outage, is the business of one batch.
+    // A time step or the end of an outage must be recorded by exactly one batch, so batches must not overlap then.
     let may_overlap = || clock_sync::status(&shared) == TimeStatus::InSync && shared.outages.unrecorded().is_none();
     loop {
         let first = match left_over.take() {
@@ -213,7 +214,7 @@ pub(crate) async fn run(shared: Arc<Shared>, Queue(mut queue): Queue) {
     }
 }
 
-/// Makes one attempt to propose a batch. Returns whether it is known to be committed; if not, its intents are queued again.
+/// Makes one attempt to propose a batch. Returns true if it is known to be committed; otherwise requeues its intents.
 async fn propose(shared: &Shared, gathered: PendingBatch, time: TimeStatus) -> bool {
     let PendingBatch { numbers, intents, forwarded, tick, .. } = gathered;
     let mut leadership = shared.leadership.subscribe();
@@ -221,10 +222,10 @@ async fn propose(shared: &Shared, gathered: PendingBatch, time: TimeStatus) -> b
     let count = intents.len();
     let attempt = match leader {
         Some(_) if time == TimeStatus::Unasked => Attempt::NotProposed,
-        // Its stamp makes a step that is due.
+        // The leader proposes even if cluster time is behind, because this batch's stamp makes the pending step.
         Some(leader) if leader == shared.node => propose_as_leader(shared, &intents, time).await,
         Some(_) if time == TimeStatus::Behind => Attempt::NotProposed,
-        // Only the leader accepts other nodes' batches and advances time, so these are not forwarded.
+        // Ticks and batches from other nodes are never forwarded: their senders retry with the new leader.
         Some(leader) if forwarded.is_empty() && !numbers.is_empty() => {
             let sent = forward_to_leader(shared, leader, intents);
             tokio::select! {
@@ -240,7 +241,7 @@ async fn propose(shared: &Shared, gathered: PendingBatch, time: TimeStatus) -> b
     }
     if attempt == Attempt::Committed || numbers.is_empty() {
         if tick && attempt == Attempt::Unclear {
-            tracing::debug!("advancing cluster time had an unclear result; it is tried again while it is due");
+            tracing::debug!("the outcome of a cluster time tick is unknown; will retry if it is still due");
         }
         return attempt == Attempt::Committed;
     }
@@ -249,11 +250,12 @@ async fn propose(shared: &Shared, gathered: PendingBatch, time: TimeStatus) -> b
     }
     let another = leadership.wait_for(|lead| lead.leader.is_some() && lead.leader != leader);
     ignore(timeout(BETWEEN_ATTEMPTS, another).await);
+    // Retrying after an unknown outcome is safe, because the ledger recognizes an intent id that it has already applied.
     numbers.into_iter().for_each(|number| shared.proposals.propose(number));
     false
 }
 
-/// As the leader: stamps the batch and writes it as one log entry.
+/// Stamps the batch with cluster time and appends it to the log as one entry. Runs on the leader.
 async fn propose_as_leader(shared: &Shared, intents: &[Bytes], time: TimeStatus) -> Attempt {
     let (Some(raft), Some(zone)) = (shared.raft(), shared.zone()) else { return Attempt::NotProposed };
     if !election::has_lease(shared, raft) {
@@ -283,7 +285,7 @@ async fn propose_as_leader(shared: &Shared, intents: &[Bytes], time: TimeStatus)
     }
 }
 
-/// As another node: forwards the batch to the leader.
+/// Forwards the batch to the leader. Runs on a follower.
 async fn forward_to_leader(shared: &Shared, leader: u64, intents: Vec<Bytes>) -> Attempt {
     let call = PeerCall::Propose { intents };
     match shared.peers.call(leader, call, Instant::now() + ATTEMPT).await {

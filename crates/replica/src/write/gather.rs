@@ -1,8 +1,8 @@
-//! A short wait in which a batch can fill: yields to the runtime, so that tasks that are ready can add their requests.
+//! Lets a batch fill up by yielding to the runtime, so that runnable tasks can add their requests first.
 
 use tokio::sync::mpsc::UnboundedReceiver;
 
-/// The most yields per batch, as long as each brings more requests. A single caller costs one yield that brings none.
+/// Maximum number of yields per batch. Yielding stops as soon as the queue stops growing, so a lone caller pays for one.
 const MAX_YIELDS: usize = 8;
 
 /// Yields to the runtime while the queue grows, so that requests of ready tasks join this batch instead of the next.

@@ -1,4 +1,4 @@
-//! Pending proposals: the callers on this node that wait for the records of their intents. Apply answers them.
+//! Tracks the callers on this node that are waiting for their intents to be applied. The state machine wakes them.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,47 +12,47 @@ use tokio::sync::oneshot;
 use crate::read::published_state::FrozenState;
 use crate::{Unavailable, ignore};
 
-/// How many requests may wait at a time. More are rejected at once, because the node cannot keep up.
+/// Maximum number of waiting requests. Further requests are rejected immediately, because the node is overloaded.
 pub(crate) const MAX_WAITING: usize = 65_536;
-/// How many bytes of intents may wait at a time.
+/// Maximum total size of the waiting intents.
 pub(crate) const MAX_WAITING_BYTES: usize = 256 << 20;
 
 /// The result of an intent that this node has applied.
 #[derive(Debug)]
 pub(crate) struct ProposalResult {
-    /// The record that answers it.
+    /// The record that the intent produced.
     pub record: Record,
-    /// The intent itself.
+    /// The encoded intent.
     pub intent: Bytes,
     /// The state right after the record, or a later one.
     pub published: Arc<FrozenState>,
 }
 
-/// How far an intent had got when its caller gave up.
+/// The progress of an intent at the time its caller gave up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ProposalProgress {
     /// It was still queued behind others and was never proposed.
     Queued,
-    /// It is surely in no log.
+    /// It was proposed, but definitely not appended to any log.
     NotProposed,
-    /// It was handed to the log or the leader, and may have been carried out.
+    /// It was handed to the log or the leader, and may have been applied.
     MaybeProposed,
 }
 
 struct Waiter {
     intent: Bytes,
-    /// Whether it was ever proposed.
+    /// True if the intent was proposed at least once.
     tried: bool,
-    /// The number of attempts that may still put it into the log: those in progress, and those with an unknown outcome.
+    /// Number of attempts that may still append the intent to the log: those in flight and those with an unknown outcome.
     open: u32,
     answer: oneshot::Sender<Result<ProposalResult, Unavailable>>,
 }
 
-/// The pending proposals by the number of their intents.
+/// The pending proposals, keyed by intent number.
 #[derive(Default)]
 struct Waiting {
     by_number: HashMap<u64, Waiter>,
-    /// The total size of their intents.
+    /// Total size of the pending intents.
     bytes: usize,
 }
 
@@ -64,7 +64,7 @@ impl Waiting {
     }
 }
 
-/// All pending proposals of this run of the node.
+/// All proposals that this process is waiting for.
 pub(crate) struct PendingProposals {
     node: u64,
     run: u64,
@@ -73,7 +73,7 @@ pub(crate) struct PendingProposals {
 }
 
 impl PendingProposals {
-    /// No pending proposals. `run` must be different at each start of the node.
+    /// Creates an empty set. `run` must differ on every start of the node, so that intent ids are never reused.
     #[must_use]
     pub(crate) fn new(node: u64, run: u64) -> PendingProposals {
         PendingProposals { node, run, next: AtomicU64::new(0), waiting: Mutex::default() }
@@ -83,7 +83,7 @@ impl PendingProposals {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A new id for an intent.
+    /// Allocates an intent id.
     pub(crate) fn next_id(&self) -> IntentId {
         IntentId { node: self.node, run: self.run, number: self.next.fetch_add(1, Ordering::Relaxed) }
     }
@@ -100,7 +100,7 @@ impl PendingProposals {
         self.lock().bytes
     }
 
-    /// Adds an intent whose caller waits for its record; `None` when too many are waiting already.
+    /// Registers an intent and returns the receiver for its result, or `None` if too many are already waiting.
     pub(crate) fn wait(
         &self,
         id: IntentId,
@@ -116,7 +116,7 @@ impl PendingProposals {
         Some(answered)
     }
 
-    /// Returns an intent for an attempt to propose it; `None` if its caller does not wait any more.
+    /// Starts an attempt and returns the intent to propose, or `None` if its caller is no longer waiting.
     pub(crate) fn take(&self, number: u64) -> Option<Bytes> {
         let mut waiting = self.lock();
         let waiter = waiting.by_number.get_mut(&number)?;
@@ -125,7 +125,7 @@ impl PendingProposals {
         Some(waiter.intent.clone())
     }
 
-    /// Notes that an attempt has surely put these intents into no log.
+    /// Records that an attempt definitely did not append these intents to any log.
     pub(crate) fn attempt_failed(&self, numbers: &[u64]) {
         let mut waiting = self.lock();
         for number in numbers {
@@ -135,14 +135,15 @@ impl PendingProposals {
         }
     }
 
-    /// Ends the wait for an intent that was just taken, and is not proposed. An earlier attempt may still succeed.
+    /// Fails an intent that was just taken but will not be proposed. If an earlier attempt may still succeed, the
+    /// caller gets [`Unavailable::Unknown`] instead of `why`.
     pub(crate) fn refuse(&self, number: u64, why: Unavailable) {
         if let Some(waiter) = self.lock().remove(number) {
             ignore(waiter.answer.send(Err(if waiter.open > 1 { Unavailable::Unknown } else { why })));
         }
     }
 
-    /// Removes an intent whose caller gives up, and returns how far it got. `None` if it is answered already.
+    /// Removes an intent whose caller gave up and returns its progress, or `None` if it has already completed.
     pub(crate) fn give_up(&self, number: u64) -> Option<ProposalProgress> {
         let waiter = self.lock().remove(number)?;
         Some(match waiter.open {
@@ -152,13 +153,13 @@ impl PendingProposals {
         })
     }
 
-    /// Whether this intent was submitted on this node in this run.
+    /// Returns true if the intent was submitted by this process.
     #[must_use]
     pub(crate) fn is_own(&self, id: &IntentId) -> bool {
         id.node == self.node && id.run == self.run
     }
 
-    /// Answers the callers that wait for these records.
+    /// Sends each record to the caller that is waiting for it.
     pub(crate) fn answer(&self, records: Vec<Record>, published: &Arc<FrozenState>) {
         let waiters: Vec<Option<Waiter>> = {
             let mut waiting = self.lock();
@@ -181,7 +182,7 @@ impl PendingProposals {
         numbers
     }
 
-    /// Drops all pending proposals, because the node stops.
+    /// Drops all pending proposals when the node stops.
     pub(crate) fn clear(&self) {
         *self.lock() = Waiting::default();
     }

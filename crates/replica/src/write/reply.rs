@@ -8,16 +8,16 @@ use quartermaster_core::domain::time::Moment;
 
 use crate::View;
 
-/// The result of a submitted command. This node has applied it.
+/// The result of a command that this node has applied.
 #[derive(Debug, Clone)]
 pub struct Reply {
     /// The record's position; for a repeated request, the position of the original record.
     pub seq: u64,
     /// Cluster time of that record.
     pub at: Moment,
-    /// What was decided; never [`Outcome::Repeated`].
+    /// The outcome of the command; never [`Outcome::Repeated`].
     pub outcome: Outcome,
-    /// Whether the request was already answered before (by its idempotency key, or because of a retry).
+    /// True if the request had already been applied, as detected by its idempotency key or intent id.
     pub repeated: bool,
     /// The state right after the record, or a later one.
     pub view: View,
@@ -25,10 +25,10 @@ pub struct Reply {
 }
 
 impl Reply {
-    /// The command, decoded from the proposed intent.
+    /// Decodes the command from the proposed intent.
     ///
     /// # Errors
-    /// Never, unless memory is damaged.
+    /// Cannot fail unless memory is corrupted, because this process encoded the intent.
     pub fn command(&self) -> Result<Command, Malformed> {
         Ok(Intent::decode(&self.intent)?.command)
     }

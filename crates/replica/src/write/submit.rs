@@ -1,4 +1,4 @@
-//! Submits one command: gives it an id, proposes it until this node has applied it, and returns the result.
+//! Submits one command: assigns it an id, proposes it, and waits until this node has applied it.
 
 use ::metrics::counter;
 use quartermaster_core::domain::account::user::Actor;
@@ -15,14 +15,14 @@ use crate::node::shared::Shared;
 use crate::types::SubmitWhen;
 use crate::{Reply, Unavailable, View, metrics};
 
-/// Removes a waiter when its caller stops waiting, also by cancellation.
+/// Unregisters a pending proposal on drop, so that a cancelled caller does not leak it.
 struct Waiting<'a> {
     shared: &'a Shared,
     id: IntentId,
 }
 
 impl Waiting<'_> {
-    /// Stops waiting. Returns how far the intent got; `None` if it is answered already.
+    /// Stops waiting. Returns the intent's progress, or `None` if it has already completed.
     fn give_up(&self) -> Option<ProposalProgress> {
         let reached = self.shared.waiters.give_up(self.id.number)?;
         counter!(metrics::RAFT_PROPOSALS, "result" => "timed_out").increment(1);
@@ -41,11 +41,11 @@ struct Proposed<'a> {
     waiting: Waiting<'a>,
     answered: oneshot::Receiver<Result<ProposalResult, Unavailable>>,
     begun: Instant,
-    /// The log bytes that this node had applied at that time.
+    /// The number of log bytes that this node had applied when the intent was proposed.
     applied: u64,
 }
 
-/// Like [`submit`], for a client's request: it needs a serving node, and its origin is recorded.
+/// Like [`submit`], but for a client's request: requires a serving node and records the request's origin.
 ///
 /// # Errors
 /// As [`submit`].
@@ -61,10 +61,10 @@ pub(crate) fn submit_request<'a>(
     async move { proposed?.answered(deadline).await }
 }
 
-/// Proposes the command at once, and waits until this node has applied it. The wait does not need the arguments.
+/// Proposes the command immediately and returns a future that resolves once this node has applied it.
 ///
 /// # Errors
-/// When this node cannot carry it out; [`Unavailable::Unknown`] whenever it may have been carried out nevertheless.
+/// Fails if this node cannot apply the command, with [`Unavailable::Unknown`] if it may have been applied anyway.
 pub(crate) fn submit<'a>(
     shared: &'a Shared,
     actor: &Actor,
@@ -99,6 +99,7 @@ fn propose<'a>(
         return Err(Unavailable::Busy);
     }
     let (begun, applied) = (Instant::now(), shared.counters.log_bytes());
+    // Register the waiter before queueing the intent: the batcher skips numbers that have no waiter.
     let answered = shared.waiters.wait(id, intent).ok_or(Unavailable::Busy)?;
     let waiting = Waiting { shared, id };
     shared.proposals.propose(id.number);
@@ -125,10 +126,10 @@ impl Proposed<'_> {
     }
 }
 
-/// The error for a caller whose deadline has passed. `others_done` tells whether this node applied anything meanwhile.
+/// Returns the error for an expired deadline. `others_done` is true if this node applied other entries in the meantime.
 fn timeout_error(reached: ProposalProgress, others_done: bool) -> Unavailable {
     match reached {
-        // There is a leader, because something was applied.
+        // Other entries were applied, so there is a leader and the queue was simply too long.
         ProposalProgress::Queued if others_done => Unavailable::Busy,
         ProposalProgress::Queued | ProposalProgress::NotProposed => Unavailable::NoLeader,
         ProposalProgress::MaybeProposed => Unavailable::Unknown,
@@ -147,11 +148,11 @@ fn answer(shared: &Shared, done: ProposalResult) -> Result<Reply, Unavailable> {
     let Outcome::Repeated { seq } = record.outcome else {
         return Ok(Reply { seq: record.seq, at: record.at, outcome: record.outcome, repeated: false, view, intent });
     };
-    // The command was carried out before, so return the original record.
+    // The command was already applied, so return the original record.
     let stored = shared.journal.get(seq).map_err(|error| Unavailable::NotServing(error.to_string()))?;
     let first = stored.and_then(|stored| Record::decode(&stored.bytes).ok());
     let first =
-        first.ok_or_else(|| Unavailable::NotServing(format!("record {seq}, which answered this request, is gone")))?;
+        first.ok_or_else(|| Unavailable::NotServing(format!("record {seq}, the original result of this request, is no longer stored")))?;
     Ok(Reply { seq: first.seq, at: first.at, outcome: first.outcome, repeated: true, view, intent })
 }
 

@@ -1,7 +1,8 @@
-//! The batches that are under way, and when the next one may follow.
+//! Tracks the batches in flight and decides when the next one may start.
 //!
-//! Each batch costs every node a round of work, whatever its size. So while rounds are short, one runs at a time and
-//! takes all that waits. Long rounds mostly wait for the network or a disk: then batches follow each other evenly.
+//! Each batch costs every node a fixed amount of work, whatever its size. While commit rounds are short, it is cheapest
+//! to run one batch at a time with everything that is queued. Long rounds are mostly spent waiting for the network or
+//! a disk, so batches are then pipelined at even intervals.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -14,27 +15,28 @@ use tokio::time::{Instant, sleep_until};
 
 use super::batcher::MAX_BATCH_BYTES;
 
-/// How many batches begin within one long round. A request then waits for a small part of a round.
+/// Number of batches started during one long round, so that a request waits only a small fraction of a round.
 const BATCHES_PER_ROUND: u32 = 24;
-/// The shortest time between two batches that are under way together: the resolution of the timers.
+/// Minimum time between two overlapping batches. This is the resolution of tokio's timers.
 const SHORTEST_GAP: Duration = Duration::from_millis(1);
-/// A batch that takes so many usual rounds may be stuck. None follows it, so that other requests keep a clear outcome.
+/// A batch that takes this many rounds may be stuck. No further batch starts then, so that later requests can still
+/// fail with a definite outcome.
 const OVERDUE_ROUNDS: u32 = 3;
 
-/// It starts attempts in the order in which they are pushed, so their time stamps enter the log in order.
+/// Attempts start in the order in which they are pushed, so their timestamps enter the log in order.
 #[derive(Default)]
 pub(super) struct Window<'a> {
-    /// Each ends with its number, and whether it was committed.
+    /// Each attempt resolves to its number and whether its batch was committed.
     attempts: FuturesUnordered<BoxFuture<'a, (u64, bool)>>,
-    /// When each began, and its bytes, by its number.
+    /// Start time and size of each attempt in flight, keyed by its number.
     under_way: BTreeMap<u64, (Instant, usize)>,
     last: u64,
-    /// How long the last batch took; zero if it failed.
+    /// Duration of the last attempt; zero if it failed.
     round: Duration,
 }
 
 impl<'a> Window<'a> {
-    /// Adds an attempt, which tells whether its batch was committed. It runs whenever this window is awaited.
+    /// Adds an attempt that resolves to true if its batch was committed. It only makes progress while the window is awaited.
     pub(super) fn push(&mut self, bytes: usize, attempt: impl Future<Output = bool> + Send + 'a) {
         self.last += 1;
         let number = self.last;
@@ -42,7 +44,7 @@ impl<'a> Window<'a> {
         self.attempts.push(attempt.map(move |is_committed| (number, is_committed)).boxed());
     }
 
-    /// Waits for something else, while the attempts go on.
+    /// Awaits `other` while driving the attempts in flight.
     pub(super) async fn meanwhile<T>(&mut self, other: impl Future<Output = T>) -> T {
         let mut other = pin!(other);
         loop {
@@ -54,7 +56,7 @@ impl<'a> Window<'a> {
         }
     }
 
-    /// Waits until another batch may begin. It begins beside others only if `may_overlap` says so.
+    /// Waits until another batch may start. It overlaps with others only if `may_overlap` returns true.
     pub(super) async fn room(&mut self, may_overlap: impl Fn() -> bool) {
         while !self.under_way.is_empty() {
             let due = self.next_due();
@@ -70,11 +72,11 @@ impl<'a> Window<'a> {
         }
     }
 
-    /// When the next batch may follow those under way; `None`: not before one of them has ended.
+    /// Returns the earliest start of the next batch, or `None` if an attempt in flight must finish first.
     fn next_due(&self) -> Option<Instant> {
         let ((oldest, _), (newest, _)) = (self.under_way.values().next()?, self.under_way.values().next_back()?);
         let due = (*newest + (self.round / BATCHES_PER_ROUND).max(SHORTEST_GAP)).max(Instant::now());
-        // More bytes would only queue up on a narrow link.
+        // On a slow link, more bytes in flight would only queue up.
         let bytes: usize = self.under_way.values().map(|(_, bytes)| bytes).sum();
         let is_long = self.round >= 2 * SHORTEST_GAP;
         (is_long && bytes < MAX_BATCH_BYTES && due < *oldest + OVERDUE_ROUNDS * self.round).then_some(due)

@@ -1,9 +1,9 @@
 //! Heartbeats, election timeouts and leases.
 //!
-//! openraft takes all of these from three fixed numbers, and drops answers that are later than they allow. Numbers that
-//! find a dead leader quickly then stop a cluster with distant nodes or slow disks. So openraft gets wide limits, and
-//! this module tells it when to send heartbeats and when to campaign. Safety depends on none of it: openraft still
-//! decides every vote by terms and logs.
+//! openraft derives all of these from three fixed timeouts, and discards responses that arrive later. Timeouts short
+//! enough to detect a dead leader quickly would stall a cluster with distant nodes or slow disks. openraft therefore
+//! gets generous limits, and this module tells it when to send heartbeats and when to campaign. Safety does not depend
+//! on these timers: openraft still decides every vote by term and log position.
 
 mod state;
 
@@ -23,10 +23,10 @@ use crate::node::shared::{Raft, Shared};
 use crate::peers::messages::{TransferRequest, VoteRequest, VoteResponse};
 use crate::types::{NodeHealth, TypeConfig};
 
-/// openraft has stopped.
+/// The error returned once openraft has stopped.
 type Ended = Fatal<TypeConfig>;
 
-/// A node's part in elections.
+/// Drives this node's elections and handles vote requests from peers.
 #[derive(Clone, Copy)]
 pub(crate) struct Elections<'a> {
     pub shared: &'a Shared,
@@ -37,18 +37,19 @@ pub(crate) struct Elections<'a> {
 /// Runs the timers until openraft stops.
 pub(crate) async fn run(shared: Arc<Shared>, raft: Raft, log: LogHandle) {
     if let Err(ended) = (Elections { shared: &shared, raft: &raft, log: &log }).run().await {
-        tracing::debug!(%ended, "the election timers stop");
+        tracing::debug!(%ended, "election timers stopped");
     }
 }
 
-/// Whether a majority has answered this leader of late. If not, a write would probably stay in its log with an unknown
-/// outcome, so it is better not proposed. Commits count, too: with slow disks, an acknowledgement is old when it comes.
+/// Returns true if a majority has responded to this leader recently. Otherwise a write would probably end with an
+/// unknown outcome, so it is better not to propose it. Recent commits also count, because with slow disks an
+/// acknowledgement is already old when it arrives.
 pub(crate) fn has_lease(shared: &Shared, raft: &Raft) -> bool {
     let is_recent = |ago| ago < shared.timing.lease() || ago < shared.timing.leader_lease(shared.network_delays());
     acknowledged_ago(shared, raft).is_some_and(|ago| is_recent(ago) || shared.commits.overdue().is_some_and(is_recent))
 }
 
-/// How long ago this leader sent what a majority has acknowledged last; `None` before the first time.
+/// Returns the age of the newest message that a majority has acknowledged, or `None` if there is none yet.
 fn acknowledged_ago(shared: &Shared, raft: &Raft) -> Option<Duration> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
@@ -58,8 +59,8 @@ fn acknowledged_ago(shared: &Shared, raft: &Raft) -> Option<Duration> {
     metrics.last_quorum_acked.map(|acked| acked.elapsed())
 }
 
-/// Returns whether a stalled commit can still succeed: this leader's disk works, and a majority of the voters have answered
-/// it `within` this time and have no disk that hangs.
+/// Returns true if a stalled commit can still succeed: this leader's disk works, and a majority of voters have working
+/// disks and have responded `within` the given time.
 fn can_commit(shared: &Shared, within: Duration) -> bool {
     let syncs = |health: NodeHealth| health.disk_hangs().is_none();
     // A healthy follower may be waiting for a snapshot, which a leader with a hanging disk cannot make.
@@ -98,8 +99,8 @@ impl Elections<'_> {
         }
     }
 
-    /// As the leader. Without a majority it mostly keeps quiet: a follower that hears it votes for nobody else, and
-    /// that vote may be needed. A heartbeat now and then finds out whether there is a newer term.
+    /// Sends heartbeats while this node is the leader. Without a majority it mostly stays silent, because a follower that
+    /// hears it votes for no one else, and that vote may be needed. An occasional heartbeat detects a newer term.
     async fn send_heartbeats(self) -> Result<(), Ended> {
         let Elections { shared, raft, .. } = self;
         let mut ticks = interval(Duration::from_millis(shared.timing.heartbeat_ms));
@@ -107,7 +108,7 @@ impl Elections<'_> {
         let (elected, mut sent) = (Instant::now(), Instant::now());
         loop {
             ticks.tick().await;
-            // The confirmations of reads count, too: they do not wait for the followers' disks.
+            // Read confirmations also count, since they do not wait for the followers' disks.
             let confirmed = shared.published.age().min(elected.elapsed());
             let unconfirmed = acknowledged_ago(shared, raft).map_or(confirmed, |ago| ago.min(confirmed));
             let limit = shared.timing.quorum_loss(self.delays());
@@ -120,8 +121,8 @@ impl Elections<'_> {
         }
     }
 
-    /// As any other node. A pre-vote comes first, so that a node that was cut off deposes no leader with a majority.
-    /// openraft ignores a learner's campaign.
+    /// Campaigns when no leader has been heard for too long. A pre-vote comes first, so that a node returning from a
+    /// partition cannot depose a healthy leader. openraft ignores a learner's campaign.
     async fn campaign_after_silence(self) -> Result<(), Ended> {
         let timing = self.shared.timing;
         let mut picked = random();
@@ -137,14 +138,14 @@ impl Elections<'_> {
                 continue;
             }
             if matches!(state.role, Role::Follower | Role::Leaderless { .. }) {
-                // Ends openraft's own, long lease: a leader that hands over to itself releases its followers.
+                // End openraft's own, longer lease. A transfer from the leader to itself does that without electing anyone.
                 let release = TransferRequest::new(vote, vote.leader_id.node_id, None);
                 crate::ignore(self.raft.handle_transfer_leader(release).await?);
             }
             self.raft.trigger().elect(true).await?;
             picked = random();
             let pause = match state.role {
-                // The others may notice a moment later.
+                // The other nodes may notice the leader's exit slightly later, so retry soon.
                 Role::Leaderless { since, .. } if since < timing.lease() => 3 * TURN + state.delays.election(),
                 _ => timing.election_timeout(picked, 0),
             };
@@ -152,13 +153,13 @@ impl Elections<'_> {
         }
     }
 
-    /// Answers a candidate that asks whether it would get this node's vote.
+    /// Handles a pre-vote request: reports whether the candidate would get this node's vote.
     pub(crate) async fn pre_vote(self, request: VoteRequest) -> Result<VoteResponse, Ended> {
         let state = self.state().await?;
         Ok(VoteResponse::new(state.vote, state.last_log, state.would_vote_for(&request)))
     }
 
-    /// Answers a candidate that asks for this node's vote.
+    /// Handles a vote request.
     pub(crate) async fn vote(self, request: VoteRequest) -> Result<VoteResponse, Ended> {
         if !request.leadership_transfer {
             let state = self.state().await?;
@@ -166,7 +167,7 @@ impl Elections<'_> {
                 return Ok(VoteResponse::new(state.vote, state.last_log, false));
             }
         }
-        // The lease is checked. This flag only makes openraft skip its own.
+        // The lease was checked above. The flag only makes openraft skip its own lease check.
         let answer = self.raft.vote(VoteRequest { leadership_transfer: true, ..request }).await;
         answer.map_err(|error| error.into_fatal().unwrap_or(Fatal::Stopped))
     }
@@ -193,7 +194,7 @@ impl Elections<'_> {
             _ if vote.committed && vote.leader_id.node_id != self.shared.node => self.following(vote.leader_id.node_id),
             _ => Role::Undecided,
         };
-        // openraft hears nothing while it saves a vote.
+        // openraft processes no heartbeats while it saves a vote, so that time does not count as silence.
         let saved = self.log.vote_sync().map_or(Duration::MAX, |sync| sync.ended.elapsed());
         let silence = heard.map_or(saved, |heard| heard.elapsed().min(saved));
         Ok(ElectionState { role, vote, last_log, silence, timing: self.shared.timing, delays: self.delays() })

@@ -1,41 +1,41 @@
-//! When a node campaigns, and when it lets others do so.
+//! Decides when a node campaigns and when it grants a pre-vote. These functions use no clock or I/O.
 
 use std::time::Duration;
 
 use crate::cluster::timing::{Delays, Timing};
 use crate::peers::messages::{LogId, Vote, VoteRequest};
 
-/// The time between the campaigns of nodes whose leader has ended, besides that of an election. The first one waits for
-/// half of it, so that the others have noticed, too.
+/// Gap between the campaigns of successive nodes after the leader's process exits, in addition to the time of an
+/// election. The first node waits for half of it, so that the others have noticed the exit too.
 pub(super) const TURN: Duration = Duration::from_millis(20);
 
-/// What a node's vote makes of it.
+/// The role that follows from a node's current vote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
-    /// It leads, and a majority has acknowledged what it sent so long ago.
+    /// The node is the leader. `acknowledged_ago` is the age of the newest message that a majority acknowledged.
     Leader { acknowledged_ago: Option<Duration> },
-    /// It has accepted another node as the leader.
+    /// The node has accepted another node as the leader.
     Follower,
-    /// Its leader's process has ended so long ago. `rank` voters with a lower id are left to campaign before it.
+    /// The leader's process exited `since` ago. `rank` voters with lower ids campaign before this node.
     Leaderless { since: Duration, rank: u32 },
-    /// It has voted, perhaps for itself, and knows no winner.
+    /// The node has voted, possibly for itself, and knows of no winner.
     Undecided,
 }
 
-/// Where a node stands at one moment.
+/// A snapshot of everything that a node's election decisions depend on.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ElectionState {
     pub role: Role,
     pub vote: Vote,
     pub last_log: Option<LogId>,
-    /// How long ago it voted, won, or last heard its leader.
+    /// Time since the node last voted, won an election, or heard from its leader.
     pub silence: Duration,
     pub timing: Timing,
     pub delays: Delays,
 }
 
 impl ElectionState {
-    /// Whether a leader's lease holds, so that no candidate gets the vote.
+    /// Returns true while a leader's lease is valid. No candidate gets this node's vote during that time.
     pub(super) fn has_leader(&self) -> bool {
         match self.role {
             Role::Leader { acknowledged_ago: Some(ago) } => ago < self.timing.leader_lease(self.delays),
@@ -45,13 +45,13 @@ impl ElectionState {
         }
     }
 
-    /// The answer to a pre-vote. An election that is under way gets the time to end.
+    /// Returns true if a pre-vote should be granted. An election in progress is given time to finish first.
     pub(super) fn would_vote_for(&self, request: &VoteRequest) -> bool {
         let is_under_way = self.role == Role::Undecided && self.silence < self.delays.election();
         !self.has_leader() && !is_under_way && request.last_log_id >= self.last_log && request.vote >= self.vote
     }
 
-    /// How much more silence it takes until this node campaigns; `random` picks the election timeout.
+    /// Returns the remaining time until this node campaigns. `random` selects the election timeout.
     pub(super) fn until_campaign(&self, random: u64) -> Duration {
         let usual = self.timing.lease() + self.timing.election_timeout(random, 0);
         let wait = match self.role {
@@ -66,7 +66,7 @@ impl ElectionState {
         wait.saturating_sub(self.silence)
     }
 
-    /// Each winner begins with a log entry. So the terms between the last entry and this one had none.
+    /// Counts the terms since the last log entry. Every winner appends an entry, so these terms had no winner.
     fn failed_elections(&self) -> u64 {
         self.vote.leader_id.term.saturating_sub(self.last_log.map_or(0, |last| last.leader_id.term) + 1)
     }

@@ -1,6 +1,6 @@
-//! Whether the cluster commits. Peers answer pings from memory, also when their disks hang: only a log entry shows that
-//! a write would succeed. So an idle leader writes a blank entry every second. That makes no record, and every release
-//! understands it.
+//! Checks that the cluster commits. Peers respond to pings from memory even if their disks hang, so only a log entry
+//! proves that a write would succeed. An idle leader therefore writes a blank entry every second, which produces no
+//! record and is understood by every release.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -15,23 +15,23 @@ use crate::ignore;
 use crate::log::LogHandle;
 use crate::node::shared::{Raft, Shared};
 
-/// After how long without an applied entry the leader writes a blank one.
+/// The leader writes a blank entry after this long without an applied entry.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
-/// How often a node looks at its progress.
+/// Interval at which a node checks its progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// How long [`probe`] waits for acknowledgements: several times what a slow link and a slow disk take together, and less
-/// than a request may take.
+/// Time that [`probe`] waits for acknowledgements. This is several times the latency of a slow link plus a slow disk,
+/// but less than the request timeout.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
-/// How often [`probe`] looks for them.
+/// Interval at which [`probe`] checks for acknowledgements.
 const PROBE_POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// A commit that took longer was a stall, and is counted as this.
+/// Measured commit times are capped at this value, because a longer one indicates a stall.
 const LONGEST_ROUND: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(crate) struct Commits {
-    /// While an entry is due: the last applied one, and since when this node has been waiting for the next.
+    /// While an entry is pending: the last applied index, and the time since which the next one has been awaited.
     waiting: Mutex<Option<(u64, Instant)>>,
-    /// When this leader's next batch would be committed, if it took as long as the last.
+    /// The time at which this leader's next batch would commit if it took as long as the last one.
     next_due: Mutex<Option<Instant>>,
 }
 
@@ -40,18 +40,18 @@ impl Commits {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes that a batch of this leader is committed, and how long that took.
+    /// Records that one of this leader's batches was committed, and how long that took.
     pub(crate) fn note(&self, took: Duration) {
         *self.next_due.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now() + took.min(LONGEST_ROUND));
     }
 
-    /// For how long this leader's next commit is overdue; `None` before its first.
+    /// Returns how long this leader's next commit is overdue, or `None` before its first commit.
     pub(crate) fn overdue(&self) -> Option<Duration> {
         self.next_due.lock().unwrap_or_else(PoisonError::into_inner).map(|due| due.elapsed())
     }
 }
 
-/// How long this node has been waiting for a commit without getting any.
+/// Returns how long this node has been waiting for a commit.
 #[must_use]
 pub(crate) fn stalled(shared: &Shared) -> Duration {
     let waiting = *shared.commits.lock();
@@ -59,7 +59,7 @@ pub(crate) fn stalled(shared: &Shared) -> Duration {
     waiting.map_or(Duration::ZERO, |(_, since)| since.elapsed())
 }
 
-/// Watches this node's progress, and probes as the leader. Runs until the task is aborted.
+/// Tracks this node's progress and, on the leader, probes with blank entries. Runs until the task is aborted.
 pub(crate) async fn watch(shared: Arc<Shared>, raft: Raft, log: LogHandle) {
     let applied = shared.published.applied();
     let (mut index, mut moved) = (*applied.borrow(), Instant::now());
@@ -71,7 +71,7 @@ pub(crate) async fn watch(shared: Arc<Shared>, raft: Raft, log: LogHandle) {
         }
         let is_pending = log.last().is_some_and(|last| last.index > index);
         let is_idle = moved.elapsed() >= PROBE_INTERVAL;
-        // A leader of version 0.2 or earlier tells no health, and does not probe.
+        // A leader running 0.2 or earlier neither reports its health nor probes.
         let leader = shared.leadership.borrow().leader;
         let probes = |leader| leader == shared.node || shared.peer_statuses.health(leader).is_some();
         let is_due = is_pending || (is_idle && leader.is_some_and(probes));
@@ -86,7 +86,7 @@ pub(crate) async fn watch(shared: Arc<Shared>, raft: Raft, log: LogHandle) {
     }
 }
 
-/// As the leader: the members that have synced the log up to `index`, this node included. `None` if it does not lead.
+/// Returns the members, including this node, that have synced the log up to `index`; `None` unless this node is leader.
 #[must_use]
 pub(crate) fn synced(raft: &Raft, index: u64) -> Option<BTreeSet<u64>> {
     let metrics = raft.metrics();
@@ -95,8 +95,8 @@ pub(crate) fn synced(raft: &Raft, index: u64) -> Option<BTreeSet<u64>> {
     Some(matched.filter(|(_, last)| last.is_some_and(|last| last.index >= index)).map(|(&node, _)| node).collect())
 }
 
-/// As the leader: writes a blank entry, and returns the members that have synced it, as soon as they are `enough` or the
-/// time is over. `None` if this node does not lead.
+/// Writes a blank entry and returns the members that have synced it, once they are `enough` or on timeout. Returns
+/// `None` if this node is not the leader.
 pub(crate) async fn probe(raft: &Raft, enough: impl Fn(&BTreeSet<u64>) -> bool) -> Option<BTreeSet<u64>> {
     let index = raft.metrics().borrow_watched().last_log_index.map_or(0, |last| last + 1);
     let until = Instant::now() + PROBE_TIMEOUT;

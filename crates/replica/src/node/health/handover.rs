@@ -1,5 +1,5 @@
-//! A leader whose disk hangs, or whose files are damaged, hands over to a voter that is better off. The others would go
-//! on following it, but it could not give them a snapshot, and one more failure would stop all writes.
+//! Transfers leadership to a healthier voter if the leader's disk hangs or its files are damaged. The others would keep
+//! following it, but it could not send them a snapshot, and one more failure would stop all writes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,21 +12,21 @@ use crate::ignore;
 use crate::node::shared::{Raft, Shared};
 use crate::types::NodeHealth;
 
-/// How often the leader looks at its health.
+/// Interval at which the leader checks its health.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// The pause after a hand-over. It doubles each time, so that sick nodes do not pass leadership around.
+/// Delay after a transfer. It doubles each time, so that unhealthy nodes do not keep passing leadership around.
 const FIRST_PAUSE: Duration = Duration::from_secs(5);
-/// The longest pause. After so long without a hand-over, the next pause is the first one again.
+/// Maximum delay. After this long without a transfer, the delay is reset.
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 
-/// Runs until the task is aborted.
+/// Watches the leader's health until the task is aborted.
 pub(crate) async fn run(shared: Arc<Shared>, raft: Raft) {
     let (mut pause, mut quiet) = (FIRST_PAUSE, Duration::ZERO);
     loop {
         sleep(POLL_INTERVAL).await;
         quiet += POLL_INTERVAL;
         let Some((successor, reason)) = successor(&shared, &raft).await else { continue };
-        tracing::warn!(successor, "{reason}: another node takes over");
+        tracing::warn!(successor, "{reason}; transferring leadership");
         ignore(timeout(FIRST_PAUSE, raft.trigger().transfer_leader(successor)).await);
         pause = if std::mem::take(&mut quiet) >= LONGEST_PAUSE { FIRST_PAUSE } else { pause };
         sleep(pause).await;
@@ -34,17 +34,17 @@ pub(crate) async fn run(shared: Arc<Shared>, raft: Raft) {
     }
 }
 
-/// Why a node should not lead, if so.
+/// Returns the reason why a node should not be the leader, if any.
 fn fault(health: &NodeHealth) -> Option<&'static str> {
     let hangs = health.disk_hangs().map(|_| "this node's disk hangs");
     hangs.or((!health.damaged_files.is_empty()).then_some("this node has damaged files"))
 }
 
-/// The voter that should lead instead of this node, and why.
+/// Returns the voter that should replace this node as the leader, and the reason.
 async fn successor(shared: &Shared, raft: &Raft) -> Option<(u64, &'static str)> {
     let reason = shared.leads().then(|| fault(&NodeHealth::own(shared)))??;
     let voters: BTreeSet<u64> = shared.published.newest().membership.voter_ids().collect();
-    // What a node does not tell does not count against it.
+    // A node that does not report its health is assumed to be healthy.
     let is_fit = |node: u64| {
         let health = shared.peer_statuses.health(node);
         node != shared.node
@@ -54,12 +54,12 @@ async fn successor(shared: &Shared, raft: &Raft) -> Option<(u64, &'static str)> 
     if fit.is_empty() {
         return None;
     }
-    // An election needs a majority of disks that sync.
+    // An election needs a majority of nodes with working disks.
     let choose = |synced: &BTreeSet<u64>| {
         let has_majority = voters.intersection(synced).count() * 2 > voters.len();
         fit.intersection(synced).next().copied().filter(|_| has_majority)
     };
     let successor = choose(&commits::probe(raft, |synced| choose(synced).is_some()).await?)?;
-    // The disk may have come back meanwhile.
+    // The disk may have recovered in the meantime.
     fault(&NodeHealth::own(shared)).map(|_| (successor, reason))
 }

@@ -1,4 +1,4 @@
-//! A node's health, as it tells its peers and its operator: whether it commits, and how its disk and its files are.
+//! A node's health as reported to its peers and its operator: whether it commits, and the state of its disk and files.
 
 pub(crate) mod commits;
 pub(crate) mod handover;
@@ -7,11 +7,11 @@ use super::shared::Shared;
 use super::stats;
 use crate::types::NodeHealth;
 
-/// The most damaged files that are named.
+/// Maximum number of damaged files listed by name.
 const NAMED_FILES: usize = 10;
 
 impl NodeHealth {
-    /// This node's health. Does not touch the disk.
+    /// Returns this node's health without accessing the disk.
     pub(crate) fn own(shared: &Shared) -> NodeHealth {
         let findings = shared.maintenance.findings().clone();
         NodeHealth {

@@ -1,4 +1,4 @@
-//! The IP addresses of the peers' host names: looked up in the background, and saved for the next start.
+//! Resolves the peers' host names in the background and saves their addresses for the next start.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
@@ -17,17 +17,17 @@ use crate::types::LookupProblem;
 const FILE: &str = "addresses.toml";
 /// How often the results of lookups are logged and saved.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// How often names are looked up when no connection is made, so that a failing name server shows before it matters.
+/// Interval between lookups while no connection is being opened, so that a failing name server is noticed early.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
 type Addresses = BTreeMap<String, Vec<IpAddr>>;
 
-/// Gives the resolver the addresses that the node in `dir` has saved. Blocks.
+/// Loads the addresses that the node in `dir` has saved into the resolver. Blocks.
 pub fn recall_addresses(dir: &Path) {
     match read(dir) {
         Ok(saved) => saved.iter().for_each(|(host, addresses)| resolver().remember(host, addresses)),
         Err(error) if error.kind() == ErrorKind::NotFound => {}
-        Err(error) => tracing::warn!(%error, "{FILE} is ignored"),
+        Err(error) => tracing::warn!(%error, "ignoring {FILE}"),
     }
 }
 
@@ -47,7 +47,7 @@ fn hosts(shared: &Shared) -> BTreeSet<String> {
     shared.peers.addresses().iter().filter_map(|address| host_name(address)).map(str::to_owned).collect()
 }
 
-/// Returns what is wrong with the lookups of this node's peers.
+/// Returns the problems with looking up this node's peers.
 pub(crate) fn problems(shared: &Shared) -> Vec<LookupProblem> {
     let problem = |host: String| {
         let error = resolver().problem(&host).as_ref().map(Problem::to_string)?;
@@ -73,7 +73,7 @@ pub(crate) async fn watch(shared: &Shared) {
 
         let known = |host: String| {
             let mut addresses = resolver().known(&host);
-            // Name servers rotate the order, which is no reason to write.
+            // Sort, so that a name server that rotates its results does not cause a write.
             addresses.sort_unstable();
             (!addresses.is_empty()).then_some((host, addresses))
         };
@@ -95,12 +95,12 @@ pub(crate) async fn watch(shared: &Shared) {
 
 fn log_changes(before: &[LookupProblem], now: &[LookupProblem], hosts: &BTreeSet<String>) {
     for LookupProblem { host, error, has_address } in now.iter().filter(|problem| !before.contains(problem)) {
-        let effect = if *has_address { "its last known address is used" } else { "it cannot be reached" };
-        tracing::warn!(host, error, "the lookup of a peer's name fails or is slow: {effect}; check the name servers");
+        let effect = if *has_address { "using its last known address" } else { "the peer is unreachable" };
+        tracing::warn!(host, error, "the lookup of a peer's host name is failing or slow: {effect}; check the name servers");
     }
     for LookupProblem { host, .. } in before {
         if hosts.contains(host) && now.iter().all(|problem| problem.host != *host) {
-            tracing::info!(host, "the lookup of a peer's name works again");
+            tracing::info!(host, "the lookup of a peer's host name works again");
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Notices that this node cannot get writes through although it has a leader: the leader refuses what it forwards, or its
-//! own journal has no room. Such a node is busy: it is not ready, and refuses writes at once.
+//! Detects that this node cannot get writes committed although it has a leader, because the leader's queue or its own
+//! journal tail is full. Such a node is busy: it reports that it is not ready and rejects writes immediately.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -10,12 +10,12 @@ use crate::apply::journal::MAX_TAIL_BYTES;
 use crate::node::shared::Shared;
 use crate::peers::messages::{PeerCall, PeerReply};
 
-/// How often a node checks whether a write would be refused; also the timeout of that question to the leader.
+/// Interval between checks for whether a write would be rejected, and the timeout of the probe sent to the leader.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// A node is busy after so many checks in a row without a write that got through. A burst of load ends sooner.
+/// A node is busy after this many consecutive checks without a committed write. A burst of load is shorter than that.
 const REFUSED_CHECKS: u32 = 3;
 
-/// Whether this node is busy.
+/// A flag that is set while this node is busy.
 #[derive(Default)]
 pub(crate) struct Busy(AtomicBool);
 
@@ -25,8 +25,8 @@ impl Busy {
     }
 }
 
-/// Keeps [`Shared::busy`] up to date until the task is aborted. It needs no writes, because a node that is not ready gets
-/// none.
+/// Keeps [`Shared::busy`] up to date until the task is aborted. It does not rely on client writes, because a node that
+/// is not ready receives none.
 pub(crate) async fn watch(shared: &Shared) {
     let (mut refused, mut committed) = (0_u32, 0);
     loop {
@@ -36,7 +36,7 @@ pub(crate) async fn watch(shared: &Shared) {
         refused = if is_stuck { refused.saturating_add(1) } else { 0 };
         let is_busy = refused >= REFUSED_CHECKS;
         match (shared.busy.0.swap(is_busy, Ordering::Relaxed), is_busy) {
-            (false, true) => tracing::warn!("this node is busy: the leader or its own disk has no room for writes"),
+            (false, true) => tracing::warn!("this node is busy: the leader or the local disk cannot keep up with writes"),
             (true, false) => tracing::warn!("this node is no longer busy"),
             (false, false) | (true, true) => {}
         }
@@ -49,7 +49,7 @@ async fn would_be_refused(shared: &Shared) -> bool {
     }
     let leader = shared.leadership.borrow().leader;
     let Some(leader) = leader.filter(|&leader| leader != shared.node) else { return false };
-    // An empty batch needs a place in the leader's queue like any other, in every release, but makes no log entry.
+    // In every release, an empty batch needs a slot in the leader's queue but creates no log entry.
     let probe = PeerCall::Propose { intents: Vec::new() };
     matches!(shared.peers.call(leader, probe, Instant::now() + CHECK_INTERVAL).await, Ok(PeerReply::Busy))
 }

@@ -1,5 +1,5 @@
-//! What hinders a node that has a working disk and a leader: writes that do not get through, failing name lookups, and
-//! a disk that is too small.
+//! Problems that a node can have despite a working disk and a leader: writes that are not committed, failing name
+//! lookups, and a disk that is too small.
 
 pub(crate) mod addresses;
 pub(crate) mod busy;
@@ -19,7 +19,7 @@ use crate::types::Obstacles;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Obstacles {
-    /// Returns the obstacles of this node, or those that a peer has told lately.
+    /// Returns the obstacles of this node, or those that a peer has recently reported.
     pub(crate) fn of(shared: &Shared, node: u64) -> Obstacles {
         if node == shared.node {
             let room = shared.maintenance.findings().room;
@@ -39,7 +39,7 @@ impl PeerObstacles {
     }
 }
 
-/// Watches this node and asks its peers, until the task is aborted.
+/// Monitors this node and polls its peers until the task is aborted.
 pub(crate) async fn run(shared: Arc<Shared>) {
     tokio::join!(busy::watch(&shared), addresses::watch(&shared), poll_peers(&shared));
 }

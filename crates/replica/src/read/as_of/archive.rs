@@ -1,4 +1,4 @@
-//! What the past is read from: a node's journal and its checkpoints.
+//! The storage that as-of queries read from: a node's journal and its checkpoints.
 
 use quartermaster_core::domain::record::Stored;
 
@@ -9,17 +9,17 @@ use crate::apply::state::{self, AppliedState};
 use crate::store::{Checkpoint, StateDb};
 use crate::{Page, PageBack};
 
-/// Records and checkpoints. All methods may block.
+/// A source of records and checkpoints. All methods may block.
 pub(crate) trait Archive: Send + Sync + 'static {
     /// The position up to which bulk records were dropped.
     fn dropped(&self) -> Result<u64, Unreadable>;
     /// The positions of the checkpoints, the newest first.
     fn checkpoints(&self) -> Result<Vec<u64>, Unreadable>;
-    /// The state in a checkpoint; `None` if that is damaged or was just removed.
+    /// Loads a checkpoint. Returns `None` if it is damaged or was just removed.
     fn load(&self, seq: u64, scope: Scope) -> Option<AppliedState>;
-    /// Records in order.
+    /// Returns a page of records, oldest first.
     fn records(&self, page: Page) -> Result<Vec<Stored>, Unreadable>;
-    /// Records, the newest first.
+    /// Returns a page of records, newest first.
     fn records_back(&self, page: PageBack) -> Result<Vec<Stored>, Unreadable>;
 }
 
@@ -35,7 +35,7 @@ impl Archive for Journal {
     fn load(&self, seq: u64, scope: Scope) -> Option<AppliedState> {
         let checkpoint = self.with_db(StateDb::checkpoints).ok()?.into_iter().find(|found| found.seq() == seq)?;
         state::read(&checkpoint, scope)
-            .inspect_err(|error| tracing::warn!(%error, "a checkpoint cannot be read; the one before it is used"))
+            .inspect_err(|error| tracing::warn!(%error, "cannot read a checkpoint; using the previous one"))
             .ok()
     }
 

@@ -1,7 +1,7 @@
-//! The state as of an earlier record: the newest checkpoint up to it, and the journal's records from there.
+//! As-of queries: rebuilds an earlier state from the nearest checkpoint and the journal records after it.
 //!
-//! A node answers one such question at a time. It keeps what it rebuilt last for a while, because questions about the
-//! same moment come in a row.
+//! A node runs one such query at a time. It caches the last rebuilt state for a while, because queries for the same
+//! moment usually arrive together.
 
 mod archive;
 mod rebuild;
@@ -23,16 +23,16 @@ use crate::apply::journal::Unreadable;
 use crate::apply::state::AppliedState;
 use crate::{Replica, Unavailable, View, next_calendar};
 
-/// How long a question may wait and work. What was replayed until then is kept, so the same question continues there.
+/// Timeout of a query, including its wait in the queue. Replay progress is kept, so a retry continues where it stopped.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a rebuilt state is kept at least after its last use.
+/// Minimum time that a rebuilt state stays cached after its last use.
 const KEPT_FOR: Duration = Duration::from_secs(60);
-/// Of how many moments readers may hold the state at once. A streamed list holds it until its client has read it.
+/// Maximum number of distinct past states that readers may hold. A streamed list holds one until its client has read it.
 pub(crate) const HELD_STATES: usize = 2;
-/// How often a question looks whether a reader has finished.
+/// Interval at which a waiting query checks whether a reader has released its state.
 const POLL: Duration = Duration::from_millis(10);
 
-/// A point of the past.
+/// A point in the past.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum When {
     /// Right after this record.
@@ -41,29 +41,29 @@ pub enum When {
     Time(Moment),
 }
 
-/// How much of the state a reader needs.
+/// The part of the state that a reader needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
-    /// All of it.
+    /// The whole state.
     Everything,
-    /// Licenses, seats, accounts and settings only, which is quicker the more slaves there are. Slaves, used bytes,
-    /// warnings and the journal's digest are wrong in such a state, and must not be shown.
+    /// Only licenses, seats, accounts and settings, which is faster when there are many slaves. Slaves, used bytes,
+    /// warnings and the journal's digest are wrong in such a state and must not be shown.
     WithoutUsage,
 }
 
-/// A question about the past.
+/// An as-of query.
 #[derive(Debug, Clone, Copy)]
 pub struct Query {
     when: When,
     scope: Scope,
     /// The newest record that the reader may see.
     last: u64,
-    /// How often cluster time was set up to that record.
+    /// Number of times that cluster time was set up to that record.
     times_set: u32,
 }
 
 impl Query {
-    /// A question of a reader whose present is `today`. `when` must not be later.
+    /// Creates a query for a reader whose current state is `today`. `when` must not be later than that state.
     #[must_use]
     pub const fn new(today: &State, when: When, scope: Scope) -> Query {
         Query { when, scope, last: today.heads.seq, times_set: today.times_set }
@@ -75,32 +75,32 @@ impl Query {
 pub struct Point {
     /// The record's position.
     pub seq: u64,
-    /// Cluster time right after it.
+    /// Cluster time right after the record.
     pub time: Moment,
 }
 
-/// Why there is no state of that moment.
+/// The reason why an as-of query failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AsOfError {
-    /// It is earlier than what this node keeps.
+    /// The requested point is older than the history that this node keeps.
     Forgotten {
-        /// The earliest state that is left.
+        /// The earliest point that is still available.
         kept_from: Point,
     },
-    /// It lies between a backup and the cluster that was restored from it.
+    /// The requested point lies between a backup and the restore from it.
     Lost {
         /// The backup's last record.
         last_saved: u64,
-        /// The restored cluster's beginning.
+        /// The first point of the restored cluster.
         kept_from: Point,
     },
-    /// This node cannot answer now.
+    /// This node cannot serve the query right now.
     Unavailable(Unavailable),
 }
 
 impl AsOfError {
     fn failed(why: impl std::fmt::Display) -> AsOfError {
-        AsOfError::Unavailable(Unavailable::NotServing(format!("the past cannot be read: {why}")))
+        AsOfError::Unavailable(Unavailable::NotServing(format!("cannot read the earlier state: {why}")))
     }
 }
 
@@ -110,22 +110,22 @@ impl From<Unreadable> for AsOfError {
     }
 }
 
-/// Gives questions their turns, in the order in which they came.
+/// Runs as-of queries one at a time, in order of arrival.
 #[derive(Default)]
 pub(crate) struct AsOf(Arc<Mutex<Cache>>);
 
-/// What earlier questions left.
+/// Results kept from earlier queries.
 #[derive(Default)]
 pub(crate) struct Cache {
     timeline: Timeline,
     rebuilt: Rebuilt,
     used: Option<Instant>,
-    /// The states that readers got.
+    /// The states that were handed out to readers.
     lent: Vec<(When, Weak<State>)>,
 }
 
 impl AsOf {
-    /// Waits for its turn and answers. The work ends when this future is dropped.
+    /// Waits for earlier queries, then runs this one. Dropping the future cancels the work.
     async fn view(&self, archive: Arc<impl Archive>, query: Query) -> Result<View, AsOfError> {
         let mut cache = Arc::clone(&self.0).lock_owned().await;
         while cache.other_moments_held(query.when) >= HELD_STATES {
@@ -141,7 +141,7 @@ impl AsOf {
         tokio::task::spawn_blocking(work).await.map_err(AsOfError::failed)?
     }
 
-    /// Frees states that nobody has asked for lately. Blocks while a large one is freed.
+    /// Frees the rebuilt states if they have not been used recently. This can block if they are large.
     pub(crate) fn free_unused(&self) {
         if let Ok(mut cache) = self.0.try_lock()
             && cache.used.is_some_and(|used| used.elapsed() >= KEPT_FOR)
@@ -168,7 +168,7 @@ impl Cache {
         let rebuilt = self.rebuilt.up_to(archive, point.seq, query.scope, abandoned)?;
         let AppliedState { mut ledger, mut usage } = rebuilt.clone();
         if let When::Time(at) = query.when {
-            // During an outage, days and licenses ended without a record.
+            // Days and licenses that ended during an outage have no record yet, so apply the passage of time here.
             let calendar = next_calendar(&ledger.state, at).unwrap_or(ledger.state.calendar);
             let stamp = Stamp { at, calendar, times_set: ledger.state.times_set, after_outage: false };
             ledger.look_ahead(&stamp, |state, applied| {
@@ -183,7 +183,7 @@ impl Cache {
 }
 
 impl Replica {
-    /// The state as it was, from this node's own files. It needs no quorum.
+    /// Returns an earlier state, rebuilt from this node's own files. No quorum is needed.
     ///
     /// # Errors
     /// When that state is no longer kept, the files cannot be read, or it takes too long.

@@ -6,7 +6,7 @@ use super::{Archive, AsOfError, Scope};
 use crate::apply::state::AppliedState;
 use crate::{Page, Unavailable};
 
-/// How many records are read at a time.
+/// Number of records read at a time.
 const RECORDS_AT_A_TIME: u64 = 2_048;
 
 /// The state that was rebuilt last, for each scope.
@@ -21,7 +21,7 @@ const fn seq_of(state: &AppliedState) -> u64 {
 }
 
 impl Rebuilt {
-    /// The state right after a record. If the work is abandoned, its progress stays.
+    /// Returns the state right after a record. If the work is cancelled, its progress is kept.
     pub(super) fn up_to(
         &mut self,
         archive: &impl Archive,
@@ -32,7 +32,7 @@ impl Rebuilt {
         let has_everything = self.everything.as_ref().is_some_and(|state| seq_of(state) == seq);
         let slot =
             if scope == Scope::Everything || has_everything { &mut self.everything } else { &mut self.without_usage };
-        // Taken out, so that no half-applied record stays after an error.
+        // Take the state out of the cache, so that an error cannot leave a half-applied record there.
         let mut state = nearest(archive, slot.take(), seq, scope)?;
         while seq_of(&state) < seq && !abandoned.is_cancelled() {
             let after = seq_of(&state);
@@ -47,7 +47,7 @@ impl Rebuilt {
     }
 }
 
-/// The newest state from which the kept records lead to `seq`: the last one, a checkpoint, or the empty state.
+/// Returns the newest state from which `seq` can be replayed: the cached one, a checkpoint, or the empty state.
 fn nearest(
     archive: &impl Archive,
     last: Option<AppliedState>,
@@ -58,7 +58,7 @@ fn nearest(
     let mut checkpoints = archive.checkpoints()?;
     checkpoints.retain(|at| usable.contains(at));
     let newest = checkpoints.first().unwrap_or(usable.start());
-    // A state that does not help is freed before the next one is loaded.
+    // Free an unusable cached state before loading another, to limit peak memory.
     last.filter(|last| (*newest..=seq).contains(&seq_of(last)))
         .or_else(|| checkpoints.iter().find_map(|at| archive.load(*at, scope)))
         .or_else(|| usable.contains(&0).then(AppliedState::default))

@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use super::Encodable;
 use crate::types::{Batch, Member, TypeConfig};
 
-/// Declares the layout of a struct whose fields are public, in the order in which they are encoded. A field that
-/// openraft adds, drops or gives another type does not compile.
+/// Declares the layout of a struct with public fields, listed in encoding order. If openraft adds, removes or retypes
+/// a field, this fails to compile.
 macro_rules! layout {
     ($name:ident for $theirs:ty { $($field:ident: $layout:ty),* }) => {
         #[derive(Serialize, Deserialize)]

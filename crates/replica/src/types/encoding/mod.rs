@@ -1,8 +1,8 @@
-//! How openraft's values are stored and sent.
+//! The encoding of openraft's values on disk and on the wire.
 //!
-//! The encoding is positional, and openraft changes its types between releases. So each of them has a layout of our own
-//! in `layouts.rs`, and openraft is built without serde: no value of it can reach a disk or a peer in another way. A
-//! field of such a type is marked `#[serde(with = "encoding")]`.
+//! The encoding is positional, and openraft changes its types between releases. Each type therefore has our own layout
+//! in `layouts.rs`, and openraft is built without serde, so none of its values can reach a disk or a peer any other
+//! way. Fields of these types are marked `#[serde(with = "encoding")]`.
 
 mod layouts;
 
@@ -12,24 +12,24 @@ use quartermaster_core::codec::{self, Malformed};
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A value that is encoded by way of a layout of our own.
+/// A value that is encoded through one of our own layouts.
 pub(crate) trait Encodable: Sized {
-    /// What is encoded in its place. Released builds read it, so it never changes.
+    /// The type that is encoded instead. Released builds read it, so it must never change.
     type Layout: Serialize + DeserializeOwned;
 
-    /// The value in that layout.
+    /// Converts the value to its layout.
     fn to_layout(&self) -> Self::Layout;
 
-    /// The value again; an error if openraft does not accept it.
+    /// Converts a layout back to the value. Fails if openraft rejects it.
     fn from_layout(layout: Self::Layout) -> Result<Self, Malformed>;
 }
 
-/// As [`codec::encode`].
+/// Like [`codec::encode`], but through the value's layout.
 pub(crate) fn encode<T: Encodable>(format: u8, value: &T) -> Vec<u8> {
     codec::encode(format, &value.to_layout())
 }
 
-/// As [`codec::decode`].
+/// Like [`codec::decode`], but through the value's layout.
 pub(crate) fn decode<T: Encodable>(format: u8, bytes: &[u8]) -> Result<T, Malformed> {
     T::from_layout(codec::decode(format, bytes)?)
 }

@@ -1,7 +1,7 @@
-//! Finds the record that was the newest at a moment.
+//! Finds the record that was the newest at a given time.
 //!
-//! Time only goes back where an administrator set it. Between two such records a binary search finds the moment. One
-//! that occurred twice means its last occurrence, because the time before was wrong.
+//! Time only goes backward where an administrator set it, so a binary search works between two such records. A time
+//! that occurred twice resolves to its last occurrence, because the clock was wrong the first time.
 
 mod runs;
 
@@ -14,20 +14,20 @@ use super::{Archive, AsOfError, Point, Query, When};
 use crate::apply::journal::Unreadable;
 use crate::{Page, PageBack};
 
-/// How many audit records are read at a time.
+/// Number of audit records read at a time.
 const RECORDS_AT_A_TIME: usize = 4_096;
 
-/// The records that set cluster time. They are searched again only when there is a new one.
+/// A cache of the records that set cluster time. The journal is searched again only when there is a new one.
 #[derive(Default)]
 pub(super) struct Timeline {
-    /// How often time had been set at the last search.
+    /// Number of times that time had been set at the last search.
     times_set: u32,
-    /// The newest first.
+    /// The records that set the time, newest first.
     set_at: Vec<Point>,
 }
 
 impl Timeline {
-    /// The record that answers a question, and the time that its state is shown at.
+    /// Returns the record that a query refers to, and the time at which to show its state.
     pub(super) fn find(&mut self, archive: &impl Archive, query: Query) -> Result<Point, AsOfError> {
         let kept_from = point(&record(archive, earliest(archive)?)?);
         let time = match query.when {
@@ -73,7 +73,7 @@ fn earliest(archive: &impl Archive) -> Result<u64, AsOfError> {
     }
 }
 
-/// The last record from `first` to `last` that is not later than `time`. The first one is not.
+/// Returns the last record in `first..=last` that is not later than `time`. `first` must not be later than `time`.
 fn newest_at(archive: &impl Archive, time: Moment, mut first: u64, mut last: u64) -> Result<u64, AsOfError> {
     while first < last {
         let middle = first + (last - first).div_ceil(2);
@@ -82,7 +82,7 @@ fn newest_at(archive: &impl Archive, time: Moment, mut first: u64, mut last: u64
     Ok(first)
 }
 
-/// The record of a restore still has the backup's time. What happened from then until the restore is not known.
+/// Fails if `time` lies between a backup and its restore. The restore record still carries the backup's time.
 fn check_not_lost(record: &Record, time: Moment) -> Result<(), AsOfError> {
     if let Outcome::Done(events) = &record.outcome
         && let [Event::ClusterRestored(restored)] = &events[..]
@@ -98,7 +98,7 @@ fn point(record: &Record) -> Point {
     Point { seq: record.seq, time: time_set(record).unwrap_or(record.at) }
 }
 
-/// The time that a record sets. The record itself has the one from before.
+/// Returns the time that a record sets, if any. The record's own timestamp is the time before the change.
 fn time_set(record: &Record) -> Option<Moment> {
     let (CommandKind::SetTime, Outcome::Done(events)) = (record.kind, &record.outcome) else { return None };
     events.iter().find_map(|event| if let Event::TimeSet { to, .. } = event { Some(*to) } else { None })

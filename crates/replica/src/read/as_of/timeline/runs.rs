@@ -9,7 +9,7 @@ use crate::read::as_of::{Archive, AsOf, Query, Scope, When};
 use crate::{Replica, Unavailable};
 
 impl Replica {
-    /// The runs up to record `last`, at which time had been set so often. A record that sets it ends a run.
+    /// Returns the runs up to record `last`, by which time had been set `times_set` times. Setting the time ends a run.
     ///
     /// # Errors
     /// When the journal cannot be read.
@@ -28,7 +28,7 @@ impl Replica {
     }
 }
 
-/// The positions of the records that set time, in order; also of those before the earliest state that is kept.
+/// Returns the positions of all records that set the time, in order, including those before the earliest kept state.
 async fn set_at(as_of: &AsOf, archive: Arc<impl Archive>, query: Query) -> Result<Vec<u64>, Unavailable> {
     let mut cache = Arc::clone(&as_of.0).lock_owned().await;
     let search = move || -> Result<Vec<u64>, Unreadable> {
