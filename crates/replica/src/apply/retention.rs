@@ -63,7 +63,11 @@ pub(crate) fn sweep_db(db: &StateDb, position: &Position, settings: &Settings, t
     let Some(upto) = due(position, settings, today, dropped, bytes) else { return Ok(false) };
     let is_dropped = drop_upto(db, upto, position, settings, Cause::Expired)?;
     if is_dropped {
-        tracing::info!(first = dropped + 1, last = upto, "dropped expired bulk records; the chain heads of their days are kept");
+        tracing::info!(
+            first = dropped + 1,
+            last = upto,
+            "dropped expired bulk records; the chain heads of their days are kept"
+        );
     }
     Ok(!is_dropped)
 }

@@ -173,7 +173,8 @@ impl Watch {
         let FillsUp { days_left, bytes_per_day, drops_records } = fills_up;
         if self.warned.is_none_or(|(at, days)| days_left < days || at.elapsed() >= REMINDER) {
             self.warned = Some((Instant::now(), days_left));
-            let then = if drops_records { "the oldest usage records will be dropped early" } else { "this node will stop" };
+            let then =
+                if drops_records { "the oldest usage records will be dropped early" } else { "this node will stop" };
             tracing::warn!(
                 days_left,
                 bytes_per_day,

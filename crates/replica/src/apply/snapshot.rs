@@ -184,7 +184,9 @@ fn check(shared: &Shared, expected: &Meta, loaded: &AppliedState, position: &Pos
     }
     if position.log != expected.last_log_id {
         let found = position.log.map_or(0, |log| log.index);
-        return Err(Unloadable::Damaged(format!("the snapshot ends at log entry {found}, which does not match its metadata")));
+        return Err(Unloadable::Damaged(format!(
+            "the snapshot ends at log entry {found}, which does not match its metadata"
+        )));
     }
     Ok(())
 }

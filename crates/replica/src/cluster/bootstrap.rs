@@ -52,8 +52,9 @@ fn failed(why: impl ToString) -> StartError {
 }
 
 fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, StartError> {
-    let failed =
-        |what: &str, error: &dyn std::fmt::Display| StartError::Other(format!("cannot {what} {}: {error}", path.display()));
+    let failed = |what: &str, error: &dyn std::fmt::Display| {
+        StartError::Other(format!("cannot {what} {}: {error}", path.display()))
+    };
     match quartermaster_types::text::read_bytes(path, quartermaster_types::text::MAX_FILE_BYTES) {
         Ok(bytes) => codec::decode(FORMAT, &bytes).map(Some).map_err(|error| failed("decode", &error)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),

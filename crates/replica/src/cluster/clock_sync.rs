@@ -168,7 +168,9 @@ fn problem(shared: &Shared) -> Option<&'static str> {
         return Some("no majority of the nodes' clocks agree, so cluster time may be wrong: correct the clocks");
     };
     if must_be_set(shared.clock.behind_ms().saturating_add(ahead), shared.published.newest().state.rules) {
-        return Some("cluster time is far from the nodes' clocks: correct them, or run `quartermaster cluster time --accept`");
+        return Some(
+            "cluster time is far from the nodes' clocks: correct them, or run `quartermaster cluster time --accept`",
+        );
     }
     (ahead.unsigned_abs() > FREE_STEP_MS).then_some("this node's clock differs greatly from the majority: correct it")
 }

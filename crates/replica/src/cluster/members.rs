@@ -173,7 +173,8 @@ async fn remove(shared: &Arc<Shared>, raft: &Raft, node: u64) -> Result<(), Unav
         if node == shared.node {
             let successor =
                 rest.intersection(&synced).copied().find(|&voter| can_be_elected(shared, voter, &roles.voters));
-            let successor = successor.ok_or_else(|| refused("no other live voter can take over as leader".to_owned()))?;
+            let successor =
+                successor.ok_or_else(|| refused("no other live voter can take over as leader".to_owned()))?;
             return hand_over(shared, raft, successor).await;
         }
     }
@@ -199,8 +200,9 @@ async fn check_harmless(
         }
         [(before, "are"), (after, "would be")].into_iter().find_map(|(voters, are)| {
             let (live, count) = (voters.intersection(synced).count(), voters.len());
-            (live * 2 <= count)
-                .then(|| format!("only {live} of {count} voters {are} live, which is not a quorum; start another voter first"))
+            (live * 2 <= count).then(|| {
+                format!("only {live} of {count} voters {are} live, which is not a quorum; start another voter first")
+            })
         })
     };
     let synced = commits::probe(raft, |synced| harm(synced).is_none()).await.ok_or(Unavailable::NoLeader)?;

@@ -205,7 +205,9 @@ async fn handle_request<I: RequestHandler>(
             PeerCall::Join { node, .. } if *node == from => Ok(ResponseBody::Reply(handler.call(from, call).await)),
             _ => Ok(ResponseBody::Failed("a node may only send its own join request on this connection".to_owned())),
         },
-        _ if purpose == Purpose::Join => Ok(ResponseBody::Failed("only a join request is allowed on this connection".to_owned())),
+        _ if purpose == Purpose::Join => {
+            Ok(ResponseBody::Failed("only a join request is allowed on this connection".to_owned()))
+        }
         RequestBody::Ping => Ok(ResponseBody::Pong(handler.followed_leader())),
         RequestBody::Vote(request) => handler.vote(request).await.map(ResponseBody::Vote),
         RequestBody::PreVote(request) => handler.pre_vote(request).await.map(ResponseBody::Vote),

@@ -214,7 +214,8 @@ async fn open(
         Security::Tls { server, .. } => {
             let stream = TlsAcceptor::from(server.get()).accept(stream).await?;
             let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-            let certificate = certificate.ok_or_else(|| LinkError::Io("the peer presented no certificate".to_owned()))?;
+            let certificate =
+                certificate.ok_or_else(|| LinkError::Io("the peer presented no certificate".to_owned()))?;
             let name = peer_name(certificate).map_err(|error| LinkError::Io(error.to_string()))?;
             Ok((Box::new(stream), Some(name)))
         }

@@ -361,9 +361,7 @@ impl StateDb {
         let (key, bytes) = item.map_err(|error| self.error("read", &error))?;
         match retention {
             Retention::Audit => Ok(vec![StoredRow { seq: self.seq_of(&key)?, retention, bytes: bytes.into_vec() }]),
-            Retention::Bulk => {
-                record_block::rows(&bytes).ok_or_else(|| self.damaged("a block of rows is truncated"))
-            }
+            Retention::Bulk => record_block::rows(&bytes).ok_or_else(|| self.damaged("a block of rows is truncated")),
         }
     }
 

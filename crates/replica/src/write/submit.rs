@@ -151,8 +151,9 @@ fn answer(shared: &Shared, done: ProposalResult) -> Result<Reply, Unavailable> {
     // The command was already applied, so return the original record.
     let stored = shared.journal.get(seq).map_err(|error| Unavailable::NotServing(error.to_string()))?;
     let first = stored.and_then(|stored| Record::decode(&stored.bytes).ok());
-    let first =
-        first.ok_or_else(|| Unavailable::NotServing(format!("record {seq}, the original result of this request, is no longer stored")))?;
+    let first = first.ok_or_else(|| {
+        Unavailable::NotServing(format!("record {seq}, the original result of this request, is no longer stored"))
+    })?;
     Ok(Reply { seq: first.seq, at: first.at, outcome: first.outcome, repeated: true, view, intent })
 }
 

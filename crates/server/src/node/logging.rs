@@ -71,6 +71,37 @@ const ALIASES: &[(&str, &str)] = &[
     ("quartermaster::store", "quartermaster_replica::store"),
 ];
 
+/// Maps the former paths of modules inside the replica crate to their current paths. This is applied after [`ALIASES`],
+/// so it covers both `quartermaster::replica::…` and `quartermaster_replica::…`.
+const REPLICA_ALIASES: &[(&str, &str)] = &[
+    ("apply::upkeep", "apply::maintenance"),
+    ("background", "node::background"),
+    ("cluster::settle", "cluster::clock_sync"),
+    ("durable", "store::durable"),
+    ("election", "cluster::election"),
+    ("founding", "cluster::bootstrap"),
+    ("handle", "node::handle"),
+    ("health", "node::health"),
+    ("joint", "cluster::joint"),
+    ("obstacles", "node::obstacles"),
+    ("past", "read::as_of"),
+    ("peer_requests", "node::peer_requests"),
+    ("shared", "node::shared"),
+    ("start", "node::start"),
+    // The names in 0.1.
+    ("behind", "apply::flusher"),
+    ("clock", "cluster::clock"),
+    ("folded", "apply::state"),
+    ("log::shared", "log::state"),
+    ("log::sync", "log::writer"),
+    ("marks", "apply::state_digests"),
+    ("peers::receive", "peers::snapshot_receive"),
+    ("proposals", "write::batcher"),
+    ("retention", "apply::retention"),
+    ("snapshot", "apply::snapshot"),
+    ("upkeep", "node::background"),
+];
+
 /// Starts logging with this filter and format.
 ///
 /// # Errors
@@ -121,13 +152,44 @@ fn directives(filter: &str) -> (String, Vec<String>) {
 }
 
 fn resolve_alias(directive: String) -> String {
-    let resolved = |(alias, target): &(&str, &str)| Some(format!("{target}{}", directive.strip_prefix(alias)?));
-    ALIASES.iter().find_map(resolved).unwrap_or(directive)
+    let directive = replace_prefix(&directive, ALIASES).unwrap_or(directive);
+    let moved =
+        directive.strip_prefix("quartermaster_replica::").and_then(|path| replace_prefix(path, REPLICA_ALIASES));
+    moved.map_or(directive, |path| format!("quartermaster_replica::{path}"))
+}
+
+fn replace_prefix(path: &str, aliases: &[(&str, &str)]) -> Option<String> {
+    aliases.iter().find_map(|(alias, target)| Some(format!("{target}{}", path.strip_prefix(alias)?)))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn filters_for_moved_replica_modules_select_their_new_paths() {
+        for (old, new) in [
+            ("election=debug", "cluster::election=debug"),
+            ("past::archive", "read::as_of::archive"),
+            ("apply::upkeep=off", "apply::maintenance=off"),
+            ("behind=trace", "apply::flusher=trace"),
+            ("cluster::clock=warn", "cluster::clock=warn"),
+            ("node::start=warn", "node::start=warn"),
+        ] {
+            for root in ["quartermaster::replica", "quartermaster_replica"] {
+                assert_eq!(directives(&format!("{root}::{old}")).0, format!("quartermaster_replica::{new}"));
+            }
+        }
+    }
+
+    #[test]
+    fn replica_aliases_point_to_existing_modules() {
+        let sources = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../replica/src");
+        for (_, module) in REPLICA_ALIASES {
+            let path = sources.join(module.replace("::", "/"));
+            assert!(path.is_dir() || path.with_extension("rs").is_file(), "{module}");
+        }
+    }
 
     #[test]
     fn a_level_is_meant_as_people_write_it() {

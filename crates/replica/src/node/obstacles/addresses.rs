@@ -96,7 +96,11 @@ pub(crate) async fn watch(shared: &Shared) {
 fn log_changes(before: &[LookupProblem], now: &[LookupProblem], hosts: &BTreeSet<String>) {
     for LookupProblem { host, error, has_address } in now.iter().filter(|problem| !before.contains(problem)) {
         let effect = if *has_address { "using its last known address" } else { "the peer is unreachable" };
-        tracing::warn!(host, error, "the lookup of a peer's host name is failing or slow: {effect}; check the name servers");
+        tracing::warn!(
+            host,
+            error,
+            "the lookup of a peer's host name is failing or slow: {effect}; check the name servers"
+        );
     }
     for LookupProblem { host, .. } in before {
         if hosts.contains(host) && now.iter().all(|problem| problem.host != *host) {

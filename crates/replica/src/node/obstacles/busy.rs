@@ -36,7 +36,9 @@ pub(crate) async fn watch(shared: &Shared) {
         refused = if is_stuck { refused.saturating_add(1) } else { 0 };
         let is_busy = refused >= REFUSED_CHECKS;
         match (shared.busy.0.swap(is_busy, Ordering::Relaxed), is_busy) {
-            (false, true) => tracing::warn!("this node is busy: the leader or the local disk cannot keep up with writes"),
+            (false, true) => {
+                tracing::warn!("this node is busy: the leader or the local disk cannot keep up with writes")
+            }
             (true, false) => tracing::warn!("this node is no longer busy"),
             (false, false) | (true, true) => {}
         }
