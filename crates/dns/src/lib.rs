@@ -1,9 +1,8 @@
-//! Name lookups that outlast a slow or failing name server.
+//! Host name resolution that tolerates a slow or failing name server.
 //!
-//! The system's resolver waits 5 seconds for a dead name server before it asks the next one, which is longer than a
-//! connection may take. So a lookup runs in a thread of its own and goes on when its caller gives up, and the last
-//! addresses of a name are used until there are newer ones. An outdated address is harmless, because TLS verifies who
-//! answers there.
+//! The system resolver waits 5 seconds for a dead name server before it tries the next one, which exceeds our connect
+//! timeout. Each lookup therefore runs on its own thread and continues after its caller gives up, and a name's last
+//! known addresses are used until there are newer ones. An outdated address is harmless, because TLS verifies the peer.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
@@ -17,14 +16,14 @@ use tokio::time::{Instant, timeout, timeout_at};
 #[cfg(test)]
 mod tests;
 
-/// How long a lookup is waited for if there are addresses from an earlier one. A working name server answers sooner, so
-/// a changed address is used at once.
+/// Time to wait for a lookup if earlier addresses are known. A working name server responds faster than this, so a
+/// changed address is used immediately.
 const FRESH_ANSWER_TIMEOUT: Duration = Duration::from_millis(250);
-/// The shortest time between two lookups of a name.
+/// Minimum time between two lookups of the same name.
 const LOOKUP_PAUSE: Duration = Duration::from_secs(1);
-/// A lookup that takes this long has probably waited for a name server in vain.
+/// A lookup that takes this long has probably timed out on a name server.
 const SLOW_LOOKUP: Duration = Duration::from_secs(2);
-/// The most names that are remembered: several times the sources that an agent can have.
+/// Maximum number of cached names. This is several times the number of sources that an agent can have.
 const MAX_NAMES: usize = 4_096;
 
 type Lookup = dyn Fn(&str) -> io::Result<Vec<SocketAddr>> + Send + Sync;
@@ -44,44 +43,44 @@ pub fn host_name(address: &str) -> Option<&str> {
     is_name(host).then_some(host)
 }
 
-/// Returns whether a host is a name, and not an IP address.
+/// Returns true if `host` is a name rather than an IP address.
 #[must_use]
 pub fn is_name(host: &str) -> bool {
     !host.starts_with('[') && host.parse::<IpAddr>().is_err()
 }
 
-/// Looks names up, one lookup for each name at a time, and remembers the answers.
+/// A caching resolver that runs at most one lookup per name at a time.
 pub struct Resolver {
     lookup: Arc<Lookup>,
     names: Mutex<HashMap<String, watch::Sender<Name>>>,
 }
 
-/// What is known about a name.
+/// The cached state of one name.
 #[derive(Debug, Default)]
 struct Name {
-    /// From the last lookup that succeeded, with port 0.
+    /// The addresses from the last successful lookup, with port 0.
     addresses: Vec<SocketAddr>,
-    /// When the lookup that is under way began.
+    /// Start time of the lookup in progress.
     running: Option<Instant>,
-    /// When the last lookup ended.
+    /// End time of the last lookup.
     ended: Option<Instant>,
-    /// What was wrong with it.
+    /// The problem with the last lookup, if any.
     problem: Option<Problem>,
 }
 
-/// What is wrong with the lookups of a name.
+/// A problem with the lookups of a name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Problem {
-    /// They take seconds.
+    /// Lookups take several seconds.
     Slow,
-    /// The last one failed for this reason.
+    /// The last lookup failed for the given reason.
     Failed(String),
 }
 
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Problem::Slow => write!(f, "it takes more than {} s", SLOW_LOOKUP.as_secs()),
+            Problem::Slow => write!(f, "the lookup takes more than {} s", SLOW_LOOKUP.as_secs()),
             Problem::Failed(why) => f.write_str(why),
         }
     }
@@ -96,7 +95,7 @@ impl Resolver {
     /// Returns the socket addresses for `HOST:PORT`. See [`Resolver::resolve`].
     ///
     /// # Errors
-    /// If the address is invalid, or as [`Resolver::resolve`].
+    /// Fails if the address is invalid, and in the same cases as [`Resolver::resolve`].
     pub async fn resolve_address(&self, address: &str, patience: Duration) -> io::Result<Vec<SocketAddr>> {
         if let Ok(literal) = address.parse() {
             return Ok(vec![literal]);
@@ -111,8 +110,8 @@ impl Resolver {
     /// Returns the addresses of a host, with port 0: those of a new lookup if that is quick, or else the last ones.
     ///
     /// # Errors
-    /// If there are none from earlier, and the lookup fails or takes longer than `patience`. The latter has the kind
-    /// [`io::ErrorKind::TimedOut`], and a later call can still get the answer.
+    /// Fails if no earlier addresses are known and the lookup fails or takes longer than `patience`. A timeout has the
+    /// kind [`io::ErrorKind::TimedOut`], and a later call can still get the result.
     pub async fn resolve(&self, host: &str, patience: Duration) -> io::Result<Vec<SocketAddr>> {
         let mut name = self.start_lookup(host).subscribe();
         let (running, is_known) = {
@@ -133,12 +132,12 @@ impl Resolver {
             _ if !name.addresses.is_empty() => Ok(name.addresses.clone()),
             Some(Problem::Failed(why)) => Err(io::Error::other(format!("cannot resolve {host}: {why}"))),
             Some(Problem::Slow) | None => {
-                Err(io::Error::new(io::ErrorKind::TimedOut, format!("cannot resolve {host}: no answer in time")))
+                Err(io::Error::new(io::ErrorKind::TimedOut, format!("cannot resolve {host}: the lookup timed out")))
             }
         }
     }
 
-    /// Looks a host up in the background, unless that is under way or was just done.
+    /// Starts a background lookup, unless one is in progress or has just finished.
     pub fn refresh(&self, host: &str) {
         self.start_lookup(host);
     }
@@ -158,7 +157,7 @@ impl Resolver {
         self.name(host).borrow().addresses.iter().map(SocketAddr::ip).collect()
     }
 
-    /// Returns what is wrong with the lookups of a host, if anything.
+    /// Returns the current problem with a host's lookups, if any.
     #[must_use]
     pub fn problem(&self, host: &str) -> Option<Problem> {
         let name = self.name(host);
@@ -191,7 +190,7 @@ impl Resolver {
         });
         if is_due {
             let (lookup, host, result) = (Arc::clone(&self.lookup), host.to_owned(), name.clone());
-            // Not in tokio's blocking pool: a runtime waits for that when it ends, and so would every command.
+            // Avoid tokio's blocking pool: a runtime waits for it at shutdown, which would delay the exit of every command.
             let thread = std::thread::Builder::new().name("lookup".to_owned()).spawn(move || {
                 let found = lookup(&host);
                 result.send_modify(|name| name.finish(found));
@@ -209,7 +208,7 @@ impl Name {
         let was_slow = self.running.take().is_some_and(|began| began.elapsed() >= SLOW_LOOKUP);
         self.ended = Some(Instant::now());
         self.problem = match found {
-            Ok(addresses) if addresses.is_empty() => Some(Problem::Failed("it has no address".to_owned())),
+            Ok(addresses) if addresses.is_empty() => Some(Problem::Failed("no addresses found".to_owned())),
             Ok(addresses) => {
                 self.addresses = addresses;
                 was_slow.then_some(Problem::Slow)

@@ -21,7 +21,7 @@ pub enum Kind {
     Histogram,
 }
 
-/// Where a metric's value comes from.
+/// The origin of a metric's value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Source {
     /// Recorded by this process when the event happens.
@@ -38,7 +38,7 @@ pub struct Metric {
     pub name: &'static str,
     /// The metric's type.
     pub kind: Kind,
-    /// Where the value comes from.
+    /// The origin of the value.
     pub source: Source,
     /// The help text, one sentence.
     pub help: &'static str,
@@ -189,20 +189,20 @@ const SHARDS: [&str; 2] = ["cluster", "shard_type"];
 
 /// All metrics except `process_*`, which the metrics-process crate defines.
 pub const ALL: &[Metric] = &[
-    scraped(BUILD_INFO, "What runs; always 1.", &["version", "revision", "rustc", "openraft", "rocksdb"]),
-    scraped(NODE_INFO, "Which node this is; always 1.", &["node", "name", "cluster_id"]),
+    scraped(BUILD_INFO, "Build information; always 1.", &["version", "revision", "rustc", "openraft", "rocksdb"]),
+    scraped(NODE_INFO, "The identity of this node; always 1.", &["node", "name", "cluster_id"]),
     scraped(
         LICENSE_INFO,
-        "An installed license; always 1.",
+        "Information about an installed license; always 1.",
         &["license", "dialect", "stack", "type", "owner", "label"],
     ),
-    scraped(LICENSE_EXPIRY, "When a license ends; absent for perpetual ones.", &["license", "stack"]),
-    scraped(LICENSE_START, "When a license begins to count.", &["license", "stack"]),
-    scraped(LICENSE_COVERED, "Whether nothing drops when a license ends.", &["license"]),
-    scraped(LICENSE_LOSS, "By how much something drops when a license ends.", &["license", "kind", "name"]),
-    scraped(LIMIT_EXCESS, "How much more is in use than licenses allow; absent within the limit.", &["kind", "name"]),
-    scraped(LICENSES, "Installed licenses by where they came from and whether they count.", &["dialect", "state"]),
-    recorded(LICENSE_INSTALLS, Counter, "Licenses that were sent to this node, by what became of them.").labelled(
+    scraped(LICENSE_EXPIRY, "Expiry time of a license; absent for perpetual licenses.", &["license", "stack"]),
+    scraped(LICENSE_START, "Time at which a license becomes valid.", &["license", "stack"]),
+    scraped(LICENSE_COVERED, "Whether other licenses fully cover a license when it expires.", &["license"]),
+    scraped(LICENSE_LOSS, "Amount by which a limit drops when a license expires.", &["license", "kind", "name"]),
+    scraped(LIMIT_EXCESS, "Usage in excess of a licensed limit; absent while within the limit.", &["kind", "name"]),
+    scraped(LICENSES, "Number of installed licenses by API dialect and state.", &["dialect", "state"]),
+    recorded(LICENSE_INSTALLS, Counter, "License installations requested at this node, by result.").labelled(
         &["dialect", "result"],
         &[
             &["native", "installed"],
@@ -220,97 +220,97 @@ pub const ALL: &[Metric] = &[
             &["redis", "refused"],
         ],
     ),
-    scraped(RUNS_OUT, "When a quota, seats or warnings run out, by the forecast.", &["kind", "name"]),
-    scraped(SOURCE_UP, "Whether the last attempt to read a source is recent and succeeded.", &["source", "kind"]),
-    scraped(SOURCE_READ, "When a source was last read whole; absent if never.", &["source"]),
+    scraped(RUNS_OUT, "Forecast time at which a quota, seats or warnings run out.", &["kind", "name"]),
+    scraped(SOURCE_UP, "Whether the last attempt to read a source was recent and successful.", &["source", "kind"]),
+    scraped(SOURCE_READ, "Time of the last complete read of a source; absent if there was none.", &["source"]),
     scraped(
         SOURCE_USED,
         "The value of a source's meter; absent after ten minutes without a reading.",
         &["source", "meter", "unit"],
     ),
     scraped(SOURCE_LIMIT, "The limit of a source's meter.", &["source", "meter", "unit"]),
-    scraped(SOURCE_EXPIRY, "When a source's license expires, if that lowers a limit.", &["source", "license", "label"]),
-    scraped(STACK_QUOTA, "What the licenses of a stack add up to, a day.", &["stack"]),
-    scraped(STACK_USED, "What was used of a stack on the open license day.", &["stack"]),
-    scraped(POOL_QUOTA, "What a pool may use a day; for MAX, what the stack leaves.", &["stack", "pool"]),
-    scraped(POOL_USED, "What a pool used on the open license day.", &["stack", "pool"]),
-    scraped(POOL_WARNINGS, "Days within the window on which a pool was over its quota.", &["stack", "pool"]),
-    scraped(POOL_WARNINGS_LIMIT, "How many such days make a violation.", &["stack", "pool"]),
+    scraped(SOURCE_EXPIRY, "Expiry time of a source's license, if the expiry lowers a limit.", &["source", "license", "label"]),
+    scraped(STACK_QUOTA, "Total daily quota of a stack's licenses.", &["stack"]),
+    scraped(STACK_USED, "Bytes used in a stack on the current license day.", &["stack"]),
+    scraped(POOL_QUOTA, "Daily quota of a pool; for MAX, the stack's unallocated quota.", &["stack", "pool"]),
+    scraped(POOL_USED, "Bytes used in a pool on the current license day.", &["stack", "pool"]),
+    scraped(POOL_WARNINGS, "Days within the warning window on which a pool exceeded its quota.", &["stack", "pool"]),
+    scraped(POOL_WARNINGS_LIMIT, "Number of warnings that puts a pool in violation.", &["stack", "pool"]),
     scraped(POOL_VIOLATION, "Whether a pool is in violation.", &["stack", "pool"]),
-    scraped(SLAVES, "Slaves by state; one may be in several.", &["state"]),
-    recorded(USAGE_REPORTS, Counter, "Usage reports that this node answered, by what became of them.")
+    scraped(SLAVES, "Number of slaves by state; a slave can be in several states.", &["state"]),
+    recorded(USAGE_REPORTS, Counter, "Usage reports handled by this node, by result.")
         .labelled(&["result"], &[&["accepted"], &["duplicate"], &["late"], &["refused"]]),
-    Metric { kind: Counter, ..scraped(USAGE_BYTES, "Bytes in reports that this node answered.", &["stack", "pool"]) },
-    scraped(SEATS_LIMIT, "Seats that licenses give.", &["product"]),
-    scraped(SEATS_IN_USE, "Seats held.", &["product"]),
-    scraped(SEATS_KEPT, "Free seats that are kept for somebody.", &["product"]),
-    scraped(SEATS_BORROWED, "Held seats that are borrowed for offline use.", &["product"]),
-    scraped(SEATS_WAITING, "Clients in the queue for a seat.", &["product"]),
-    scraped(WORKERS_LIMIT, "Workers that licenses give.", &["product"]),
-    scraped(WORKERS_IN_USE, "Workers held.", &["product"]),
-    recorded(SEAT_CHECKOUTS, Counter, "Checkouts that this node answered, by what became of them.")
+    Metric { kind: Counter, ..scraped(USAGE_BYTES, "Bytes in the usage reports handled by this node.", &["stack", "pool"]) },
+    scraped(SEATS_LIMIT, "Number of licensed seats.", &["product"]),
+    scraped(SEATS_IN_USE, "Number of seats in use.", &["product"]),
+    scraped(SEATS_KEPT, "Number of free seats that are being kept for a specific client.", &["product"]),
+    scraped(SEATS_BORROWED, "Number of seats that are borrowed for offline use.", &["product"]),
+    scraped(SEATS_WAITING, "Number of clients queued for a seat.", &["product"]),
+    scraped(WORKERS_LIMIT, "Number of licensed workers.", &["product"]),
+    scraped(WORKERS_IN_USE, "Number of workers in use.", &["product"]),
+    recorded(SEAT_CHECKOUTS, Counter, "Seat checkouts handled by this node, by result.")
         .labelled(&["product", "result", "reason"], &[]),
-    recorded(SEAT_RELEASES, Counter, "Sessions of the cluster that ended since this node started, by cause.")
+    recorded(SEAT_RELEASES, Counter, "Sessions that ended anywhere in the cluster since this node started, by cause.")
         .labelled(&["product", "cause"], &[]),
-    recorded(SESSION_DURATION, Histogram, "How long sessions were held that this node was told the end of.")
+    recorded(SESSION_DURATION, Histogram, "Duration of the sessions that were released through this node.")
         .labelled(&["product"], &[]),
-    scraped(DAY_ROLLOVER, "When the open license day began.", &[]),
-    scraped(DAY_ENDS, "When the open license day ends.", &[]),
-    scraped(MESSAGES, "Messages that stand now.", &["category", "severity"]),
-    scraped(RAFT_HAS_LEADER, "Whether a majority confirms this node's leader, so that it takes writes.", &[]),
-    scraped(RAFT_QUORUM_LOST, "How long no majority has confirmed a leader to this node; 0 while one does.", &[]),
-    scraped(RAFT_IS_LEADER, "Whether this node leads.", &[]),
-    scraped(RAFT_STATE, "What this node is; 1 at one of the states.", &["state"]),
-    scraped(RAFT_TERM, "The Raft term.", &[]),
-    scraped(RAFT_VOTERS, "Members that vote.", &[]),
-    scraped(RAFT_LEARNERS, "Members that do not vote yet.", &[]),
+    scraped(DAY_ROLLOVER, "Start time of the current license day.", &[]),
+    scraped(DAY_ENDS, "End time of the current license day.", &[]),
+    scraped(MESSAGES, "Number of active messages.", &["category", "severity"]),
+    scraped(RAFT_HAS_LEADER, "Whether a majority confirms this node's leader, so that it accepts writes.", &[]),
+    scraped(RAFT_QUORUM_LOST, "Time since this node lost its quorum; 0 while it has one.", &[]),
+    scraped(RAFT_IS_LEADER, "Whether this node is the leader.", &[]),
+    scraped(RAFT_STATE, "Raft role of this node; 1 for the current state.", &["state"]),
+    scraped(RAFT_TERM, "Current Raft term.", &[]),
+    scraped(RAFT_VOTERS, "Number of voting members.", &[]),
+    scraped(RAFT_LEARNERS, "Number of members that do not vote yet.", &[]),
     scraped(JOURNAL_SEQ, "The last journal record that this node has applied.", &[]),
-    recorded(RAFT_LEADER_CHANGES, Counter, "How often this node saw another leader."),
-    recorded(RAFT_LAST_LOG_INDEX, Gauge, "The last entry in this node's log."),
-    recorded(RAFT_COMMITTED_INDEX, Gauge, "The last entry that this node knows to be committed."),
-    recorded(RAFT_APPLIED_INDEX, Gauge, "The last entry that this node has applied."),
-    recorded(RAFT_SNAPSHOT_INDEX, Gauge, "The last entry that is in this node's newest checkpoint."),
-    recorded(RAFT_PURGED_INDEX, Gauge, "The last entry that was dropped from this node's log."),
-    recorded(RAFT_QUORUM_ACK_AGE, Gauge, "How long ago a quorum answered this leader."),
-    scraped(RAFT_PEER_LAG, "Entries that a peer is behind this leader; only the leader knows.", &["peer"]),
-    recorded(RAFT_PROPOSALS, Counter, "Intents that this node took, by what became of them.")
+    recorded(RAFT_LEADER_CHANGES, Counter, "Leader changes seen by this node."),
+    recorded(RAFT_LAST_LOG_INDEX, Gauge, "Index of the last entry in this node's log."),
+    recorded(RAFT_COMMITTED_INDEX, Gauge, "Index of the last entry that this node knows to be committed."),
+    recorded(RAFT_APPLIED_INDEX, Gauge, "Index of the last entry that this node has applied."),
+    recorded(RAFT_SNAPSHOT_INDEX, Gauge, "Index of the last entry in this node's newest snapshot."),
+    recorded(RAFT_PURGED_INDEX, Gauge, "Index of the last entry that was purged from this node's log."),
+    recorded(RAFT_QUORUM_ACK_AGE, Gauge, "Time since a quorum last acknowledged this leader."),
+    scraped(RAFT_PEER_LAG, "Number of entries by which a peer lags; reported only by the leader.", &["peer"]),
+    recorded(RAFT_PROPOSALS, Counter, "Writes proposed through this node, by result.")
         .labelled(&["result"], &[&["applied"], &["failed"], &["forwarded"], &["timed_out"]]),
-    recorded(RAFT_PROPOSALS_PENDING, Gauge, "Intents that wait for this node's apply."),
-    recorded(RAFT_PEER_SEND_FAILURES, Counter, "Requests to a peer that failed.").labelled(&["peer"], &[]),
+    recorded(RAFT_PROPOSALS_PENDING, Gauge, "Number of writes waiting to be applied on this node."),
+    recorded(RAFT_PEER_SEND_FAILURES, Counter, "Failed requests to a peer.").labelled(&["peer"], &[]),
     recorded(RAFT_PEER_SENT_BYTES, Counter, "Bytes sent to a peer.").labelled(&["peer"], &[]),
     recorded(RAFT_PEER_RECEIVED_BYTES, Counter, "Bytes received from a peer.").labelled(&["peer"], &[]),
-    recorded(RAFT_SNAPSHOT_BUILD, Histogram, "How long a snapshot took to build."),
-    recorded(RAFT_SNAPSHOT_INSTALL, Histogram, "How long a snapshot took to install."),
-    recorded(PROPOSAL_DURATION, Histogram, "From taking an intent to its record in this node's apply."),
-    recorded(APPLY_DURATION, Histogram, "How long one apply took."),
-    recorded(APPLY_BATCH, Histogram, "Intents in one log entry."),
+    recorded(RAFT_SNAPSHOT_BUILD, Histogram, "Time taken to build a snapshot."),
+    recorded(RAFT_SNAPSHOT_INSTALL, Histogram, "Time taken to install a snapshot."),
+    recorded(PROPOSAL_DURATION, Histogram, "Time from proposing a write to applying it on this node."),
+    recorded(APPLY_DURATION, Histogram, "Time taken to apply one batch of committed entries."),
+    recorded(APPLY_BATCH, Histogram, "Number of records produced by one batch of committed entries."),
     recorded(STATE_DIFFERS, Gauge, "Whether this node's state differs from another node's at the same record."),
     recorded(CLUSTER_TIME_AHEAD, Gauge, "Cluster time minus this node's wall clock."),
     recorded(CLOCK_SKEW, Gauge, "The largest difference between another node's wall clock and this one's."),
     scraped(CLOCKS_AGREE, "Whether the wall clocks of a majority of voters agree within a minute.", &[]),
-    recorded(LOG_FSYNC, Histogram, "How long one sync of the log took."),
-    recorded(LOG_FSYNC_PENDING, Gauge, "How long the sync of the log that is under way has taken."),
+    recorded(LOG_FSYNC, Histogram, "Time taken by one sync of the log."),
+    recorded(LOG_FSYNC_PENDING, Gauge, "Elapsed time of the log sync in progress."),
     recorded(LOG_APPEND_BYTES, Counter, "Bytes appended to the log."),
-    recorded(DB_SIZE, Gauge, "Bytes of a database's live files.").labelled(&["db"], &[]),
-    recorded(DB_TABLES, Gauge, "Table files of a database.").labelled(&["db"], &[]),
-    recorded(DB_FLUSH, Histogram, "How long one flush of the journal took."),
-    recorded(DB_DAMAGED_FILES, Gauge, "Files of the journal and checkpoints that are known to be damaged."),
+    recorded(DB_SIZE, Gauge, "Size of a database's live files.").labelled(&["db"], &[]),
+    recorded(DB_TABLES, Gauge, "Number of table files in a database.").labelled(&["db"], &[]),
+    recorded(DB_FLUSH, Histogram, "Time taken by one flush of the journal."),
+    recorded(DB_DAMAGED_FILES, Gauge, "Number of journal and checkpoint files known to be damaged."),
     recorded(DB_PENDING_COMPACTION, Gauge, "Bytes that compaction still has to rewrite.").labelled(&["db"], &[]),
-    recorded(DB_WRITE_STALL, Gauge, "Whether a database holds its writers back.").labelled(&["db"], &[]),
-    recorded(DATA_DIR_SIZE, Gauge, "Bytes in the data directory."),
-    recorded(DATA_DIR_FREE, Gauge, "Bytes free on the data directory's file system."),
+    recorded(DB_WRITE_STALL, Gauge, "Whether a database is stalling writes.").labelled(&["db"], &[]),
+    recorded(DATA_DIR_SIZE, Gauge, "Size of the data directory."),
+    recorded(DATA_DIR_FREE, Gauge, "Free space on the data directory's file system."),
     recorded(DATA_DIR_TOTAL, Gauge, "Size of the data directory's file system in bytes."),
-    recorded(SNAPSHOT_LAST_SUCCESS, Gauge, "When a checkpoint was last written."),
-    scraped(BACKUP_LAST_SUCCESS, "When the last verified backup ended; 0 if there was none.", &[]),
-    scraped(BACKUP_INTERVAL, "Time between two scheduled backups; 0 if there are none.", &[]),
-    recorded(HTTP_REQUESTS, Counter, "Requests answered.").labelled(&["dialect", "route", "method", "code"], &[]),
-    recorded(HTTP_REQUEST_DURATION, Histogram, "From a request's head to its reply's.")
+    recorded(SNAPSHOT_LAST_SUCCESS, Gauge, "Time at which the last checkpoint was written."),
+    scraped(BACKUP_LAST_SUCCESS, "Completion time of the last verified backup; 0 if there was none.", &[]),
+    scraped(BACKUP_INTERVAL, "Interval between scheduled backups; 0 if none are scheduled.", &[]),
+    recorded(HTTP_REQUESTS, Counter, "HTTP requests handled.").labelled(&["dialect", "route", "method", "code"], &[]),
+    recorded(HTTP_REQUEST_DURATION, Histogram, "Time from receiving the request headers to sending the response headers.")
         .labelled(&["dialect", "route"], &[]),
-    recorded(HTTP_IN_FLIGHT, Gauge, "Requests being answered."),
+    recorded(HTTP_IN_FLIGHT, Gauge, "Number of HTTP requests in progress."),
     recorded(HTTP_CONNECTIONS, Gauge, "Open client connections."),
-    recorded(HTTP_REFUSED_CONNECTIONS, Counter, "Connections closed at once, by which limit was reached.")
+    recorded(HTTP_REFUSED_CONNECTIONS, Counter, "Connections closed immediately because a limit was reached, by limit.")
         .labelled(&["limit"], &[&["total"], &["address"]]),
-    recorded(AUTH_FAILURES, Counter, "Requests whose credential was not taken or did not suffice.").labelled(
+    recorded(AUTH_FAILURES, Counter, "Requests that failed authentication or authorization.").labelled(
         &["dialect", "reason"],
         &[
             &["native", "anonymous"],
@@ -333,15 +333,15 @@ pub const ALL: &[Metric] = &[
             &["redis", "busy"],
         ],
     ),
-    recorded(RATE_LIMITED, Counter, "Requests that were told to come again later.")
+    recorded(RATE_LIMITED, Counter, "Requests rejected by a rate limit.")
         .labelled(&["dialect"], &[&["native"]]),
-    scraped(CLUSTER_SHARDS_LIMIT, "Shards that the license in force allows, as dashboards of old name it.", &SHARDS),
-    scraped(LICENSE_SHARDS_LIMIT, "Shards that the license in force allows.", &SHARDS),
-    scraped(BDB_SHARDS_USED, "Shards in use, all databases together.", &["bdb", "cluster", "shard_type"]),
-    scraped(LICENSE_EXPIRATION_DAYS, "Whole days until the license in force ends; below 0 since it has.", &["cluster"]),
-    scraped(HEALTHCHECK, "Whether a check of this node passes.", &["type", "name"]),
-    scraped(TOKEN_EXPIRY, "When a long-lived API token in use expires, if that is within 30 days.", &["token"]),
-    recorded(TLS_EXPIRY, Gauge, "When a certificate ends.").labelled(&["use"], &[]),
+    scraped(CLUSTER_SHARDS_LIMIT, "Shards allowed by the active license, under the name that older dashboards use.", &SHARDS),
+    scraped(LICENSE_SHARDS_LIMIT, "Shards allowed by the active license.", &SHARDS),
+    scraped(BDB_SHARDS_USED, "Shards in use across all databases.", &["bdb", "cluster", "shard_type"]),
+    scraped(LICENSE_EXPIRATION_DAYS, "Whole days until the active license expires; negative once it has expired.", &["cluster"]),
+    scraped(HEALTHCHECK, "Whether a health check of this node passes.", &["type", "name"]),
+    scraped(TOKEN_EXPIRY, "Expiry time of a long-lived API token in use, if it is within 30 days.", &["token"]),
+    recorded(TLS_EXPIRY, Gauge, "Expiry time of a certificate.").labelled(&["use"], &[]),
 ];
 
 /// Converts a number to a metric's value. Numbers above 2^53 are rounded, because Prometheus' values are doubles.
@@ -382,7 +382,7 @@ impl Recorder {
     #[must_use]
     pub fn render(&self) -> String {
         self.process.collect();
-        // Only as a gauge has it fractions of a second.
+        // The value is recorded as a gauge to keep fractions of a second, but must be exposed as a counter.
         self.handle.render().replacen(
             "TYPE process_cpu_seconds_total gauge",
             "TYPE process_cpu_seconds_total counter",

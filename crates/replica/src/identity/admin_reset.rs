@@ -1,5 +1,5 @@
-//! The request with which the operator resets a lost administrator: one file, signed by the cluster's authority. A node
-//! proposes it when it starts, and the cluster takes each request once.
+//! The request that resets a lost administrator: a file signed by the cluster's CA. A node proposes it at startup, and
+//! the cluster accepts each request only once.
 
 use std::path::Path;
 
@@ -17,21 +17,21 @@ use super::{IdentityError, Secret};
 const REQUEST_FORMAT: u32 = 1;
 /// The format of the bytes that are signed.
 const SIGNED_FORMAT: u8 = 1;
-/// Begins the signed bytes, so that nothing else that the authority signs can be taken for a request.
+/// Prefix of the signed bytes, so that nothing else that the CA signs can be mistaken for a request.
 const PURPOSE: &str = "quartermaster: reset an administrator";
 
-/// A signed request for a new password of an administrator.
+/// A signed request to set an administrator's password.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AdminReset {
     format: u32,
     /// The cluster's id.
     pub cluster: String,
-    /// Tells this request from all others.
+    /// A unique id for this request.
     id: String,
     /// The administrator's name.
     pub admin: String,
-    /// Its new password's argon2id hash in PHC form.
+    /// The argon2id hash of the new password, in PHC format.
     pub password: Secret,
     /// The authority's signature in Base64.
     signature: String,
@@ -56,11 +56,10 @@ impl AdminReset {
         codec::encode(SIGNED_FORMAT, &(PURPOSE, &self.cluster, &self.id, &self.admin, self.password.reveal()))
     }
 
-    /// Checks that the authority of this cluster signed the request. Returns the id by which the cluster knows that it
-    /// was used.
+    /// Checks that this cluster's CA signed the request. Returns the id under which the cluster records it as used.
     ///
     /// # Errors
-    /// When another authority signed it, or it was changed.
+    /// Fails if another CA signed the request or it was modified.
     pub fn verify(&self, authority: &str) -> Result<Hash, IdentityError> {
         let signature = STANDARD.decode(&self.signature).unwrap_or_default();
         verify_by_authority(authority, &self.signed_bytes(), &signature)?;
@@ -79,13 +78,13 @@ impl AdminReset {
     /// Reads a request.
     ///
     /// # Errors
-    /// When it cannot be read, or is no request.
+    /// Fails if the file cannot be read or is not a valid request.
     pub fn read(path: &Path) -> Result<AdminReset, IdentityError> {
         // The parser's message may quote a line, and with it the hash.
         let request: AdminReset = toml::from_str(&read(path)?)
-            .map_err(|_quotes| IdentityError::unusable("request", "the file is damaged, or no such request"))?;
+            .map_err(|_quotes| IdentityError::unusable("request", "the file is damaged or is not a reset request"))?;
         if request.format != REQUEST_FORMAT {
-            return Err(IdentityError::unusable("request", format!("its format {} is unknown", request.format)));
+            return Err(IdentityError::unusable("request", format!("unsupported format version {}", request.format)));
         }
         Ok(request)
     }

@@ -1,4 +1,4 @@
-//! The cluster's own certificate authority. Its key is the operator's: it is written to the operator's directory only.
+//! The cluster's certificate authority (CA). Its key belongs to the operator and is only written to the operator's directory.
 
 use std::path::Path;
 
@@ -15,11 +15,11 @@ use super::files::{make_private_dir, read, read_pem, remove, replace, write_new}
 use super::tls::certificates;
 use super::{IdentityError, Secret};
 
-/// How long the authority is valid, in days: a cluster outlives people's memory of how it was set up.
+/// Validity of the CA in days. It is long because a cluster outlives anyone's memory of how it was set up.
 const AUTHORITY_DAYS: i64 = 20 * 365;
-/// How long a certificate is valid, in days: the longest that every common client accepts for a server's.
+/// Validity of a certificate in days: the longest that all common clients accept for a server certificate.
 const CERTIFICATE_DAYS: i64 = 825;
-/// Certificates are valid from so many days before they are made, for machines whose clock is behind.
+/// Certificates are backdated by this many days, for machines whose clock is behind.
 const BACKDATED_DAYS: i64 = 1;
 /// Prefix of the authority's common name. The cluster's id follows.
 const AUTHORITY_NAME: &str = "Quartermaster cluster ";
@@ -28,7 +28,7 @@ const AUTHORITY_NAME: &str = "Quartermaster cluster ";
 const CA_FILE: &str = "ca.pem";
 /// The authority's key in the operator's directory.
 const CA_KEY_FILE: &str = "ca-key.pem";
-/// The ids of the clusters that were restored with this authority, one a line. Its own name has the first one's.
+/// Lists the ids of the clusters that were restored with this CA, one per line. The CA's name holds the original id.
 const CLUSTERS_FILE: &str = "clusters";
 
 /// A certificate and its private key, as PEM.
@@ -48,7 +48,7 @@ pub struct ClusterCa {
 }
 
 impl ClusterCa {
-    /// A new authority for the cluster `cluster`.
+    /// Creates a new CA for the given cluster.
     ///
     /// # Errors
     /// When no key can be made.
@@ -85,8 +85,7 @@ impl ClusterCa {
         hash_of(self.issuer.key().serialize_pem().as_bytes())
     }
 
-    /// Removes what [`ClusterCa::write`] has left of the authority with this [`ClusterCa::key_hash`], which no cluster
-    /// uses. Any other authority stays.
+    /// Removes the files of the unused CA with this [`ClusterCa::key_hash`]. Any other CA is left alone.
     ///
     /// # Errors
     /// When a file cannot be removed.
@@ -123,7 +122,7 @@ impl ClusterCa {
     /// Loads the authority from the operator's directory.
     ///
     /// # Errors
-    /// When the files cannot be read or are not what they should be.
+    /// Fails if the files cannot be read or are invalid.
     pub fn load(operator_dir: &Path) -> Result<Self, IdentityError> {
         let certificate = read_pem(&operator_dir.join(CA_FILE))?;
         let key = KeyPair::from_pem(&read_pem(&operator_dir.join(CA_KEY_FILE))?)
@@ -141,7 +140,7 @@ impl ClusterCa {
         Ok(Self { cluster, restored, certificate, issuer })
     }
 
-    /// A new authority for the same cluster. Whoever trusts it trusts this one, too, until [`ClusterCa::forget_old`].
+    /// Creates a new CA for the same cluster. Its certificate file also trusts the old CA until [`ClusterCa::forget_old`].
     ///
     /// # Errors
     /// When no key can be made.
@@ -164,7 +163,7 @@ impl ClusterCa {
         replace(&operator_dir.join(CA_FILE), &self.certificate)
     }
 
-    /// The id that the cluster began with, which certificates carry.
+    /// Returns the cluster's original id, which its certificates carry.
     #[must_use]
     pub fn cluster(&self) -> &str {
         &self.cluster
@@ -176,13 +175,13 @@ impl ClusterCa {
         self.cluster == cluster || self.restored.iter().any(|restored| restored == cluster)
     }
 
-    /// The authority's certificate as PEM, and those before it: what clients and nodes trust.
+    /// Returns the CA's certificate and its predecessors as PEM. Clients and nodes trust all of them.
     #[must_use]
     pub fn certificate(&self) -> &str {
         &self.certificate
     }
 
-    /// Signs bytes that are no certificate. `verify_by_authority` checks them.
+    /// Signs arbitrary bytes, which `verify_by_authority` can check.
     ///
     /// # Errors
     /// When the key cannot sign.
@@ -210,7 +209,7 @@ impl ClusterCa {
     /// When `hosts` is empty, or one of them is not a host or looks like a node's name.
     pub fn issue_api(&self, node: u64, hosts: &[String]) -> Result<CertifiedKey, IdentityError> {
         if hosts.is_empty() {
-            return Err(IdentityError::unusable("API certificate", "it needs at least one host"));
+            return Err(IdentityError::unusable("API certificate", "at least one host is required"));
         }
         if let Some(host) = hosts.iter().find(|host| is_reserved(host)) {
             return Err(IdentityError::Host(host.clone()));
@@ -243,7 +242,7 @@ impl ClusterCa {
 /// Checks that the key of one of the `authorities` (certificates as PEM) signed `statement`.
 ///
 /// # Errors
-/// When it did not.
+/// Fails if none of them did.
 pub(super) fn verify_by_authority(authorities: &str, statement: &[u8], signature: &[u8]) -> Result<(), IdentityError> {
     for authority in certificates(authorities)? {
         let key = UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, public_key(&authority)?);
@@ -251,7 +250,7 @@ pub(super) fn verify_by_authority(authorities: &str, statement: &[u8], signature
             return Ok(());
         }
     }
-    Err(IdentityError::unusable("signature", "it is not of this cluster's authority"))
+    Err(IdentityError::unusable("signature", "it was not made by this cluster's CA"))
 }
 
 fn is_reserved(host: &str) -> bool {
@@ -263,7 +262,7 @@ fn hash_of(key: &[u8]) -> String {
     sha256(&[key]).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// ECDSA on P-256, which every client of the API supports.
+/// Generates an ECDSA P-256 key, which every API client supports.
 fn new_key() -> Result<KeyPair, IdentityError> {
     KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(|error| IdentityError::unusable("key", error))
 }

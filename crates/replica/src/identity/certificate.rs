@@ -1,4 +1,4 @@
-//! Reads certificates: the peer that one names, its public key, and when it expires.
+//! Parses certificates: the peer that a certificate names, its public key, and its expiry.
 
 use std::net::IpAddr;
 
@@ -74,21 +74,21 @@ pub(super) fn public_key(der: &[u8]) -> Result<Vec<u8>, IdentityError> {
     Ok(parse(der)?.public_key().subject_public_key.data.to_vec())
 }
 
-/// The site of the first CA certificate in `pem`: SHA-256 of its public key, as DER (`SubjectPublicKeyInfo`).
+/// Returns the site id of the first CA certificate in `pem`: the SHA-256 of its DER `SubjectPublicKeyInfo`.
 ///
 /// # Errors
-/// When there is none, or it is not that of a CA.
+/// Fails if there is no certificate or it is not a CA certificate.
 pub fn site(pem: &str) -> Result<[u8; 32], IdentityError> {
     let der = first_certificate(pem)?;
     let certificate = parse(&der)?;
     if !certificate.is_ca() {
-        return Err(IdentityError::unusable("certificate", "it is not that of a CA"));
+        return Err(IdentityError::unusable("certificate", "it is not a CA certificate"));
     }
     let hash = digest(&SHA256, certificate.public_key().raw);
     Ok(std::array::from_fn(|at| hash.as_ref()[at]))
 }
 
-/// The one of the `authorities` that issued a certificate; all as PEM. Their names are the same, so the signature decides.
+/// Returns which of the `authorities` issued a certificate, all as PEM. They share a name, so the signature decides.
 pub(super) fn issuer(certificate: &str, authorities: &str) -> Option<String> {
     let der = first_certificate(certificate).ok()?;
     let issued = parse(&der).ok()?;
@@ -135,7 +135,7 @@ pub fn is_older_authority(new: &str, in_use: &str) -> Result<bool, IdentityError
     Ok(since(&first)? <= since(&present)?)
 }
 
-/// When the first certificate in `pem` expires, in seconds since 1970.
+/// Returns the expiry of the first certificate in `pem`, in Unix seconds.
 ///
 /// # Errors
 /// When there is none.
@@ -147,7 +147,7 @@ pub fn expires(pem: &str) -> Result<i64, IdentityError> {
 /// Checks that the first certificate in `pem` is valid at a time, in seconds since 1970.
 ///
 /// # Errors
-/// Says why it is not.
+/// Fails if the certificate has expired or is not valid yet.
 pub fn check_dates(pem: &str, at: u64) -> Result<(), IdentityError> {
     let dates = first_certificate(pem).and_then(|der| Ok(parse(&der)?.validity().clone()))?;
     let (first, last) = (dates.not_before.timestamp(), dates.not_after.timestamp());
@@ -159,7 +159,7 @@ pub fn check_dates(pem: &str, at: u64) -> Result<(), IdentityError> {
     }
 }
 
-/// In how many days the first certificate in `pem` ends; negative if it has ended.
+/// Returns the days until the first certificate in `pem` expires; negative if it has expired.
 ///
 /// # Errors
 /// When there is none.

@@ -1,4 +1,4 @@
-//! The files of an identity. Only their owner can read the secret ones, from the first byte on.
+//! Reads and writes identity files. Secret files are created with permissions that only let their owner read them.
 
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt as _;
@@ -24,7 +24,7 @@ const API_KEY_FILE: &str = "api-key.pem";
 /// A node's identity: the files in `identity/` of its data directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeIdentity {
-    /// The certificates of the authorities that count, as PEM.
+    /// The certificates of the trusted CAs, as PEM.
     pub ca: String,
     /// The certificate and key that the node uses towards its peers.
     pub node: CertifiedKey,
@@ -82,7 +82,7 @@ fn file_error(verb: &'static str, path: &Path) -> impl FnOnce(std::io::Error) ->
 }
 
 pub(super) fn make_private_dir(dir: &Path) -> Result<(), IdentityError> {
-    DirBuilder::new().recursive(true).mode(PRIVATE_DIR).create(dir).map_err(file_error("make", dir))
+    DirBuilder::new().recursive(true).mode(PRIVATE_DIR).create(dir).map_err(file_error("create", dir))
 }
 
 pub(super) fn read(path: &Path) -> Result<String, IdentityError> {
@@ -95,7 +95,7 @@ pub(super) fn read_pem(path: &Path) -> Result<String, IdentityError> {
     if text.contains("-----BEGIN ") {
         return Ok(text);
     }
-    let why = if text.is_empty() { "it is empty" } else { "it has no certificate or key in PEM format" };
+    let why = if text.is_empty() { "it is empty" } else { "it contains no certificate or key in PEM format" };
     Err(file_error("read", path)(std::io::Error::other(format!("{why}; copy it again"))))
 }
 

@@ -1,5 +1,5 @@
-//! The identity of nodes: the cluster's own certificate authority, the nodes' certificates, the tickets with which a
-//! node joins, and the TLS configurations made of them.
+//! Node identity: the cluster's certificate authority, node certificates, join tickets, and the TLS configurations
+//! built from them.
 //!
 //! The authority's key stays with the operator and is never stored on a node. A node's certificate names its cluster
 //! and its id; both are checked on every connection between peers.
@@ -26,13 +26,13 @@ pub use statement::{CurrentSigner, Signer, verify_signature, verify_statement};
 pub use ticket::{Ticket, TicketMember};
 pub use tls::{api_server, peer_client, peer_server};
 
-/// What can go wrong with keys and certificates.
+/// An error involving keys or certificates.
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
     /// A file cannot be read or written.
     #[error("cannot {verb} {}: {source}", path.display())]
     File {
-        /// What was tried.
+        /// The operation that failed.
         verb: &'static str,
         /// The file.
         path: PathBuf,
@@ -42,9 +42,9 @@ pub enum IdentityError {
     /// A key or certificate is not usable.
     #[error("{what}: {reason}")]
     Unusable {
-        /// Which one.
+        /// The affected key or certificate.
         what: &'static str,
-        /// Why.
+        /// The reason why it is unusable.
         reason: String,
     },
     /// The node's certificate is not valid yet.
@@ -53,17 +53,17 @@ pub enum IdentityError {
     /// The node's certificate has expired.
     #[error("the node's certificate expired on {0}")]
     Expired(chrono::NaiveDate),
-    /// For this reason, the node cannot sign.
+    /// The node cannot sign, for the given reason.
     #[error(
-        "{0}, so it cannot sign: if the time is right, renew it by `quartermaster cluster cert`, see \
-         docs/operations.md#certificates"
+        "{0}, so the node cannot sign: if the clock is correct, renew the certificate with `quartermaster cluster \
+             cert`; see docs/operations.md#certificates"
     )]
     CannotSign(Box<IdentityError>),
     /// A name that a certificate cannot carry.
-    #[error("`{0}` cannot be a host in a certificate: give a DNS name or an IP address")]
+    #[error("invalid certificate host `{0}`: expected a DNS name or an IP address")]
     Host(String),
     /// A file that is not a valid ticket.
-    #[error("this is not a valid ticket: {0}; ask for a new one with `quartermaster cluster ticket`")]
+    #[error("invalid ticket: {0}; create a new one with `quartermaster cluster ticket`")]
     Ticket(String),
 }
 

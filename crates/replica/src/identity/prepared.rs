@@ -1,4 +1,4 @@
-//! A node's prepared file: its addresses, its certificates, and what lets an empty disk become that node.
+//! A node's prepared file: its addresses, its certificates, and the data it needs to bootstrap or join from an empty disk.
 
 use std::path::Path;
 
@@ -10,16 +10,16 @@ use super::{CertifiedKey, IdentityError, NodeIdentity, Secret, Ticket, TicketMem
 /// The format that is written and read.
 const FORMAT: u32 = 1;
 
-/// What `cluster prepare` writes for one node.
+/// The contents of the file that `cluster prepare` writes for one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Prepared {
-    /// Its members include this node. Its secret is empty if the node has joined already.
+    /// The node's ticket. Its members include the node itself, and its secret is empty if the node has already joined.
     pub ticket: Ticket,
-    /// Only in the first node's file of a new cluster.
+    /// Present only in the file of a new cluster's first node.
     pub founding: Option<Founding>,
 }
 
-/// What a new cluster begins with.
+/// The initial settings of a new cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Founding {
@@ -28,7 +28,7 @@ pub struct Founding {
     pub admin: String,
     /// The hash of the administrator's password.
     pub password: Secret,
-    /// Until when, in seconds since 1970. Later, the cluster may have members that this file does not know of.
+    /// Deadline for bootstrapping, in Unix seconds. After it, the cluster may have members that this file does not list.
     pub until: i64,
 }
 
@@ -72,12 +72,12 @@ impl Prepared {
     /// Reads the file.
     ///
     /// # Errors
-    /// When it cannot be read, or is none.
+    /// Fails if the file cannot be read or is not a prepared file.
     pub fn read(path: &Path) -> Result<Prepared, IdentityError> {
         let bad = |why: &str| IdentityError::unusable("prepared file", format!("{} {why}", path.display()));
         // The parser's message may quote a private key.
         let file: PreparedFile =
-            toml::from_str(&read(path)?).map_err(|_quotes| bad("is not from `cluster prepare`"))?;
+            toml::from_str(&read(path)?).map_err(|_quotes| bad("was not written by `cluster prepare`"))?;
         let identity = NodeIdentity {
             ca: file.ca,
             node: CertifiedKey { certificate: file.node_certificate, key: file.node_key },
@@ -85,16 +85,16 @@ impl Prepared {
         };
         let node = identity.name()?.node;
         if file.format != FORMAT || file.members.iter().all(|member| member.id != node) {
-            return Err(bad("is damaged, or from a newer version"));
+            return Err(bad("is damaged or was written by a newer version"));
         }
         let ticket = Ticket { cluster: file.cluster, node, secret: file.secret, members: file.members, identity };
         Ok(Prepared { ticket, founding: file.founding })
     }
 
-    /// This node.
+    /// Returns this node's entry in the member list.
     ///
     /// # Panics
-    /// If the ticket's members lack it, which [`Prepared::read`] refuses.
+    /// Panics if the ticket's members do not include this node, which [`Prepared::read`] rejects.
     #[must_use]
     pub fn own(&self) -> &TicketMember {
         self.ticket.members.iter().find(|member| member.id == self.ticket.node).expect("a member")

@@ -71,7 +71,7 @@ impl Signer {
 pub struct CurrentSigner(Arc<Mutex<Arc<Signer>>>);
 
 impl CurrentSigner {
-    /// Begins with this signer.
+    /// Wraps the initial signer.
     #[must_use]
     pub fn new(signer: Arc<Signer>) -> CurrentSigner {
         CurrentSigner(Arc::new(Mutex::new(signer)))
@@ -133,7 +133,7 @@ pub fn verify_statement(
 pub fn verify_signature(certificate: &str, statement: &[u8], signature: &[u8]) -> Result<(), IdentityError> {
     UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, public_key(&first_certificate(certificate)?)?)
         .verify(statement, signature)
-        .map_err(|_unspecified| IdentityError::unusable("signature", "the node did not sign these bytes"))
+        .map_err(|_unspecified| IdentityError::unusable("signature", "it does not match the node's key and the signed data"))
 }
 
 #[cfg(test)]

@@ -30,9 +30,9 @@ pub struct Ticket {
 pub struct TicketMember {
     pub id: u64,
     pub name: String,
-    /// Host and port where its peers reach it.
+    /// The host and port at which peers reach the member.
     pub peer: String,
-    /// URL where clients reach it.
+    /// The URL at which clients reach the member.
     pub api: String,
 }
 
@@ -86,11 +86,11 @@ impl Ticket {
         // The parser's message may quote the line, and the line may hold a private key: report only the position.
         let file: TicketFile = toml::from_str(text).map_err(|error| {
             let offset = error.span().map_or(0, |span| span.start);
-            IdentityError::Ticket(format!("it cannot be read at byte {offset}"))
+            IdentityError::Ticket(format!("syntax error at byte {offset}"))
         })?;
         if file.format != TICKET_FORMAT {
             let format = file.format;
-            return Err(IdentityError::Ticket(format!("format {format}, this release reads {TICKET_FORMAT}")));
+            return Err(IdentityError::Ticket(format!("unsupported format version {format}, expected {TICKET_FORMAT}")));
         }
         let identity = NodeIdentity {
             ca: file.ca,

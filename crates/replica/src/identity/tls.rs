@@ -17,7 +17,7 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::new(aws_lc_rs::default_provider())
 }
 
-/// For connections from peers: TLS 1.3, and the peer must show a certificate of the cluster's authority.
+/// Builds the configuration for incoming peer connections: TLS 1.3 with a client certificate from the cluster's CA.
 ///
 /// # Errors
 /// When the identity's keys or certificates are not usable.
@@ -36,7 +36,7 @@ pub fn peer_server(identity: &NodeIdentity) -> Result<Arc<ServerConfig>, Identit
     Ok(Arc::new(config))
 }
 
-/// For connections to peers: TLS 1.3, this node shows its certificate, and the peer's must carry the peer's name.
+/// Builds the configuration for outgoing peer connections: mutual TLS 1.3, checking that the certificate names the peer.
 ///
 /// # Errors
 /// When the identity's keys or certificates are not usable.
@@ -51,7 +51,7 @@ pub fn peer_client(identity: &NodeIdentity) -> Result<Arc<ClientConfig>, Identit
     Ok(Arc::new(config))
 }
 
-/// For clients of the API: TLS 1.2 and 1.3, HTTP/2 and HTTP/1.1, no client certificate.
+/// Builds the configuration for the API: TLS 1.2 and 1.3, HTTP/2 and HTTP/1.1, no client certificate.
 ///
 /// # Errors
 /// When the key or certificate is not usable.
@@ -66,14 +66,14 @@ pub fn api_server(api: &CertifiedKey) -> Result<Arc<ServerConfig>, IdentityError
     Ok(Arc::new(config))
 }
 
-/// Every authority in `ca`: while a cluster moves to a new one, both are trusted.
+/// Parses every CA in `ca`. During a rotation, both the old and the new one are trusted.
 pub(super) fn roots(ca: &str) -> Result<RootCertStore, IdentityError> {
     let mut roots = RootCertStore::empty();
     for authority in certificates(ca)? {
         roots.add(authority).map_err(|error| IdentityError::unusable("authority", error))?;
     }
     if roots.is_empty() {
-        return Err(IdentityError::unusable("authority", "there is no certificate"));
+        return Err(IdentityError::unusable("authority", "no certificate found"));
     }
     Ok(roots)
 }

@@ -1,4 +1,4 @@
-//! Prometheus' text format.
+//! Writes metrics in the Prometheus text format.
 
 use std::fmt::Write as _;
 
@@ -46,7 +46,7 @@ impl Exposition {
         self.text.write_fmt(text).expect("writing to a string cannot fail");
     }
 
-    /// The text.
+    /// Returns the finished text.
     #[must_use]
     pub fn text(self) -> String {
         self.text

@@ -1,9 +1,9 @@
 //! Verifies the checksums of the `state` database's tables and checkpoints, and remembers which files are damaged.
 //! RocksDB verifies only the blocks that it happens to read.
 //!
-//! The caches of the open database would hide later damage, so its tables are read through a copy that consists of hard
-//! links. RocksDB calls a read-only instance beside a writing one undefined. A secondary instance is allowed, but when it
-//! meets a damaged table it silently goes back to a state without that table.
+//! The open database's caches would hide new damage, so its tables are read through a hard-linked copy. RocksDB leaves
+//! the behavior of a read-only instance next to a writer undefined. A secondary instance is allowed, but on meeting a
+//! damaged table it silently falls back to a state without that table.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -20,30 +20,30 @@ use super::state_db::{FAMILIES, StateDb, VALUES_FAMILY, WHAT, row_key};
 use super::tables::{Run, runs};
 use super::tuning;
 
-/// What the system says of a sector that cannot be read.
+/// The operating system's error text for an unreadable sector.
 const UNREADABLE: &str = "Input/output error";
 
-/// The copy whose tables are read lies beside the database, with this added to its name.
+/// Extension of the directory that holds the hard-linked copy, next to the database.
 const COPY_EXTENSION: &str = "check";
 /// Keeps RocksDB from flushing for the copy: each flush would add tables to merge.
 const NEVER_FLUSH: u64 = u64::MAX;
 
-/// What is wrong with each damaged file, by its name.
+/// A description of the damage in each damaged file, keyed by file name.
 pub type Damage = BTreeMap<String, String>;
 
-/// How far [`StateDb::scrub`] got.
+/// The progress made by [`StateDb::scrub`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Scrubbed {
-    /// The size of the files that it read.
+    /// Total size of the files that were read.
     pub bytes: u64,
-    /// Where to go on; `None` after the last file.
+    /// The position to continue from; `None` after the last file.
     pub next: Option<u64>,
 }
 
-/// A database that nobody writes to, opened to read its tables.
+/// A read-only database without a writer, opened to verify its tables.
 pub(super) struct Checksums(DB);
 
-/// Something to verify.
+/// A unit of verification.
 enum Part {
     Tables(Run),
     Checkpoint(Checkpoint),
@@ -52,7 +52,7 @@ enum Part {
 impl Checksums {
     fn open(dir: &Path) -> Result<Checksums, StoreError> {
         let mut options = tuning::state(false);
-        // A damaged table is to fail where it is read, not here.
+        // A damaged table should fail when it is read, not when the database is opened.
         options.set_paranoid_checks(false);
         options.set_skip_stats_update_on_db_open(true);
         let families = FAMILIES.map(|name| (name, options.clone()));
@@ -60,7 +60,7 @@ impl Checksums {
         db.map(Checksums).map_err(|error| StoreError::rocks(WHAT, dir, "check", &error))
     }
 
-    /// The tables of rows, and the checkpoints in `dir`, each with the sequence number at which it ends, in that order.
+    /// Lists the row tables and the checkpoints in `dir`, ordered by the sequence number at which each ends.
     fn parts(&self, dir: &Path) -> Result<Vec<(u64, Part)>, StoreError> {
         let runs = runs(&self.0).map_err(|error| StoreError::rocks(WHAT, dir, "check", &error))?;
         let tables = runs.into_iter().flatten().map(|run| (run.last, Part::Tables(run)));
@@ -94,7 +94,7 @@ impl StateDb {
     /// Verifies all files of a database that nobody has open, such as a snapshot.
     ///
     /// # Errors
-    /// When one is damaged or cannot be read.
+    /// Fails if a file is damaged or cannot be read.
     pub fn verify_files(dir: &Path) -> Result<(), StoreError> {
         let checksums = Checksums::open(dir)?;
         let failed = |error| StoreError::rocks(WHAT, dir, "check", &error);
@@ -109,7 +109,7 @@ impl StateDb {
     /// in [`StateDb::damage`].
     ///
     /// # Errors
-    /// On an I/O error that is no damage.
+    /// Fails on an I/O error other than corruption.
     pub fn scrub(&self, from: u64, most_bytes: u64) -> Result<Scrubbed, StoreError> {
         self.with_checksums(|checksums| {
             let (mut bytes, mut done) = (0, None);
@@ -132,7 +132,7 @@ impl StateDb {
         })
     }
 
-    /// The damaged files that were met since the database was opened, and are still there.
+    /// Returns the damaged files that have been found since the database was opened and still exist.
     #[must_use]
     pub fn damage(&self) -> Damage {
         let mut damage = self.damaged_files().clone();
@@ -150,7 +150,7 @@ impl StateDb {
             Err(error) if error.kind() != NotFound => Err(StoreError::system(WHAT, &copy, "check", &error)),
             Ok(()) | Err(_) => Ok(()),
         };
-        // A crash may have left one.
+        // Remove any copy that a crash left behind.
         remove_copy()?;
         Links::new(&self.db)
             .and_then(|links| links.create_checkpoint_with_log_size(&copy, NEVER_FLUSH))
@@ -173,7 +173,7 @@ impl StateDb {
         Ok(false)
     }
 
-    /// Returns its size.
+    /// Verifies a checkpoint and returns its size.
     fn check_checkpoint(&self, checkpoint: &Checkpoint) -> Result<u64, StoreError> {
         match checkpoint.verify() {
             Ok(()) => drop(self.damaged_files().remove(&checkpoint.name())),
@@ -181,14 +181,15 @@ impl StateDb {
             Err(StoreError::Refused { detail, .. }) if detail.contains(UNREADABLE) => {
                 self.add_damage(&checkpoint.name(), &detail);
             }
-            // It was removed meanwhile.
+            // The checkpoint was removed concurrently.
             Err(_) if checkpoint.bytes().is_err() => {}
             Err(error) => return Err(error),
         }
         Ok(checkpoint.bytes().unwrap_or(0))
     }
 
-    /// Remembers the table that an error calls damaged, and returns whether there is one. Only its text tells.
+    /// Records the table that an error reports as damaged, and returns true if there is one. RocksDB only names the
+    /// table in the error text.
     pub(super) fn note_damage(&self, error: &rocksdb::Error) -> bool {
         let text: &str = error.as_ref();
         let is_damage = error.kind() == ErrorKind::Corruption || text.contains(UNREADABLE);

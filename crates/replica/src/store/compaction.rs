@@ -1,9 +1,8 @@
-//! Merges small tables, so that the number of files follows the bytes and not the number of flushes.
+//! Merges small tables, so that the number of files grows with the data rather than with the number of flushes.
 //!
-//! Left to itself, RocksDB never merges the tables of rows, because their keys do not overlap. And when a compaction
-//! meets a damaged table, it refuses all further writes. So it compacts rows only when it is asked to here, after the
-//! checksums of the tables were verified. A compaction that fills the disk has the same effect, so one without room to
-//! spare is skipped.
+//! RocksDB never merges the row tables on its own, because their keys do not overlap. Moreover, a compaction that hits a
+//! damaged table or fills the disk makes it reject all further writes. Rows are therefore only compacted from here,
+//! after the tables' checksums have been verified and only if there is enough free space.
 
 use std::collections::VecDeque;
 use std::sync::PoisonError;
@@ -15,21 +14,21 @@ use super::room::Space;
 use super::state_db::{StateDb, row_key};
 use super::tables::{Run, runs};
 
-/// A table of this size is left as it is.
+/// A table of at least this size is not merged further.
 const FULL_BYTES: u64 = 16 << 20;
-/// A merge takes no further table once it has this many bytes, so that it is over within a second.
+/// A merge adds no further tables once it has this many bytes, so that it finishes within a second.
 const MERGE_BYTES: u64 = 2 * FULL_BYTES;
-/// The most tables in one merge. Only a directory of version 0.2 or earlier has so many.
+/// Maximum number of tables in one merge. Only data written by 0.2 or earlier reaches it.
 const MERGE_TABLES: usize = 4_096;
 /// The newest tables are merged when there are this many.
 const NEWEST_TABLES: usize = 32;
 
 impl StateDb {
-    /// Does the next merge that is due, and returns whether more may be due. A damaged table is left alone, and listed
-    /// in [`StateDb::damage`]. Reads and writes go on meanwhile.
+    /// Runs the next merge that is due, and returns true if more may be due. A damaged table is skipped and listed in
+    /// [`StateDb::damage`]. Reads and writes continue during the merge.
     ///
     /// # Errors
-    /// On an I/O error, and [`StoreError::NoRoom`] if the only merges that are due lack room.
+    /// Fails on an I/O error, and with [`StoreError::NoRoom`] if there is no space for any merge that is due.
     pub fn compact(&self) -> Result<bool, StoreError> {
         self.compact_within(self.space()?)
     }
@@ -67,10 +66,10 @@ impl StateDb {
         options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
         let [from, to] = [tables.first, tables.last].map(|seq| Some(row_key(tables.retention, seq)));
         self.db.compact_range_cf_opt(self.family(tables.retention), from, to, &options);
-        // That call has no result.
+        // The compaction call reports no errors, so check whether the input files are gone.
         let left = self.db.live_files().map_err(|error| self.error("list the tables of", &error))?;
         if left.iter().any(|table| table.name.trim_start_matches('/') == tables.files[0]) {
-            let (path, detail) = (self.dir().to_owned(), "the file LOG there says why".to_owned());
+            let (path, detail) = (self.dir().to_owned(), "see the file LOG in that directory for the cause".to_owned());
             return Err(StoreError::Refused { doing: "merge tables of", what: super::state_db::WHAT, path, detail });
         }
         Ok(())
@@ -93,8 +92,8 @@ fn due(runs: &[Run], is_damaged: impl Fn(&Run) -> bool) -> Vec<Run> {
         merges.extend(joined(&runs[start..end]).filter(|merge| merge.files.len() > 1 || merge.is_new));
         (start, bytes) = (at + 1, 0);
     }
-    // More tables will follow these. One that is larger than all later ones together waits, so that its size at least
-    // doubles each time it is written again. Tables overlap where rows were dropped: merging them frees the disk.
+    // More tables will follow. A table that is larger than all later ones together waits, so that its size at least
+    // doubles each time it is rewritten. Tables overlap where rows were dropped, and merging those frees space.
     let mut newest = &runs[start..];
     while let [oldest, later @ ..] = newest
         && (newest.len() < NEWEST_TABLES || oldest.bytes > bytes - oldest.bytes)
@@ -106,8 +105,8 @@ fn due(runs: &[Run], is_damaged: impl Fn(&Run) -> bool) -> Vec<Run> {
     merges
 }
 
-/// The merges to try when one that is due lacks room. Both kinds free some: tables overlap where rows were dropped, and
-/// each of the newest takes a block of the disk, however little was flushed.
+/// Returns smaller merges to try if there is no space for a due one. Both kinds free space: tables overlap where rows
+/// were dropped, and each new table takes at least one disk block.
 fn smaller(runs: &[Run]) -> impl Iterator<Item = Run> {
     let newest = runs.last_chunk::<NEWEST_TABLES>().filter(|newest| newest.iter().all(|run| run.is_new));
     runs.iter().filter(|run| run.files.len() > 1).cloned().chain(newest.and_then(|newest| joined(newest)))

@@ -1,4 +1,4 @@
-//! Deletes rows of the `state` database: old days, and what a crash left beyond the journal's end.
+//! Deletes rows from the `state` database: expired days, and rows that a crash left beyond the journal's end.
 
 use std::sync::PoisonError;
 
@@ -28,21 +28,21 @@ impl StateDb {
         }
         let _compacting = self.compacting.lock().unwrap_or_else(PoisonError::into_inner);
         {
-            // The deletion gets a table of its own. With new rows in it, it would overlap all others.
+            // Block appends, so that the deletion gets its own table. With new rows in it, that table would overlap all others.
             let _appending = self.appending.lock().unwrap_or_else(PoisonError::into_inner);
             self.flush()?;
             self.write(batch)?;
             self.flush()?;
         }
-        // Only now that the deletion is durable: otherwise a crash could restore some rows. Its own table stays, because
-        // RocksDB deletes none at level 0.
-        self.db.delete_file_in_range_cf(family, from, to).map_err(|error| self.error("shorten", &error))
+        // Delete files only now that the deletion is durable, or a crash could bring some rows back. The deletion's own
+        // table survives, because RocksDB deletes no files at level 0.
+        self.db.delete_file_in_range_cf(family, from, to).map_err(|error| self.error("delete files of", &error))
     }
 
     /// A batch that deletes the rows of one retention from `first` to `last`. Other rows in the same blocks stay.
     pub(super) fn deletion(&self, retention: Retention, first: u64, last: u64) -> Result<WriteBatch, StoreError> {
         let (mut batch, after_last) = (WriteBatch::default(), last.saturating_add(1));
-        // no row has the sequence number `u64::MAX`
+        // No row has the sequence number `u64::MAX`, so saturating loses nothing.
         batch.delete_range_cf(self.family(retention), row_key(retention, first), row_key(retention, after_last));
         if retention == Retention::Bulk {
             for end in [first, after_last].into_iter().filter(|end| *end > 0) {

@@ -1,4 +1,4 @@
-//! The journal's special reads: the audit rows alone, the newest rows first, and the room that rows take.
+//! Specialized journal reads: audit rows only, rows in reverse order, and the disk space that rows take.
 
 use rocksdb::{Direction, IteratorMode, Range, ReadOptions, Snapshot};
 
@@ -7,7 +7,7 @@ use super::state_db::{Retention, StateDb, StoredRow, merge, row_key};
 use super::tuning::Sizes;
 
 impl StateDb {
-    /// Like [`StateDb::range`], of the audit rows only.
+    /// Like [`StateDb::range`], but returns only audit rows.
     ///
     /// # Errors
     /// When one cannot be read.
@@ -17,13 +17,13 @@ impl StateDb {
         merge(rows, std::iter::empty(), |_, _| true, limit, max_bytes)
     }
 
-    /// How many bytes the flushed rows of one retention take on disk.
+    /// Returns the disk space used by the flushed rows of one retention class.
     #[must_use]
     pub fn bytes_of(&self, retention: Retention) -> u64 {
         Sizes::of(&self.db, &[self.family(retention)]).tables
     }
 
-    /// About how many bytes the flushed rows between two sequence numbers take on disk. No row is read.
+    /// Estimates the disk space used by the flushed rows between two sequence numbers, without reading any row.
     #[must_use]
     pub fn bytes_between(&self, from: u64, to: u64) -> u64 {
         let sizes = |retention| {

@@ -1,4 +1,4 @@
-//! Room on the disk of the `state` database: what is free, what a merge needs, and what dropping rows would free.
+//! Disk space of the `state` database: how much is free, how much a merge needs, and how much dropping rows would free.
 
 use rocksdb::{Range, ReadOptions};
 
@@ -6,15 +6,15 @@ use super::error::StoreError;
 use super::state_db::{Retention, StateDb, WHAT, row_key};
 use super::tables::{Run, runs};
 
-/// A merge leaves this much free for the log and for flushes, or a sixteenth of a small disk.
+/// Space that a merge leaves free for the log and for flushes. A small disk keeps a sixteenth of its size instead.
 const SPARE_BYTES: u64 = 64 << 20;
 
 /// The size of a file system, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Space {
-    /// What this process can still write.
+    /// Free space available to this process.
     pub free: u64,
-    /// All of it.
+    /// Total size.
     pub total: u64,
 }
 
@@ -22,24 +22,24 @@ impl StateDb {
     /// Measures the file system of the database.
     ///
     /// # Errors
-    /// When the system does not tell.
+    /// Fails if the file system cannot be queried.
     pub fn space(&self) -> Result<Space, StoreError> {
         let disk = rustix::fs::statvfs(self.dir())
-            .map_err(|error| StoreError::system(WHAT, self.dir(), "measure the disk of", &error.into()))?;
+            .map_err(|error| StoreError::system(WHAT, self.dir(), "measure the free space for", &error.into()))?;
         let [free, total] = [disk.f_bavail, disk.f_blocks].map(|blocks| blocks.saturating_mul(disk.f_frsize));
         // Some network and FUSE file systems report no size at all. They must not look full.
         Ok(if total == 0 { Space { free: u64::MAX, total: u64::MAX } } else { Space { free, total } })
     }
 
-    /// About how many bytes the flushed rows of one retention take, from `from` to before `to`. Dropped rows count until
-    /// their table is merged. No row is read.
+    /// Estimates the size of the flushed rows of one retention class in `from..to`, without reading any row. Dropped rows
+    /// count until their table is merged.
     #[must_use]
     pub fn bytes_within(&self, retention: Retention, from: u64, to: u64) -> u64 {
         let (from, to) = (row_key(retention, from), row_key(retention, to.max(from)));
         self.db.get_approximate_sizes_cf(self.family(retention), &[Range::new(&from, &to)]).into_iter().sum()
     }
 
-    /// How many bytes must be free to merge these tables: they stay until their rows are written again.
+    /// Returns the free space needed to merge these tables, which stay on disk until their rows have been rewritten.
     pub(super) fn room_to_merge(&self, tables: &Run, space: Space) -> u64 {
         let whole = with_spare(tables.bytes, space);
         if whole <= space.free || tables.retention == Retention::Audit {
@@ -51,8 +51,8 @@ impl StateDb {
         with_spare(self.bytes_within(Retention::Bulk, first.max(tables.first), tables.last.saturating_add(1)), space)
     }
 
-    /// For each of these positions, about how many bytes become free if the bulk rows up to it are dropped. Rows that
-    /// share a table with later ones count only if there is room for the merge that frees them.
+    /// Estimates, for each position, the space freed by dropping the bulk rows up to it. Rows that share a table with
+    /// later ones count only if there is space for the merge that frees them.
     ///
     /// # Errors
     /// When the tables cannot be listed.
@@ -73,7 +73,7 @@ impl StateDb {
     }
 }
 
-/// The room for writing a table with rows of about this size. A tenth is added, because the size is an estimate.
+/// Returns the free space needed to write a table of about this size, with 10 % added because the size is an estimate.
 fn with_spare(bytes: u64, space: Space) -> u64 {
     bytes + bytes / 10 + SPARE_BYTES.min(space.total / 16)
 }

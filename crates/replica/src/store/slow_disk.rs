@@ -1,11 +1,11 @@
-//! Slow and hanging disks for tests: a sync of a file in a given directory first waits.
+//! Fault injection for tests: delays the syncs of files in a given directory, to simulate slow and hanging disks.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Condvar, Mutex};
 use std::time::{Duration, Instant};
 
-/// The time of a sync that hangs until another time is set.
+/// A sync time that makes syncs hang until another time is set.
 pub(crate) const HANGS: Duration = Duration::from_secs(86_400);
 
 static SYNC_TIMES: Mutex<BTreeMap<PathBuf, Duration>> = Mutex::new(BTreeMap::new());

@@ -1,4 +1,4 @@
-//! RocksDB's table files, as stretches of the journal.
+//! Maps RocksDB's table files to ranges of the journal.
 
 use rocksdb::{DB, LiveFile};
 

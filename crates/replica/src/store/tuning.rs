@@ -4,16 +4,16 @@ use rocksdb::{BlockBasedOptions, ColumnFamily, DB, DBCompressionType, DBRecovery
 
 /// Size of one memtable. It is small, because a start after a crash reads it again.
 const WRITE_BUFFER_BYTES: usize = 16 << 20;
-/// How many memtables may wait for their flush before writers are stopped.
+/// Maximum number of memtables waiting for a flush before writers are stalled.
 const WRITE_BUFFERS: i32 = 4;
 /// Maximum size of RocksDB's own write-ahead log in the `log` database, for the same reason.
 const WAL_BYTES: u64 = 64 << 20;
 /// Maximum size of one file of RocksDB's text log. Nothing else rotates it.
 const TEXT_LOG_BYTES: usize = 1 << 20;
-/// How many files of the text log are kept.
+/// Number of text log files that are kept.
 const TEXT_LOGS: usize = 2;
-/// RocksDB's list of changes to its tables is written anew at this size, or at six times that of a fresh list. Each
-/// flush adds to it, and by default it grows to 1 GB.
+/// RocksDB's manifest is rewritten at this size, or at six times the size of a fresh one. Each flush appends to it, and
+/// by default it grows to 1 GB.
 const MANIFEST_BYTES: usize = 256 << 10;
 /// Open files of one database: far below the usual limit of 1,024 for a process.
 const OPEN_FILES: i32 = 256;
@@ -67,7 +67,7 @@ fn common(create: bool) -> Options {
     options.set_max_write_buffer_number(WRITE_BUFFERS);
     options.set_max_background_jobs(BACKGROUND_JOBS);
     options.set_max_open_files(OPEN_FILES);
-    // Each of the 16 that it would start reserves 64 MB of address space, which may be limited.
+    // Each of the 16 default threads reserves 64 MB of address space, which may be limited.
     options.set_max_file_opening_threads(1);
     options.set_max_log_file_size(TEXT_LOG_BYTES);
     options.set_keep_log_file_num(TEXT_LOGS);
@@ -95,8 +95,8 @@ pub(super) fn state(create: bool) -> Options {
     options.create_missing_column_families(true);
     // With compression, a report takes 22 bytes instead of 67, for 2 % of the CPU.
     options.set_compression_type(DBCompressionType::Lz4);
-    // RocksDB would reserve as much as a merge reads, also if most of that is dropped, and so could fill the disk for a
-    // moment. The crate has no method for this option.
+    // RocksDB would preallocate as much as a merge reads, even if most of that is dropped, and so could briefly fill the
+    // disk. The rocksdb crate has no setter for this option.
     options.get_options_from_string("allow_fallocate=false").expect("RocksDB knows this option")
 }
 
