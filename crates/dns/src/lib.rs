@@ -96,13 +96,13 @@ impl Resolver {
     ///
     /// # Errors
     /// Fails if the address is invalid, and in the same cases as [`Resolver::resolve`].
-    pub async fn resolve_address(&self, address: &str, patience: Duration) -> io::Result<Vec<SocketAddr>> {
+    pub async fn resolve_address(&self, address: &str, max_wait: Duration) -> io::Result<Vec<SocketAddr>> {
         if let Ok(literal) = address.parse() {
             return Ok(vec![literal]);
         }
         let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
         let (host, port) = parts.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "expected HOST:PORT"))?;
-        let mut addresses = self.resolve(host, patience).await?;
+        let mut addresses = self.resolve(host, max_wait).await?;
         addresses.iter_mut().for_each(|address| address.set_port(port));
         Ok(addresses)
     }
@@ -110,9 +110,9 @@ impl Resolver {
     /// Returns the addresses of a host, with port 0: those of a new lookup if that is quick, or else the last ones.
     ///
     /// # Errors
-    /// Fails if no earlier addresses are known and the lookup fails or takes longer than `patience`. A timeout has the
+    /// Fails if no earlier addresses are known and the lookup fails or takes longer than `max_wait`. A timeout has the
     /// kind [`io::ErrorKind::TimedOut`], and a later call can still get the result.
-    pub async fn resolve(&self, host: &str, patience: Duration) -> io::Result<Vec<SocketAddr>> {
+    pub async fn resolve(&self, host: &str, max_wait: Duration) -> io::Result<Vec<SocketAddr>> {
         let mut name = self.start_lookup(host).subscribe();
         let (running, is_known) = {
             let name = name.borrow();
@@ -122,9 +122,9 @@ impl Resolver {
             let ended = async { drop(name.wait_for(|name| name.running != running).await) };
             // Either way, the result is whatever is known by then.
             let _in_time = if is_known {
-                timeout_at(began + FRESH_ANSWER_TIMEOUT.min(patience), ended).await
+                timeout_at(began + FRESH_ANSWER_TIMEOUT.min(max_wait), ended).await
             } else {
-                timeout(patience, ended).await
+                timeout(max_wait, ended).await
             };
         }
         let name = name.borrow();
@@ -189,8 +189,11 @@ impl Resolver {
             is_due
         });
         if is_due {
-            let (lookup, host, result) = (Arc::clone(&self.lookup), host.to_owned(), name.clone());
-            // Avoid tokio's blocking pool: a runtime waits for it at shutdown, which would delay the exit of every command.
+            let lookup = Arc::clone(&self.lookup);
+            let host = host.to_owned();
+            let result = name.clone();
+            // Avoid tokio's blocking pool: a runtime waits for it at shutdown, which would delay the exit of every
+            // command.
             let thread = std::thread::Builder::new().name("lookup".to_owned()).spawn(move || {
                 let found = lookup(&host);
                 result.send_modify(|name| name.finish(found));

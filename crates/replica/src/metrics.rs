@@ -229,7 +229,11 @@ pub const ALL: &[Metric] = &[
         &["source", "meter", "unit"],
     ),
     scraped(SOURCE_LIMIT, "The limit of a source's meter.", &["source", "meter", "unit"]),
-    scraped(SOURCE_EXPIRY, "Expiry time of a source's license, if the expiry lowers a limit.", &["source", "license", "label"]),
+    scraped(
+        SOURCE_EXPIRY,
+        "Expiry time of a source's license, if the expiry lowers a limit.",
+        &["source", "license", "label"],
+    ),
     scraped(STACK_QUOTA, "Total daily quota of a stack's licenses.", &["stack"]),
     scraped(STACK_USED, "Bytes used in a stack on the current license day.", &["stack"]),
     scraped(POOL_QUOTA, "Daily quota of a pool; for MAX, the stack's unallocated quota.", &["stack", "pool"]),
@@ -240,7 +244,10 @@ pub const ALL: &[Metric] = &[
     scraped(SLAVES, "Number of slaves by state; a slave can be in several states.", &["state"]),
     recorded(USAGE_REPORTS, Counter, "Usage reports handled by this node, by result.")
         .labelled(&["result"], &[&["accepted"], &["duplicate"], &["late"], &["refused"]]),
-    Metric { kind: Counter, ..scraped(USAGE_BYTES, "Bytes in the usage reports handled by this node.", &["stack", "pool"]) },
+    Metric {
+        kind: Counter,
+        ..scraped(USAGE_BYTES, "Bytes in the usage reports handled by this node.", &["stack", "pool"])
+    },
     scraped(SEATS_LIMIT, "Number of licensed seats.", &["product"]),
     scraped(SEATS_IN_USE, "Number of seats in use.", &["product"]),
     scraped(SEATS_KEPT, "Number of free seats that are being kept for a specific client.", &["product"]),
@@ -304,12 +311,20 @@ pub const ALL: &[Metric] = &[
     scraped(BACKUP_LAST_SUCCESS, "Completion time of the last verified backup; 0 if there was none.", &[]),
     scraped(BACKUP_INTERVAL, "Interval between scheduled backups; 0 if none are scheduled.", &[]),
     recorded(HTTP_REQUESTS, Counter, "HTTP requests handled.").labelled(&["dialect", "route", "method", "code"], &[]),
-    recorded(HTTP_REQUEST_DURATION, Histogram, "Time from receiving the request headers to sending the response headers.")
-        .labelled(&["dialect", "route"], &[]),
+    recorded(
+        HTTP_REQUEST_DURATION,
+        Histogram,
+        "Time from receiving the request headers to sending the response headers.",
+    )
+    .labelled(&["dialect", "route"], &[]),
     recorded(HTTP_IN_FLIGHT, Gauge, "Number of HTTP requests in progress."),
     recorded(HTTP_CONNECTIONS, Gauge, "Open client connections."),
-    recorded(HTTP_REFUSED_CONNECTIONS, Counter, "Connections closed immediately because a limit was reached, by limit.")
-        .labelled(&["limit"], &[&["total"], &["address"]]),
+    recorded(
+        HTTP_REFUSED_CONNECTIONS,
+        Counter,
+        "Connections closed immediately because a limit was reached, by limit.",
+    )
+    .labelled(&["limit"], &[&["total"], &["address"]]),
     recorded(AUTH_FAILURES, Counter, "Requests that failed authentication or authorization.").labelled(
         &["dialect", "reason"],
         &[
@@ -333,12 +348,19 @@ pub const ALL: &[Metric] = &[
             &["redis", "busy"],
         ],
     ),
-    recorded(RATE_LIMITED, Counter, "Requests rejected by a rate limit.")
-        .labelled(&["dialect"], &[&["native"]]),
-    scraped(CLUSTER_SHARDS_LIMIT, "Shards allowed by the active license, under the name that older dashboards use.", &SHARDS),
+    recorded(RATE_LIMITED, Counter, "Requests rejected by a rate limit.").labelled(&["dialect"], &[&["native"]]),
+    scraped(
+        CLUSTER_SHARDS_LIMIT,
+        "Shards allowed by the active license, under the name that older dashboards use.",
+        &SHARDS,
+    ),
     scraped(LICENSE_SHARDS_LIMIT, "Shards allowed by the active license.", &SHARDS),
     scraped(BDB_SHARDS_USED, "Shards in use across all databases.", &["bdb", "cluster", "shard_type"]),
-    scraped(LICENSE_EXPIRATION_DAYS, "Whole days until the active license expires; negative once it has expired.", &["cluster"]),
+    scraped(
+        LICENSE_EXPIRATION_DAYS,
+        "Whole days until the active license expires; negative once it has expired.",
+        &["cluster"],
+    ),
     scraped(HEALTHCHECK, "Whether a health check of this node passes.", &["type", "name"]),
     scraped(TOKEN_EXPIRY, "Expiry time of a long-lived API token in use, if it is within 30 days.", &["token"]),
     recorded(TLS_EXPIRY, Gauge, "Expiry time of a certificate.").labelled(&["use"], &[]),
@@ -362,7 +384,7 @@ impl Recorder {
     /// Installs the recorder of this process, describes all metrics and creates the series that are known in advance.
     ///
     /// # Errors
-    /// If the process already has a recorder.
+    /// Fails if the process already has a recorder.
     pub fn install() -> Result<Recorder, BuildError> {
         let recorder = builder()?.build_recorder();
         describe(&recorder);
@@ -378,7 +400,7 @@ impl Recorder {
         self.handle.run_upkeep();
     }
 
-    /// All recorded metrics in Prometheus' text format.
+    /// Returns all recorded metrics in Prometheus' text format.
     #[must_use]
     pub fn render(&self) -> String {
         self.process.collect();
@@ -412,7 +434,8 @@ fn describe(recorder: &dyn ::metrics::Recorder) {
     const METADATA: ::metrics::Metadata<'static> =
         ::metrics::Metadata::new("quartermaster", ::metrics::Level::INFO, Some(module_path!()));
     for metric in ALL.iter().filter(|metric| metric.source == Source::Recorded) {
-        let (name, help) = (KeyName::from(metric.name), SharedString::from(metric.help));
+        let name = KeyName::from(metric.name);
+        let help = SharedString::from(metric.help);
         match metric.kind {
             Kind::Counter => recorder.describe_counter(name, None, help),
             Kind::Gauge => recorder.describe_gauge(name, None, help),
@@ -443,7 +466,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_name_stands_once_and_keeps_the_naming_rules() {
+    fn metric_names_are_unique_and_follow_the_conventions() {
         for (at, metric) in ALL.iter().enumerate() {
             let foreign = FOREIGN.contains(&metric.name);
             assert_ne!(metric.name.starts_with("quartermaster_"), foreign, "{}", metric.name);
@@ -455,7 +478,7 @@ mod tests {
     }
 
     #[test]
-    fn counters_are_there_before_they_count() {
+    fn counters_are_exported_before_their_first_increment() {
         let recorder = builder().expect("the buckets are in order").build_recorder();
         describe(&recorder);
         let text = recorder.handle().render();

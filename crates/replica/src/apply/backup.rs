@@ -11,14 +11,14 @@ use crate::node::shared::Shared;
 use crate::types::remove_snapshot;
 
 /// Maximum number of concurrent backups. Each one keeps files on disk that the node would otherwise delete.
-const AT_ONCE: usize = 1;
+const MAX_CONCURRENT_BACKUPS: usize = 1;
 
 /// Limits the number of concurrent backups.
 pub(crate) struct Turns(Arc<Semaphore>);
 
 impl Default for Turns {
     fn default() -> Turns {
-        Turns(Arc::new(Semaphore::new(AT_ONCE)))
+        Turns(Arc::new(Semaphore::new(MAX_CONCURRENT_BACKUPS)))
     }
 }
 
@@ -34,7 +34,7 @@ pub struct BackupFiles {
 }
 
 impl BackupFiles {
-    /// The directory of the files.
+    /// Returns the directory of the files.
     #[must_use]
     pub fn dir(&self) -> &Path {
         &self.dir

@@ -17,17 +17,17 @@ use crate::types::Phase;
 use crate::{ignore, metrics};
 
 /// Maximum number of queued orders. A small queue is enough, because only a few tasks send them.
-const ORDERS_WAITING: usize = 64;
+const MAX_QUEUED_ORDERS: usize = 64;
 /// Number of distinct checkpoint offsets. This is the largest common cluster size, so each node gets its own.
 const PHASES: u64 = 5;
 /// Extra checkpoints, which speed up as-of queries, are only written while a checkpoint is at most this large.
-const SMALL_BYTES: u64 = 32 << 20;
+const MAX_SMALL_STATE_BYTES: u64 = 32 << 20;
 /// Minimum log growth between extra checkpoints.
-const EXTRA_BYTES: u64 = 16 << 20;
+const MIN_EXTRA_BYTES: u64 = 16 << 20;
 /// Minimum log growth between extra checkpoints as a multiple of the checkpoint's size, which keeps their cost low.
-const EXTRA_TIMES: u64 = 32;
+const MIN_EXTRA_RATIO: u64 = 32;
 /// Minimum time between extra checkpoints. Each one syncs the disk, which competes with the log under full load.
-const EXTRA_PAUSE: Duration = Duration::from_secs(20);
+const MIN_EXTRA_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Settings for writing, flushing and checkpointing, and for the retention of the log and the journal.
 #[derive(Debug, Clone, Copy)]
@@ -37,15 +37,16 @@ pub struct FlushPolicy {
     pub write: Duration,
     /// The longest interval between two flushes.
     pub flush: Duration,
-    /// A checkpoint is due after this many applied log bytes, or after the size of the last checkpoint if that is larger.
-    /// Both the replay time after a restart and the cost of checkpoints are thus proportional to the size of the state.
+    /// A checkpoint is due after this many applied log bytes, or after the size of the last checkpoint if that is
+    /// larger. Both the replay time after a restart and the cost of checkpoints are thus proportional to the size of
+    /// the state.
     pub checkpoint_bytes: u64,
     /// The time after which a checkpoint is due if anything was applied.
     pub checkpoint: Duration,
-    /// Bytes of recent log entries to keep for lagging followers; those further behind get a snapshot. The log is purged
-    /// when it reaches twice this size.
+    /// Bytes of recent log entries to keep for lagging followers; those further behind get a snapshot. The log is
+    /// purged when it reaches twice this size.
     pub keep_log_bytes: u64,
-    /// Whether the oldest bulk records are dropped before their retention ends when the disk is nearly full.
+    /// True if the oldest bulk records are dropped before their retention ends when the disk is nearly full.
     pub drop_when_full: bool,
 }
 
@@ -63,8 +64,8 @@ impl Default for FlushPolicy {
 }
 
 impl FlushPolicy {
-    /// Returns true if a checkpoint is due. `grown` and `since` are the log bytes applied and the time elapsed since the
-    /// last checkpoint began, and `newest_bytes` is that checkpoint's size.
+    /// Returns true if a checkpoint is due. `grown` and `since` are the log bytes applied and the time elapsed since
+    /// the last checkpoint began, and `newest_bytes` is that checkpoint's size.
     fn is_checkpoint_due(&self, grown: u64, since: Duration, newest_bytes: u64) -> bool {
         grown > 0 && (since >= self.checkpoint || grown >= self.checkpoint_bytes.max(newest_bytes))
     }
@@ -94,7 +95,7 @@ impl Flusher {
     /// Creates the handle for a database that ends at `position`, and the order queue to pass to [`Flusher::start`].
     #[must_use]
     pub(crate) fn new(position: &Position) -> (Flusher, Receiver<Order>) {
-        let (orders, received) = sync_channel(ORDERS_WAITING);
+        let (orders, received) = sync_channel(MAX_QUEUED_ORDERS);
         let flushed = watch::Sender::new(position.log.map_or(0, |log| log.index));
         (Flusher { orders: Mutex::new(orders), thread: Mutex::default(), flushed }, received)
     }
@@ -102,7 +103,7 @@ impl Flusher {
     /// Starts the thread.
     ///
     /// # Errors
-    /// When the thread cannot be created.
+    /// Fails if the thread cannot be created.
     pub(crate) fn start(
         shared: &Arc<Shared>,
         orders: Receiver<Order>,
@@ -141,7 +142,7 @@ impl Flusher {
     /// Writes and flushes all applied records, copies the database to `dir`, and returns the copy's position.
     ///
     /// # Errors
-    /// On an I/O error, or when the journal is closed.
+    /// Fails on an I/O error, or when the journal is closed.
     pub(crate) async fn snapshot(&self, dir: PathBuf) -> Result<Position, Unreadable> {
         let (done, wait) = oneshot::channel();
         self.order(Order::Snapshot(dir, done));
@@ -197,14 +198,14 @@ impl Extra {
     /// Returns true if the state is small and either a new day has begun or the log has grown enough.
     fn is_due(&mut self, shared: &Shared) -> bool {
         self.bytes = self.bytes.or_else(|| newest_bytes(shared).ok());
-        let Some(bytes) = self.bytes.filter(|bytes| *bytes <= SMALL_BYTES) else { return false };
+        let Some(bytes) = self.bytes.filter(|bytes| *bytes <= MAX_SMALL_STATE_BYTES) else { return false };
         let now = Extra::from_now(shared);
-        let has_grown = now.log_bytes - self.log_bytes >= EXTRA_BYTES.max(EXTRA_TIMES * bytes);
-        now.day_closed != self.day_closed || (has_grown && now.at - self.at >= EXTRA_PAUSE)
+        let has_grown = now.log_bytes - self.log_bytes >= MIN_EXTRA_BYTES.max(MIN_EXTRA_RATIO * bytes);
+        now.day_closed != self.day_closed || (has_grown && now.at - self.at >= MIN_EXTRA_INTERVAL)
     }
 }
 
-/// The size of the newest checkpoint.
+/// Returns the size of the newest checkpoint.
 fn newest_bytes(shared: &Shared) -> Result<u64, Unreadable> {
     shared.journal.with_db(|db| db.newest_checkpoint()?.map_or(Ok(0), |newest| newest.bytes()))
 }
@@ -260,7 +261,8 @@ impl Worker {
         if self.is_writing_checkpoint() {
             return Ok(false);
         }
-        let (grown, since) = (self.counted() - self.bytes_at_checkpoint, self.last.elapsed());
+        let grown = self.counted() - self.bytes_at_checkpoint;
+        let since = self.last.elapsed();
         // Skip the database read if no checkpoint would be due even after an empty one.
         if !self.flush_policy.is_checkpoint_due(grown, since, 0) {
             return Ok(false);

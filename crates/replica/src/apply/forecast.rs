@@ -24,7 +24,8 @@ impl Growth {
     /// Returns the hours until the journal has grown by more than `room` when retaining at most `days` days and `bytes`
     /// bytes, or `None` if it never does. A negative `room` means that it must shrink by that much immediately.
     pub(super) fn hours_until_full(&self, room: i128, days: u32, bytes: u64) -> Option<u32> {
-        let (mut closed, mut open) = (self.closed.clone(), self.open);
+        let mut closed = self.closed.clone();
+        let mut open = self.open;
         let before = closed.iter().sum::<u64>() + open + self.audit;
         let mut size = before;
         for hour in 0..=(days.max(MIN_DAYS) + 1) * 24 {

@@ -86,7 +86,7 @@ pub(crate) const fn retention(class: Class) -> Retention {
 /// Converts a database row to the record that it holds.
 ///
 /// # Errors
-/// When the row is too short to begin with a digest.
+/// Fails if the row is too short to begin with a digest.
 pub(crate) fn stored(row: StoredRow) -> Result<Stored, Unreadable> {
     let StoredRow { seq, retention: row_retention, bytes } = row;
     let class = match row_retention {
@@ -216,7 +216,7 @@ impl Journal {
         self.tail().bytes
     }
 
-    /// The journal's end.
+    /// Returns the journal's end.
     #[must_use]
     pub(crate) fn position(&self) -> Position {
         self.tail().position.clone()
@@ -231,7 +231,7 @@ impl Journal {
     /// Returns up to `limit` records after a position, in order. The page is also limited by size.
     ///
     /// # Errors
-    /// When the database cannot be read.
+    /// Fails if the database cannot be read.
     pub(crate) fn page(&self, after: u64, limit: usize) -> Result<Vec<Stored>, Unreadable> {
         // Read the tail first: any record that leaves it afterwards is already in the database, so none is missed.
         let (first, from_tail) = {
@@ -258,7 +258,7 @@ impl Journal {
     /// Returns the next audit records after a position, and the journal's end. An empty page means there are no more.
     ///
     /// # Errors
-    /// When the database cannot be read.
+    /// Fails if the database cannot be read.
     pub(crate) fn audit_page(&self, after: u64, limit: usize) -> Result<(Vec<Stored>, u64), Unreadable> {
         // Read the tail first: any record that leaves it afterwards is already in the database, so none is missed.
         let (chunks, end) = {
@@ -279,7 +279,7 @@ impl Journal {
     /// Returns up to `limit` records before a position, newest first. The page is also limited by size.
     ///
     /// # Errors
-    /// When the database cannot be read.
+    /// Fails if the database cannot be read.
     pub(crate) fn page_back(&self, page: PageBack) -> Result<Vec<Stored>, Unreadable> {
         // Read the tail first: any record that leaves it afterwards is already in the database, so none is missed.
         let (first, mut records) = {
@@ -302,7 +302,7 @@ impl Journal {
     /// Returns one record, or `None` if this node has not applied it yet or has dropped it.
     ///
     /// # Errors
-    /// When the database cannot be read.
+    /// Fails if the database cannot be read.
     pub(crate) fn get(&self, seq: u64) -> Result<Option<Stored>, Unreadable> {
         let in_tail = self.tail().rows_from(seq).next().filter(|stored| stored.seq == seq).cloned();
         if in_tail.is_some() {

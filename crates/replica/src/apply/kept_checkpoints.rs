@@ -14,9 +14,9 @@ use crate::store::{StateDb, StoreError};
 /// Number of recent checkpoints that are always kept.
 const FOR_RESTART: usize = 2;
 /// Minimum size on disk of a stretch that gets its own checkpoint (about 50,000 reports).
-const LEAST_STRETCH_BYTES: u64 = 2 << 20;
+const MIN_STRETCH_BYTES: u64 = 2 << 20;
 /// Maximum number of checkpoints besides the daily ones. Version 0.2 accepts at most 10,000 files in a snapshot.
-const MOST: usize = 2_000;
+const MAX_CHECKPOINTS: usize = 2_000;
 /// Those checkpoints may use at most [`Settings::retention_bytes`] divided by this number.
 const SHARE: u64 = 4;
 
@@ -30,7 +30,7 @@ pub(super) struct Kept {
 /// Removes the checkpoints that are not needed. `days` has the positions at which days were closed.
 ///
 /// # Errors
-/// On an I/O error.
+/// Fails on an I/O error.
 pub(crate) fn thin_out(db: &StateDb, days: &[(Day, u64)], settings: &Settings) -> Result<(), StoreError> {
     let dropped = dropped(db)?;
     let (gone, older): (Vec<_>, Vec<_>) = older(db)?.into_iter().partition(|kept| kept.seq < dropped);
@@ -56,13 +56,13 @@ fn surplus(mut kept: Vec<Kept>, days: &[(Day, u64)], budget: u64, stretch: impl 
     let may_go = |kept: &[Kept], at: usize| day(before(kept, at)) == day(kept[at].seq);
     let mut surplus = Vec::new();
     if let Some(last) = kept.len().checked_sub(1).filter(|last| may_go(&kept, *last))
-        && stretch(before(&kept, last), kept[last].seq) < kept[last].bytes.max(LEAST_STRETCH_BYTES)
+        && stretch(before(&kept, last), kept[last].seq) < kept[last].bytes.max(MIN_STRETCH_BYTES)
     {
         surplus.push(kept.remove(last).seq);
     }
     loop {
         let spare: Vec<usize> = (0..kept.len()).filter(|at| may_go(&kept, *at)).collect();
-        let fits = spare.len() <= MOST && spare.iter().map(|at| kept[*at].bytes).sum::<u64>() <= budget;
+        let fits = spare.len() <= MAX_CHECKPOINTS && spare.iter().map(|at| kept[*at].bytes).sum::<u64>() <= budget;
         match spare.into_iter().min_by_key(|at| kept[*at].seq - before(&kept, *at)) {
             Some(densest) if !fits => surplus.push(kept.remove(densest).seq),
             Some(_) | None => return surplus,
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn beyond_their_share_of_the_disk_the_densest_go() {
+    fn the_densest_checkpoints_are_removed_when_over_budget() {
         assert_eq!(kept(5 * MB, 10 * MB), [10, 17, 27]);
     }
 }

@@ -66,7 +66,8 @@ impl Maintenance {
 /// Runs maintenance until the task is aborted. The first scrub starts when the node does.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut flushed = shared.flusher.flushed.subscribe();
-    let (mut next, mut ended) = (Some(0), Instant::now());
+    let mut next = Some(0);
+    let mut ended = Instant::now();
     while flushed.changed().await.is_ok() {
         if shared.maintenance.is_scrub_asked.swap(false, Ordering::Relaxed) || ended.elapsed() >= SCRUB_PAUSE {
             next = next.or(Some(0));
@@ -115,7 +116,8 @@ async fn on_db<T: Send + 'static>(
     let shared = Arc::clone(shared);
     let done = tokio::task::spawn_blocking(move || {
         shared.journal.with_db(|db| {
-            let (done, damage) = (work(db), db.damage());
+            let done = work(db);
+            let damage = db.damage();
             shared.maintenance.findings().damage = damage;
             done
         })

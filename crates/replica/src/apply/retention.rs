@@ -28,10 +28,11 @@ pub(super) enum Cause {
 /// Drops the bulk records that exceed the retention settings, in whole days.
 ///
 /// # Errors
-/// On an I/O error.
+/// Fails on an I/O error.
 pub(crate) fn sweep(shared: &Shared) -> Result<(), Unreadable> {
     let published = shared.published.newest();
-    let (settings, today) = (&published.state.settings, published.state.calendar.today);
+    let settings = &published.state.settings;
+    let today = published.state.calendar.today;
     let position = shared.journal.position();
     if shared.journal.with_db(|db| sweep_db(db, &position, settings, today))? {
         // The next sweep will find this checkpoint and drop the rows.
@@ -72,8 +73,8 @@ pub(crate) fn sweep_db(db: &StateDb, position: &Position, settings: &Settings, t
     Ok(!is_dropped)
 }
 
-/// Drops the bulk rows and the checkpoints up to the end of a day. Returns `false` if no checkpoint has passed it yet: a
-/// restart replays the rows after the newest one, so only rows before it may be dropped.
+/// Drops the bulk rows and the checkpoints up to the end of a day. Returns `false` if no checkpoint has passed it yet:
+/// a restart replays the rows after the newest one, so only rows before it may be dropped.
 pub(super) fn drop_upto(
     db: &StateDb,
     upto: u64,
@@ -93,10 +94,10 @@ pub(super) fn drop_upto(
     Ok(true)
 }
 
-/// The position up to which bulk rows were dropped.
+/// Returns the position up to which bulk rows were dropped.
 ///
 /// # Errors
-/// On an I/O error.
+/// Fails on an I/O error.
 pub(crate) fn dropped(db: &StateDb) -> Result<u64, StoreError> {
     position_in(db, DROPPED_KEY)
 }
@@ -105,8 +106,8 @@ fn position_in(db: &StateDb, key: &str) -> Result<u64, StoreError> {
     Ok(db.meta(key)?.and_then(|bytes| bytes.try_into().ok()).map_or(0, u64::from_be_bytes))
 }
 
-/// The position up to which bulk rows should be dropped now: the end of the newest day that is too old, or else of the
-/// oldest day when the rows take too many bytes.
+/// Returns the position up to which bulk rows should be dropped now: the end of the newest day that is too old, or else
+/// of the oldest day when the rows take too many bytes.
 fn due(position: &Position, settings: &Settings, today: Day, dropped: u64, bytes: u64) -> Option<u64> {
     let kept = || position.days.iter().filter(|(_, end)| *end > dropped);
     let oldest = today.back(settings.retention_days);
@@ -136,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn days_beyond_the_retention_go_and_the_others_stay() {
+    fn only_days_beyond_the_retention_are_dropped() {
         let settings = Settings { retention_days: 5, ..Settings::default() };
         assert_eq!(due(&position(), &settings, Day(20), 0, 0), Some(1_400));
         assert_eq!(due(&position(), &settings, Day(20), 1_400, 0), None);
@@ -144,21 +145,21 @@ mod tests {
     }
 
     #[test]
-    fn too_many_bytes_take_the_oldest_day_only() {
+    fn exceeding_the_byte_limit_drops_only_the_oldest_day() {
         let settings = Settings { retention_days: 50, retention_bytes: 1_000, ..Settings::default() };
         assert_eq!(due(&position(), &settings, Day(20), 1_100, 1_001), Some(1_200));
         assert_eq!(due(&position(), &settings, Day(20), 1_100, 1_000), None);
     }
 
     #[test]
-    fn the_past_is_short_when_a_day_within_the_retention_is_gone() {
+    fn dropping_a_day_within_the_retention_is_reported() {
         let settings = Settings { retention_days: 5, ..Settings::default() };
         let short = |dropped| days_if_short(&position(), &settings, Day(20), dropped);
         assert_eq!([0, 1_400, 1_500, 1_900].map(short), [None, None, Some(4), Some(0)]);
     }
 
     #[test]
-    fn a_day_that_no_checkpoint_has_passed_asks_for_one() {
+    fn dropping_a_day_requires_a_later_checkpoint() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let db = StateDb::create(&dir.path().join("state")).expect("a database");
         let (position, settings) = (position(), Settings { retention_days: 5, ..Settings::default() });

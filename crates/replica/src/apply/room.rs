@@ -83,12 +83,14 @@ impl Watch {
     /// Measures the disk, drops days if it is nearly full, and renews the forecast when that is due. Blocks.
     ///
     /// # Errors
-    /// On an I/O error.
+    /// Fails on an I/O error.
     pub(crate) fn look(&mut self, shared: &Shared) -> Result<(), Unreadable> {
         let now = {
             let published = shared.published.newest();
-            let (state, position) = (&published.state, shared.journal.position());
-            let (calendar, settings) = (state.calendar, Settings::clone(&state.settings));
+            let state = &published.state;
+            let position = shared.journal.position();
+            let calendar = state.calendar;
+            let settings = Settings::clone(&state.settings);
             Now { time: state.now, calendar, rules: state.rules, settings, position }
         };
         let (space, reserve) =
@@ -142,7 +144,8 @@ impl Watch {
             return Ok(Some(Kept::Linked));
         }
         shared.journal.with_db(|db| {
-            let (dropped, space) = (retention::dropped(db)?, db.space()?);
+            let dropped = retention::dropped(db)?;
+            let space = db.space()?;
             let days = droppable(&now.position.days, now.calendar.today, dropped);
             // Prefer to drop nothing: a merge may be about to free the space of an earlier drop.
             let ends: Vec<u64> = std::iter::once(dropped).chain(days.iter().map(|(_, end)| *end)).collect();
@@ -221,7 +224,8 @@ fn forecast(growth: &Growth, settings: &Settings, free: u64, reserve: Option<u64
 
 /// Derives the journal's growth from its files and record times, so that the measurement survives a restart.
 fn growth(db: &StateDb, now: &Now) -> Result<Growth, StoreError> {
-    let (dropped, checkpoints) = (retention::dropped(db)?, kept_checkpoints::older(db)?);
+    let dropped = retention::dropped(db)?;
+    let checkpoints = kept_checkpoints::older(db)?;
     let usage = |from: u64, to: u64| {
         let checkpoints = checkpoints.iter().filter(|kept| (from..to).contains(&kept.seq));
         db.bytes_within(Retention::Bulk, from, to) + checkpoints.map(|kept| kept.bytes).sum::<u64>()
@@ -268,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn no_more_is_dropped_than_needed_and_nothing_in_vain() {
+    fn the_fewest_days_that_restore_the_reserve_are_dropped() {
         assert_eq!(days_to_drop(&[90, 110, 130, 150], 100), Some(2));
         assert_eq!(days_to_drop(&[90, 95, 105], 100), Some(2));
         assert_eq!(days_to_drop(&[10, 50, 99], 100), None);

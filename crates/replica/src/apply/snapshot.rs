@@ -31,7 +31,7 @@ pub(crate) struct Snapshots {
 }
 
 impl Snapshots {
-    /// A new directory for a snapshot.
+    /// Returns a new directory for a snapshot.
     #[must_use]
     pub(crate) fn fresh_dir(&self, root: &Path, what: &str) -> PathBuf {
         root.join(format!("{what}-{}", self.next.fetch_add(1, Ordering::Relaxed)))
@@ -49,7 +49,7 @@ impl Snapshots {
         lock(&self.current).take();
     }
 
-    /// The index of the last log entry in the newest snapshot.
+    /// Returns the index of the last log entry in the newest snapshot.
     #[must_use]
     pub(crate) fn index(&self) -> Option<u64> {
         *lock(&self.index)
@@ -78,7 +78,8 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
 
     async fn build_snapshot(&mut self) -> Result<SnapshotOf<TypeConfig, SnapshotFiles>, io::Error> {
         let built = build(&self.shared).await?;
-        let (dir, meta) = (built.0.0.clone(), built.1.clone());
+        let dir = built.0.0.clone();
+        let meta = built.1.clone();
         // openraft keeps only the metadata; `for_peer` provides the files.
         Ok(SnapshotOf::<TypeConfig, SnapshotFiles> { meta, snapshot: SnapshotFiles::new(dir) })
     }
@@ -97,7 +98,7 @@ async fn build(shared: &Shared) -> Result<Arc<(OwnedDir, Meta)>, io::Error> {
 /// that the caller owns. Returns `None` if the log has never been purged.
 ///
 /// # Errors
-/// On an I/O error.
+/// Fails on an I/O error.
 pub(crate) async fn for_peer(shared: &Shared) -> Result<Option<SnapshotOf<TypeConfig, SnapshotFiles>>, io::Error> {
     let purged = shared.raft().and_then(|raft| raft.metrics().borrow_watched().purged.map(|log| log.index));
     let mut current = lock(&shared.snapshots.current).clone().filter(|_| shared.snapshots.index() >= purged);
@@ -111,7 +112,8 @@ pub(crate) async fn for_peer(shared: &Shared) -> Result<Option<SnapshotOf<TypeCo
         None if purged.is_none() && shared.snapshots.index().is_none() => return Ok(None),
         None => build(shared).await?,
     };
-    let (dir, meta) = (shared.snapshots.fresh_dir(&shared.dirs.snapshots(), "sent"), current.1.clone());
+    let dir = shared.snapshots.fresh_dir(&shared.dirs.snapshots(), "sent");
+    let meta = current.1.clone();
     let files = SnapshotFiles::temporary(dir);
     let linked = tokio::task::spawn_blocking(move || link_all(&current.0.0, &files.dir).map(|()| files));
     let snapshot = linked.await.map_err(io::Error::other)??;
@@ -178,7 +180,8 @@ pub(crate) fn install(
 
 fn check(shared: &Shared, expected: &Meta, loaded: &AppliedState, position: &Position) -> Result<(), Unloadable> {
     let ours = shared.published.newest();
-    let (ours, theirs) = (&ours.state.cluster_id, &loaded.ledger.state.cluster_id);
+    let ours = &ours.state.cluster_id;
+    let theirs = &loaded.ledger.state.cluster_id;
     if !ours.is_empty() && ours != theirs {
         return Err(Unloadable::Damaged("the snapshot belongs to another cluster".to_owned()));
     }
@@ -194,7 +197,7 @@ fn check(shared: &Shared, expected: &Meta, loaded: &AppliedState, position: &Pos
 /// Removes the snapshots of an earlier run.
 ///
 /// # Errors
-/// On an I/O error.
+/// Fails on an I/O error.
 pub(crate) fn clear(root: &Path) -> io::Result<()> {
     if root.exists() {
         std::fs::remove_dir_all(root)?;

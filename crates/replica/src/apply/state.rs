@@ -87,7 +87,7 @@ impl AppliedState {
         usage.add(&mut sums);
     }
 
-    /// An immutable copy for readers.
+    /// Returns an immutable copy for readers.
     #[must_use]
     pub(crate) fn publish(&self, position: &Position) -> FrozenState {
         FrozenState {
@@ -177,8 +177,12 @@ pub(crate) fn from_chunks(
 ) -> Result<AppliedState, Unloadable> {
     let damaged = |what: &str| Unloadable::Damaged(format!("the checkpoint at record {seq} {what}"));
     let broken = |error: codec::Malformed| damaged(&format!("cannot be decoded: {error}"));
-    let (mut state, mut usage, mut slaves, mut hours) = (Loader::default(), Vec::new(), Vec::new(), Vec::new());
-    let (mut pool_hours, mut pools) = (Vec::new(), Vec::new());
+    let mut state = Loader::default();
+    let mut usage = Vec::new();
+    let mut slaves = Vec::new();
+    let mut hours = Vec::new();
+    let mut pool_hours = Vec::new();
+    let mut pools = Vec::new();
     for chunk in chunks {
         let chunk = chunk?;
         match chunk.split_first() {

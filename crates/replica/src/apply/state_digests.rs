@@ -9,7 +9,7 @@ use quartermaster_core::domain::name::Hash;
 use quartermaster_core::domain::state::State;
 
 /// Number of digests kept, so that a peer that lags by a few hours can still be compared.
-const KEPT: usize = 8;
+const MAX_DIGESTS: usize = 8;
 
 /// The newest digests of this node's state, and the nodes whose digests differed.
 #[derive(Clone, Default)]
@@ -36,7 +36,7 @@ impl StateDigests {
             let digest = Ledger { state: State::clone(&state) }.state_digest();
             let mut known = digests.lock();
             known.digests.insert(seq, digest);
-            while known.digests.len() > KEPT {
+            while known.digests.len() > MAX_DIGESTS {
                 known.digests.pop_first();
             }
         };
@@ -45,7 +45,7 @@ impl StateDigests {
         }
     }
 
-    /// The digests with their positions, oldest first.
+    /// Returns the digests with their positions, oldest first.
     #[must_use]
     pub(crate) fn digests(&self) -> Vec<(u64, Hash)> {
         self.lock().digests.iter().map(|(&seq, &digest)| (seq, digest)).collect()
@@ -71,7 +71,7 @@ impl StateDigests {
         self.lock().differing.retain(|&node| is_member(node));
     }
 
-    /// Whether another node's state differs from this one's.
+    /// Returns true if another node's state differs from this one's.
     #[must_use]
     pub(crate) fn differ(&self) -> bool {
         !self.lock().differing.is_empty()

@@ -33,7 +33,7 @@ const PUBLISH_AFTER_RECORDS: usize = 4_096;
 /// node that is catching up must not keep its leader waiting for all of them.
 const PUBLISH_AFTER_BYTES: usize = 512 << 10;
 /// Maximum number of closed days whose end positions are remembered. This exceeds any retention period.
-const DAYS_KNOWN: usize = 4_000;
+const MAX_CLOSED_DAYS: usize = 4_000;
 
 /// The state machine. It is the only writer of the replicated state.
 pub(crate) struct Machine {
@@ -76,7 +76,7 @@ impl Unpublished {
         if let Event::DayClosed(closed) = event {
             let days = Arc::make_mut(days);
             days.push((closed.day, seq));
-            days.drain(..days.len().saturating_sub(DAYS_KNOWN));
+            days.drain(..days.len().saturating_sub(MAX_CLOSED_DAYS));
         }
         if matches!(event, Event::StateMarked) {
             self.mark_seq = Some(seq);
@@ -86,7 +86,7 @@ impl Unpublished {
 }
 
 impl Machine {
-    /// A state machine that continues from the loaded state.
+    /// Returns a state machine that continues from the loaded state.
     #[must_use]
     pub(crate) fn new(shared: Arc<Shared>, applied_state: AppliedState, position: Position) -> Machine {
         let rules = applied_state.ledger.state.rules;
@@ -169,7 +169,8 @@ impl Machine {
         // Threads that this one has just woken may wait for its core while another core is idle: let them run first.
         thread::yield_now();
         let update = shared.published.begin_update();
-        let (mut unpublished, mut responders) = (Unpublished::default(), Vec::new());
+        let mut unpublished = Unpublished::default();
+        let mut responders = Vec::new();
         for (entry, responder) in entries {
             self.entry(entry, &mut unpublished)?;
             responders.extend(responder);
@@ -223,7 +224,8 @@ async fn next_entries<Strm>(entries: &mut Strm) -> io::Result<Vec<EntryResponder
 where
     Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin,
 {
-    let (mut some, mut bytes) = (Vec::new(), 0);
+    let mut some = Vec::new();
+    let mut bytes = 0;
     while bytes < PUBLISH_AFTER_BYTES
         && let Some(next) = entries.try_next().await?
     {
@@ -249,15 +251,16 @@ impl RaftStateMachine<TypeConfig> for Machine {
     where
         Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
-        let (begun, from) = (Instant::now(), self.position.seq);
-        let mut shown = false;
+        let begun = Instant::now();
+        let from = self.position.seq;
+        let mut has_published = false;
         loop {
             let mut some = next_entries(&mut entries).await?.into_iter();
             if some.len() == 0 {
                 break;
             }
             while some.len() > 0 {
-                if std::mem::replace(&mut shown, true) {
+                if std::mem::replace(&mut has_published, true) {
                     // Let the callers that were just woken run before more entries are applied.
                     tokio::task::yield_now().await;
                 }

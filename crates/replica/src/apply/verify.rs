@@ -78,7 +78,7 @@ pub enum Broken {
 /// Recomputes the chains of the journal in `data_dir`. `seen` is called with the current and the last position.
 ///
 /// # Errors
-/// When the journal cannot be read, or is not valid.
+/// Fails if the journal cannot be read, or is not valid.
 pub fn verify(data_dir: &Path, asked: Option<u64>, seen: impl FnMut(u64, u64)) -> Result<Verified, Broken> {
     verify_database(&StateDb::open_read_only(&Dirs { root: data_dir.to_owned() }.state())?, asked, seen)
 }
@@ -200,7 +200,7 @@ fn rules_of(record: &Record) -> Option<u32> {
     })
 }
 
-/// The bulk chain's head for the day that a record closes.
+/// Returns the bulk chain's head for the day that a record closes.
 fn day_closed(record: &Record) -> Option<Hash> {
     let Outcome::Done(events) = &record.outcome else { return None };
     events.iter().find_map(|event| if let Event::DayClosed(closed) = event { Some(closed.bulk_head) } else { None })
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_whole_journal_holds_and_ends_in_its_digest() {
+    fn an_intact_journal_verifies_and_returns_its_digest() {
         let journal = journal();
         let chains = check(&journal, 0).expect("untouched");
         assert_eq!((chains.records, chains.dropped, chains.last), (6, 0, journal[5].digest));
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn records_of_an_old_day_may_be_gone_and_others_may_not() {
+    fn only_records_of_old_days_may_be_missing() {
         let mut old = journal();
         old.drain(0..3);
         let chains = check(&old, 4).expect("the day's head stands for them");
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn a_day_s_head_that_does_not_fit_is_found() {
+    fn a_mismatched_day_head_is_detected() {
         let mut journal = journal();
         journal.truncate(2);
         let mut heads = Heads { seq: 2, bulk: [7; 32], ..Heads::default() };

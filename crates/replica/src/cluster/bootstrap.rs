@@ -78,7 +78,7 @@ impl FirstCommand {
         matches!(self, FirstCommand::Restore(_))
     }
 
-    /// The time zone of a new cluster.
+    /// Returns the time zone of a new cluster.
     pub(crate) fn zone(&self) -> Option<String> {
         match self {
             FirstCommand::Init(init) => Some(init.zone.to_string()),

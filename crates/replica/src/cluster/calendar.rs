@@ -10,9 +10,9 @@ use super::zone::zone_or_utc;
 
 /// Maximum time searched for the first moment of a day that has no midnight. This is longer than any gap in any
 /// zone's history (Apia skipped a whole day in 2011).
-const LONGEST_GAP_MINUTES: i64 = 26 * 60;
+const MAX_GAP_MINUTES: i64 = 26 * 60;
 /// Maximum number of days by which the open day may be ahead of the date, so that reports until it begins still count.
-const MOST_AHEAD: u32 = MAX_LATE_DAYS as u32;
+const MAX_DAYS_AHEAD: u32 = MAX_LATE_DAYS as u32;
 
 /// Returns the calendar at `moment`, given the currently open day. The open day lasts until its own end even if it has
 /// not begun yet, which happens after the zone is changed or cluster time is set back.
@@ -20,7 +20,7 @@ const MOST_AHEAD: u32 = MAX_LATE_DAYS as u32;
 pub(crate) fn calendar(zone: &TimeZone, moment: Moment, open: Day) -> Calendar {
     let today = day_of(zone, moment);
     let ahead = open.0.saturating_sub(number(today));
-    around(zone, later(today, if ahead <= MOST_AHEAD { ahead } else { 0 }))
+    around(zone, later(today, if ahead <= MAX_DAYS_AHEAD { ahead } else { 0 }))
 }
 
 /// Returns the calendar at `moment` if the state's open day has ended. From rules 7 on, the next day opens even if a
@@ -37,7 +37,7 @@ pub fn next_calendar(state: &State, moment: Moment) -> Option<Calendar> {
 #[must_use]
 pub(crate) fn calendar_back(zone: &TimeZone, moment: Moment, closed: impl Fn(Day) -> bool) -> Calendar {
     let today = number(day_of(zone, moment));
-    let first = (today..=today + MOST_AHEAD).map(Day).find(|day| !closed(*day));
+    let first = (today..=today + MAX_DAYS_AHEAD).map(Day).find(|day| !closed(*day));
     calendar(zone, moment, first.unwrap_or(Day(today)))
 }
 
@@ -64,7 +64,7 @@ fn day_of(zone: &TimeZone, moment: Moment) -> Date {
 /// Returns the first moment of a day: midnight, the earlier of two midnights, or the end of the gap if there is none.
 fn start_of(zone: &TimeZone, day: Date) -> Moment {
     let midnight = day.at(0, 0, 0, 0);
-    let found = (0..=LONGEST_GAP_MINUTES).find_map(|minute| {
+    let found = (0..=MAX_GAP_MINUTES).find_map(|minute| {
         let local = midnight.checked_add(SignedDuration::from_mins(minute)).ok()?;
         match zone.to_ambiguous_timestamp(local).offset() {
             AmbiguousOffset::Unambiguous { offset } | AmbiguousOffset::Fold { before: offset, .. } => {
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn the_day_that_opens_when_time_is_set_back_is_no_closed_one() {
+    fn setting_time_back_does_not_reopen_a_closed_day() {
         let (zone, noon) = (TimeZone::UTC, at("2026-12-21T12:00:00Z"));
         let today = number(Date::constant(2026, 12, 21));
         let open = |closed: &[u32]| {

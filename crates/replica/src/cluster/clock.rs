@@ -70,7 +70,7 @@ impl Reading {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TimeStatus {
     /// The clocks have not been polled since this node started or its wall clock jumped.
-    Unasked,
+    Unpolled,
     /// A forward step is due or has not been applied yet.
     Behind,
     /// A forward step needs an administrator's approval.
@@ -95,7 +95,8 @@ struct ClockState {
     read: Instant,
     /// Number of times an administrator has set cluster time, as of the last applied entry.
     times_set: u32,
-    /// True if the next reading may step to the wall clock by up to [`FREE_STEP_MS`]. Set when this node becomes leader.
+    /// True if the next reading may step to the wall clock by up to [`FREE_STEP_MS`]. Set when this node becomes
+    /// leader.
     fresh: bool,
     /// True while time is frozen during a restore.
     held: bool,
@@ -154,7 +155,8 @@ impl Clock {
         self.lock().stepping.take_if(|to| *to <= stamp.at);
     }
 
-    /// Abandons an unfinished step and returns to the last record's time, because the new leader may not take that step.
+    /// Abandons an unfinished step and returns to the last record's time, because the new leader may not take that
+    /// step.
     pub(super) fn abandon_step(&self, state: &State) {
         let mut inner = self.lock();
         if inner.stepping.take().is_some() {
@@ -167,7 +169,8 @@ impl Clock {
         self.lock().fresh = true;
     }
 
-    /// Creates a clock that continues from `state`. If `held` is true, time is frozen until [`Clock::release`] is called.
+    /// Creates a clock that continues from `state`. If `held` is true, time is frozen until [`Clock::release`] is
+    /// called.
     #[must_use]
     pub(crate) fn beginning(state: &State, held: bool) -> Clock {
         let clock = Clock::new();
@@ -189,7 +192,7 @@ impl Clock {
         Stamp { at, calendar: inner.calendar(zone, at, open), times_set: inner.times_set, after_outage: false }
     }
 
-    /// The current cluster time. Does not advance the clock.
+    /// Returns the current cluster time. Does not advance the clock.
     pub(crate) fn now(&self) -> Moment {
         let inner = self.lock();
         inner.last.plus_ms(ms(inner.read.elapsed()))
@@ -291,7 +294,7 @@ impl ClockState {
         if self.held || self.last == Moment(0) {
             return TimeStatus::InSync;
         }
-        let Some(clocks) = self.clocks(now) else { return TimeStatus::Unasked };
+        let Some(clocks) = self.clocks(now) else { return TimeStatus::Unpolled };
         // A follower only waits for a step that is large enough for the leader to see it too.
         let step = if leads {
             self.step_ms(now)
@@ -307,7 +310,9 @@ impl ClockState {
     }
 
     fn advance(&mut self, now: Reading) -> Moment {
-        let (elapsed, natural, wall) = (now.ms_since(self.read), self.natural(now), self.target(now));
+        let elapsed = now.ms_since(self.read);
+        let natural = self.natural(now);
+        let wall = self.target(now);
         let ahead = wall.0.saturating_sub(natural.0);
         let at = if self.last == Moment(0) || (self.fresh && ahead <= FREE_STEP_MS) {
             wall.max(natural_or_slower(self.last, elapsed, wall))
@@ -372,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_clocks_say_decides_who_waits_and_what_is_stamped() {
+    fn clock_polls_determine_the_time_status_and_the_stamp() {
         use TimeStatus::{Behind, InSync, MustBeSet};
         let days = |days: i64| Clocks::Agree(days * DAY_MS.cast_signed());
         // Cluster time is day 1. This node's day, the clocks, the status of a leader and a follower, the stamp's day.
@@ -390,7 +395,7 @@ mod tests {
         ] {
             let (mut clock, start) = running(DAY_MS, true);
             let now = after(start, 0, own * DAY_MS);
-            assert_eq!(clock.status(now, true), TimeStatus::Unasked);
+            assert_eq!(clock.status(now, true), TimeStatus::Unpolled);
             clock.note(clocks, now);
             let found = (clock.status(now, true), clock.status(now, false), clock.advance(now));
             assert_eq!(found, (leader, follower, Moment(stamped * DAY_MS)), "{own} {clocks:?}");
@@ -399,15 +404,15 @@ mod tests {
     }
 
     #[test]
-    fn a_new_leader_need_not_ask_again_but_a_machine_that_was_paused_must() {
+    fn clocks_are_polled_again_after_a_pause_but_not_after_an_election() {
         let (mut clock, start) = running(DAY_MS, true);
         clock.note(Clocks::Agree(0), after(start, 0, DAY_MS));
         assert_eq!(clock.status(after(start, 90_000, DAY_MS + 90_000), true), TimeStatus::InSync);
-        assert_eq!(clock.status(after(start, 10, DAY_MS + 90_000), true), TimeStatus::Unasked);
+        assert_eq!(clock.status(after(start, 10, DAY_MS + 90_000), true), TimeStatus::Unpolled);
     }
 
     #[test]
-    fn a_short_stop_is_made_up_before_anything_is_written() {
+    fn time_catches_up_after_a_short_downtime_before_any_write() {
         let (mut clock, start) = running(1_000_000, true);
         clock.note(Clocks::Agree(0), after(start, 0, 1_040_000));
         assert_eq!(clock.natural(after(start, 5, 1_040_005)), Moment(1_040_005));

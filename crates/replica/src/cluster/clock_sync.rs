@@ -31,7 +31,7 @@ const WARN_AGAIN: Duration = Duration::from_secs(3_600);
 /// Returns the status of cluster time. If a request would have to wait, this also triggers an immediate sync.
 pub(crate) fn status(shared: &Shared) -> TimeStatus {
     let status = shared.clock.status(shared.leads());
-    if matches!(status, TimeStatus::Unasked | TimeStatus::Behind) {
+    if matches!(status, TimeStatus::Unpolled | TimeStatus::Behind) {
         shared.clock.awaited.notify_one();
     }
     status
@@ -43,7 +43,7 @@ pub(crate) fn allows_reads(shared: &Shared) -> bool {
 }
 
 /// Returns true if the encoded intent must be rejected until time is set, because it would count on the wrong day.
-pub(crate) fn needs_right_time(intent: &[u8]) -> bool {
+pub(crate) fn needs_correct_time(intent: &[u8]) -> bool {
     Intent::decode(intent).is_ok_and(|intent| counts_on_a_day(&intent, &intent.command))
 }
 
@@ -88,7 +88,9 @@ fn counts_on_a_day(intent: &Intent, command: &Command) -> bool {
 
 /// Polls the peers' clocks and steps cluster time when needed.
 pub(crate) async fn run(shared: Arc<Shared>) {
-    let (mut waits_since, mut stamped, mut warned) = (Instant::now(), None, None);
+    let mut waits_since = Instant::now();
+    let mut stamped = None;
+    let mut warned = None;
     loop {
         let when = Reading::now();
         let (clocks, is_final) = ask(&shared).await;

@@ -19,7 +19,8 @@ use crate::types::TypeConfig;
 pub(crate) fn announce(shared: &Arc<Shared>, log: LogHandle) {
     let has_entries = log.entries_probe();
     // Weak, because `shared` owns the closure.
-    let (weak, bootstrap) = (Arc::downgrade(shared), OnceLock::new());
+    let weak = Arc::downgrade(shared);
+    let bootstrap = OnceLock::new();
     shared.peers.history().set_source(move || {
         let Some(shared) = weak.upgrade() else { return History::default() };
         let bootstrap =
@@ -68,7 +69,8 @@ pub(crate) async fn stop_on_conflict(shared: Arc<Shared>, raft: Raft, log: LogHa
     evidence.mark_changed();
     while evidence.changed().await.is_ok() {
         let Some((peer, theirs)) = evidence.borrow_and_update().clone() else { continue };
-        // The greeting used openraft's metrics, which can lag. Check again with its current state before stopping the node.
+        // The greeting used openraft's metrics, which can lag. Check again with its current state before stopping the
+        // node.
         let newest = raft.with_raft_state(|state| Arc::clone(state.membership_state.effective())).await;
         let Ok(newest) = newest else { return };
         let Some(conflict) =

@@ -25,13 +25,13 @@ use crate::types::{Member, SubmitWhen, TypeConfig};
 use crate::write::submit;
 
 /// A learner that lags by more log entries than this is not promoted, because writes might wait for it.
-const PROMOTE_LAG: u64 = 1_000;
+const MAX_PROMOTE_LAG: u64 = 1_000;
 /// Maximum time that the leader spends on a change. The caller's deadline may be earlier.
-const CHANGE: Duration = Duration::from_secs(30);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum age of a peer's status for it to count as current.
-const STATUS_AGE: Duration = Duration::from_secs(3);
+const MAX_STATUS_AGE: Duration = Duration::from_secs(3);
 /// Delay before a request is retried.
-const AGAIN: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Returns the actor for commands that the cluster issues itself.
 #[must_use]
@@ -42,12 +42,14 @@ pub(crate) fn system() -> Actor {
 /// Performs a membership change, forwarding it to the leader if necessary.
 ///
 /// # Errors
-/// When the change is not possible, or no leader carries it out before `deadline`.
+/// Fails if the change is not possible, or no leader carries it out before `deadline`.
 pub(crate) async fn change(shared: &Arc<Shared>, change: MembersCall, deadline: Instant) -> Result<(), Unavailable> {
-    let (mut maybe_done, mut leadership) = (false, shared.leadership.subscribe());
+    let mut maybe_done = false;
+    let mut leadership = shared.leadership.subscribe();
     let work = async {
         loop {
-            // Copy the value first. Borrowing in the match would hold the lock across an await and block the Raft thread.
+            // Copy the value first. Borrowing in the match would hold the lock across an await and block the Raft
+            // thread.
             let leader = shared.leadership.borrow().leader;
             let attempt = async {
                 match leader {
@@ -69,7 +71,7 @@ pub(crate) async fn change(shared: &Arc<Shared>, change: MembersCall, deadline: 
                 Err(Unavailable::Unknown) => {}
                 done => return done,
             }
-            sleep(AGAIN).await;
+            sleep(RETRY_DELAY).await;
         }
     };
     match timeout_at(deadline, work).await {
@@ -96,7 +98,7 @@ async fn ask_leader(shared: &Shared, leader: u64, change: MembersCall, deadline:
 pub(crate) async fn change_as_leader(shared: &Arc<Shared>, change: MembersCall) -> Result<(), Unavailable> {
     let raft = shared.raft().ok_or(Unavailable::NoLeader)?;
     let work = async {
-        settled(shared, raft).await?;
+        wait_for_earlier_change(shared, raft).await?;
         match change {
             MembersCall::Promote(node) => promote(raft, node).await,
             MembersCall::Remove(node) => remove(shared, raft, node).await,
@@ -104,18 +106,18 @@ pub(crate) async fn change_as_leader(shared: &Arc<Shared>, change: MembersCall) 
             MembersCall::Update { node, peer, api } => update(shared, raft, node, peer, api).await,
         }
     };
-    timeout_at(Instant::now() + CHANGE, work).await.unwrap_or(Err(Unavailable::Unknown))
+    timeout_at(Instant::now() + CHANGE_TIMEOUT, work).await.unwrap_or(Err(Unavailable::Unknown))
 }
 
 /// Waits until an earlier change is committed and complete. Until then, the members in the log are only a proposal.
-async fn settled(shared: &Shared, raft: &Raft) -> Result<(), Unavailable> {
+async fn wait_for_earlier_change(shared: &Shared, raft: &Raft) -> Result<(), Unavailable> {
     while shared.leads() {
         let newest = Arc::clone(&raft.metrics().borrow_watched().membership_config);
         let is_joint = newest.membership().get_joint_config().len() > 1;
         if !is_joint && shared.published.newest().membership.log_id() >= newest.log_id() {
             return Ok(());
         }
-        sleep(AGAIN).await;
+        sleep(RETRY_DELAY).await;
     }
     Err(Unavailable::NoLeader)
 }
@@ -152,7 +154,7 @@ async fn promote(raft: &Raft, node: u64) -> Result<(), Unavailable> {
         return Err(refused(format!("node {node} is not a learner; it must join the cluster first")));
     }
     let lag = roles.lag.get(&node).copied().unwrap_or(u64::MAX);
-    if lag > PROMOTE_LAG {
+    if lag > MAX_PROMOTE_LAG {
         return Err(refused(format!("node {node} lags by {lag} log entries; wait until it has caught up")));
     }
     let mut after = roles.voters.clone();
@@ -199,7 +201,8 @@ async fn check_harmless(
             return Some(format!("node {node} does not acknowledge writes: it is down, behind, or its disk hangs"));
         }
         [(before, "are"), (after, "would be")].into_iter().find_map(|(voters, are)| {
-            let (live, count) = (voters.intersection(synced).count(), voters.len());
+            let live = voters.intersection(synced).count();
+            let count = voters.len();
             (live * 2 <= count).then(|| {
                 format!("only {live} of {count} voters {are} live, which is not a quorum; start another voter first")
             })
@@ -233,9 +236,16 @@ async fn record_removal(shared: &Arc<Shared>, node: u64) -> Result<(), Unavailab
         Some(true) => Ok(()),
         Some(false) => {
             let command = Command::Node(NodeCommand::Remove { node });
-            submit::submit(shared, &system(), None, &command, Instant::now() + CHANGE, SubmitWhen::CatchingUpOrServing)
-                .await
-                .map(|_| ())
+            submit::submit(
+                shared,
+                &system(),
+                None,
+                &command,
+                Instant::now() + CHANGE_TIMEOUT,
+                SubmitWhen::CatchingUpOrServing,
+            )
+            .await
+            .map(|_| ())
         }
     }
 }
@@ -254,12 +264,12 @@ async fn transfer(shared: &Arc<Shared>, raft: &Raft, node: u64) -> Result<(), Un
     }
     check_harmless(raft, Some(node), &voters, &voters).await?;
     // A node that has just started may not have reached its peers yet, so give it time.
-    let until = Instant::now() + STATUS_AGE;
+    let until = Instant::now() + MAX_STATUS_AGE;
     while !can_be_elected(shared, node, &voters) {
         if Instant::now() >= until {
             return Err(refused(format!("node {node} cannot reach a majority of the voters")));
         }
-        sleep(AGAIN).await;
+        sleep(RETRY_DELAY).await;
     }
     hand_over(shared, raft, node).await
 }
@@ -312,7 +322,7 @@ async fn update(
         return Ok(());
     }
     // As-of queries and restores only see the addresses that are recorded in the journal.
-    let deadline = Instant::now() + CHANGE;
+    let deadline = Instant::now() + CHANGE_TIMEOUT;
     submit::submit(shared, &system(), None, &command, deadline, SubmitWhen::CatchingUpOrServing).await.map(drop)
 }
 
@@ -331,7 +341,7 @@ pub(crate) async fn join(shared: &Arc<Shared>, node: u64, secret: String, member
     let Some(other) = leader.filter(|&leader| leader != shared.node) else {
         return join_as_leader(shared, node, &secret, member).await;
     };
-    match shared.peers.call(other, PeerCall::Join { node, secret, member }, Instant::now() + CHANGE).await {
+    match shared.peers.call(other, PeerCall::Join { node, secret, member }, Instant::now() + CHANGE_TIMEOUT).await {
         Ok(reply) => reply,
         Err(_not_now) => PeerReply::NotLeader { leader },
     }
@@ -349,7 +359,7 @@ pub(crate) async fn join_as_leader(shared: &Arc<Shared>, node: u64, secret: &str
     let address = address_of(&member);
     let join = JoinNode { node, hash: sha256(&[secret.as_bytes()]), address };
     let command = Command::Node(NodeCommand::Join(join.clone()));
-    let deadline = Instant::now() + CHANGE;
+    let deadline = Instant::now() + CHANGE_TIMEOUT;
     let answer = submit::submit(shared, &system(), None, &command, deadline, SubmitWhen::CatchingUpOrServing).await;
     match answer.map(|answer| answer.outcome) {
         Ok(Outcome::Done(_) | Outcome::Counted(_) | Outcome::Repeated { .. }) => {}
@@ -364,7 +374,7 @@ pub(crate) async fn join_as_leader(shared: &Arc<Shared>, node: u64, secret: &str
     }
     // Only one membership change can be in progress, and the nodes of a new cluster all join at once.
     let added = async {
-        settled(shared, raft).await?;
+        wait_for_earlier_change(shared, raft).await?;
         add_or_update_learner(raft, node, member).await
     };
     match timeout_at(deadline, added).await.unwrap_or(Err(Unavailable::Unknown)) {

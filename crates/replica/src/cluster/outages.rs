@@ -40,9 +40,10 @@ impl Outages {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes that entries were applied.
+    /// Records that entries were applied.
     pub(crate) fn committed(&self) {
-        let (mut watch, now) = (self.lock(), Instant::now());
+        let mut watch = self.lock();
+        let now = Instant::now();
         watch.check(now);
         watch.last_commit = now;
     }
@@ -52,7 +53,7 @@ impl Outages {
         self.lock().unrecorded = Some(Instant::now());
     }
 
-    /// The outage that the next batch has to mark.
+    /// Returns the outage that the next batch has to mark.
     pub(crate) fn unrecorded(&self) -> Option<Instant> {
         let mut watch = self.lock();
         watch.check(Instant::now());
@@ -64,9 +65,10 @@ impl Outages {
         self.lock().unrecorded.take_if(|newest| *newest == outage);
     }
 
-    /// Notes whether a majority has just confirmed another node as the leader.
+    /// Records whether a majority has just confirmed another node as the leader.
     pub(crate) fn follows(&self, is_confirmed: bool) {
-        let (mut watch, now) = (self.lock(), Instant::now());
+        let mut watch = self.lock();
+        let now = Instant::now();
         watch.check(now);
         watch.follows_since = is_confirmed.then(|| watch.follows_since.unwrap_or(now));
         if let Some(since) = watch.follows_since {
@@ -90,7 +92,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_election_is_no_outage_and_a_longer_gap_is_one() {
+    async fn only_gaps_longer_than_an_election_are_outages() {
         let outages = Outages::new();
         follow(&outages, 2).await;
         assert!(outages.unrecorded().is_some(), "the leader may not have recorded the start yet");

@@ -60,7 +60,7 @@ impl PeerStatuses {
         self.lock().insert(node, LastStatus { status, build, health, own_seq, at: Instant::now(), skew_ms });
     }
 
-    /// The last record that any peer is known to have applied.
+    /// Returns the last record that any peer is known to have applied.
     #[must_use]
     pub(crate) fn furthest(&self) -> u64 {
         self.lock().values().map(|heard| heard.status.applied_seq).max().unwrap_or(0)
@@ -81,12 +81,12 @@ impl PeerStatuses {
         *self.own_disk.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes that a node has reached this one.
+    /// Records that a node has reached this one.
     pub(crate) fn reached_by(&self, node: u64) {
         self.asked_by.lock().unwrap_or_else(PoisonError::into_inner).insert(node, Instant::now());
     }
 
-    /// Whether a node has reached this one `within` this time.
+    /// Returns true if a node has reached this one `within` this time.
     #[must_use]
     pub(crate) fn is_reached_by(&self, node: u64, within: Duration) -> bool {
         let asked = self.asked_by.lock().unwrap_or_else(PoisonError::into_inner);
@@ -109,37 +109,37 @@ impl PeerStatuses {
         self.first_asked.lock().unwrap_or_else(PoisonError::into_inner).get(&node).copied()
     }
 
-    /// The last status of a node.
+    /// Returns the last status of a node.
     #[must_use]
     pub(crate) fn get(&self, node: u64) -> Option<LastStatus> {
         self.lock().get(&node).cloned()
     }
 
-    /// Whether a node reported its status recently.
+    /// Returns true if a node reported its status recently.
     #[must_use]
     pub(crate) fn is_live(&self, node: u64) -> bool {
         self.lock().get(&node).is_some_and(|heard| heard.at.elapsed() < RECENT)
     }
 
-    /// The nodes that reported their status recently.
+    /// Returns the nodes that reported their status recently.
     #[must_use]
     pub(crate) fn live(&self) -> BTreeSet<u64> {
         self.lock().iter().filter(|(_, heard)| heard.at.elapsed() < RECENT).map(|(&node, _)| node).collect()
     }
 
-    /// A node's recently reported health.
+    /// Returns a node's recently reported health.
     #[must_use]
     pub(crate) fn health(&self, node: u64) -> Option<NodeHealth> {
         self.lock().get(&node).filter(|heard| heard.at.elapsed() < RECENT)?.health.clone()
     }
 
-    /// A node's recently reported wall clock minus this node's, in milliseconds.
+    /// Returns a node's recently reported wall clock minus this node's, in milliseconds.
     #[must_use]
     pub(crate) fn skew_ms(&self, node: u64) -> Option<i64> {
         self.lock().get(&node).filter(|heard| heard.at.elapsed() < RECENT).map(|heard| heard.skew_ms)
     }
 
-    /// The largest difference between another node's wall clock and this one's, in milliseconds.
+    /// Returns the largest difference between another node's wall clock and this one's, in milliseconds.
     #[must_use]
     pub(crate) fn largest_skew_ms(&self) -> u64 {
         let heard = self.lock();

@@ -18,7 +18,7 @@ impl Replica {
         self.clock().map_or(0, Clock::pending_step_ms)
     }
 
-    /// Whether a moment has passed by the nodes' clocks, even if cluster time has not stepped there yet.
+    /// Returns true if a moment has passed by the nodes' clocks, even if cluster time has not stepped there yet.
     #[must_use]
     pub fn has_passed(&self, moment: Moment) -> bool {
         self.clock().is_some_and(|clock| clock.has_passed(moment))
@@ -62,10 +62,10 @@ pub(crate) fn must_be_set(clocks_ahead_ms: i64, rules: u32) -> bool {
     if clocks_ahead_ms > 0 { far > MAX_STEP_MS && rules >= RULES_6 } else { far > MAX_WAIT_MS }
 }
 
-/// The time by the wall clocks of a majority, and the license days around it.
+/// Returns the time by the wall clocks of a majority, and the license days around it.
 ///
 /// # Errors
-/// When no majority agrees.
+/// Fails if no majority agrees.
 pub(crate) fn right_time(shared: &Shared, members: &[MemberStatus]) -> Result<SetTime, Unavailable> {
     let ahead = clocks_ahead_ms(members).ok_or_else(|| Unavailable::Membership(disagreement(shared.node, members)))?;
     // Compute relative to this node's wall clock, because cluster time may have been set since the last poll.
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn time_must_be_set_when_it_does_not_get_right_by_itself() {
+    fn time_must_be_set_when_it_cannot_correct_itself() {
         let day = 24 * 3_600_000;
         assert!(must_be_set(41 * day, RULES_6) && !must_be_set(39 * day, RULES_6));
         assert!(must_be_set(-2 * day, 5) && !must_be_set(-day / 2, RULES_6));

@@ -8,19 +8,19 @@ use openraft::{Config, SnapshotPolicy};
 use crate::StartError;
 
 /// Timeout for sending and installing a snapshot, which may be many gigabytes over a slow connection.
-const SNAPSHOT_MS: u64 = 3_600_000;
+const SNAPSHOT_TIMEOUT_MS: u64 = 3_600_000;
 /// Timeout for a heartbeat response. It allows for a long round trip and the syncs that the response waits for.
-const HEARTBEAT_ANSWER_MS: u64 = 2_000;
+const HEARTBEAT_TIMEOUT_MS: u64 = 2_000;
 /// Timeout for a vote response. It also allows for opening a new connection.
-const VOTE_ANSWER_MS: u64 = 3_000;
+const VOTE_TIMEOUT_MS: u64 = 3_000;
 /// Upper limit of the election timeout, which doubles after each failed election.
-const LONGEST_BACKOFF_MS: u64 = 2_400;
+const MAX_BACKOFF_MS: u64 = 2_400;
 /// Minimum time that a leader keeps sending heartbeats without a majority. It spans several periodic confirmations.
-const SHORTEST_QUORUM_LOSS: Duration = Duration::from_secs(2);
+const MIN_QUORUM_LOSS: Duration = Duration::from_secs(2);
 /// Measured round trips are capped at this value, because a longer one indicates a stall rather than distance.
-const LONGEST_ROUND_TRIP: Duration = Duration::from_secs(1);
+const MAX_ROUND_TRIP: Duration = Duration::from_secs(1);
 /// The measured time to save a vote is capped at this value, for the same reason.
-const LONGEST_VOTE: Duration = Duration::from_secs(2);
+const MAX_VOTE_SYNC: Duration = Duration::from_secs(2);
 
 /// Election timers. After losing its leader, a cluster has none for `election_max_ms` plus a random election timeout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,10 +43,10 @@ pub(crate) struct Delays {
 impl Delays {
     /// Takes the longest round trip to a peer and the time it took to save the last vote.
     pub(crate) fn new(round_trip: Duration, vote: Duration) -> Delays {
-        Delays { round_trip: round_trip.min(LONGEST_ROUND_TRIP), vote: vote.min(LONGEST_VOTE) }
+        Delays { round_trip: round_trip.min(MAX_ROUND_TRIP), vote: vote.min(MAX_VOTE_SYNC) }
     }
 
-    /// The longest round trip to a peer.
+    /// Returns the longest round trip to a peer.
     pub(crate) const fn round_trip(self) -> Duration {
         self.round_trip
     }
@@ -93,14 +93,14 @@ impl Timing {
     /// Returns the election timeout selected by `random`, doubled for each failed election.
     pub(crate) fn election_timeout(&self, random: u64, failed: u64) -> Duration {
         let picked = self.election_min_ms + random % (self.election_max_ms - self.election_min_ms);
-        let most = (LONGEST_BACKOFF_MS / self.election_max_ms).max(1);
+        let most = (MAX_BACKOFF_MS / self.election_max_ms).max(1);
         Duration::from_millis(picked * (1 << failed.min(u32::BITS.into())).min(most))
     }
 
     /// Returns the time without a majority after which a leader pauses its heartbeats. This is also the length of the
     /// pause, which must give the nodes that still hear it time to elect another leader.
     pub(crate) fn quorum_loss(&self, delays: Delays) -> Duration {
-        SHORTEST_QUORUM_LOSS.max(3 * self.lease()) + delays.election()
+        MIN_QUORUM_LOSS.max(3 * self.lease()) + delays.election()
     }
 
     /// Returns openraft's configuration. Its own timers are disabled in favor of the `election` module, so its timeouts
@@ -113,16 +113,16 @@ impl Timing {
         if !(1..self.election_min_ms).contains(&self.heartbeat_ms) || self.election_min_ms >= self.election_max_ms {
             return Err(contradiction(format!("{self:?}")));
         }
-        let vote_answer_ms = self.election_max_ms.max(VOTE_ANSWER_MS);
+        let vote_timeout_ms = self.election_max_ms.max(VOTE_TIMEOUT_MS);
         let config = Config {
             cluster_name: cluster.to_owned(),
             enable_tick: false,
-            heartbeat_interval: self.heartbeat_ms.max(HEARTBEAT_ANSWER_MS),
-            election_timeout_min: vote_answer_ms,
-            election_timeout_max: vote_answer_ms + 1,
+            heartbeat_interval: self.heartbeat_ms.max(HEARTBEAT_TIMEOUT_MS),
+            election_timeout_min: vote_timeout_ms,
+            election_timeout_max: vote_timeout_ms + 1,
             max_payload_entries: 1_000,
             // This crate decides when to take snapshots and how much of the log to purge.
-            install_snapshot_timeout: SNAPSHOT_MS,
+            install_snapshot_timeout: SNAPSHOT_TIMEOUT_MS,
             snapshot_policy: SnapshotPolicy::Never,
             replication_lag_threshold: u64::MAX / 2,
             max_in_snapshot_log_to_keep: u64::MAX / 2,
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn short_and_long_timers_are_taken() {
+    fn short_and_long_timers_are_accepted() {
         let long = Timing { heartbeat_ms: 5_000, election_min_ms: 10_000, election_max_ms: 20_000 };
         for timing in [Timing::default(), Timing::wide(), long] {
             assert!(timing.config("c").is_ok(), "{timing:?}");
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_count_after_a_round_trip_of_300_ms_and_syncs_of_500_ms() {
+    fn timeouts_allow_a_round_trip_of_300_ms_and_syncs_of_500_ms() {
         let config = Timing::default().config("c").expect("valid");
         assert!(config.heartbeat_interval > 300 + 2 * 500, "a heartbeat waits for an open sync and the next one");
         assert!(config.election_timeout_min > 4 * 300 + 3 * 500, "a new connection, an open sync, and two of its own");
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stall_is_not_taken_for_distance() {
+    fn measured_delays_are_capped() {
         assert_eq!(Delays::new(ms(300), ms(1_000)).election(), ms(2_200));
         assert_eq!(Delays::new(ms(60_000), ms(60_000)).election(), ms(6_000));
     }

@@ -15,13 +15,13 @@ const SYSTEM: &str = "/usr/share/zoneinfo";
 /// The file in that directory whose first line holds the data's version.
 const VERSION_FILE: &str = "tzdata.zi";
 
-/// Whether this node knows a time zone with this IANA name.
+/// Returns true if this node knows a time zone with this IANA name.
 #[must_use]
 pub fn is_zone(name: &str) -> bool {
     zone(name).is_some()
 }
 
-/// The time zone with this IANA name.
+/// Returns the time zone with this IANA name.
 #[must_use]
 pub(crate) fn zone(name: &str) -> Option<TimeZone> {
     zone_from(&std::env::var_os("TZDIR").map_or_else(|| SYSTEM.into(), PathBuf::from), name)
@@ -48,13 +48,13 @@ fn zone_from(system: &Path, name: &str) -> Option<TimeZone> {
     }
 }
 
-/// The version of the system's data, such as `2026f`.
+/// Returns the version of the system's data, such as `2026f`.
 fn version(system: &Path) -> Option<String> {
     let text = text::read(&system.join(VERSION_FILE)).ok()?;
     Some(text.lines().next()?.strip_prefix("# version ")?.trim().to_owned())
 }
 
-/// The time zone with this IANA name, or UTC if this node does not know it.
+/// Returns the time zone with this IANA name, or UTC if this node does not know it.
 #[must_use]
 pub(crate) fn zone_or_utc(name: &str) -> TimeZone {
     zone(name).unwrap_or_else(|| {
@@ -63,12 +63,13 @@ pub(crate) fn zone_or_utc(name: &str) -> TimeZone {
     })
 }
 
-/// A time zone, for reading and writing local times. chrono does not read the system's zone data, so jiff does that here.
+/// A time zone, for reading and writing local times. chrono does not read the system's zone data, so jiff does that
+/// here.
 #[derive(Debug, Clone)]
 pub struct Zone(TimeZone);
 
 impl Zone {
-    /// The zone with this IANA name, or UTC if this node does not know it.
+    /// Returns the zone with this IANA name, or UTC if this node does not know it.
     #[must_use]
     pub fn named(name: &str) -> Zone {
         Zone(zone_or_utc(name))
@@ -92,7 +93,8 @@ impl Zone {
         self.0.to_offset_info(instant(at)).abbreviation().to_owned()
     }
 
-    /// Converts local time to a timestamp. An ambiguous time resolves to the earlier one, and a gap to the time after it.
+    /// Converts local time to a timestamp. An ambiguous time resolves to the earlier one, and a gap to the time after
+    /// it.
     #[must_use]
     pub fn moment(&self, local: NaiveDateTime) -> Option<Timestamp> {
         let [month, day, hour, minute, second] =
@@ -130,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn the_systems_data_count_unless_the_compiled_ones_are_newer() {
+    fn system_zone_data_is_used_unless_the_built_in_data_is_newer() {
         let system = system();
         let vancouver = || offset(zone_from(system.path(), "America/Vancouver"));
         assert_eq!(vancouver(), 9);
@@ -142,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_no_path_and_is_written_as_it_is() {
+    fn zone_names_are_exact_and_cannot_be_paths() {
         let system = system();
         assert_eq!(offset(zone_from(system.path(), "Europe/Berlin")), 1, "the system does not have it");
         for wrong in ["", "/etc/passwd", "../zoneinfo/UTC", "Europe/", "europe/berlin", "Mars/Olympus", "tzdata.zi"] {

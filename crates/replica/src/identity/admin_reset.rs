@@ -44,9 +44,10 @@ impl AdminReset {
     /// Makes and signs a request.
     ///
     /// # Errors
-    /// When the authority's key cannot sign.
+    /// Fails if the authority's key cannot sign.
     pub fn sign(authority: &ClusterCa, admin: String, password: Secret) -> Result<AdminReset, IdentityError> {
-        let (cluster, id) = (authority.cluster().to_owned(), uuid::Uuid::new_v4().to_string());
+        let cluster = authority.cluster().to_owned();
+        let id = uuid::Uuid::new_v4().to_string();
         let mut request = AdminReset { format: REQUEST_FORMAT, cluster, id, admin, password, signature: String::new() };
         request.signature = STANDARD.encode(authority.sign(&request.signed_bytes())?);
         Ok(request)
@@ -69,7 +70,7 @@ impl AdminReset {
     /// Writes the request to a file that only its owner can read. Replaces an earlier one.
     ///
     /// # Errors
-    /// When it cannot be written.
+    /// Fails if it cannot be written.
     pub fn write(&self, path: &Path) -> Result<(), IdentityError> {
         let text = toml::to_string_pretty(self).map_err(|error| IdentityError::unusable("request", error))?;
         replace(path, &text)

@@ -1,4 +1,5 @@
-//! The cluster's certificate authority (CA). Its key belongs to the operator and is only written to the operator's directory.
+//! The cluster's certificate authority (CA). Its key belongs to the operator and is only written to the operator's
+//! directory.
 
 use std::path::Path;
 
@@ -51,21 +52,22 @@ impl ClusterCa {
     /// Creates a new CA for the given cluster.
     ///
     /// # Errors
-    /// When no key can be made.
+    /// Fails if no key can be made.
     pub fn create(cluster: &str) -> Result<Self, IdentityError> {
         let key = new_key()?;
         let mut params = params(format!("{AUTHORITY_NAME}{cluster}"), AUTHORITY_DAYS);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let certificate = params.self_signed(&key).map_err(|error| IdentityError::unusable("authority", error))?.pem();
-        let (cluster, issuer) = (cluster.to_owned(), Issuer::new(params, key));
+        let cluster = cluster.to_owned();
+        let issuer = Issuer::new(params, key);
         Ok(Self { cluster, restored: Vec::new(), certificate, issuer })
     }
 
     /// Writes the authority into the operator's directory, which is made if it is missing.
     ///
     /// # Errors
-    /// When there is one already, or the files cannot be written.
+    /// Fails if there is one already, or the files cannot be written.
     pub fn write(&self, operator_dir: &Path) -> Result<(), IdentityError> {
         make_private_dir(operator_dir)?;
         write_new(&operator_dir.join(CA_KEY_FILE), &self.issuer.key().serialize_pem())?;
@@ -73,7 +75,7 @@ impl ClusterCa {
         write_new(&operator_dir.join(CA_FILE), &self.certificate)
     }
 
-    /// Whether the operator's directory has an authority, or a part of one.
+    /// Returns true if the operator's directory has an authority, or a part of one.
     #[must_use]
     pub fn is_in(operator_dir: &Path) -> bool {
         [CA_KEY_FILE, CA_FILE].iter().any(|file| operator_dir.join(file).exists())
@@ -88,9 +90,10 @@ impl ClusterCa {
     /// Removes the files of the unused CA with this [`ClusterCa::key_hash`]. Any other CA is left alone.
     ///
     /// # Errors
-    /// When a file cannot be removed.
+    /// Fails if a file cannot be removed.
     pub fn remove_unused(operator_dir: &Path, key_hash: &str) -> Result<(), IdentityError> {
-        let (certificate, key) = (operator_dir.join(CA_FILE), operator_dir.join(CA_KEY_FILE));
+        let certificate = operator_dir.join(CA_FILE);
+        let key = operator_dir.join(CA_KEY_FILE);
         let Ok(bytes) = quartermaster_types::text::read_bytes(&key, quartermaster_types::text::MAX_FILE_BYTES) else {
             return Ok(());
         };
@@ -113,7 +116,7 @@ impl ClusterCa {
     /// Notes in the operator's directory that this authority is also that of a restored cluster.
     ///
     /// # Errors
-    /// When the file cannot be written.
+    /// Fails if the file cannot be written.
     pub fn add_cluster(&mut self, operator_dir: &Path, cluster: &str) -> Result<(), IdentityError> {
         self.restored.push(cluster.to_owned());
         self.write_restored(operator_dir)
@@ -140,10 +143,11 @@ impl ClusterCa {
         Ok(Self { cluster, restored, certificate, issuer })
     }
 
-    /// Creates a new CA for the same cluster. Its certificate file also trusts the old CA until [`ClusterCa::forget_old`].
+    /// Creates a new CA for the same cluster. Its certificate file also trusts the old CA until
+    /// [`ClusterCa::forget_old`].
     ///
     /// # Errors
-    /// When no key can be made.
+    /// Fails if no key can be made.
     pub fn successor(&self) -> Result<Self, IdentityError> {
         let new = ClusterCa::create(&self.cluster)?;
         let certificate = format!("{}{}", new.certificate, self.certificate);
@@ -153,7 +157,7 @@ impl ClusterCa {
     /// Removes all other authorities from `ca.pem` in the operator's directory.
     ///
     /// # Errors
-    /// When the file cannot be written.
+    /// Fails if the file cannot be written.
     pub fn forget_old(&mut self, operator_dir: &Path) -> Result<(), IdentityError> {
         const END: &str = "-----END CERTIFICATE-----";
         if let Some(end) = self.certificate.find(END) {
@@ -169,7 +173,7 @@ impl ClusterCa {
         &self.cluster
     }
 
-    /// Whether this is the authority of the cluster with this id.
+    /// Returns true if this is the authority of the cluster with this id.
     #[must_use]
     pub fn is_of(&self, cluster: &str) -> bool {
         self.cluster == cluster || self.restored.iter().any(|restored| restored == cluster)
@@ -184,15 +188,16 @@ impl ClusterCa {
     /// Signs arbitrary bytes, which `verify_by_authority` can check.
     ///
     /// # Errors
-    /// When the key cannot sign.
+    /// Fails if the key cannot sign.
     pub fn sign(&self, statement: &[u8]) -> Result<Vec<u8>, IdentityError> {
         self.issuer.key().sign(statement).map_err(|error| IdentityError::unusable("authority's key", error))
     }
 
-    /// A certificate for `node`'s connections to its peers, as server and as client. It is not valid for anything else.
+    /// Returns a certificate for `node`'s connections to its peers, as server and as client. It is not valid for
+    /// anything else.
     ///
     /// # Errors
-    /// When no key can be made.
+    /// Fails if no key can be made.
     pub fn issue_node(&self, node: u64) -> Result<CertifiedKey, IdentityError> {
         let name = PeerName { cluster: self.cluster.clone(), node }.dns();
         self.issue(
@@ -202,11 +207,11 @@ impl ClusterCa {
         )
     }
 
-    /// A certificate for `node`'s API, which clients reach under `hosts` (DNS names or IP addresses). Peers do not
-    /// accept it.
+    /// Returns a certificate for `node`'s API, which clients reach under `hosts` (DNS names or IP addresses). Peers do
+    /// not accept it.
     ///
     /// # Errors
-    /// When `hosts` is empty, or one of them is not a host or looks like a node's name.
+    /// Fails if `hosts` is empty, or one of them is not a host or looks like a node's name.
     pub fn issue_api(&self, node: u64, hosts: &[String]) -> Result<CertifiedKey, IdentityError> {
         if hosts.is_empty() {
             return Err(IdentityError::unusable("API certificate", "at least one host is required"));

@@ -26,7 +26,7 @@ pub struct PeerName {
 }
 
 impl PeerName {
-    /// The DNS name that stands for the node: `node-7.<cluster id>.quartermaster`.
+    /// Returns the DNS name that stands for the node: `node-7.<cluster id>.quartermaster`.
     #[must_use]
     pub fn dns(&self) -> String {
         format!("node-{}.{}.{SUFFIX}", self.node, self.cluster)
@@ -50,7 +50,7 @@ fn parse(der: &[u8]) -> Result<X509Certificate<'_>, IdentityError> {
 /// The node that a certificate (DER) names. TLS has to check that the cluster's authority signed it.
 ///
 /// # Errors
-/// When it is not a certificate, or does not name exactly one node.
+/// Fails if it is not a certificate, or does not name exactly one node.
 pub fn peer_name(der: &[u8]) -> Result<PeerName, IdentityError> {
     let certificate = parse(der)?;
     let names = certificate
@@ -69,7 +69,7 @@ pub fn peer_name(der: &[u8]) -> Result<PeerName, IdentityError> {
     }
 }
 
-/// The public key of a certificate (DER): for ECDSA an uncompressed point.
+/// Returns the public key of a certificate (DER): for ECDSA an uncompressed point.
 pub(super) fn public_key(der: &[u8]) -> Result<Vec<u8>, IdentityError> {
     Ok(parse(der)?.public_key().subject_public_key.data.to_vec())
 }
@@ -101,10 +101,10 @@ pub(super) fn issuer(certificate: &str, authorities: &str) -> Option<String> {
     authorities.split_inclusive("-----END CERTIFICATE-----").find(has_signed).map(|pem| format!("{}\n", pem.trim()))
 }
 
-/// The host names and addresses of the first certificate in `pem`.
+/// Returns the host names and addresses of the first certificate in `pem`.
 ///
 /// # Errors
-/// When there is none.
+/// Fails if there is none.
 pub fn hosts(pem: &str) -> Result<Vec<String>, IdentityError> {
     let der = first_certificate(pem)?;
     let certificate = parse(&der)?;
@@ -121,13 +121,14 @@ pub fn hosts(pem: &str) -> Result<Vec<String>, IdentityError> {
     Ok(names.into_iter().flat_map(|names| &names.value.general_names).filter_map(host).collect())
 }
 
-/// Whether the authority in `new` is not the successor of the one in use, but an older one. Both are certificates as PEM,
-/// the newest authority first.
+/// Returns true if the authority in `new` is not the successor of the one in use, but an older one. Both are
+/// certificates as PEM, the newest authority first.
 ///
 /// # Errors
-/// When one of them has no certificate.
+/// Fails if one of them has no certificate.
 pub fn is_older_authority(new: &str, in_use: &str) -> Result<bool, IdentityError> {
-    let (first, present) = (first_certificate(new)?, first_certificate(in_use)?);
+    let first = first_certificate(new)?;
+    let present = first_certificate(in_use)?;
     if certificates(new)?.contains(&present) {
         return Ok(false);
     }
@@ -138,19 +139,20 @@ pub fn is_older_authority(new: &str, in_use: &str) -> Result<bool, IdentityError
 /// Returns the expiry of the first certificate in `pem`, in Unix seconds.
 ///
 /// # Errors
-/// When there is none.
+/// Fails if there is none.
 pub fn expires(pem: &str) -> Result<i64, IdentityError> {
     let der = first_certificate(pem)?;
     Ok(parse(&der)?.validity().not_after.timestamp())
 }
 
-/// Checks that the first certificate in `pem` is valid at a time, in seconds since 1970.
+/// Checks that the first certificate in `pem` is valid at a time, in seconds since the Unix epoch.
 ///
 /// # Errors
 /// Fails if the certificate has expired or is not valid yet.
 pub fn check_dates(pem: &str, at: u64) -> Result<(), IdentityError> {
     let dates = first_certificate(pem).and_then(|der| Ok(parse(&der)?.validity().clone()))?;
-    let (first, last) = (dates.not_before.timestamp(), dates.not_after.timestamp());
+    let first = dates.not_before.timestamp();
+    let last = dates.not_after.timestamp();
     let day = |seconds| chrono::DateTime::from_timestamp(seconds, 0).unwrap_or_default().date_naive();
     match i64::try_from(at).unwrap_or(i64::MAX) {
         at if at < first => Err(IdentityError::NotYetValid(day(first))),
@@ -162,18 +164,18 @@ pub fn check_dates(pem: &str, at: u64) -> Result<(), IdentityError> {
 /// Returns the days until the first certificate in `pem` expires; negative if it has expired.
 ///
 /// # Errors
-/// When there is none.
+/// Fails if there is none.
 pub fn days_left(pem: &str) -> Result<i64, IdentityError> {
     Ok((expires(pem)? - crate::identity::wall_clock().timestamp()).div_euclid(24 * 3_600))
 }
 
-/// The first certificate in `pem`.
+/// Returns the first certificate in `pem`.
 pub(crate) fn first_certificate(pem: &str) -> Result<CertificateDer<'static>, IdentityError> {
     CertificateDer::from_pem_slice(pem.as_bytes())
         .map_err(|_quotes| IdentityError::unusable("certificate", INVALID_PEM))
 }
 
-/// The common name of the subject of the first certificate in `pem`.
+/// Returns the common name of the subject of the first certificate in `pem`.
 pub(super) fn common_name(pem: &str) -> Result<String, IdentityError> {
     let der = first_certificate(pem)?;
     let certificate = parse(&der)?;
@@ -186,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_one_way_of_writing_a_node_s_name_is_read() {
+    fn only_canonical_node_names_are_parsed() {
         let name = PeerName { cluster: "c-1".to_owned(), node: 7 };
         assert_eq!(PeerName::parse(&name.dns()), Some(name));
         for other in [
@@ -204,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_are_no_certificate_are_refused() {
+    fn invalid_certificate_bytes_are_rejected() {
         assert!(peer_name(&[]).is_err());
         assert!(peer_name(&[0x30, 0x82, 0xff, 0xff, 1, 2, 3]).is_err());
         assert!(expires("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n").is_err());

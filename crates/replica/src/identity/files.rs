@@ -36,7 +36,7 @@ impl NodeIdentity {
     /// Writes the files into `dir`, which is made if it is missing. Each file replaces an older one atomically.
     ///
     /// # Errors
-    /// When they cannot be written.
+    /// Fails if they cannot be written.
     pub fn write(&self, dir: &Path) -> Result<(), IdentityError> {
         make_private_dir(dir)?;
         for (file, text) in [
@@ -54,7 +54,7 @@ impl NodeIdentity {
     /// Loads the files in `dir`.
     ///
     /// # Errors
-    /// When a file is missing or empty.
+    /// Fails if a file is missing or empty.
     pub fn load(dir: &Path) -> Result<Self, IdentityError> {
         let pair = |certificate: &str, key: &str| {
             let certificate = read_pem(&dir.join(certificate))?;
@@ -67,10 +67,10 @@ impl NodeIdentity {
         })
     }
 
-    /// The cluster and the id that the node's certificate names.
+    /// Returns the cluster and the id that the node's certificate names.
     ///
     /// # Errors
-    /// When it names none.
+    /// Fails if it names none.
     pub fn name(&self) -> Result<PeerName, IdentityError> {
         peer_name(&first_certificate(&self.node.certificate)?)
     }

@@ -1,4 +1,5 @@
-//! A node's prepared file: its addresses, its certificates, and the data it needs to bootstrap or join from an empty disk.
+//! A node's prepared file: its addresses, its certificates, and the data it needs to bootstrap or join from an empty
+//! disk.
 
 use std::path::Path;
 
@@ -28,7 +29,8 @@ pub struct Founding {
     pub admin: String,
     /// The hash of the administrator's password.
     pub password: Secret,
-    /// Deadline for bootstrapping, in Unix seconds. After it, the cluster may have members that this file does not list.
+    /// Deadline for bootstrapping, in Unix seconds. After it, the cluster may have members that this file does not
+    /// list.
     pub until: i64,
 }
 
@@ -51,7 +53,7 @@ impl Prepared {
     /// Writes the file, which only its owner can read, or replaces it.
     ///
     /// # Errors
-    /// When it cannot be written.
+    /// Fails if it cannot be written.
     pub fn write(self, path: &Path) -> Result<(), IdentityError> {
         let Ticket { cluster, secret, members, identity: NodeIdentity { ca, node, api }, .. } = self.ticket;
         let file = PreparedFile {
@@ -100,7 +102,7 @@ impl Prepared {
         self.ticket.members.iter().find(|member| member.id == self.ticket.node).expect("a member")
     }
 
-    /// The other nodes.
+    /// Returns the other nodes.
     pub fn others(&self) -> impl Iterator<Item = &TicketMember> {
         self.ticket.members.iter().filter(|member| member.id != self.ticket.node)
     }

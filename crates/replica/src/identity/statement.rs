@@ -31,10 +31,10 @@ impl std::fmt::Debug for Signer {
 }
 
 impl Signer {
-    /// The signer of a node. It uses the key of the certificate that the node shows to its peers.
+    /// Returns the signer of a node. It uses the key of the certificate that the node shows to its peers.
     ///
     /// # Errors
-    /// When the key is not the ECDSA P-256 key that identities are made with.
+    /// Fails if the key is not the ECDSA P-256 key that identities are made with.
     pub fn new(identity: &NodeIdentity) -> Result<Signer, IdentityError> {
         let unusable = |error: &dyn std::fmt::Display| IdentityError::unusable("node's key", error);
         let key = PrivateKeyDer::from_pem_slice(identity.node.key.reveal().as_bytes())
@@ -47,19 +47,20 @@ impl Signer {
     /// Signs these bytes.
     ///
     /// # Errors
-    /// When the system cannot provide random numbers.
+    /// Fails if the system cannot provide random numbers.
     pub fn sign(&self, statement: &[u8]) -> Result<Vec<u8>, IdentityError> {
         let signature = self.key.sign(&SystemRandom::new(), statement);
         Ok(signature.map_err(|error| IdentityError::unusable("node's key", error))?.as_ref().to_vec())
     }
 
-    /// The certificate that goes with its signatures, as PEM.
+    /// Returns the certificate that goes with its signatures, as PEM.
     #[must_use]
     pub fn certificate(&self) -> &str {
         &self.certificate
     }
 
-    /// The certificate of the CA that issued its own, as PEM. The node may trust other CAs, too, whoever made them.
+    /// Returns the certificate of the CA that issued its own, as PEM. The node may trust other CAs, too, whoever made
+    /// them.
     #[must_use]
     pub fn authority(&self) -> Option<&str> {
         self.authority.as_deref()
@@ -82,16 +83,16 @@ impl CurrentSigner {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(signer);
     }
 
-    /// The site that vendors bind licenses to.
+    /// Returns the site that vendors bind licenses to.
     #[must_use]
     pub fn site(&self) -> Option<[u8; 32]> {
         site(self.0.lock().unwrap_or_else(PoisonError::into_inner).authority()?).ok()
     }
 
-    /// The signer for statements of a time, in seconds since 1970.
+    /// Returns the signer for statements of a time, in seconds since the Unix epoch.
     ///
     /// # Errors
-    /// If its certificate is not valid then: the statements would never verify.
+    /// Fails if its certificate is not valid then: the statements would never verify.
     pub fn at(&self, seconds: u64) -> Result<Arc<Signer>, IdentityError> {
         let signer = Arc::clone(&self.0.lock().unwrap_or_else(PoisonError::into_inner));
         check_dates(signer.certificate(), seconds).map_err(|why| IdentityError::CannotSign(Box::new(why)))?;
@@ -100,10 +101,10 @@ impl CurrentSigner {
 }
 
 /// Checks that a node of the authority's cluster signed `statement`, with a certificate that was valid at the time `at`
-/// (seconds since 1970). Returns which node it was.
+/// (seconds since the Unix epoch). Returns which node it was.
 ///
 /// # Errors
-/// When the authority did not issue the certificate, it was not valid then, or its key did not sign `statement`.
+/// Fails if the authority did not issue the certificate, it was not valid then, or its key did not sign `statement`.
 pub fn verify_statement(
     authority: &str,
     certificate: &str,
@@ -129,11 +130,13 @@ pub fn verify_statement(
 /// Checks that the key of a certificate signed `statement`, whoever issued that certificate.
 ///
 /// # Errors
-/// When it did not.
+/// Fails if it did not.
 pub fn verify_signature(certificate: &str, statement: &[u8], signature: &[u8]) -> Result<(), IdentityError> {
     UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, public_key(&first_certificate(certificate)?)?)
         .verify(statement, signature)
-        .map_err(|_unspecified| IdentityError::unusable("signature", "it does not match the node's key and the signed data"))
+        .map_err(|_unspecified| {
+            IdentityError::unusable("signature", "it does not match the node's key and the signed data")
+        })
 }
 
 #[cfg(test)]

@@ -56,7 +56,7 @@ impl Ticket {
     /// Writes the ticket to a file that must not exist yet. It holds private keys: only its owner can read it.
     ///
     /// # Errors
-    /// When there is a file already, or it cannot be written.
+    /// Fails if there is a file already, or it cannot be written.
     pub fn write(&self, path: &Path) -> Result<(), IdentityError> {
         let file = TicketFile {
             format: TICKET_FORMAT,
@@ -77,7 +77,7 @@ impl Ticket {
     /// Reads a ticket.
     ///
     /// # Errors
-    /// When it cannot be read, is not a valid ticket, or its certificate is another node's.
+    /// Fails if it cannot be read, is not a valid ticket, or its certificate is another node's.
     pub fn read(path: &Path) -> Result<Self, IdentityError> {
         Self::parse(&read(path)?)
     }
@@ -90,7 +90,9 @@ impl Ticket {
         })?;
         if file.format != TICKET_FORMAT {
             let format = file.format;
-            return Err(IdentityError::Ticket(format!("unsupported format version {format}, expected {TICKET_FORMAT}")));
+            return Err(IdentityError::Ticket(format!(
+                "unsupported format version {format}, expected {TICKET_FORMAT}"
+            )));
         }
         let identity = NodeIdentity {
             ca: file.ca,

@@ -20,7 +20,7 @@ fn provider() -> Arc<CryptoProvider> {
 /// Builds the configuration for incoming peer connections: TLS 1.3 with a client certificate from the cluster's CA.
 ///
 /// # Errors
-/// When the identity's keys or certificates are not usable.
+/// Fails if the identity's keys or certificates are not usable.
 pub fn peer_server(identity: &NodeIdentity) -> Result<Arc<ServerConfig>, IdentityError> {
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots(&identity.ca)?), provider())
         .build()
@@ -36,10 +36,11 @@ pub fn peer_server(identity: &NodeIdentity) -> Result<Arc<ServerConfig>, Identit
     Ok(Arc::new(config))
 }
 
-/// Builds the configuration for outgoing peer connections: mutual TLS 1.3, checking that the certificate names the peer.
+/// Builds the configuration for outgoing peer connections: mutual TLS 1.3, checking that the certificate names the
+/// peer.
 ///
 /// # Errors
-/// When the identity's keys or certificates are not usable.
+/// Fails if the identity's keys or certificates are not usable.
 pub fn peer_client(identity: &NodeIdentity) -> Result<Arc<ClientConfig>, IdentityError> {
     let mut config = ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&version::TLS13])
@@ -54,7 +55,7 @@ pub fn peer_client(identity: &NodeIdentity) -> Result<Arc<ClientConfig>, Identit
 /// Builds the configuration for the API: TLS 1.2 and 1.3, HTTP/2 and HTTP/1.1, no client certificate.
 ///
 /// # Errors
-/// When the key or certificate is not usable.
+/// Fails if the key or certificate is not usable.
 pub fn api_server(api: &CertifiedKey) -> Result<Arc<ServerConfig>, IdentityError> {
     let mut config = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&version::TLS13, &version::TLS12])

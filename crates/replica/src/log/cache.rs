@@ -33,7 +33,7 @@ impl Cache {
         self.entries.back().map(|(entry, _)| entry.log_id)
     }
 
-    /// The first index that the database does not hold yet.
+    /// Returns the first index that the database does not hold yet.
     pub(crate) const fn first_unwritten(&self) -> u64 {
         self.first_unwritten
     }

@@ -119,9 +119,10 @@ impl LogStore {
     /// Opens and recovers the log. This must finish before the node takes part in an election.
     ///
     /// # Errors
-    /// When something is missing or damaged, or the log lacks something that this node acknowledged.
+    /// Fails if something is missing or damaged, or the log lacks something that this node acknowledged.
     pub fn open(log_dir: &Path, wal_path: &Path, options: LogOptions) -> Result<Self, StoreError> {
-        let (db, wal) = (LogDb::open(log_dir)?, Wal::open(wal_path, Shape::USUAL)?);
+        let db = LogDb::open(log_dir)?;
+        let wal = Wal::open(wal_path, Shape::USUAL)?;
         Self::start(db, if options.is_wal_marked { wal.marked()? } else { wal }, options)
     }
 
@@ -133,7 +134,7 @@ impl LogStore {
         Ok(Self { shared, writer })
     }
 
-    /// A handle for callers other than openraft.
+    /// Returns a handle for callers other than openraft.
     #[must_use]
     pub fn handle(&self) -> LogHandle {
         LogHandle { shared: Arc::clone(&self.shared), writer: Arc::clone(&self.writer) }
@@ -195,7 +196,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I::IntoIter: OptionalSend,
     {
         self.shared.refuse_after_failure()?;
-        let (mut added, mut wal_entries) = (Vec::new(), Vec::new());
+        let mut added = Vec::new();
+        let mut wal_entries = Vec::new();
         let mut last = self.shared.view().last;
         for entry in entries {
             state::refuse_gap(last, entry.log_id)?;
@@ -233,7 +235,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.shared.refuse_after_failure()?;
         self.shared.view_mut().purge(log_id);
         if state::next_index(last) <= end {
-            // A snapshot replaces the whole log. This node will acknowledge its last entry, so that must be durable first.
+            // A snapshot replaces the whole log. This node will acknowledge its last entry, so that must be durable
+            // first.
             self.writer.wait(|done| Job::Commit { change: Change::Snapshot(log_id), done }).await?;
         }
         self.writer.send(Job::Purge);
@@ -248,7 +251,7 @@ impl LogHandle {
         move || shared.upgrade().is_some_and(|shared| shared.view().last.is_some())
     }
 
-    /// The counters.
+    /// Returns the counters.
     #[must_use]
     pub fn stats(&self) -> &LogStats {
         &self.shared.stats
@@ -260,14 +263,14 @@ impl LogHandle {
         Arc::clone(&self.shared.sync_times)
     }
 
-    /// The size of the `log` database, for the metrics.
+    /// Returns the size of the `log` database, for the metrics.
     #[must_use]
     pub fn sizes(&self) -> crate::store::Sizes {
         self.shared.db.sizes()
     }
 
-    /// The candidate that this node last voted for, or the leader it has accepted since. A new vote is visible here
-    /// before it is sent.
+    /// Returns the candidate that this node last voted for, or the leader it has accepted since. A new vote is visible
+    /// here before it is sent.
     #[must_use]
     pub fn voted_leader(&self) -> Option<LeaderIdOf<TypeConfig>> {
         self.shared.view().vote.map(|vote| vote.leader_id)
@@ -279,25 +282,25 @@ impl LogHandle {
         self.shared.view().vote_sync
     }
 
-    /// The last entry, durable or not.
+    /// Returns the last entry, durable or not.
     #[must_use]
     pub fn last(&self) -> Option<LogId> {
         self.shared.view().last
     }
 
-    /// The last entry that this node acknowledged as durable, and that was not truncated since.
+    /// Returns the last entry that this node acknowledged as durable, and that was not truncated since.
     #[must_use]
     pub fn acknowledged(&self) -> Option<LogId> {
         self.shared.acknowledged()
     }
 
-    /// The last purged entry.
+    /// Returns the last purged entry.
     #[must_use]
     pub fn purged(&self) -> Option<LogId> {
         self.shared.view().purged
     }
 
-    /// The approximate size in bytes of all entries that are not purged.
+    /// Returns the approximate size in bytes of all entries that are not purged.
     #[must_use]
     pub fn live_bytes(&self) -> u64 {
         self.shared.view().live_bytes

@@ -19,7 +19,7 @@ use crate::types::TypeConfig;
 
 /// Maximum size of a bounded read, and thus of one frame to a peer, unless the first entry alone is larger. It is small
 /// because a leader probing for the end of a follower's log sends several frames that are discarded.
-const READ_BYTES: usize = 256 << 10;
+const MAX_READ_BYTES: usize = 256 << 10;
 
 type LeaderId = LeaderIdOf<TypeConfig>;
 
@@ -68,17 +68,18 @@ impl LogReader {
         Ok(Some(found))
     }
 
-    /// Reads entries from `start` on: from the cache if possible, otherwise from the database up to the first cached entry.
+    /// Reads entries from `start` on: from the cache if possible, otherwise from the database up to the first cached
+    /// entry.
     fn chunk(&self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let end = {
             let view = self.shared.view();
-            let cached = view.cache.read(start, end, READ_BYTES);
+            let cached = view.cache.read(start, end, MAX_READ_BYTES);
             if !cached.is_empty() {
                 return Ok(cached);
             }
             view.cache.first().map_or(end, |first| if first > start { end.min(first) } else { end })
         };
-        let rows = self.shared.db.entries(start..end, READ_BYTES).map_err(io::Error::from)?;
+        let rows = self.shared.db.entries(start..end, MAX_READ_BYTES).map_err(io::Error::from)?;
         self.shared.stats.read_from_disk.fetch_add(rows.len() as u64, Relaxed);
         let entries = rows.iter().map(|(index, bytes)| self.shared.decode_entry(*index, bytes));
         Ok(entries.collect::<Result<_, _>>()?)

@@ -17,7 +17,7 @@ struct Times {
 }
 
 impl SyncTimes {
-    /// The moving average of the last syncs; `None` before the first.
+    /// Returns the moving average of the last syncs, or `None` before the first.
     #[must_use]
     pub fn average(&self) -> Option<Duration> {
         self.lock().average

@@ -1,5 +1,6 @@
 //! The log writer: a thread that appends all pending changes to the write-ahead log (WAL), syncs it once, and
-//! acknowledges them. Syncing on the replica's thread would cost 11 to 15 % of throughput and let a slow disk block reads.
+//! acknowledges them. Syncing on the replica's thread would cost 11 to 15 % of throughput and let a slow disk block
+//! reads.
 //!
 //! WAL records contain the entries themselves, which normally stay in the WAL and the cache until they are purged. The
 //! oldest entries are moved to the database only if the WAL fills up before a purge, and the WAL releases them once
@@ -29,7 +30,7 @@ const RECORD_OVERHEAD_BYTES: usize = 512;
 const DATABASE_WRITE_BYTES: usize = 4 << 20;
 
 /// Maximum number of queued jobs. This exceeds what openraft keeps in flight, so senders block only if the disk hangs.
-const WAITING_JOBS: usize = 4096;
+const MAX_QUEUED_JOBS: usize = 4096;
 
 /// A job for the log writer. Jobs run in the order of openraft's calls.
 pub(super) enum Job {
@@ -83,7 +84,7 @@ impl LogWriter {
         last_record: WalRecord,
         options: LogOptions,
     ) -> Result<Self, StoreError> {
-        let (jobs, inbox) = mpsc::sync_channel(WAITING_JOBS);
+        let (jobs, inbox) = mpsc::sync_channel(MAX_QUEUED_JOBS);
         let path = wal.path().to_owned();
         let mut worker = Worker { shared, wal, last_record, is_flushing: false, on_sync: options.on_sync };
         let thread = thread::Builder::new().name("log-sync".to_owned()).spawn(move || worker.run(&inbox));

@@ -14,7 +14,7 @@ impl Exposition {
     /// Adds a gauge or counter with all its series. Label values are in the table's order.
     ///
     /// # Panics
-    /// If the table has no scraped metric of this name.
+    /// Panics if the table has no scraped metric of this name.
     pub fn gauge<L: AsRef<str>>(&mut self, name: &str, series: impl IntoIterator<Item = (Vec<L>, f64)>) {
         let metric = ALL
             .iter()

@@ -25,32 +25,33 @@ use quartermaster_core::domain::state::RULES_7;
 /// Interval between status requests to each peer, and the timeout of such a request.
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which a majority is asked to confirm the leader.
-const CONFIRM: Duration = Duration::from_millis(500);
+const CONFIRM_INTERVAL: Duration = Duration::from_millis(500);
 /// Delay after a failed confirmation. It is short, because requests may be rejected until a confirmation succeeds.
-const CONFIRM_AGAIN: Duration = Duration::from_millis(10);
-/// A peer that has not polled this node's status for this long cannot connect to it. Peers poll at least every 2 seconds.
-const UNREACHED: Duration = Duration::from_millis(2_250);
+const CONFIRM_RETRY_DELAY: Duration = Duration::from_millis(10);
+/// A peer that has not polled this node's status for this long cannot connect to it. Peers poll at least every 2
+/// seconds.
+const UNREACHED_AFTER: Duration = Duration::from_millis(2_250);
 /// Interval at which the leader checks that a majority can connect to it.
-const REACH_CHECK: Duration = Duration::from_millis(100);
+const REACH_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval between checks that openraft is still running. If it has stopped, requests hang until the next check.
-const HEALTH: Duration = Duration::from_millis(100);
+const FAILURE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum time between two checks for due work. An earlier deadline is met to the millisecond.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Time to wait for a proposed tick to be applied before proposing another.
 const EFFECT_TIMEOUT: Duration = Duration::from_millis(200);
-/// How often all nodes compute the digest of their state for comparison.
+/// Interval at which all nodes compute the digest of their state for comparison.
 const DIGEST_INTERVAL: Duration = Duration::from_secs(3_600);
 /// Time that a stopping node waits for pending writes, and then for its successor (plus the time of an election).
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval between checks for expired bulk records.
-const SWEEP: Duration = Duration::from_secs(60);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 /// Interval between checks of free disk space. Under full load, the reserve lasts only a few seconds.
-const DISK_CHECK: Duration = Duration::from_secs(2);
+const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum number of log entries that a purge keeps. An idle cluster's entries are so small that the byte limit alone
 /// would keep them for months.
-const KEEP_ENTRIES: u64 = 500_000;
+const MAX_KEPT_ENTRIES: u64 = 500_000;
 /// Time to wait for a snapshot before postponing the purge that depends on it.
-const SNAPSHOT: Duration = Duration::from_secs(300);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Keeps [`Shared::leadership`] up to date.
 pub(crate) async fn track_leadership(shared: Arc<Shared>, raft: Raft) {
@@ -88,7 +89,7 @@ pub(crate) async fn confirm_leader(shared: Arc<Shared>) {
             Some(_) | None => {}
         }
         was_lost = lost.is_some();
-        sleep(if has_failed { CONFIRM_AGAIN } else { CONFIRM }).await;
+        sleep(if has_failed { CONFIRM_RETRY_DELAY } else { CONFIRM_INTERVAL }).await;
     }
 }
 
@@ -111,7 +112,7 @@ pub(crate) async fn watch_failure(shared: Arc<Shared>, raft: Raft) {
             return;
         }
         // Polled, because openraft's metrics change several times with every batch.
-        if let Ok(Err(_gone)) = timeout(HEALTH, phase.changed()).await {
+        if let Ok(Err(_gone)) = timeout(FAILURE_CHECK_INTERVAL, phase.changed()).await {
             return;
         }
     }
@@ -215,7 +216,7 @@ pub(crate) async fn poll_peers(shared: Arc<Shared>) {
 pub(crate) async fn give_up_unreachable_leadership(shared: Arc<Shared>, raft: Raft) {
     let mut since = Instant::now();
     loop {
-        sleep(REACH_CHECK).await;
+        sleep(REACH_CHECK_INTERVAL).await;
         if !shared.leads() || !election::has_lease(&shared, &raft) || is_reached_by_majority(&shared) {
             since = Instant::now();
         }
@@ -226,10 +227,11 @@ pub(crate) async fn give_up_unreachable_leadership(shared: Arc<Shared>, raft: Ra
         since = Instant::now();
         let members = Arc::clone(&shared.published.newest().membership);
         let live = members.voter_ids().filter(|&node| node != shared.node && is_live(&shared, &raft, node));
-        // Prefer a node that cannot reach this one, since one that can may be behind the same firewall. Otherwise rotate.
+        // Prefer a node that cannot reach this one, since one that can may be behind the same firewall. Otherwise
+        // rotate.
         let successor = live.min_by_key(|&node| {
             let hangs = shared.peer_statuses.health(node).is_some_and(|health| health.disk_hangs().is_some());
-            (hangs, shared.peer_statuses.is_reached_by(node, UNREACHED), node < shared.node)
+            (hangs, shared.peer_statuses.is_reached_by(node, UNREACHED_AFTER), node < shared.node)
         });
         if let Some(successor) = successor {
             let address = &shared.member.peer;
@@ -241,7 +243,7 @@ pub(crate) async fn give_up_unreachable_leadership(shared: Arc<Shared>, raft: Ra
 
 fn is_reached_by_majority(shared: &Shared) -> bool {
     let voters: Vec<u64> = shared.published.newest().membership.voter_ids().collect();
-    let reaches = |node: u64| node == shared.node || shared.peer_statuses.is_reached_by(node, UNREACHED);
+    let reaches = |node: u64| node == shared.node || shared.peer_statuses.is_reached_by(node, UNREACHED_AFTER);
     voters.iter().filter(|&&node| reaches(node)).count() * 2 > voters.len()
 }
 
@@ -253,7 +255,7 @@ pub(crate) async fn purge(shared: Arc<Shared>, raft: Raft, log: LogHandle, keep:
         let live = log.live_bytes();
         let (purged, applied) = (log.purged().map_or(0, |log| log.index), *shared.published.applied().borrow());
         let by_bytes = (live > keep.saturating_mul(2)).then(|| shared.counters.purge_to(keep, live)).flatten();
-        let by_number = (applied > purged + 2 * KEEP_ENTRIES).then(|| applied - KEEP_ENTRIES);
+        let by_number = (applied > purged + 2 * MAX_KEPT_ENTRIES).then(|| applied - MAX_KEPT_ENTRIES);
         let Some(upto) = by_bytes.max(by_number) else { continue };
         if !renew_snapshot(&shared, &raft).await {
             continue;
@@ -278,7 +280,7 @@ pub(crate) async fn renew_snapshot(shared: &Shared, raft: &Raft) -> bool {
         }
     };
     // openraft learns of the snapshot with a short delay, and ignores a purge beyond the last snapshot it knows.
-    timeout(SNAPSHOT, fresh).await.is_ok() && wait_until_snapshot_known(raft, shared).await
+    timeout(SNAPSHOT_TIMEOUT, fresh).await.is_ok() && wait_until_snapshot_known(raft, shared).await
 }
 
 /// Waits until openraft knows about the newest snapshot. Returns false on timeout.
@@ -289,20 +291,22 @@ async fn wait_until_snapshot_known(raft: &Raft, shared: &Shared) -> bool {
             sleep(EFFECT_TIMEOUT).await;
         }
     };
-    timeout(SNAPSHOT, known).await.is_ok()
+    timeout(SNAPSHOT_TIMEOUT, known).await.is_ok()
 }
 
 /// Drops whole days of bulk records that are too old or take too much space, and frees unused as-of states and
 /// snapshots. The same task also watches free disk space, so that two deletions never overlap.
 pub(crate) async fn sweep(shared: Arc<Shared>, drop_when_full: bool) {
-    let (mut watch, mut swept) = (Watch::new(drop_when_full), Instant::now());
+    let mut watch = Watch::new(drop_when_full);
+    let mut swept = Instant::now();
     loop {
-        sleep(DISK_CHECK).await;
-        let is_due = swept.elapsed() >= SWEEP;
+        sleep(DISK_CHECK_INTERVAL).await;
+        let is_due = swept.elapsed() >= SWEEP_INTERVAL;
         if is_due {
             swept = Instant::now();
         }
-        let (shared, mut next) = (Arc::clone(&shared), watch.clone());
+        let shared = Arc::clone(&shared);
+        let mut next = watch.clone();
         let done = tokio::task::spawn_blocking(move || {
             let expired = if is_due {
                 shared.as_of.free_unused();

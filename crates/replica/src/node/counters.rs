@@ -104,8 +104,8 @@ impl Counters {
         counter.fetch_add(intents as u64, Ordering::Relaxed);
     }
 
-    /// The log index up to which entries may be purged, so that about `keep` bytes of the newest ones stay. `live` is
-    /// the size of the whole log in bytes.
+    /// Returns the log index up to which entries may be purged, so that about `keep` bytes of the newest ones stay.
+    /// `live` is the size of the whole log in bytes.
     #[must_use]
     pub(crate) fn purge_to(&self, keep: u64, live: u64) -> Option<u64> {
         let mut sizes = self.sizes.lock().unwrap_or_else(PoisonError::into_inner);
@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_bytes_of_the_log_stay() {
+    fn a_purge_keeps_the_newest_bytes() {
         let counters = Counters::default();
         for index in 1..=10 {
             counters.applied(1, index, 100);
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_older_than_this_start_goes_when_it_is_too_much() {
+    fn entries_from_before_startup_are_purged_when_over_the_limit() {
         let counters = Counters::default();
         counters.applied(1, 50, 10);
         assert_eq!(counters.purge_to(300, 200), None);

@@ -33,11 +33,11 @@ use crate::write::submit;
 use crate::{Consistency, MemberStatus, Page, PageBack, Reply, Status, Unavailable, View, ignore};
 
 /// Maximum number of records in one page, which is held in memory.
-const PAGE_RECORDS: usize = 10_000;
+const MAX_PAGE_RECORDS: usize = 10_000;
 /// A member counts as down after this long without a status response. Members are polled every second.
 const DOWN_MS: u64 = 4_000;
 /// Maximum time that hanging tasks may delay the exit of the replica's thread.
-const END: Duration = Duration::from_secs(2);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A request to shut the replica down. The sender is notified once everything is closed.
 enum End {
@@ -63,7 +63,7 @@ impl Cluster {
     /// `listener` accepts connections from peers.
     ///
     /// # Errors
-    /// When the thread or its runtime cannot be created.
+    /// Fails if the thread or its runtime cannot be created.
     pub fn start(options: Options, listener: std::net::TcpListener) -> io::Result<Arc<Cluster>> {
         listener.set_nonblocking(true)?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -80,7 +80,7 @@ impl Cluster {
         let thread_cluster = Arc::clone(&cluster);
         let thread = std::thread::Builder::new().name("replica".to_owned()).spawn(move || {
             let done = runtime.block_on(thread_cluster.run(options, listener, ended));
-            runtime.shutdown_timeout(END);
+            runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
             if let Some(done) = done {
                 ignore(done.send(()));
             }
@@ -211,7 +211,7 @@ impl Cluster {
     /// See [`crate::Replica::view`].
     ///
     /// # Errors
-    /// When no quorum confirms a linearizable read before `deadline`.
+    /// Fails if no quorum confirms a linearizable read before `deadline`.
     pub async fn view(&self, consistency: Consistency, deadline: Instant) -> Result<View, Unavailable> {
         let shared = match consistency {
             Consistency::Linearizable => self.serving()?,
@@ -233,7 +233,7 @@ impl Cluster {
     /// Fails if the journal cannot be read.
     pub async fn journal(&self, page: Page, wait: Duration) -> Result<Vec<Stored>, Unavailable> {
         let shared = Arc::clone(self.readable()?);
-        let limit = page.limit.min(PAGE_RECORDS);
+        let limit = page.limit.min(MAX_PAGE_RECORDS);
         let mut last_seq = shared.journal.subscribe();
         if *last_seq.borrow() <= page.after {
             // If no record arrives in time, the page is empty.
@@ -248,13 +248,13 @@ impl Cluster {
     /// Fails if the journal cannot be read.
     pub async fn journal_back(&self, page: PageBack) -> Result<Vec<Stored>, Unavailable> {
         let shared = Arc::clone(self.readable()?);
-        blocking(move || shared.journal.page_back(PageBack { limit: page.limit.min(PAGE_RECORDS), ..page })).await
+        blocking(move || shared.journal.page_back(PageBack { limit: page.limit.min(MAX_PAGE_RECORDS), ..page })).await
     }
 
     /// See [`crate::Replica::digest_at`].
     ///
     /// # Errors
-    /// When the journal cannot be read.
+    /// Fails if the journal cannot be read.
     pub async fn digest_at(&self, seq: u64) -> Result<Option<Hash>, Unavailable> {
         let shared = Arc::clone(self.readable()?);
         blocking(move || Ok(shared.journal.get(seq)?.map(|stored| stored.digest))).await
@@ -263,16 +263,16 @@ impl Cluster {
     /// See [`crate::Replica::audit_records`].
     ///
     /// # Errors
-    /// When the journal cannot be read.
+    /// Fails if the journal cannot be read.
     pub async fn audit_records(&self, page: Page) -> Result<(Vec<Stored>, u64), Unavailable> {
         let shared = Arc::clone(self.readable()?);
-        blocking(move || shared.journal.audit_page(page.after, page.limit.min(PAGE_RECORDS))).await
+        blocking(move || shared.journal.audit_page(page.after, page.limit.min(MAX_PAGE_RECORDS))).await
     }
 
     /// See [`crate::Replica::scrub`].
     ///
     /// # Errors
-    /// When the files cannot be read.
+    /// Fails if the files cannot be read.
     pub async fn scrub(&self, from: u64) -> Result<(Scrubbed, Damage), Unavailable> {
         maintenance::scrub(self.readable()?, from).await.map_err(|error| Unavailable::NotServing(error.to_string()))
     }
@@ -280,7 +280,7 @@ impl Cluster {
     /// See [`crate::Replica::backup`].
     ///
     /// # Errors
-    /// When the files cannot be copied, or another backup is being made.
+    /// Fails if the files cannot be copied, or another backup is being made.
     pub async fn backup(&self) -> Result<BackupFiles, Unavailable> {
         backup::copy(self.readable()?).await
     }
@@ -288,7 +288,7 @@ impl Cluster {
     /// See [`crate::Replica::promote`], [`crate::Replica::remove`] and [`crate::Replica::transfer`].
     ///
     /// # Errors
-    /// When the change is not possible, or there is no quorum.
+    /// Fails if the change is not possible, or there is no quorum.
     pub async fn change(&self, change: MembersCall, deadline: Instant) -> Result<(), Unavailable> {
         let shared = self.serving()?;
         shared.check_quorum()?;
@@ -298,7 +298,7 @@ impl Cluster {
     /// See [`crate::Replica::right_time`].
     ///
     /// # Errors
-    /// When no majority agrees.
+    /// Fails if no majority agrees.
     pub fn right_time(&self) -> Result<SetTime, Unavailable> {
         time::right_time(self.serving()?, &self.status().members)
     }
@@ -313,8 +313,10 @@ impl Cluster {
             let quorum_lost = Some(Duration::ZERO);
             return Status { node: self.node, problem: phase_problem, failure, quorum_lost, ..Status::default() };
         };
-        let (published, leadership) = (shared.published.newest(), *shared.leadership.borrow());
-        let (state, quorum_lost) = (&published.state, stats::quorum_lost(shared));
+        let published = shared.published.newest();
+        let leadership = *shared.leadership.borrow();
+        let state = &published.state;
+        let quorum_lost = stats::quorum_lost(shared);
         let leader = leadership.leader.filter(|_| quorum_lost.is_none());
         let members = roles(shared, leader, state.heads.seq);
         let clocks_ahead_ms = time::clocks_ahead_ms(&members);
@@ -339,7 +341,8 @@ impl Cluster {
     /// Returns the values for the metrics, or `None` if the replica has not started yet.
     #[must_use]
     pub fn stats(&self) -> Option<Stats> {
-        let (shared, log) = (self.shared.get()?, self.log().clone()?);
+        let shared = self.shared.get()?;
+        let log = self.log().clone()?;
         Some(stats::stats(shared, &log))
     }
 

@@ -105,7 +105,7 @@ impl InMemory {
         Reply { seq: record.seq, at: record.at, outcome: record.outcome, repeated, view: inner.view(), intent }
     }
 
-    /// The command that sets cluster time to that of the last [`InMemory::set_time`].
+    /// Returns the command that sets cluster time to that of the last [`InMemory::set_time`].
     pub fn right_time(&self) -> SetTime {
         let Stamp { at: to, calendar, .. } = self.lock().stamp;
         SetTime { to, calendar }
@@ -130,35 +130,35 @@ impl InMemory {
         inner.dropped = upto;
     }
 
-    /// The current state.
+    /// Returns the current state.
     pub fn view(&self) -> View {
         self.lock().view()
     }
 
-    /// The journal's records after a position.
+    /// Returns the journal's records after a position.
     pub fn journal(&self, page: Page) -> Vec<Stored> {
         self.lock().journal.iter().filter(|stored| stored.seq > page.after).take(page.limit).cloned().collect()
     }
 
-    /// The journal's records before a position, the newest first.
+    /// Returns the journal's records before a position, newest first.
     pub fn journal_back(&self, page: PageBack) -> Vec<Stored> {
         let fits = |stored: &&Stored| stored.seq < page.before && (!page.audit_only || stored.class == Class::Audit);
         self.lock().journal.iter().rev().filter(fits).take(page.limit).cloned().collect()
     }
 
-    /// The audit records after a position, and the journal's end.
+    /// Returns the audit records after a position, and the journal's end.
     pub fn audit_records(&self, page: Page) -> (Vec<Stored>, u64) {
         let inner = self.lock();
         let audit = inner.journal.iter().filter(|stored| stored.seq > page.after && stored.class == Class::Audit);
         (audit.take(page.limit).cloned().collect(), inner.ledger.state.heads.seq)
     }
 
-    /// The journal's digest at a position.
+    /// Returns the journal's digest at a position.
     pub fn digest_at(&self, seq: u64) -> Option<Hash> {
         self.lock().journal.iter().find(|stored| stored.seq == seq).map(|stored| stored.digest)
     }
 
-    /// The status of a cluster with one node, which is its leader.
+    /// Returns the status of a cluster with one node, which is its leader.
     pub fn status(&self) -> Status {
         let inner = self.lock();
         let state = &inner.ledger.state;

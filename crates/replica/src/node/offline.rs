@@ -27,7 +27,7 @@ const ENTRIES_AT_A_TIME: u64 = 1_024;
 /// the number of records read so far and the total.
 ///
 /// # Errors
-/// When something is missing or was changed.
+/// Fails if something is missing or was changed.
 pub fn check(dir: &Path, mut seen: impl FnMut(u64, u64)) -> Result<(State, Verified), StartError> {
     let db = StateDb::open_read_only(dir)?;
     let verified = verify_database(&db, None, &mut seen).map_err(StartError::other)?;
@@ -43,7 +43,7 @@ pub fn check(dir: &Path, mut seen: impl FnMut(u64, u64)) -> Result<(State, Verif
 /// therefore get a snapshot too.
 ///
 /// # Errors
-/// When there is a log already, or on an I/O error.
+/// Fails if there is a log already, or on an I/O error.
 pub async fn make_log(data_dir: &Path, node: u64) -> Result<(), StartError> {
     let dirs = Dirs { root: data_dir.to_owned() };
     StateDb::sync_files(&dirs.state())?;
@@ -62,7 +62,7 @@ pub async fn make_log(data_dir: &Path, node: u64) -> Result<(), StartError> {
 /// Blocks.
 ///
 /// # Errors
-/// When the file cannot be written.
+/// Fails if the file cannot be written.
 pub fn write_first_command(data_dir: &Path, restore: &RestoreCluster) -> Result<(), StartError> {
     let path = Dirs { root: data_dir.to_owned() }.restore();
     bootstrap::write(&path, restore)
@@ -82,7 +82,7 @@ pub struct Survivor {
 /// entries were committed, so all of them are kept.
 ///
 /// # Errors
-/// When something is missing or damaged.
+/// Fails if something is missing or damaged.
 pub async fn load_survivor(data_dir: &Path) -> Result<Survivor, StartError> {
     let dirs = Dirs { root: data_dir.to_owned() };
     let db = StateDb::open_read_only(&dirs.state())?;

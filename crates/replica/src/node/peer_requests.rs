@@ -183,7 +183,8 @@ impl RequestHandler for PeerRequests {
             {
                 members::join_as_leader(&self.shared, node, &secret, member).await
             }
-            // Only members may forward joins. The sender may be a member that this node does not know yet, so let it retry.
+            // Only members may forward joins. The sender may be a member that this node does not know yet, so let it
+            // retry.
             PeerCall::Join { .. } => PeerReply::Busy,
             PeerCall::Acknowledged => PeerReply::Acknowledged(self.shared.peers.acknowledged(from)),
             PeerCall::Status => {

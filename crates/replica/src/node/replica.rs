@@ -47,7 +47,7 @@ impl Replica {
     /// Like [`Replica::submit`], and records the origin of the request.
     ///
     /// # Errors
-    /// As [`Replica::submit`].
+    /// See [`Replica::submit`].
     pub fn submit_from(
         &self,
         origin: Option<&Origin>,
@@ -62,10 +62,10 @@ impl Replica {
         }
     }
 
-    /// A snapshot of the state with the requested consistency.
+    /// Returns a snapshot of the state with the requested consistency.
     ///
     /// # Errors
-    /// When a linearizable read finds no quorum before `deadline`.
+    /// Fails if a linearizable read finds no quorum before `deadline`.
     pub async fn view(&self, consistency: Consistency, deadline: Instant) -> Result<View, Unavailable> {
         match self {
             Replica::InMemory(in_memory) => Ok(in_memory.view()),
@@ -73,7 +73,7 @@ impl Replica {
         }
     }
 
-    /// The status of this node and its cluster.
+    /// Returns the status of this node and its cluster.
     #[must_use]
     pub fn status(&self) -> Status {
         match self {
@@ -85,7 +85,7 @@ impl Replica {
     /// Returns journal records in order. If there are none yet, waits up to `wait` for the first one.
     ///
     /// # Errors
-    /// When this node does not serve, or the records cannot be read.
+    /// Fails if this node does not serve, or the records cannot be read.
     pub async fn journal(&self, page: Page, wait: Duration) -> Result<Vec<Stored>, Unavailable> {
         match self {
             Replica::InMemory(in_memory) => Ok(in_memory.journal(page)),
@@ -97,7 +97,7 @@ impl Replica {
     /// before the last one returned.
     ///
     /// # Errors
-    /// When this node does not serve, or the records cannot be read.
+    /// Fails if this node does not serve, or the records cannot be read.
     pub async fn journal_back(&self, page: PageBack) -> Result<Vec<Stored>, Unavailable> {
         match self {
             Replica::InMemory(in_memory) => Ok(in_memory.journal_back(page)),
@@ -109,7 +109,7 @@ impl Replica {
     /// there are no audit records up to that end. Bulk records are not read.
     ///
     /// # Errors
-    /// When this node does not serve, or the records cannot be read.
+    /// Fails if this node does not serve, or the records cannot be read.
     pub async fn audit_records(&self, page: Page) -> Result<(Vec<Stored>, u64), Unavailable> {
         match self {
             Replica::InMemory(in_memory) => Ok(in_memory.audit_records(page)),
@@ -120,7 +120,7 @@ impl Replica {
     /// The journal's digest at a position; `None` if this node has not applied that record yet, or has dropped it.
     ///
     /// # Errors
-    /// When the journal cannot be read.
+    /// Fails if the journal cannot be read.
     pub async fn digest_at(&self, seq: u64) -> Result<Option<Hash>, Unavailable> {
         match self {
             Replica::InMemory(in_memory) => Ok(in_memory.digest_at(seq)),
@@ -154,7 +154,7 @@ impl Replica {
     /// Promotes a caught-up learner to a voter.
     ///
     /// # Errors
-    /// When there is no such learner, or no quorum.
+    /// Fails if there is no such learner, or no quorum.
     pub async fn promote(&self, node: u64, deadline: Instant) -> Result<(), Unavailable> {
         match self {
             Replica::InMemory(_) => Err(Unavailable::Membership(format!("node {node} is not a learner"))),
@@ -165,7 +165,7 @@ impl Replica {
     /// Removes a node from the members; its id is never used again.
     ///
     /// # Errors
-    /// When there is no such member, or the remaining members would have no quorum.
+    /// Fails if there is no such member, or the remaining members would have no quorum.
     pub async fn remove(&self, node: u64, deadline: Instant) -> Result<(), Unavailable> {
         match self {
             Replica::InMemory(_) => Err(Unavailable::Membership(format!("node {node} is not a member"))),
@@ -176,7 +176,7 @@ impl Replica {
     /// Changes the addresses of a member. An address given as `None` is left unchanged.
     ///
     /// # Errors
-    /// When there is no such member, another one has the peer address, or there is no quorum.
+    /// Fails if there is no such member, another one has the peer address, or there is no quorum.
     pub async fn update(
         &self,
         node: u64,
@@ -193,7 +193,7 @@ impl Replica {
     /// Returns the command that sets cluster time to the wall clock time of a majority.
     ///
     /// # Errors
-    /// When no majority agrees.
+    /// Fails if no majority agrees.
     pub fn right_time(&self) -> Result<SetTime, Unavailable> {
         match self {
             Replica::InMemory(in_memory) => Ok(in_memory.right_time()),

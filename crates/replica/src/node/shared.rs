@@ -207,13 +207,15 @@ impl Shared {
         Delays::new(self.peers.longest_round_trip(), Duration::ZERO)
     }
 
-    /// Returns the timeout for getting a read index. It allows two round trips: follower to leader, and leader to quorum.
+    /// Returns the timeout for getting a read index. It allows two round trips: follower to leader, and leader to
+    /// quorum.
     #[must_use]
     pub(crate) fn barrier_timeout(&self) -> Duration {
         self.timing.barrier() + 2 * self.network_delays().round_trip()
     }
 
-    /// The time zone whose midnight ends the license day. `None` on a node that has not applied the first command yet.
+    /// Returns the time zone whose midnight ends the license day. `None` on a node that has not applied the first
+    /// command yet.
     #[must_use]
     pub(crate) fn zone(&self) -> Option<String> {
         let published = self.published.newest();

@@ -53,8 +53,8 @@ use crate::write::pending::PendingProposals;
 const ACKNOWLEDGED_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Timeout of one attempt to catch up or to apply a bootstrap command.
 pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
-/// How often the replay progress is updated.
-const PROGRESS: Duration = Duration::from_millis(100);
+/// Interval at which the replay progress is updated.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A callback that receives the active rules version. If it fails, the node stops.
 pub type RulesObserver = Arc<dyn Fn(u32) -> std::io::Result<()> + Send + Sync>;
@@ -111,7 +111,7 @@ impl StartError {
 /// joins a cluster gets none. Blocks.
 ///
 /// # Errors
-/// When there is data already, or on an I/O error.
+/// Fails if there is data already, or on an I/O error.
 pub fn create(dir: &Path, first: Option<&InitCluster>) -> Result<(), StartError> {
     let dirs = Dirs { root: dir.to_owned() };
     let made = |error: std::io::Error| StartError::Other(format!("cannot create {}: {error}", dir.display()));
@@ -162,7 +162,8 @@ fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<Opened, Start
     };
     let (applied_state, position, replayed) = state::load(&db, progress).map_err(StartError::other)?;
     let first = FirstCommand::read(&dirs, &options.cluster)?;
-    let (held, expected) = (&applied_state.ledger.state.cluster_id, options.cluster.as_str());
+    let held = &applied_state.ledger.state.cluster_id;
+    let expected = options.cluster.as_str();
     if !held.is_empty() && held.as_str() != expected && !first.as_ref().is_some_and(FirstCommand::restores) {
         return Err(StartError::Other(format!(
             "the data in {} belongs to cluster {held}, not {expected}",
@@ -178,7 +179,7 @@ fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<Opened, Start
 /// Starts a replica on the current runtime. Returns once its tasks are running, which is before it serves requests.
 ///
 /// # Errors
-/// When the node cannot start.
+/// Fails if the node cannot start.
 pub(crate) async fn start(
     options: Options,
     listener: tokio::net::TcpListener,
@@ -186,8 +187,9 @@ pub(crate) async fn start(
     hold: &OnceLock<Arc<Shared>>,
 ) -> Result<Running, StartError> {
     let config = options.timing.config(&options.cluster)?;
-    let (opening, shown) = (options.clone(), Arc::clone(&phase));
-    let opened = tokio::task::spawn_blocking(move || open(&opening, &shown)).await.map_err(StartError::other)??;
+    let opening = options.clone();
+    let progress = Arc::clone(&phase);
+    let opened = tokio::task::spawn_blocking(move || open(&opening, &progress)).await.map_err(StartError::other)??;
     let Opened { mut log, db, applied_state, position, replayed, first } = opened;
     let handle = log.handle();
     // A restore is pending as long as the records on disk still belong to the old cluster.
@@ -282,7 +284,7 @@ async fn show_progress(shared: Arc<Shared>, last: u64) {
     loop {
         let now = *shared.published.applied().borrow();
         shared.phase.send_replace(Phase::Replaying { done: now - from, total: last.saturating_sub(from) });
-        tokio::time::sleep(PROGRESS).await;
+        tokio::time::sleep(PROGRESS_INTERVAL).await;
     }
 }
 
@@ -409,7 +411,8 @@ impl Running {
             tracing::error!("the peer server did not shut down cleanly");
         }
         self.shared.waiters.clear();
-        let (shared, log) = (self.shared, self.log);
+        let shared = self.shared;
+        let log = self.log;
         let closed = tokio::task::spawn_blocking(move || {
             log.shutdown();
             shared.flusher.end(last);

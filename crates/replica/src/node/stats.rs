@@ -35,7 +35,7 @@ pub struct Stats {
     pub lag: BTreeMap<u64, u64>,
     /// The last applied record.
     pub applied_seq: u64,
-    /// Cluster time, in milliseconds since 1970.
+    /// Cluster time, in milliseconds since the Unix epoch.
     pub cluster_time_ms: u64,
     /// Callers that wait for their record.
     pub waiting: u64,
@@ -71,7 +71,7 @@ pub struct Stats {
     pub traffic: BTreeMap<u64, Traffic>,
     /// Peers that have lost log entries that they had acknowledged, and are rejected.
     pub reverted: Vec<u64>,
-    /// Whether this node's state differs from another node's.
+    /// True if this node's state differs from another node's.
     pub state_differs: bool,
     /// Number of state database files that are known to be damaged.
     pub damaged_files: u64,
@@ -109,7 +109,9 @@ pub(crate) fn quorum_lost(shared: &Shared) -> Option<Duration> {
 #[must_use]
 pub(crate) fn stats(shared: &Shared, log: &LogHandle) -> Stats {
     let count = |counter: &std::sync::atomic::AtomicU64| counter.load(Ordering::Relaxed);
-    let (published, leadership, counters) = (shared.published.newest(), *shared.leadership.borrow(), &shared.counters);
+    let published = shared.published.newest();
+    let leadership = *shared.leadership.borrow();
+    let counters = &shared.counters;
     let mut stats = Stats {
         is_leader: leadership.leader == Some(shared.node),
         term: leadership.term,

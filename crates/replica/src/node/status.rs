@@ -31,7 +31,7 @@ pub struct Status {
     pub is_busy: bool,
     /// The reason for a permanent failure; `None` while the node is starting, running or stopping.
     pub failure: Option<String>,
-    /// Whether the other members say that this node was removed.
+    /// True if the other members say that this node was removed.
     pub is_removed: bool,
     /// The members as this node knows them.
     pub members: Vec<MemberStatus>,
@@ -39,7 +39,7 @@ pub struct Status {
     pub rejected: BTreeMap<u64, Conflict>,
     /// Milliseconds by which a majority's wall clocks are ahead of cluster time; `None` if no majority agrees.
     pub clocks_ahead_ms: Option<i64>,
-    /// Whether cluster time is so far off that an administrator must set it.
+    /// True if cluster time is so far off that an administrator must set it.
     pub must_set_time: bool,
     /// The reason why this node is not serving, or how its state differs from another node's; `None` if it is healthy.
     pub problem: Option<String>,

@@ -24,9 +24,9 @@ pub(super) const MAX_IN_FLIGHT: usize = 64;
 pub(crate) const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Each request also gets the time to transfer its bytes at this rate (256 kbit/s). The sender cannot observe their
 /// progress, because they sit in kernel and network buffers.
-const SLOWEST_BYTES_PER_SECOND: u32 = 32_000;
+const MIN_BYTES_PER_SECOND: u32 = 32_000;
 /// A connection that has been idle for this long is not reused, because the receiver is about to close it.
-const IDLE: Duration = Duration::from_secs(120);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A request that was sent.
 struct SentRequest {
@@ -94,7 +94,8 @@ impl Appender {
         self.open = None;
         if self.connecting.is_none() {
             self.peer.check_pause()?;
-            let (peer, local) = (Arc::clone(&self.peer), self.peers.local().clone());
+            let peer = Arc::clone(&self.peer);
+            let local = self.peers.local().clone();
             self.connecting = Some(tokio::spawn(async move { peer.connect(local, Purpose::Append).await }));
         }
         let Some(connecting) = &mut self.connecting else { return Err(LinkError::Closed) };
@@ -127,9 +128,8 @@ impl OpenLink {
 
     /// Returns the time at which the connection is dropped unless a response arrives.
     fn deadline(&self) -> Instant {
-        let limit =
-            |next: &SentRequest| STALL_TIMEOUT + Duration::from_secs(next.bytes.into()) / SLOWEST_BYTES_PER_SECOND;
-        self.last_answer + self.unanswered.front().map_or(IDLE, limit)
+        let limit = |next: &SentRequest| STALL_TIMEOUT + Duration::from_secs(next.bytes.into()) / MIN_BYTES_PER_SECOND;
+        self.last_answer + self.unanswered.front().map_or(IDLE_TIMEOUT, limit)
     }
 
     fn send(&mut self, peer: &Peer, session: u64, request: AppendRequest) -> Result<(), LinkError> {

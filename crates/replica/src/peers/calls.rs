@@ -16,11 +16,11 @@ use super::messages::{
 };
 
 /// Maximum number of requests queued for one connection. Further requests fail without being sent.
-const WAITING_CALLS: usize = 1_024;
+const MAX_QUEUED_CALLS: usize = 1_024;
 /// Interval between pings.
-const PING_EVERY: Duration = Duration::from_secs(1);
+const PING_INTERVAL: Duration = Duration::from_secs(1);
 /// A connection is considered dead after this long without a message, which spans several pings.
-const SILENCE: Duration = Duration::from_secs(4);
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Returns the oldest message set that contains the request.
 const fn messages_needed(request: &RequestBody) -> u8 {
@@ -101,7 +101,7 @@ impl Peers {
 
     fn open_calls(&self, peer: &Arc<Peer>) -> Result<mpsc::Sender<Job>, LinkError> {
         peer.check_pause()?;
-        let (open, jobs) = mpsc::channel(WAITING_CALLS);
+        let (open, jobs) = mpsc::channel(MAX_QUEUED_CALLS);
         tokio::spawn(run(self.local().clone(), Arc::clone(peer), jobs));
         Ok(open)
     }
@@ -181,7 +181,7 @@ async fn run(local: Local, peer: Arc<Peer>, mut jobs: mpsc::Receiver<Job>) {
 
 /// Sends queued requests and periodic pings.
 async fn send_requests(pending: &Mutex<Pending>, jobs: &mut mpsc::Receiver<Job>, mut writer: Writer) -> LinkError {
-    let mut ping = interval(PING_EVERY);
+    let mut ping = interval(PING_INTERVAL);
     ping.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         let request = tokio::select! {
@@ -213,13 +213,13 @@ async fn send(
         }
         next = std::iter::from_fn(|| jobs.try_recv().ok()).find_map(|job| lock(pending).register(job));
     }
-    timeout(SILENCE, writer.flush()).await.unwrap_or(Err(LinkError::Slow("sending")))
+    timeout(SILENCE_TIMEOUT, writer.flush()).await.unwrap_or(Err(LinkError::Slow("sending")))
 }
 
 /// Passes every response to the caller that waits for it.
 async fn read_responses(peer: &Peer, pending: &Mutex<Pending>, mut reader: Reader) -> LinkError {
     loop {
-        let response: Response = match timeout(SILENCE, reader.expect()).await {
+        let response: Response = match timeout(SILENCE_TIMEOUT, reader.expect()).await {
             Ok(Ok(response)) => response,
             Ok(Err(error)) => return error,
             Err(_) => return LinkError::Slow("waiting for a ping response"),

@@ -50,7 +50,7 @@ impl<T> From<Arc<T>> for Current<T> {
 }
 
 impl<T> Current<T> {
-    /// The configuration in use.
+    /// Returns the configuration in use.
     #[must_use]
     pub fn get(&self) -> Arc<T> {
         Arc::clone(&lock(&self.0))
@@ -170,7 +170,7 @@ pub(crate) struct Peer {
 #[derive(Default)]
 struct Pause {
     failures: u32,
-    /// Whether this outage was logged.
+    /// True if this outage was logged.
     logged: bool,
     until: Option<Instant>,
 }
@@ -197,8 +197,8 @@ impl Peers {
         Self::with_addresses(local, BTreeMap::new())
     }
 
-    /// Like [`Peers::new`], with alternative addresses for some peers. These are needed if so many nodes have moved that
-    /// the cluster cannot commit their new addresses.
+    /// Like [`Peers::new`], with alternative addresses for some peers. These are needed if so many nodes have moved
+    /// that the cluster cannot commit their new addresses.
     #[must_use]
     pub fn with_addresses(local: Local, addresses: BTreeMap<u64, String>) -> Self {
         Self {
@@ -261,8 +261,8 @@ impl Peers {
         }
     }
 
-    /// Asks a member which candidate it last voted for, or which leader it has accepted since. Returns `None` if it does
-    /// not respond before `deadline`.
+    /// Asks a member which candidate it last voted for, or which leader it has accepted since. Returns `None` if it
+    /// does not respond before `deadline`.
     pub async fn followed_leader(&self, node: u64, deadline: Instant) -> Option<LeaderId> {
         match self.request(&self.get(node)?, RequestBody::Ping, deadline).await {
             Ok(ResponseBody::Pong(leader)) => leader,
@@ -334,17 +334,17 @@ impl Peers {
         self.inner.heartbeats.subscribe()
     }
 
-    /// The peer `node`, if it is known.
+    /// Returns the peer `node`, if it is known.
     pub(super) fn get(&self, node: u64) -> Option<Arc<Peer>> {
         lock(&self.inner.peers).get(&node).cloned()
     }
 
-    /// The byte counters of `node`.
+    /// Returns the byte counters of `node`.
     pub(super) fn count(&self, node: u64) -> Arc<Bytecount> {
         self.get(node).map(|peer| Arc::clone(&peer.count)).unwrap_or_default()
     }
 
-    /// The peer `node`, with the address in `member`. It is added if it is new.
+    /// Returns the peer `node`, with the address in `member`. It is added if it is new.
     pub(crate) fn get_or_add(&self, node: u64, member: &Member) -> Arc<Peer> {
         self.inner.update_member(&mut lock(&self.inner.peers), node, member)
     }
@@ -411,7 +411,8 @@ impl Peer {
     }
 
     async fn open(&self, local: Local, address: String, purpose: Purpose) -> Result<Link, LinkError> {
-        let (node, before) = (local.node, self.history.own());
+        let node = local.node;
+        let before = self.history.own();
         let mut link = connect(local, self.node, address, purpose, Arc::clone(&self.count)).await?;
         let checked = timeout(CONNECT_TIMEOUT, self.history.as_client(&mut link, node, self.node, &before)).await;
         checked.unwrap_or(Err(LinkError::Slow("the greeting")))?;

@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_of_its_kind_leaves_and_places_are_given_back() {
+    fn the_oldest_connection_is_evicted_and_slots_are_released() {
         let limit = Arc::new(ConnectionLimit::default());
         let mut slots: Vec<_> = (0..=MAX_PER_PURPOSE).map(|_| limit.add(2, Purpose::Append)).collect();
         assert!(slots[0].evicted().now_or_never().is_some());

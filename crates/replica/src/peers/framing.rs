@@ -24,7 +24,7 @@ pub(crate) const MAX_FRAME_BYTES: usize = 128 << 20;
 /// Maximum frame size before the peer is authenticated, and on join connections.
 pub(crate) const MAX_GREETING_BYTES: usize = 16 << 10;
 /// Maximum number of buffered outgoing bytes. Beyond this, writes wait.
-const WRITE_AHEAD_BYTES: usize = 256 << 10;
+const MAX_BUFFERED_BYTES: usize = 256 << 10;
 /// A peer that accepts no data for this long is considered dead.
 const SEND_TIMEOUT: Duration = Duration::from_secs(30);
 /// Size of a frame's length field.
@@ -128,7 +128,7 @@ impl Link {
         let (read, write) = tokio::io::split(channel);
         let codec = |most| LengthDelimitedCodec::builder().max_frame_length(most).new_codec();
         let mut writer = FramedWrite::new(write, codec(MAX_FRAME_BYTES));
-        writer.set_backpressure_boundary(WRITE_AHEAD_BYTES);
+        writer.set_backpressure_boundary(MAX_BUFFERED_BYTES);
         let count = Arc::new(Bytecount::default());
         Self {
             reader: Reader { frames: FramedRead::new(read, codec(MAX_GREETING_BYTES)), count: Arc::clone(&count) },

@@ -20,11 +20,11 @@ use super::server::ServerState;
 use super::{RequestHandler, Stopped};
 
 /// Idle timeout of a connection. The peer reconnects when it needs to.
-const IDLE: Duration = Duration::from_secs(600);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 /// Maximum number of concurrent calls on one connection. Further calls get a busy response.
-const CALLS: usize = 1_024;
+const MAX_CALLS: usize = 1_024;
 /// Maximum duration of a call, regardless of the caller's timeout.
-const LONGEST_CALL: Duration = Duration::from_secs(60);
+const MAX_CALL_TIME: Duration = Duration::from_secs(60);
 /// The error for requests that followed a failed one.
 const DROPPED: &str = "an earlier request of the stream failed";
 
@@ -56,7 +56,7 @@ pub(super) async fn serve_appends<I: RequestHandler>(
     loop {
         let room = appends.waiting.len() < MAX_IN_FLIGHT;
         tokio::select! {
-            append = timeout(IDLE, reader.read::<Append>(WIRE_FORMAT)), if room => {
+            append = timeout(IDLE_TIMEOUT, reader.read::<Append>(WIRE_FORMAT)), if room => {
                 match append.unwrap_or(Err(LinkError::Slow("waiting for the next request")))? {
                     Some(append) => appends.forward(append, writer).await?,
                     None => return Ok(()),
@@ -93,7 +93,8 @@ impl<I: RequestHandler> Appends<'_, I> {
             Running { requests, answers: self.state.handler.append(self.from, Box::pin(incoming)) }
         });
         self.waiting.push_back(session);
-        // The channel is as large as the in-flight limit, so it has space. If the stream has ended, its responses say so.
+        // The channel is as large as the in-flight limit, so it has space. If the stream has ended, its responses say
+        // so.
         drop(running.requests.try_send(request));
         Ok(())
     }
@@ -143,19 +144,21 @@ pub(super) async fn serve_calls<I: RequestHandler>(
     purpose: Purpose,
 ) -> Result<(), LinkError> {
     let Link { reader, writer, messages: _ } = link;
-    let (responses, mut finished) = mpsc::channel::<Response>(CALLS);
-    let permits = Arc::new(Semaphore::new(CALLS));
+    let (responses, mut finished) = mpsc::channel::<Response>(MAX_CALLS);
+    let permits = Arc::new(Semaphore::new(MAX_CALLS));
     // Dropping the set cancels the calls that are still running when the connection closes.
     let mut working = JoinSet::new();
     let read = async {
         loop {
-            let request = timeout(IDLE, reader.read::<Request>(WIRE_FORMAT)).await;
+            let request = timeout(IDLE_TIMEOUT, reader.read::<Request>(WIRE_FORMAT)).await;
             let Some(request) = request.unwrap_or(Err(LinkError::Slow("waiting for the next call")))? else {
                 return Ok::<(), LinkError>(());
             };
             while working.try_join_next().is_some() {}
             state.admit(from, purpose)?;
-            let (state, responses, id) = (Arc::clone(state), responses.clone(), request.id);
+            let state = Arc::clone(state);
+            let responses = responses.clone();
+            let id = request.id;
             if matches!(request.body, RequestBody::Ping) {
                 let body = ResponseBody::Pong(state.handler.followed_leader());
                 responses.send(Response { id, body }).await.map_err(|_gone| LinkError::Closed)?;
@@ -167,7 +170,7 @@ pub(super) async fn serve_calls<I: RequestHandler>(
                 continue;
             };
             working.spawn(async move {
-                let limit = Duration::from_millis(request.within_ms.into()).min(LONGEST_CALL);
+                let limit = Duration::from_millis(request.within_ms.into()).min(MAX_CALL_TIME);
                 let answered = timeout(limit, handle_request(&state, from, purpose, request.body)).await;
                 // Send nothing after a timeout, because the caller has already given up.
                 if let Ok(body) = answered {

@@ -29,9 +29,9 @@ pub(crate) struct History {
     /// The bootstrap mark: the journal's digest after its first record. That record contains a random number, so no two
     /// bootstraps have the same mark. `None` until the node has applied it.
     pub bootstrap: Option<Hash>,
-    /// Whether the node has ever stored a log entry.
+    /// True if the node has ever stored a log entry.
     pub has_log: bool,
-    /// Whether the cluster has adopted rules 8. From then on every voter has stored a log entry, and every member sends
+    /// True if the cluster has adopted rules 8. From then on every voter has stored a log entry, and every member sends
     /// a `History`.
     pub is_strict: bool,
     /// The voters that the node knows of.
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_promotion_during_the_greeting_is_no_conflict() {
+    fn a_promotion_during_the_greeting_is_not_a_conflict() {
         let follower = |index| History { membership: Some(index), ..member() };
         assert_eq!(HistoryCheck::default().compare(2, 1, [&follower(5), &alone(5), &follower(7)]), Ok(()));
         assert_eq!(HistoryCheck::default().compare(1, 2, [&alone(5), &follower(7), &follower(7)]), Ok(()));

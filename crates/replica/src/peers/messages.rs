@@ -22,7 +22,8 @@ pub const WIRE_FORMAT: u8 = 1;
 /// - 3: [`PeerCall::Health`], and a [`PeerCall::Join`] that a member forwards
 /// - 4: [`PeerCall::Obstacles`]; and after the [`Welcome`], both sides send a summary of their history, except on a connection for joining
 pub const NEWEST_MESSAGES: u8 = 4;
-/// The format number of the greeting. It never changes, so that any two releases can exchange the reason for a rejection.
+/// The format number of the greeting. It never changes, so that any two releases can exchange the reason for a
+/// rejection.
 pub const GREETING_FORMAT: u8 = 1;
 /// The first bytes of a greeting. They distinguish a peer from a stray client of another protocol.
 pub const MAGIC: [u8; 8] = *b"QMSTRPR1";
@@ -123,18 +124,18 @@ pub enum Rejected {
 /// A request to a peer that is not part of Raft. New variants must be added at the end.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PeerCall {
-    /// To the leader: propose these encoded intents. Answer: [`PeerReply::Proposed`].
+    /// To the leader: propose these encoded intents. Response: [`PeerReply::Proposed`].
     Propose {
         /// Intents as `domain` encodes them.
         intents: Vec<Bytes>,
     },
-    /// To the leader: a log index that covers every write acknowledged so far. Answer: [`PeerReply::ReadIndex`].
+    /// To the leader: a log index that covers every write acknowledged so far. Response: [`PeerReply::ReadIndex`].
     ReadIndex {
         /// The leader that the caller follows. If that is the receiver, the caller counts towards its quorum.
         #[serde(with = "encoding")]
         followed_leader: LeaderId,
     },
-    /// To any member: add this node as a learner. Answer: [`PeerReply::Joined`].
+    /// To any member: add this node as a learner. Response: [`PeerReply::Joined`].
     Join {
         /// The id that the ticket names.
         node: u64,
@@ -143,18 +144,20 @@ pub enum PeerCall {
         /// The node's name and addresses.
         member: Member,
     },
-    /// The highest log id that the receiver, as a leader, knows the caller to have acknowledged. Answer:
+    /// The highest log id that the receiver, as a leader, knows the caller to have acknowledged. Response:
     /// [`PeerReply::Acknowledged`].
     Acknowledged,
-    /// The receiver's status. Answer: [`PeerReply::Status`].
+    /// The receiver's status. Response: [`PeerReply::Status`].
     Status,
-    /// To the leader: change the members. Answer: [`PeerReply::Done`].
+    /// To the leader: change the members. Response: [`PeerReply::Done`].
     Members(MembersCall),
-    /// The receiver's build. Answer: [`PeerReply::Build`]. Only for peers that know this call ([`NEWEST_MESSAGES`]).
+    /// The receiver's build. Response: [`PeerReply::Build`]. Only for peers that know this call ([`NEWEST_MESSAGES`]).
     Build,
-    /// The receiver's health. Answer: [`PeerReply::Health`]. Only for peers that know this call ([`NEWEST_MESSAGES`]).
+    /// The receiver's health. Response: [`PeerReply::Health`]. Only for peers that know this call
+    /// ([`NEWEST_MESSAGES`]).
     Health,
-    /// The receiver's obstacles. Answer: [`PeerReply::Obstacles`]. Only for peers that know this call ([`NEWEST_MESSAGES`]).
+    /// The receiver's obstacles. Response: [`PeerReply::Obstacles`]. Only for peers that know this call
+    /// ([`NEWEST_MESSAGES`]).
     Obstacles,
 }
 
@@ -214,7 +217,8 @@ pub enum PeerReply {
         /// All members, the caller among them.
         members: BTreeMap<u64, Member>,
     },
-    /// The last entry that the caller acknowledged to the peer; `None` if the peer has not been its leader since starting.
+    /// The last entry that the caller acknowledged to the peer; `None` if the peer has not been its leader since
+    /// starting.
     Acknowledged(Option<Acknowledged>),
     /// The peer's status.
     Status(PeerStatus),
@@ -294,7 +298,7 @@ pub struct PeerStatus {
     pub digest: Hash,
     /// Digests of the state at the newest checkpoints, by their positions.
     pub states: Vec<(u64, Hash)>,
-    /// The node's wall clock, in milliseconds since 1970.
+    /// The node's wall clock, in milliseconds since the Unix epoch.
     pub wall_ms: i64,
 }
 

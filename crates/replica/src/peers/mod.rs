@@ -47,11 +47,12 @@ pub struct Stopped(pub String);
 
 /// Handles requests from peers. The transport has already authenticated the peer.
 pub trait RequestHandler: Send + Sync + 'static {
-    /// Whether `node` may open a connection for `purpose`. It is called again for every request on the connection, and
-    /// must not block.
+    /// Returns true if `node` may open a connection for `purpose`. It is called again for every request on the
+    /// connection, and must not block.
     ///
-    /// A member may do everything except join. A node that holds a ticket may join ([`Purpose::Join`]). A removed node may
-    /// do nothing. A node whose log is still empty knows no members, so it accepts any node with a certificate of its cluster.
+    /// A member may do everything except join. A node that holds a ticket may join ([`Purpose::Join`]). A removed node
+    /// may do nothing. A node whose log is still empty knows no members, so it accepts any node with a certificate of
+    /// its cluster.
     fn may_connect(&self, node: u64, purpose: Purpose) -> bool;
 
     /// Appends entries. Responses are in order, and end after a conflict or a higher vote (see `Raft::stream_append`).
@@ -61,7 +62,8 @@ pub trait RequestHandler: Send + Sync + 'static {
         requests: BoxStream<'static, AppendRequest>,
     ) -> BoxStream<'static, Result<AppendResult, Stopped>>;
 
-    /// The candidate that this node voted for last, or the leader that it has accepted since. It must not block.
+    /// Returns the candidate that this node voted for last, or the leader that it has accepted since. It must not
+    /// block.
     fn followed_leader(&self) -> Option<LeaderId>;
 
     /// Handles a vote request.

@@ -1,5 +1,5 @@
-//! Detects that a peer's process has exited: all its connections to this node have closed, and its port refuses new ones.
-//! A machine that lost power or its network shows neither sign, and is only detected by a timeout.
+//! Detects that a peer's process has exited: all its connections to this node have closed, and its port refuses new
+//! ones. A machine that lost power or its network shows neither sign, and is only detected by a timeout.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -13,7 +13,8 @@ use super::client::{Peer, Peers};
 use super::connect::CONNECT_TIMEOUT;
 use crate::ignore;
 
-/// Number of attempts to probe the port. An exiting process closes its sockets one by one, so the first may still connect.
+/// Number of attempts to probe the port. An exiting process closes its sockets one by one, so the first may still
+/// connect.
 const PROBES: usize = 3;
 const BETWEEN_PROBES: Duration = Duration::from_millis(10);
 
@@ -46,7 +47,7 @@ impl Drop for Incoming {
 }
 
 impl Peers {
-    /// Notes a connection from a peer.
+    /// Records a connection from a peer.
     pub(super) fn incoming(&self, node: u64) -> Option<Incoming> {
         let peer = self.get(node)?;
         peer.presence.send_modify(|presence| {

@@ -26,7 +26,7 @@ use crate::types::{Member, SnapshotFiles, TypeConfig};
 /// Initial backoff after openraft fails to reach a peer. It doubles each time.
 const FIRST_BACKOFF: Duration = Duration::from_millis(20);
 /// Maximum backoff. It is short enough that a returning peer hears from its leader before it starts an election.
-const LONGEST_BACKOFF: Duration = Duration::from_millis(150);
+const MAX_BACKOFF: Duration = Duration::from_millis(150);
 
 /// openraft's client for one peer. openraft creates one for entries, one for heartbeats, and one per snapshot or vote.
 /// Each opens its own append connection on demand, and all share the peer's call connection.
@@ -114,7 +114,7 @@ fn unexpected() -> RpcError {
 
 impl NetBackoff<TypeConfig> for Network {
     fn backoff(&self) -> Option<Backoff> {
-        let doubling = std::iter::successors(Some(FIRST_BACKOFF), |wait| Some((*wait * 2).min(LONGEST_BACKOFF)));
+        let doubling = std::iter::successors(Some(FIRST_BACKOFF), |wait| Some((*wait * 2).min(MAX_BACKOFF)));
         Some(Backoff::new(doubling))
     }
 }
@@ -152,8 +152,8 @@ impl NetStreamAppend<TypeConfig> for Network {
     {
         Box::pin(async move {
             let ends = self.ends();
-            // openraft applies its backoff while producing the first request. Connecting before that request exists would
-            // busy-loop whenever a peer is down.
+            // openraft applies its backoff while producing the first request. Connecting before that request exists
+            // would busy-loop whenever a peer is down.
             let mut input = input.peekable();
             let first = Pin::new(&mut input).peek().await;
             let unreachable = |error: LinkError| RPCError::Unreachable(Unreachable::new(&error));

@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_ends_before_what_it_acknowledged_went_back() {
+    fn a_log_shorter_than_acknowledged_is_a_rollback() {
         let vote = Vote::new_committed(3, 1);
         assert!(log_went_back(Some(&vote), Some(&log_id(2, 9)), &acknowledged()));
         assert!(log_went_back(Some(&vote), None, &acknowledged()));
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_was_acknowledged_before_the_request_left_counts_against_the_answer() {
+    fn only_acknowledgements_from_before_a_request_prove_a_rollback() {
         let vote = Vote::new_committed(3, 1);
         let mut guard = RollbackGuard::default();
         let before = guard.known(&vote);

@@ -23,11 +23,11 @@ use super::{RequestHandler, Stopped};
 use crate::identity::{PeerName, peer_name};
 
 /// Timeout for the TLS handshake and the greeting of a new connection.
-const GREETING: Duration = Duration::from_secs(5);
+const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of connections that have not finished their greeting. Further ones are closed immediately.
-const GREETINGS: usize = 64;
+const MAX_GREETINGS: usize = 64;
 /// Maximum number of authenticated connections. Each member of the largest cluster needs a handful.
-const CONNECTIONS: usize = 512;
+const MAX_CONNECTIONS: usize = 512;
 /// Minimum interval between log lines about rejected connections, since a rejected peer retries many times a second.
 const REJECTION_LOG_PAUSE: Duration = Duration::from_secs(10);
 /// Delay after a failed accept, for example when the process is out of file descriptors.
@@ -56,7 +56,7 @@ pub struct Timeouts {
 
 impl Default for Timeouts {
     fn default() -> Self {
-        Self { greeting: GREETING, snapshot: SNAPSHOT_STALL }
+        Self { greeting: GREETING_TIMEOUT, snapshot: SNAPSHOT_STALL }
     }
 }
 
@@ -81,7 +81,7 @@ pub async fn serve<I: RequestHandler>(
 ) {
     let ServeOptions { peers, handler, snapshots, timeouts } = options;
     remove_unfinished(&snapshots).await;
-    let connection_permits = Arc::new(Semaphore::new(CONNECTIONS));
+    let connection_permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     let connection_limit = Arc::default();
     let state = Arc::new(ServerState {
         peers,
@@ -93,7 +93,7 @@ pub async fn serve<I: RequestHandler>(
         snapshot_turn: Turn::default(),
         rejection_logged: Mutex::default(),
     });
-    let greetings = Arc::new(Semaphore::new(GREETINGS));
+    let greetings = Arc::new(Semaphore::new(MAX_GREETINGS));
     let mut connections = JoinSet::new();
     let stopping = stop.clone();
     loop {
@@ -146,7 +146,7 @@ async fn handle_connection<I: RequestHandler>(
 }
 
 impl<I: RequestHandler> ServerState<I> {
-    /// Whether enough time has passed to log another rejected connection.
+    /// Returns true if enough time has passed to log another rejected connection.
     fn may_log_rejection(&self) -> bool {
         let mut logged = self.rejection_logged.lock().unwrap_or_else(PoisonError::into_inner);
         let due = logged.is_none_or(|at| at.elapsed() >= REJECTION_LOG_PAUSE);
@@ -169,7 +169,8 @@ impl<I: RequestHandler> ServerState<I> {
             Purpose::Append => serve_appends(self, link, hello.node).await,
             Purpose::Calls | Purpose::Join => serve_calls(self, link, hello.node, hello.purpose).await,
             Purpose::Snapshot => {
-                let (snapshots, turn) = (&self.snapshots, &self.snapshot_turn);
+                let snapshots = &self.snapshots;
+                let turn = &self.snapshot_turn;
                 let receiver = SnapshotReceiver { snapshots, turn, timeout: self.timeouts.snapshot };
                 receiver.receive(link, &*self.handler, hello.node).await
             }

@@ -22,7 +22,7 @@ const INCOMING: &str = "incoming-";
 /// Interval between progress messages to the sender.
 const WORKING_EVERY: Duration = Duration::from_secs(1);
 /// Maximum length of a file name.
-const NAME_BYTES: usize = 255;
+const MAX_NAME_BYTES: usize = 255;
 
 /// The reason why a snapshot was rejected.
 #[derive(Debug, thiserror::Error)]
@@ -206,7 +206,7 @@ async fn reporting<T>(writer: &mut Writer, work: impl Future<Output = T>) -> Res
 fn check_names(files: &[FileHead]) -> Result<(), Refusal> {
     let mut seen = BTreeSet::new();
     for FileHead { name, .. } in files {
-        let plain = !name.is_empty() && name.len() <= NAME_BYTES && name != "." && name != "..";
+        let plain = !name.is_empty() && name.len() <= MAX_NAME_BYTES && name != "." && name != "..";
         if !plain || name.contains(['/', '\\', '\0']) {
             return Err(invalid("invalid file name"));
         }
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_name_that_leads_elsewhere_is_refused() {
+    fn path_traversal_in_file_names_is_rejected() {
         assert!(check_names(&[head("000012.sst"), head("CURRENT"), head("..data")]).is_ok());
         for name in ["", ".", "..", "../x", "/etc/passwd", "a/b", "a\\b", "a\0b", &"x".repeat(256)] {
             assert!(check_names(&[head(name)]).is_err(), "{name:?}");

@@ -12,9 +12,9 @@ use super::snapshot_send::SendError;
 /// Delay after the first failure. It doubles each time.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 /// Maximum delay between attempts.
-const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+const MAX_PAUSE: Duration = Duration::from_secs(60);
 /// Timeout of a ping that checks whether a peer is back.
-const PING: Duration = Duration::from_secs(2);
+const PING_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause between two such pings.
 const PING_PAUSE: Duration = Duration::from_millis(100);
 
@@ -35,9 +35,13 @@ impl Retries {
             tracing::warn!(node = self.peer.node, %error, retry_in = ?self.pause, "cannot send a snapshot to a peer; will retry");
             *lock(&self.peer.snapshot_error) = Some(error.to_string());
             sleep(self.pause).await;
-            self.pause = (self.pause * 2).min(LONGEST_PAUSE);
+            self.pause = (self.pause * 2).min(MAX_PAUSE);
         }
-        while peers.request(&self.peer, super::messages::RequestBody::Ping, Instant::now() + PING).await.is_err() {
+        while peers
+            .request(&self.peer, super::messages::RequestBody::Ping, Instant::now() + PING_TIMEOUT)
+            .await
+            .is_err()
+        {
             sleep(PING_PAUSE).await;
         }
     }

@@ -24,7 +24,7 @@ pub(crate) const CHUNK_BYTES: usize = 512 << 10;
 /// A transfer fails if it makes no progress for this long.
 pub(super) const SNAPSHOT_STALL: Duration = Duration::from_secs(30);
 /// Time to wait for the rejection reason after the peer stops accepting data.
-const LAST_WORDS: Duration = Duration::from_millis(100);
+const REJECTION_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The reason why a snapshot was not installed on the peer.
 #[derive(Debug, thiserror::Error)]
@@ -64,7 +64,7 @@ impl Peers {
             answer = read_result(&mut reader, &progress) => answer?,
             // A peer that rejects the snapshot closes the connection, but its reason may already have arrived.
             Err(error) = sender.send_all(&begin, dir, &files) => {
-                return Err(match timeout(LAST_WORDS, read_result(&mut reader, &progress)).await {
+                return Err(match timeout(REJECTION_TIMEOUT, read_result(&mut reader, &progress)).await {
                     Ok(Err(refused @ SendError::Refused(_))) => refused,
                     Ok(_) | Err(_) => error,
                 });

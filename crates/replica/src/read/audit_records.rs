@@ -14,7 +14,7 @@ impl Replica {
     /// applied `last`.
     ///
     /// # Errors
-    /// When the journal cannot be read, or `add` fails.
+    /// Fails if the journal cannot be read, or `add` fails.
     pub async fn fold_audit<T: Send + 'static, E: Display + 'static>(
         &self,
         last: u64,

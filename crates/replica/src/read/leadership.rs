@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn no_more_are_asked_than_a_quorum_takes_and_first_who_followed_last() {
+    async fn only_a_quorum_is_asked_starting_with_the_last_followers() {
         let asked = Mutex::default();
         let ask = |peer| {
             BTreeSet::insert(&mut asked.lock().unwrap(), peer);
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_does_not_answer_is_not_waited_for() {
+    async fn a_silent_peer_does_not_delay_the_quorum() {
         let ask = |peer| async move { if peer == 2 { pending().await } else { Some(OWN) } };
         let mut followers = BTreeSet::from([1]);
         assert!(has_quorum(&claim([&[1, 2, 3]]), &mut followers, &BTreeSet::from([1, 2]), ask).await);
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_voted_for_somebody_else_or_cannot_be_reached_does_not_count() {
+    async fn unreachable_peers_and_followers_of_another_leader_do_not_count() {
         let ask = |peer| ready((peer == 2).then_some(NEWER));
         assert!(!has_quorum(&claim([&[1, 2, 3]]), &mut BTreeSet::from([1]), &BTreeSet::new(), ask).await);
     }

@@ -17,7 +17,7 @@ use crate::write::gather::wait_to_fill;
 use crate::{Unavailable, ignore};
 
 /// Delay after a failed barrier. A leader change cuts it short.
-const BETWEEN_BARRIERS: Duration = Duration::from_millis(20);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// Time that a barrier waits for this node to apply its index. It is long because a retry would only get a later index.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -83,7 +83,7 @@ pub(crate) async fn run(shared: Arc<Shared>, log: LogHandle, Readers(mut readers
             }
             waiting.retain(|ready| !ready.is_closed());
             let mut changed = shared.leadership.subscribe();
-            ignore(timeout(BETWEEN_BARRIERS, changed.wait_for(|now| *now != leadership)).await);
+            ignore(timeout(RETRY_DELAY, changed.wait_for(|now| *now != leadership)).await);
         }
     }
 }
@@ -96,7 +96,8 @@ async fn barrier(shared: &Shared, log: &LogHandle, leadership: Leadership) -> bo
     if shared.published.has_applied(index) {
         return true;
     }
-    let (mut applied, mut changed) = (shared.published.applied(), shared.leadership.subscribe());
+    let mut applied = shared.published.applied();
+    let mut changed = shared.leadership.subscribe();
     tokio::select! {
         biased;
         applied = timeout(APPLY_TIMEOUT, applied.wait_for(|applied| *applied >= index)) => matches!(applied, Ok(Ok(_))),

@@ -61,7 +61,7 @@ impl PublishedState {
         PublishedState { newest: RwLock::new(Arc::new(first)), readers, applied, fresh: RwLock::new(Instant::now()) }
     }
 
-    /// The newest state.
+    /// Returns the newest state.
     #[must_use]
     pub(crate) fn newest(&self) -> Arc<FrozenState> {
         Arc::clone(&self.newest.read().unwrap_or_else(PoisonError::into_inner))
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn readers_apart_see_the_state_of_before_while_it_changes() {
+    fn other_threads_see_the_old_state_during_an_update() {
         let published = PublishedState::new(FrozenState::clone(&at(1)), Readers::OtherThreads);
         let update = published.begin_update();
         assert_eq!(seen(&published), 1);
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn on_the_same_thread_nothing_holds_a_state_that_changes() {
+    fn same_thread_updates_drop_the_published_reference() {
         let first = at(1);
         let published = PublishedState::new(FrozenState::clone(&first), Readers::SameThread);
         assert_eq!(Arc::strong_count(&first.state), 2);
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn on_the_same_thread_nobody_sees_a_state_that_changes() {
+    fn same_thread_updates_block_readers() {
         let published = PublishedState::new(FrozenState::clone(&at(1)), Readers::SameThread);
         let update = published.begin_update();
         assert!(published.newest.try_read().is_err(), "a reader of another thread waits");

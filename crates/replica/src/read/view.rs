@@ -16,7 +16,7 @@ use super::published_state::FrozenState;
 use crate::Reply;
 
 /// Maximum lag of a view's time behind the running clock. Tolerating some lag avoids a clone on most reads.
-const SHOWN_MS: u64 = 1_000;
+const MAX_LAG_MS: u64 = 1_000;
 
 /// An immutable snapshot of the state.
 #[derive(Debug, Clone)]
@@ -33,7 +33,7 @@ impl View {
     /// Advances the view's time to `now`. In an idle cluster the last record is old, but silent slaves and expired
     /// licenses must still be reported according to the running clock.
     pub(crate) fn at(self, now: Moment) -> View {
-        if now <= self.state.now.plus_ms(SHOWN_MS) {
+        if now <= self.state.now.plus_ms(MAX_LAG_MS) {
             return self;
         }
         let state = State { now, ..State::clone(&self.state) };
@@ -76,12 +76,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_shown_goes_by_the_running_clock_when_nothing_is_written() {
+    fn an_idle_view_follows_the_running_clock() {
         let state = State { now: Moment(1_000_000), ..State::default() };
         let view = View { state: Arc::new(state), usage: Arc::default(), age: Duration::ZERO };
         let shown = |now: u64| view.clone().at(Moment(now)).state.now.0;
         assert_eq!(
-            [0, 1_000_000, 1_000_000 + SHOWN_MS, 9_000_000].map(shown),
+            [0, 1_000_000, 1_000_000 + MAX_LAG_MS, 9_000_000].map(shown),
             [1_000_000, 1_000_000, 1_000_000, 9_000_000]
         );
     }

@@ -65,7 +65,7 @@ impl<'a> CheckpointWriter<'a> {
     /// Writes the next chunk.
     ///
     /// # Errors
-    /// When the write fails.
+    /// Fails if the write fails.
     pub fn put(&mut self, chunk: &[u8]) -> Result<(), StoreError> {
         self.write(chunk).map_err(|error| StoreError::system(WHAT, &self.path, "write", &error))
     }
@@ -89,7 +89,7 @@ impl<'a> CheckpointWriter<'a> {
     /// Makes the checkpoint and every row up to it durable, and gives the file its final name.
     ///
     /// # Errors
-    /// When a file cannot be written or renamed.
+    /// Fails if a file cannot be written or renamed.
     pub fn finish(mut self) -> Result<(), StoreError> {
         let ended = self.end();
         ended.map_err(|error| StoreError::system(WHAT, &self.path, "write", &error))?;
@@ -111,7 +111,7 @@ impl StateDb {
     /// Removes the checkpoint at `seq`, if there is one. Readers that have it open are not affected.
     ///
     /// # Errors
-    /// When the file cannot be removed.
+    /// Fails if the file cannot be removed.
     pub fn remove_checkpoint(&self, seq: u64) -> Result<(), StoreError> {
         let _checkpoint_names = self.checkpoint_names.lock().unwrap_or_else(PoisonError::into_inner);
         remove(&path_of(self.dir(), seq))
@@ -119,7 +119,7 @@ impl StateDb {
 }
 
 impl Checkpoint {
-    /// The finished checkpoints in a directory, the newest first.
+    /// Returns the finished checkpoints in a directory, newest first.
     pub(super) fn all(dir: &Path) -> Result<Vec<Self>, StoreError> {
         let files = fs::read_dir(dir).and_then(Iterator::collect::<io::Result<Vec<_>>>);
         let files = files.map_err(|error| StoreError::system(WHAT, dir, "list", &error))?;
@@ -163,7 +163,7 @@ impl Checkpoint {
     /// Returns the checkpoint's size in bytes.
     ///
     /// # Errors
-    /// When the file cannot be read.
+    /// Fails if the file cannot be read.
     pub fn bytes(&self) -> Result<u64, StoreError> {
         let about = fs::metadata(&self.path).map_err(|error| StoreError::system(WHAT, &self.path, "read", &error))?;
         Ok(about.len())
@@ -172,7 +172,7 @@ impl Checkpoint {
     /// Opens the checkpoint for reading its chunks.
     ///
     /// # Errors
-    /// When the file cannot be read, or is not a checkpoint.
+    /// Fails if the file cannot be read, or is not a checkpoint.
     pub fn chunks(&self) -> Result<CheckpointChunks, StoreError> {
         let refused = |error: io::Error| StoreError::system(WHAT, &self.path, "read", &error);
         let file = File::open(&self.path).map_err(refused)?;

@@ -105,16 +105,17 @@ impl StateDb {
         })
     }
 
-    /// Verifies about `most_bytes` of the files that end at the sequence number `from` or later. What it finds is listed
+    /// Verifies about `max_bytes` of the files that end at the sequence number `from` or later. What it finds is listed
     /// in [`StateDb::damage`].
     ///
     /// # Errors
     /// Fails on an I/O error other than corruption.
-    pub fn scrub(&self, from: u64, most_bytes: u64) -> Result<Scrubbed, StoreError> {
+    pub fn scrub(&self, from: u64, max_bytes: u64) -> Result<Scrubbed, StoreError> {
         self.with_checksums(|checksums| {
-            let (mut bytes, mut done) = (0, None);
+            let mut bytes = 0;
+            let mut done = None;
             for (end, part) in checksums.parts(self.dir())?.into_iter().filter(|(end, _)| *end >= from) {
-                if bytes >= most_bytes && done.is_some_and(|done| done < end) {
+                if bytes >= max_bytes && done.is_some_and(|done| done < end) {
                     return Ok(Scrubbed { bytes, next: Some(end) });
                 }
                 bytes += match part {
@@ -159,7 +160,8 @@ impl StateDb {
         remove_copy().and(done)
     }
 
-    /// Whether these tables can be read. The damage may also be in a later table that RocksDB looks at on the way.
+    /// Returns true if these tables can be read. The damage may also be in a later table that RocksDB looks at on the
+    /// way.
     pub(super) fn is_intact(&self, checksums: &Checksums, run: &Run) -> Result<bool, StoreError> {
         match checksums.read_tables(run) {
             Ok(()) => {

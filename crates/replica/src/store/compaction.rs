@@ -1,7 +1,7 @@
 //! Merges small tables, so that the number of files grows with the data rather than with the number of flushes.
 //!
-//! RocksDB never merges the row tables on its own, because their keys do not overlap. Moreover, a compaction that hits a
-//! damaged table or fills the disk makes it reject all further writes. Rows are therefore only compacted from here,
+//! RocksDB never merges the row tables on its own, because their keys do not overlap. Moreover, a compaction that hits
+//! a damaged table or fills the disk makes it reject all further writes. Rows are therefore only compacted from here,
 //! after the tables' checksums have been verified and only if there is enough free space.
 
 use std::collections::VecDeque;
@@ -19,7 +19,7 @@ const FULL_BYTES: u64 = 16 << 20;
 /// A merge adds no further tables once it has this many bytes, so that it finishes within a second.
 const MERGE_BYTES: u64 = 2 * FULL_BYTES;
 /// Maximum number of tables in one merge. Only data written by 0.2 or earlier reaches it.
-const MERGE_TABLES: usize = 4_096;
+const MAX_MERGE_TABLES: usize = 4_096;
 /// The newest tables are merged when there are this many.
 const NEWEST_TABLES: usize = 32;
 
@@ -69,22 +69,25 @@ impl StateDb {
         // The compaction call reports no errors, so check whether the input files are gone.
         let left = self.db.live_files().map_err(|error| self.error("list the tables of", &error))?;
         if left.iter().any(|table| table.name.trim_start_matches('/') == tables.files[0]) {
-            let (path, detail) = (self.dir().to_owned(), "see the file LOG in that directory for the cause".to_owned());
+            let path = self.dir().to_owned();
+            let detail = "see the file LOG in that directory for the cause".to_owned();
             return Err(StoreError::Refused { doing: "merge tables of", what: super::state_db::WHAT, path, detail });
         }
         Ok(())
     }
 }
 
-/// The merges that are due among the runs of one retention, the oldest first.
+/// Returns the merges that are due among the runs of one retention, oldest first.
 fn due(runs: &[Run], is_damaged: impl Fn(&Run) -> bool) -> Vec<Run> {
     let stays = |run: &Run| is_damaged(run) || (run.bytes >= FULL_BYTES && run.files.len() == 1 && !run.is_new);
-    let (mut merges, mut start, mut bytes) = (Vec::new(), 0, 0);
+    let mut merges = Vec::new();
+    let mut start = 0;
+    let mut bytes = 0;
     for (at, run) in runs.iter().enumerate() {
         bytes += run.bytes;
         let end = if stays(run) {
             at
-        } else if bytes >= MERGE_BYTES || at + 1 - start >= MERGE_TABLES {
+        } else if bytes >= MERGE_BYTES || at + 1 - start >= MAX_MERGE_TABLES {
             at + 1
         } else {
             continue;
@@ -145,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn at_any_rate_tables_follow_bytes_and_a_byte_is_written_only_a_few_times() {
+    fn merging_bounds_table_count_and_write_amplification() {
         for (flushes, bytes, times) in
             [(200_000, 200, 12), (20_000, 100_000, 4), (2_000, 2 << 20, 1), (500, 40 << 20, 1)]
         {

@@ -13,7 +13,7 @@ impl StateDb {
     /// [`StateDb::compact`] frees the rest of their space. The named values are set in the same write.
     ///
     /// # Errors
-    /// When the deletion cannot be written, or files cannot be deleted.
+    /// Fails if the deletion cannot be written, or files cannot be deleted.
     pub fn drop_range(
         &self,
         retention: Retention,
@@ -21,14 +21,17 @@ impl StateDb {
         last: u64,
         meta: &[(&str, &[u8])],
     ) -> Result<(), StoreError> {
-        let (family, from, to) = (self.family(retention), row_key(retention, first), row_key(retention, last));
+        let family = self.family(retention);
+        let from = row_key(retention, first);
+        let to = row_key(retention, last);
         let mut batch = self.deletion(retention, first, last)?;
         for (name, bytes) in meta {
             batch.put_cf(self.values(), name, bytes);
         }
         let _compacting = self.compacting.lock().unwrap_or_else(PoisonError::into_inner);
         {
-            // Block appends, so that the deletion gets its own table. With new rows in it, that table would overlap all others.
+            // Block appends, so that the deletion gets its own table. With new rows in it, that table would overlap all
+            // others.
             let _appending = self.appending.lock().unwrap_or_else(PoisonError::into_inner);
             self.flush()?;
             self.write(batch)?;
@@ -39,9 +42,11 @@ impl StateDb {
         self.db.delete_file_in_range_cf(family, from, to).map_err(|error| self.error("delete files of", &error))
     }
 
-    /// A batch that deletes the rows of one retention from `first` to `last`. Other rows in the same blocks stay.
+    /// Returns a batch that deletes the rows of one retention from `first` to `last`. Other rows in the same blocks
+    /// stay.
     pub(super) fn deletion(&self, retention: Retention, first: u64, last: u64) -> Result<WriteBatch, StoreError> {
-        let (mut batch, after_last) = (WriteBatch::default(), last.saturating_add(1));
+        let mut batch = WriteBatch::default();
+        let after_last = last.saturating_add(1);
         // No row has the sequence number `u64::MAX`, so saturating loses nothing.
         batch.delete_range_cf(self.family(retention), row_key(retention, first), row_key(retention, after_last));
         if retention == Retention::Bulk {

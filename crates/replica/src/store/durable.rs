@@ -30,7 +30,7 @@ fn write_new(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
 /// Atomically replaces a file by writing `NAME.new` and renaming it.
 ///
 /// # Errors
-/// On an I/O error.
+/// Fails on an I/O error.
 pub fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     let new = path.with_added_extension("new");
     fs::remove_file(&new).or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })?;
@@ -41,7 +41,7 @@ pub fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
 /// Renames a file or directory whose content is synced, and syncs the new name.
 ///
 /// # Errors
-/// On an I/O error.
+/// Fails on an I/O error.
 pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
     fs::rename(from, to)?;
     sync_dir(parent(to))
@@ -54,7 +54,7 @@ fn parent(path: &Path) -> &Path {
 /// Syncs a directory's entries.
 ///
 /// # Errors
-/// On an I/O error.
+/// Fails on an I/O error.
 pub fn sync_dir(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }
@@ -114,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_killed_writer_left_gives_neither_its_bytes_nor_its_mode() {
+    fn a_leftover_temporary_file_affects_neither_content_nor_mode() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("node.key");
         create(&dir.path().join("node.key.new"), b"half of an older key", PUBLIC).unwrap();

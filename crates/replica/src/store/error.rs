@@ -124,7 +124,8 @@ pub enum StoreError {
 impl StoreError {
     /// Converts a RocksDB error to the variant that tells the operator what to do.
     pub(super) fn rocks(what: &'static str, path: &Path, doing: &'static str, error: &rocksdb::Error) -> Self {
-        let (path, detail) = (path.to_owned(), error.to_string());
+        let path = path.to_owned();
+        let detail = error.to_string();
         let of_the_lock = detail.contains("lock hold by current process") || detail.contains("While lock file");
         match error.kind() {
             rocksdb::ErrorKind::Corruption => StoreError::Damaged { what, path, detail },

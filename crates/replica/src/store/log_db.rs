@@ -38,7 +38,7 @@ pub struct LogBatch {
 }
 
 impl LogBatch {
-    /// Whether the batch is empty.
+    /// Returns true if the batch is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty() && self.values.is_empty()
@@ -65,7 +65,7 @@ impl LogDb {
     /// Creates an empty database.
     ///
     /// # Errors
-    /// When there is a database already, or it cannot be written.
+    /// Fails if there is a database already, or it cannot be written.
     pub fn create(dir: &Path) -> Result<Self, StoreError> {
         if dir.join("CURRENT").exists() {
             return Err(StoreError::Exists { what: WHAT, path: dir.to_owned() });
@@ -76,7 +76,7 @@ impl LogDb {
     /// Opens an existing database.
     ///
     /// # Errors
-    /// When it is missing, in use, damaged, or from before the first release.
+    /// Fails if it is missing, in use, damaged, or from before the first release.
     pub fn open(dir: &Path) -> Result<Self, StoreError> {
         if !dir.join("CURRENT").exists() {
             return Err(StoreError::Missing { what: WHAT, path: dir.to_owned() });
@@ -104,7 +104,7 @@ impl LogDb {
         self.db.cf_handle(name).expect("it was opened with the database")
     }
 
-    /// The directory of the database.
+    /// Returns the directory of the database.
     #[must_use]
     pub fn dir(&self) -> &Path {
         &self.dir
@@ -114,7 +114,7 @@ impl LogDb {
     /// after the next [`LogDb::flush`]. If the process ends before the flush, the entries are lost.
     ///
     /// # Errors
-    /// When the write fails.
+    /// Fails if the write fails.
     pub fn write(&self, batch: LogBatch) -> Result<(), StoreError> {
         let LogBatch { entries, values: named } = batch;
         let mut values = WriteBatch::default();
@@ -142,7 +142,7 @@ impl LogDb {
     /// Begins a [flush](LogDb::flush) and does not wait for it. It has ended when [`LogDb::is_flushing`] returns false.
     ///
     /// # Errors
-    /// When the flush cannot begin.
+    /// Fails if the flush cannot begin.
     pub fn begin_flush(&self) -> Result<(), StoreError> {
         self.flush_and(false)
     }
@@ -154,8 +154,8 @@ impl LogDb {
         self.db.flush_cfs_opt(&families, &options).map_err(|error| self.error("flush", &error))
     }
 
-    /// Whether entries are being flushed. Also true after a background flush failed: the next [`LogDb::flush`] returns
-    /// the error.
+    /// Returns true if entries are being flushed. Also true after a background flush failed: the next [`LogDb::flush`]
+    /// returns the error.
     #[must_use]
     pub fn is_flushing(&self) -> bool {
         let waiting = self.db.property_int_value_cf(self.family(ENTRIES), properties::NUM_IMMUTABLE_MEM_TABLE);
@@ -166,10 +166,11 @@ impl LogDb {
     /// longer be read.
     ///
     /// # Errors
-    /// When files cannot be deleted.
+    /// Fails if files cannot be deleted.
     pub fn drop_before(&self, first: u64) -> Result<(), StoreError> {
         let Some(last) = first.checked_sub(1) else { return Ok(()) };
-        let (from, to) = (entry_key(0), entry_key(last));
+        let from = entry_key(0);
+        let to = entry_key(last);
         self.db.delete_file_in_range(from, to).map_err(|error| self.error("delete files of", &error))
     }
 
@@ -190,18 +191,18 @@ impl LogDb {
         self.db.compact_range(None::<&[u8]>, None::<&[u8]>);
     }
 
-    /// A named value.
+    /// Returns a named value.
     ///
     /// # Errors
-    /// When it cannot be read.
+    /// Fails if it cannot be read.
     pub fn meta(&self, name: &str) -> Result<Option<Vec<u8>>, StoreError> {
         self.db.get_cf(self.family(VALUES), meta_key(name)).map_err(|error| self.error("read", &error))
     }
 
-    /// The entry at `index`.
+    /// Returns the entry at `index`.
     ///
     /// # Errors
-    /// When it cannot be read.
+    /// Fails if it cannot be read.
     pub fn entry(&self, index: u64) -> Result<Option<Vec<u8>>, StoreError> {
         self.db.get(entry_key(index)).map_err(|error| self.error("read", &error))
     }
@@ -232,7 +233,8 @@ impl LogDb {
         if range.is_empty() {
             return Ok(());
         }
-        let (from, to) = (entry_key(range.start), entry_key(range.end));
+        let from = entry_key(range.start);
+        let to = entry_key(range.end);
         let mut options = ReadOptions::default();
         options.set_iterate_upper_bound(to.to_vec());
         for item in self.db.iterator_opt(IteratorMode::From(&from, Direction::Forward), options) {
@@ -244,7 +246,7 @@ impl LogDb {
         Ok(())
     }
 
-    /// The size of the database, for the metrics.
+    /// Returns the size of the database, for the metrics.
     #[must_use]
     pub fn sizes(&self) -> Sizes {
         Sizes::of(&self.db, &[ENTRIES, VALUES].map(|name| self.family(name)))
@@ -267,7 +269,7 @@ fn meta_key(name: &str) -> Vec<u8> {
     key
 }
 
-/// The index in an entry's key; keys of another length are never written to this table.
+/// Returns the index in an entry's key; keys of another length are never written to this table.
 fn index_of(key: &[u8]) -> u64 {
     key.get(1..9).and_then(|index| index.try_into().ok()).map_or(u64::MAX, u64::from_be_bytes)
 }

@@ -10,7 +10,7 @@ impl StateDb {
     /// Like [`StateDb::range`], but returns only audit rows.
     ///
     /// # Errors
-    /// When one cannot be read.
+    /// Fails if one cannot be read.
     pub fn audit_range(&self, after: u64, limit: usize, max_bytes: usize) -> Result<Vec<StoredRow>, StoreError> {
         let items = self.items(Retention::Audit, after.saturating_add(1), ReadOptions::default());
         let rows = items.filter_map(|item| self.rows(Retention::Audit, item).map(|mut rows| rows.pop()).transpose());
@@ -27,17 +27,18 @@ impl StateDb {
     #[must_use]
     pub fn bytes_between(&self, from: u64, to: u64) -> u64 {
         let sizes = |retention| {
-            let (from, to) = (row_key(retention, from), row_key(retention, to));
+            let from = row_key(retention, from);
+            let to = row_key(retention, to);
             self.db.get_approximate_sizes_cf(self.family(retention), &[Range::new(&from, &to)])
         };
         [Retention::Audit, Retention::Bulk].into_iter().flat_map(sizes).sum()
     }
 
-    /// The rows before `before`, the newest first: at most `limit`, and as many as fit into `max_bytes`, but always the
-    /// first one. With `audit_only`, bulk rows are not even read.
+    /// Returns the rows before `before`, newest first: at most `limit`, and as many as fit into `max_bytes`, but always
+    /// the first one. With `audit_only`, bulk rows are not even read.
     ///
     /// # Errors
-    /// When one cannot be read.
+    /// Fails if one cannot be read.
     pub fn newest_before(
         &self,
         before: u64,
@@ -51,7 +52,7 @@ impl StateDb {
         merge(audit, bulk, |audit, bulk| audit > bulk, limit, max_bytes)
     }
 
-    /// The rows of one retention before `before`, the newest first.
+    /// Returns the rows of one retention before `before`, newest first.
     fn walk_back<'a>(
         &'a self,
         retention: Retention,

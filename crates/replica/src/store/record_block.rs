@@ -37,7 +37,7 @@ impl RecordBlock {
     }
 }
 
-/// The rows of a block; `None` if it is damaged.
+/// Returns the rows of a block, or `None` if it is damaged.
 pub(super) fn rows(mut bytes: &[u8]) -> Option<Vec<StoredRow>> {
     let mut rows = Vec::new();
     while !bytes.is_empty() {

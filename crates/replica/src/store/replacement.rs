@@ -11,7 +11,7 @@ impl StateDb {
     /// [`StateDb::open`] cleans up.
     ///
     /// # Errors
-    /// When the snapshot is not a database, or files cannot be synced, renamed or removed.
+    /// Fails if the snapshot is not a database, or files cannot be synced, renamed or removed.
     pub fn replace(dir: &Path, snapshot: &Path) -> Result<(), StoreError> {
         if !snapshot.join("CURRENT").exists() {
             return Err(StoreError::Missing { what: "snapshot", path: snapshot.to_owned() });

@@ -31,8 +31,8 @@ impl StateDb {
         Ok(if total == 0 { Space { free: u64::MAX, total: u64::MAX } } else { Space { free, total } })
     }
 
-    /// Estimates the size of the flushed rows of one retention class in `from..to`, without reading any row. Dropped rows
-    /// count until their table is merged.
+    /// Estimates the size of the flushed rows of one retention class in `from..to`, without reading any row. Dropped
+    /// rows count until their table is merged.
     #[must_use]
     pub fn bytes_within(&self, retention: Retention, from: u64, to: u64) -> u64 {
         let (from, to) = (row_key(retention, from), row_key(retention, to.max(from)));
@@ -55,7 +55,7 @@ impl StateDb {
     /// later ones count only if there is space for the merge that frees them.
     ///
     /// # Errors
-    /// When the tables cannot be listed.
+    /// Fails if the tables cannot be listed.
     pub fn freed_by_dropping(&self, positions: &[u64], space: Space) -> Result<Vec<u64>, StoreError> {
         let [_audit, bulk] = runs(&self.db).map_err(|error| self.error("list the tables of", &error))?;
         let freed = |&upto: &u64| {

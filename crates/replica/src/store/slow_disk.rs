@@ -11,7 +11,7 @@ pub(crate) const HANGS: Duration = Duration::from_secs(86_400);
 static SYNC_TIMES: Mutex<BTreeMap<PathBuf, Duration>> = Mutex::new(BTreeMap::new());
 static CHANGED: Condvar = Condvar::new();
 
-/// Sets how long syncs in `dir` take, including those that are under way.
+/// Sets how long syncs in `dir` take, including those that are in progress.
 pub(crate) fn set_sync_time(dir: &Path, time: Duration) {
     let mut times = SYNC_TIMES.lock().expect("whole");
     if time.is_zero() {

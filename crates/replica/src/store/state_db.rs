@@ -112,7 +112,7 @@ impl StateDb {
     /// Creates an empty database.
     ///
     /// # Errors
-    /// When there is a database already, or it cannot be written.
+    /// Fails if there is a database already, or it cannot be written.
     pub fn create(dir: &Path) -> Result<Self, StoreError> {
         if dir.join("CURRENT").exists() {
             return Err(StoreError::Exists { what: WHAT, path: dir.to_owned() });
@@ -124,7 +124,7 @@ impl StateDb {
     /// [`StateDb::replace`]).
     ///
     /// # Errors
-    /// When it is missing, in use, damaged, or from before the first release.
+    /// Fails if it is missing, in use, damaged, or from before the first release.
     pub fn open(dir: &Path) -> Result<Self, StoreError> {
         replacement::finish(dir)?;
         if !dir.join("CURRENT").exists() {
@@ -141,7 +141,7 @@ impl StateDb {
     /// Opens an existing database read-only. This changes nothing on disk, even after a crash.
     ///
     /// # Errors
-    /// As [`StateDb::open`].
+    /// See [`StateDb::open`].
     pub fn open_read_only(dir: &Path) -> Result<Self, StoreError> {
         let dir = replacement::present(dir);
         if !dir.join("CURRENT").exists() {
@@ -186,7 +186,7 @@ impl StateDb {
         })
     }
 
-    /// The directory of the database.
+    /// Returns the directory of the database.
     #[must_use]
     pub fn dir(&self) -> &Path {
         &self.dir
@@ -196,7 +196,7 @@ impl StateDb {
     /// some of the rows without the values that say how far they go; the caller writes these rows again.
     ///
     /// # Errors
-    /// When the write fails.
+    /// Fails if the write fails.
     pub fn append<'a>(
         &self,
         rows: impl IntoIterator<Item = Row<'a>>,
@@ -220,7 +220,9 @@ impl StateDb {
         rows: impl Iterator<Item = Row<'a>>,
         meta: &[(&str, &[u8])],
     ) -> Result<(), StoreError> {
-        let (mut batch, mut block, mut bytes) = (WriteBatch::default(), RecordBlock::default(), Vec::new());
+        let mut batch = WriteBatch::default();
+        let mut block = RecordBlock::default();
+        let mut bytes = Vec::new();
         for row in rows {
             match row.retention {
                 Retention::Bulk => {
@@ -254,23 +256,23 @@ impl StateDb {
     /// Makes durable everything that was written before this call.
     ///
     /// # Errors
-    /// When the flush fails.
+    /// Fails if the flush fails.
     pub fn flush(&self) -> Result<(), StoreError> {
         self.db.flush_cfs_opt(&self.families(), &FlushOptions::default()).map_err(|error| self.error("flush", &error))
     }
 
-    /// A named value.
+    /// Returns a named value.
     ///
     /// # Errors
-    /// When it cannot be read.
+    /// Fails if it cannot be read.
     pub fn meta(&self, name: &str) -> Result<Option<Vec<u8>>, StoreError> {
         self.db.get_cf(self.values(), name).map_err(|error| self.error("read", &error))
     }
 
-    /// The row at `seq`.
+    /// Returns the row at `seq`.
     ///
     /// # Errors
-    /// When it cannot be read.
+    /// Fails if it cannot be read.
     pub fn get(&self, seq: u64) -> Result<Option<StoredRow>, StoreError> {
         for retention in [Retention::Audit, Retention::Bulk] {
             let next = self.walk(retention, seq, ReadOptions::default()).next().transpose()?;
@@ -281,11 +283,11 @@ impl StateDb {
         Ok(None)
     }
 
-    /// The audit and bulk rows after `after`, in order: at most `limit`, and as many as fit into `max_bytes`, but
-    /// always the first one.
+    /// Returns the audit and bulk rows after `after`, in order: at most `limit`, and as many as fit into `max_bytes`,
+    /// but always the first one.
     ///
     /// # Errors
-    /// When one cannot be read.
+    /// Fails if one cannot be read.
     pub fn range(&self, after: u64, limit: usize, max_bytes: usize) -> Result<Vec<StoredRow>, StoreError> {
         let Some(first) = after.checked_add(1) else { return Ok(Vec::new()) };
         let view = self.db.snapshot();
@@ -302,23 +304,23 @@ impl StateDb {
     /// Begins a checkpoint as of `seq`. It replaces an unfinished one, so only one can be written at a time.
     ///
     /// # Errors
-    /// When the file cannot be written.
+    /// Fails if the file cannot be written.
     pub fn begin_checkpoint(&self, seq: u64) -> Result<CheckpointWriter<'_>, StoreError> {
         CheckpointWriter::begin(self, seq)
     }
 
-    /// The newest finished checkpoint.
+    /// Returns the newest finished checkpoint.
     ///
     /// # Errors
-    /// When it cannot be read.
+    /// Fails if it cannot be read.
     pub fn newest_checkpoint(&self) -> Result<Option<Checkpoint>, StoreError> {
         Ok(self.checkpoints()?.into_iter().next())
     }
 
-    /// The finished checkpoints, the newest first.
+    /// Returns the finished checkpoints, newest first.
     ///
     /// # Errors
-    /// When they cannot be read.
+    /// Fails if they cannot be read.
     pub fn checkpoints(&self) -> Result<Vec<Checkpoint>, StoreError> {
         Checkpoint::all(&self.dir)
     }
@@ -327,7 +329,7 @@ impl StateDb {
     /// a database of its own.
     ///
     /// # Errors
-    /// When the directory exists already, or the copy fails.
+    /// Fails if the directory exists already, or the copy fails.
     pub fn snapshot_to(&self, dir: &Path) -> Result<(), StoreError> {
         if dir.exists() {
             return Err(StoreError::Exists { what: "snapshot", path: dir.to_owned() });
@@ -339,7 +341,7 @@ impl StateDb {
         Checkpoint::link_all(&self.dir, dir)
     }
 
-    /// The size of the database, for the metrics.
+    /// Returns the size of the database, for the metrics.
     #[must_use]
     pub fn sizes(&self) -> Sizes {
         Sizes::of(&self.db, &self.families())
@@ -349,14 +351,15 @@ impl StateDb {
         Walk { db: self, retention, first, items: self.items(retention, first, options), rows: Vec::new().into_iter() }
     }
 
-    /// The stored keys and values of one retention, beginning with the one that holds the first row from `first` on.
+    /// Returns the stored keys and values of one retention, beginning with the one that holds the first row from
+    /// `first` on.
     pub(super) fn items(&self, retention: Retention, first: u64, mut options: ReadOptions) -> DBIterator<'_> {
         options.set_iterate_upper_bound(vec![retention.tag() + 1]);
         let from = row_key(retention, first);
         self.db.iterator_cf_opt(self.family(retention), options, IteratorMode::From(&from, Direction::Forward))
     }
 
-    /// The rows in one stored value: one audit row, or a block of bulk rows.
+    /// Returns the rows in one stored value: one audit row, or a block of bulk rows.
     pub(super) fn rows(&self, retention: Retention, item: Item) -> Result<Vec<StoredRow>, StoreError> {
         let (key, bytes) = item.map_err(|error| self.error("read", &error))?;
         match retention {
@@ -448,8 +451,10 @@ pub(super) fn merge(
     limit: usize,
     max_bytes: usize,
 ) -> Result<Vec<StoredRow>, StoreError> {
-    let (mut one, mut other) = (audit.next().transpose()?, bulk.next().transpose()?);
-    let (mut found, mut bytes) = (Vec::new(), 0_usize);
+    let mut one = audit.next().transpose()?;
+    let mut other = bulk.next().transpose()?;
+    let mut found = Vec::new();
+    let mut bytes = 0_usize;
     while found.len() < limit {
         let is_audit = match (&one, &other) {
             (Some(one), Some(other)) => audit_first(one.seq, other.seq),

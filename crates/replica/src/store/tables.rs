@@ -16,7 +16,7 @@ pub(super) struct Run {
     /// The names of the files.
     pub files: Vec<String>,
     pub bytes: u64,
-    /// Whether a table is at level 0, where a flush puts it. Each read looks at all such tables.
+    /// True if a table is at level 0, where a flush puts it. Each read looks at all such tables.
     pub is_new: bool,
 }
 
@@ -42,7 +42,7 @@ impl Run {
     }
 }
 
-/// The runs of audit rows and those of bulk rows, each in the order of their keys.
+/// Returns the runs of audit rows and those of bulk rows, each in the order of their keys.
 pub(super) fn runs(db: &DB) -> Result<[Vec<Run>; 2], rocksdb::Error> {
     let all = db.live_files()?;
     Ok([Retention::Audit, Retention::Bulk].map(|retention| {

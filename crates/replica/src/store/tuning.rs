@@ -5,7 +5,7 @@ use rocksdb::{BlockBasedOptions, ColumnFamily, DB, DBCompressionType, DBRecovery
 /// Size of one memtable. It is small, because a start after a crash reads it again.
 const WRITE_BUFFER_BYTES: usize = 16 << 20;
 /// Maximum number of memtables waiting for a flush before writers are stalled.
-const WRITE_BUFFERS: i32 = 4;
+const MAX_WRITE_BUFFERS: i32 = 4;
 /// Maximum size of RocksDB's own write-ahead log in the `log` database, for the same reason.
 const WAL_BYTES: u64 = 64 << 20;
 /// Maximum size of one file of RocksDB's text log. Nothing else rotates it.
@@ -16,7 +16,7 @@ const TEXT_LOGS: usize = 2;
 /// by default it grows to 1 GB.
 const MANIFEST_BYTES: usize = 256 << 10;
 /// Open files of one database: far below the usual limit of 1,024 for a process.
-const OPEN_FILES: i32 = 256;
+const MAX_OPEN_FILES: i32 = 256;
 /// Bits per key in a table's Bloom filter: 1 % false positives.
 const FILTER_BITS: f64 = 10.0;
 /// Threads of one database that flush and compact. They are few, because a node shares its cores with its clients.
@@ -64,9 +64,9 @@ fn common(create: bool) -> Options {
     options.set_error_if_exists(create);
     options.set_block_based_table_factory(&tables);
     options.set_write_buffer_size(WRITE_BUFFER_BYTES);
-    options.set_max_write_buffer_number(WRITE_BUFFERS);
+    options.set_max_write_buffer_number(MAX_WRITE_BUFFERS);
     options.set_max_background_jobs(BACKGROUND_JOBS);
-    options.set_max_open_files(OPEN_FILES);
+    options.set_max_open_files(MAX_OPEN_FILES);
     // Each of the 16 default threads reserves 64 MB of address space, which may be limited.
     options.set_max_file_opening_threads(1);
     options.set_max_log_file_size(TEXT_LOG_BYTES);
@@ -95,8 +95,8 @@ pub(super) fn state(create: bool) -> Options {
     options.create_missing_column_families(true);
     // With compression, a report takes 22 bytes instead of 67, for 2 % of the CPU.
     options.set_compression_type(DBCompressionType::Lz4);
-    // RocksDB would preallocate as much as a merge reads, even if most of that is dropped, and so could briefly fill the
-    // disk. The rocksdb crate has no setter for this option.
+    // RocksDB would preallocate as much as a merge reads, even if most of that is dropped, and so could briefly fill
+    // the disk. The rocksdb crate has no setter for this option.
     options.get_options_from_string("allow_fallocate=false").expect("RocksDB knows this option")
 }
 

@@ -91,7 +91,7 @@ pub struct Wal {
     path: PathBuf,
     shape: Shape,
     mark: Mark,
-    /// Segments with records that are still needed, the oldest first. The last one is written to.
+    /// Segments with records that are still needed, oldest first. The last one is written to.
     live: VecDeque<Segment>,
     /// Reusable segments; the last one is used next. Segments that were never written are used last, because they take
     /// no disk space yet.
@@ -117,7 +117,7 @@ impl Wal {
     /// Creates the file with `payload` as its first record, and syncs it.
     ///
     /// # Errors
-    /// When the file exists already, or cannot be written.
+    /// Fails if the file exists already, or cannot be written.
     pub fn create(path: &Path, shape: Shape, payload: &[u8]) -> Result<Self, StoreError> {
         let mut wal = Self::empty(path, shape, FIRST_MARK)?;
         wal.append(0, |pages| pages.extend_from_slice(payload))?;
@@ -135,7 +135,8 @@ impl Wal {
         file.set_len(shape.file_bytes()).map_err(error)?;
         let free =
             shape.segment_offsets().rev().map(|at| Segment { offset: at, used: 0, allocated: 0, end: 0 }).collect();
-        let (live, pages) = (VecDeque::new(), Vec::new());
+        let live = VecDeque::new();
+        let pages = Vec::new();
         Ok(Self { file, path: path.to_owned(), shape, mark, live, free, lsn: 0, pages })
     }
 
@@ -154,7 +155,8 @@ impl Wal {
         if self.mark != FIRST_MARK {
             return Ok(self);
         }
-        let (old, path) = (self.path.as_path(), self.path.with_extension("new"));
+        let old = self.path.as_path();
+        let path = self.path.with_extension("new");
         let error = |doing| move |error: io::Error| StoreError::system(WHAT, old, doing, &error);
         match fs::remove_file(&path) {
             Err(gone) if gone.kind() == io::ErrorKind::NotFound => {}
@@ -200,8 +202,8 @@ impl Wal {
         if length != shape.file_bytes() {
             return Err(damaged(format!("unexpected file size of {length} bytes")));
         }
-        // Recovery must only see what is on disk. After a process crash the page cache may hold more, and after a failed
-        // sync it holds pages that will never be written.
+        // Recovery must only see what is on disk. After a process crash the page cache may hold more, and after a
+        // failed sync it holds pages that will never be written.
         file.sync_data().map_err(|error| StoreError::system(WHAT, path, "sync", &error))?;
         uncache(&file).map_err(error)?;
         let Some(mark) = find_mark(&file, shape).map_err(error)? else {
@@ -222,7 +224,8 @@ impl Wal {
         let live = found.split_off(gap.map_or(0, |before| before + 1));
         let segment =
             |SegmentScan { offset: at, used, .. }| Segment { offset: at, used, allocated: used, end: u64::MAX };
-        let (live, free) = (live.into_iter().map(segment).collect(), found.into_iter().map(segment).collect());
+        let live = live.into_iter().map(segment).collect();
+        let free = found.into_iter().map(segment).collect();
         Ok(Self { file, path: path.to_owned(), shape, mark, live, free, lsn, pages: Vec::new() })
     }
 
@@ -264,13 +267,13 @@ impl Wal {
         })
     }
 
-    /// The path of the file.
+    /// Returns the path of the file.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The log sequence number of the last record.
+    /// Returns the log sequence number of the last record.
     #[must_use]
     pub const fn lsn(&self) -> u64 {
         self.lsn
@@ -282,13 +285,13 @@ impl Wal {
         self.shape.segment_bytes - HEAD_BYTES - SUM_BYTES
     }
 
-    /// Whether few segments are free.
+    /// Returns true if few segments are free.
     #[must_use]
     pub fn is_filling(&self) -> bool {
         self.free.len() * LOW_SPACE_DIVISOR <= self.shape.segments
     }
 
-    /// Whether no segment is free.
+    /// Returns true if no segment is free.
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.free.is_empty()
@@ -313,7 +316,8 @@ impl Wal {
 
     fn write(&mut self, payload: impl FnOnce(&mut Vec<u8>)) -> io::Result<()> {
         frame(&mut self.pages, self.mark, self.lsn + 1, payload)?;
-        let (bytes, most) = (self.pages.len(), self.shape.segment_bytes);
+        let bytes = self.pages.len();
+        let most = self.shape.segment_bytes;
         if bytes > most {
             return Err(io::Error::other(format!("no segment has room for {bytes} bytes")));
         }
@@ -350,7 +354,7 @@ impl Wal {
     }
 }
 
-/// The directory of a file.
+/// Returns the directory of a file.
 fn folder(path: &Path) -> &Path {
     path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }

@@ -8,7 +8,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::apply::journal::{Journal, Position};
 use crate::apply::{retention, state};
-use crate::as_of::{Archive, AsOfError, Cache, HELD_STATES, Query, Scope, When};
+use crate::as_of::{Archive, AsOfError, Cache, MAX_HELD_STATES, Query, Scope, When};
 use crate::store::StateDb;
 use crate::tests::durability::{checkpoint, manual_flush, reports, reports_and_purge};
 use crate::tests::fixture::{Fixture, Node, used};
@@ -25,7 +25,7 @@ async fn used_at(node: &Node, seq: u64) -> Result<u64, AsOfError> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_came_by_snapshot_knows_as_much_of_the_past_as_its_leader() {
+async fn as_of_queries_work_on_a_node_that_joined_by_snapshot() {
     let fixture = Fixture::with(FlushPolicy { keep_log_bytes: 0, ..manual_flush() });
     let one = fixture.first().await;
     reports(&one, 1..=10).await;
@@ -52,7 +52,7 @@ async fn a_node_that_came_by_snapshot_knows_as_much_of_the_past_as_its_leader() 
 }
 
 #[test]
-fn the_first_releases_journal_has_a_past_and_abandoned_work_gives_no_answer() {
+fn as_of_queries_work_on_the_first_releases_journal_and_can_be_cancelled() {
     let folder = tempfile::tempdir().expect("a folder");
     let db = StateDb::open(&released(folder.path()).state()).expect("its state opens");
     let (today, position, _) = state::load(&db, |_, _| {}).expect("it loads");
@@ -69,7 +69,7 @@ fn the_first_releases_journal_has_a_past_and_abandoned_work_gives_no_answer() {
         assert_eq!(part.licensing.licenses, all.licensing.licenses);
     }
     let held = [7, 8, 8].map(|seq| cache.answer(&journal, query(seq, Scope::Everything), &going));
-    assert_eq!([8, 9].map(|seq| cache.other_moments_held(When::Record(seq))), [1, HELD_STATES]);
+    assert_eq!([8, 9].map(|seq| cache.other_moments_held(When::Record(seq))), [1, MAX_HELD_STATES]);
     drop(held);
     assert_eq!(cache.other_moments_held(When::Record(9)), 0);
 }

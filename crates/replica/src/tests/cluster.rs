@@ -16,7 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const MAX_POLLS: usize = 1_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_node_begins_a_cluster_and_keeps_it_over_a_restart() {
+async fn a_single_node_cluster_survives_a_restart() {
     let fixture = Fixture::new();
     let node = fixture.first().await;
     for sequence in 1..=20 {
@@ -36,7 +36,7 @@ async fn one_node_begins_a_cluster_and_keeps_it_over_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn three_nodes_write_on_any_and_read_on_any_and_go_on_without_their_leader() {
+async fn any_node_serves_reads_and_writes_and_the_cluster_survives_its_leader() {
     let fixture = Fixture::new();
     let nodes = fixture.three().await;
     for (index, node) in nodes.iter().enumerate() {
@@ -76,7 +76,7 @@ async fn three_nodes_write_on_any_and_read_on_any_and_go_on_without_their_leader
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_journal_pages_and_a_long_poll_wakes() {
+async fn the_journal_supports_paging_and_long_polls() {
     let fixture = Fixture::new();
     let node = fixture.first().await;
     for sequence in 1..=30 {
@@ -98,7 +98,7 @@ async fn the_journal_pages_and_a_long_poll_wakes() {
 
 /// A state that is still referenced has to be copied when it changes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn when_idle_only_the_published_state_holds_the_state() {
+async fn an_idle_node_holds_no_extra_reference_to_the_state() {
     let fixture = Fixture::new();
     let nodes = fixture.three().await;
     nodes[0].insist(usage("s1", 1, 1)).await.expect("an answer");
@@ -214,8 +214,8 @@ async fn without_a_quorum_a_queued_write_fails_with_no_leader() {
     one.replica.stop().await;
 }
 
-/// `election` ends openraft's lease early, so another leader may be elected while a lease seems to last. That is safe only
-/// as long as no read relies on one.
+/// `election` ends openraft's lease early, so another leader may be elected while a lease seems to last. That is safe
+/// only as long as no read relies on one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_read_relies_on_a_lease() {
     for leader_stays in [true, false] {

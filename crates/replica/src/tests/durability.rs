@@ -202,7 +202,7 @@ async fn an_intent_that_is_proposed_twice_is_done_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_whose_disk_went_back_stays_down_and_says_why() {
+async fn a_follower_with_a_rolled_back_disk_refuses_to_start() {
     let fixture = Fixture::new();
     let [one, two, three] = fixture.three().await;
     reports(&one, 1..=5).await;
@@ -231,7 +231,7 @@ async fn a_follower_whose_disk_went_back_stays_down_and_says_why() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_lead_is_handed_over_and_a_member_is_removed_from_any_node() {
+async fn any_node_can_transfer_leadership_and_remove_a_member() {
     let fixture = Fixture::new();
     let [one, two, three] = fixture.three().await;
     three.replica.transfer(two.id, long_deadline()).await.expect("two leads");
@@ -248,7 +248,7 @@ async fn the_lead_is_handed_over_and_a_member_is_removed_from_any_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn all_nodes_work_out_the_same_state_at_a_mark() {
+async fn all_nodes_compute_the_same_state_digest_at_a_mark() {
     let fixture = Fixture::new();
     let nodes = fixture.three().await;
     reports(&nodes[1], 1..=9).await;

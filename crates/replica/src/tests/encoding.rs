@@ -131,6 +131,6 @@ fn calls_name_leaders_as_released() {
 }
 
 #[test]
-fn a_voter_that_is_no_member_is_malformed() {
+fn a_voter_that_is_not_a_member_is_malformed() {
     assert!(decode::<EntryOf<TypeConfig>>(1, &bytes("01 LOG_ID 02 01 01 01 00")).is_err());
 }

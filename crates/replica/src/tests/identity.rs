@@ -30,7 +30,7 @@ fn a_node_s_certificate_names_its_cluster_and_its_id() {
 }
 
 #[test]
-fn an_api_certificate_is_no_peer_s_and_cannot_be_made_one() {
+fn an_api_certificate_cannot_identify_a_peer() {
     let ca = ca();
     let api = identity(&ca, 7).api;
     let der = certificate::first_certificate(&api.certificate).expect("a certificate");
@@ -42,7 +42,7 @@ fn an_api_certificate_is_no_peer_s_and_cannot_be_made_one() {
 }
 
 #[test]
-fn the_authority_comes_back_from_the_operator_s_directory_and_is_never_overwritten() {
+fn the_ca_round_trips_and_is_never_overwritten() {
     let dir = tempfile::tempdir().expect("a directory");
     let operator = dir.path().join("operator");
     let first = ca();
@@ -85,7 +85,7 @@ fn a_new_authority_and_the_old_one_are_trusted_until_that_is_forgotten() {
 }
 
 #[test]
-fn an_identity_comes_back_from_its_directory_and_its_files_are_private() {
+fn an_identity_round_trips_and_its_files_are_private() {
     let dir = tempfile::tempdir().expect("a directory");
     let home = dir.path().join("identity");
     let identity = identity(&ca(), 3);
@@ -99,7 +99,7 @@ fn an_identity_comes_back_from_its_directory_and_its_files_are_private() {
 }
 
 #[test]
-fn a_ticket_comes_back_and_shows_no_secret() {
+fn a_ticket_round_trips_and_hides_its_secrets() {
     let dir = tempfile::tempdir().expect("a directory");
     let path = dir.path().join("ticket.toml");
     let member = TicketMember {
@@ -123,7 +123,7 @@ fn a_ticket_comes_back_and_shows_no_secret() {
 }
 
 #[test]
-fn a_ticket_that_does_not_fit_is_refused_without_quoting_it() {
+fn an_invalid_ticket_is_rejected_without_quoting_it() {
     let dir = tempfile::tempdir().expect("a directory");
     let path = dir.path().join("ticket.toml");
     let ca = ca();

@@ -30,9 +30,9 @@ pub(crate) const MAX_BATCH_BYTES: usize = 256 << 10;
 /// Maximum size of one intent. This covers a full usage request or any realistic license.
 pub(crate) const MAX_INTENT_BYTES: usize = 8 << 20;
 /// Timeout of one proposal attempt. A leader change ends the attempt earlier, so this only matters if the leader hangs.
-const ATTEMPT: Duration = Duration::from_secs(5);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay before a failed attempt is retried. A leader change cuts it short.
-const BETWEEN_ATTEMPTS: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// Maximum number of batches forwarded by other nodes that may be queued here.
 const MAX_FORWARDED: usize = 256;
 
@@ -107,9 +107,9 @@ impl Proposals {
             // An empty batch is a follower's probe for free capacity.
             return Some(Attempt::NotProposed);
         }
-        let (answer, answered) = oneshot::channel();
+        let (answer, result) = oneshot::channel();
         let sent = self.items.send(Item::Forwarded(intents, Forwarder { answer, _permit: permit })).is_ok();
-        Some(if sent { answered.await.unwrap_or(Attempt::Unclear) } else { Attempt::NotProposed })
+        Some(if sent { result.await.unwrap_or(Attempt::Unclear) } else { Attempt::NotProposed })
     }
 
     /// Takes all permits for forwarded batches until the result is dropped.
@@ -142,11 +142,11 @@ struct PendingBatch {
 impl PendingBatch {
     /// Adds an item, or returns it when it does not fit.
     fn take(&mut self, item: Item, shared: &Shared, time: TimeStatus) -> Option<Item> {
-        let is_refused = |intent: &Bytes| time == TimeStatus::MustBeSet && clock_sync::needs_right_time(intent);
+        let is_rejected = |intent: &Bytes| time == TimeStatus::MustBeSet && clock_sync::needs_correct_time(intent);
         match item {
             Item::Own(number) => {
                 let intent = shared.waiters.take(number)?;
-                if is_refused(&intent) {
+                if is_rejected(&intent) {
                     shared.waiters.refuse(number, Unavailable::TimeNotSet);
                     return None;
                 }
@@ -156,15 +156,15 @@ impl PendingBatch {
             }
             Item::Forwarded(mut intents, forwarder) => {
                 let bytes: usize = intents.iter().map(Bytes::len).sum();
-                let fits =
+                let has_room =
                     self.bytes + bytes <= MAX_BATCH_BYTES && self.intents.len() + intents.len() <= MAX_BATCH_INTENTS;
-                if !fits && !self.intents.is_empty() {
+                if !has_room && !self.intents.is_empty() {
                     return Some(Item::Forwarded(intents, forwarder));
                 }
                 // Nodes before 0.3 forward these intents unchecked. Drop only those, so that a login in the same batch
                 // still succeeds.
                 let count = intents.len();
-                intents.retain(|intent| !is_refused(intent));
+                intents.retain(|intent| !is_rejected(intent));
                 match intents.len() {
                     0 => forwarder.reply(Attempt::NotProposed),
                     left if left < count => forwarder.reply(Attempt::Unclear),
@@ -189,7 +189,8 @@ impl PendingBatch {
 
 /// Batches and proposes queued items until the node stops.
 pub(crate) async fn run(shared: Arc<Shared>, Queue(mut queue): Queue) {
-    let (mut window, mut left_over) = (Window::default(), None);
+    let mut window = Window::default();
+    let mut left_over = None;
     // A time step or the end of an outage must be recorded by exactly one batch, so batches must not overlap then.
     let may_overlap = || clock_sync::status(&shared) == TimeStatus::InSync && shared.outages.unrecorded().is_none();
     loop {
@@ -200,28 +201,29 @@ pub(crate) async fn run(shared: Arc<Shared>, Queue(mut queue): Queue) {
         let Some(first) = first else { return };
         window.room(may_overlap).await;
         window.meanwhile(wait_to_fill(&queue)).await;
-        let (mut gathered, time) = (PendingBatch::default(), clock_sync::status(&shared));
-        left_over = gathered.take(first, &shared, time);
+        let mut pending = PendingBatch::default();
+        let time = clock_sync::status(&shared);
+        left_over = pending.take(first, &shared, time);
         while left_over.is_none()
-            && !gathered.is_full()
+            && !pending.is_full()
             && let Ok(item) = queue.try_recv()
         {
-            left_over = gathered.take(item, &shared, time);
+            left_over = pending.take(item, &shared, time);
         }
-        if !gathered.is_empty() {
-            window.push(gathered.bytes, propose(&shared, gathered, time));
+        if !pending.is_empty() {
+            window.push(pending.bytes, propose(&shared, pending, time));
         }
     }
 }
 
 /// Makes one attempt to propose a batch. Returns true if it is known to be committed; otherwise requeues its intents.
-async fn propose(shared: &Shared, gathered: PendingBatch, time: TimeStatus) -> bool {
-    let PendingBatch { numbers, intents, forwarded, tick, .. } = gathered;
+async fn propose(shared: &Shared, pending: PendingBatch, time: TimeStatus) -> bool {
+    let PendingBatch { numbers, intents, forwarded, tick, .. } = pending;
     let mut leadership = shared.leadership.subscribe();
     let leader = leadership.borrow_and_update().leader;
     let count = intents.len();
     let attempt = match leader {
-        Some(_) if time == TimeStatus::Unasked => Attempt::NotProposed,
+        Some(_) if time == TimeStatus::Unpolled => Attempt::NotProposed,
         // The leader proposes even if cluster time is behind, because this batch's stamp makes the pending step.
         Some(leader) if leader == shared.node => propose_as_leader(shared, &intents, time).await,
         Some(_) if time == TimeStatus::Behind => Attempt::NotProposed,
@@ -249,8 +251,9 @@ async fn propose(shared: &Shared, gathered: PendingBatch, time: TimeStatus) -> b
         shared.waiters.attempt_failed(&numbers);
     }
     let another = leadership.wait_for(|lead| lead.leader.is_some() && lead.leader != leader);
-    ignore(timeout(BETWEEN_ATTEMPTS, another).await);
-    // Retrying after an unknown outcome is safe, because the ledger recognizes an intent id that it has already applied.
+    ignore(timeout(RETRY_DELAY, another).await);
+    // Retrying after an unknown outcome is safe, because the ledger recognizes an intent id that it has already
+    // applied.
     numbers.into_iter().for_each(|number| shared.proposals.propose(number));
     false
 }
@@ -272,8 +275,9 @@ async fn propose_as_leader(shared: &Shared, intents: &[Bytes], time: TimeStatus)
     if stamp.at >= ends {
         stamp.calendar = next_calendar(&shared.published.newest().state, stamp.at).unwrap_or(stamp.calendar);
     }
-    let (batch, began) = (encode_batch(&stamp, intents), Instant::now());
-    match timeout(ATTEMPT, raft.client_write(Batch(batch))).await {
+    let batch = encode_batch(&stamp, intents);
+    let began = Instant::now();
+    match timeout(ATTEMPT_TIMEOUT, raft.client_write(Batch(batch))).await {
         Ok(Ok(_)) => {
             shared.commits.note(began.elapsed());
             shared.clock.stamp_applied(&stamp);
@@ -288,7 +292,7 @@ async fn propose_as_leader(shared: &Shared, intents: &[Bytes], time: TimeStatus)
 /// Forwards the batch to the leader. Runs on a follower.
 async fn forward_to_leader(shared: &Shared, leader: u64, intents: Vec<Bytes>) -> Attempt {
     let call = PeerCall::Propose { intents };
-    match shared.peers.call(leader, call, Instant::now() + ATTEMPT).await {
+    match shared.peers.call(leader, call, Instant::now() + ATTEMPT_TIMEOUT).await {
         Ok(PeerReply::Proposed) => Attempt::Committed,
         Ok(PeerReply::NotLeader { .. } | PeerReply::Busy | PeerReply::Refused(_)) => Attempt::NotProposed,
         Err(failed) if failed.surely_not_sent() => Attempt::NotProposed,
@@ -303,7 +307,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cancelled_call_holds_its_place_exactly_as_long_as_its_batch_is_queued() {
+    fn a_cancelled_call_keeps_its_permit_while_its_batch_is_queued() {
         let (proposals, Queue(mut queued)) = queue();
         let call_and_cancel = || proposals.forwarded(vec![Bytes::from_static(b"intent")]).now_or_never();
         for _ in 0..2 {

@@ -2,7 +2,8 @@
 
 use tokio::sync::mpsc::UnboundedReceiver;
 
-/// Maximum number of yields per batch. Yielding stops as soon as the queue stops growing, so a lone caller pays for one.
+/// Maximum number of yields per batch. Yielding stops as soon as the queue stops growing, so a lone caller pays for
+/// one.
 const MAX_YIELDS: usize = 8;
 
 /// Yields to the runtime while the queue grows, so that requests of ready tasks join this batch instead of the next.

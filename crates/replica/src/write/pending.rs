@@ -43,7 +43,8 @@ struct Waiter {
     intent: Bytes,
     /// True if the intent was proposed at least once.
     tried: bool,
-    /// Number of attempts that may still append the intent to the log: those in flight and those with an unknown outcome.
+    /// Number of attempts that may still append the intent to the log: those in flight and those with an unknown
+    /// outcome.
     open: u32,
     answer: oneshot::Sender<Result<ProposalResult, Unavailable>>,
 }
@@ -88,13 +89,13 @@ impl PendingProposals {
         IntentId { node: self.node, run: self.run, number: self.next.fetch_add(1, Ordering::Relaxed) }
     }
 
-    /// The number of pending proposals.
+    /// Returns the number of pending proposals.
     #[must_use]
     pub(crate) fn count(&self) -> usize {
         self.lock().by_number.len()
     }
 
-    /// The total size of the pending proposals.
+    /// Returns the total size of the pending proposals.
     #[cfg(test)]
     pub(crate) fn bytes(&self) -> usize {
         self.lock().bytes
@@ -172,8 +173,8 @@ impl PendingProposals {
         }
     }
 
-    /// The numbers of all pending intents that may be in the log. They are proposed again after the installation of a
-    /// snapshot, because the skipped entries may have contained them.
+    /// Returns the numbers of all pending intents that may be in the log. They are proposed again after the
+    /// installation of a snapshot, because the skipped entries may have contained them.
     #[must_use]
     pub(crate) fn proposed_numbers(&self) -> Vec<u64> {
         let mut numbers: Vec<u64> =
@@ -204,14 +205,14 @@ mod tests {
     }
 
     #[test]
-    fn what_was_never_tried_waited_in_vain() {
+    fn giving_up_before_any_attempt_reports_queued() {
         let (waiters, id, _answered) = waiting();
         assert_eq!(waiters.give_up(id.number), Some(ProposalProgress::Queued));
         assert_eq!(waiters.give_up(id.number), None);
     }
 
     #[test]
-    fn what_came_back_from_its_only_attempt_reached_nothing() {
+    fn giving_up_after_a_failed_attempt_reports_not_proposed() {
         let (waiters, id, _answered) = waiting();
         assert!(waiters.take(id.number).is_some());
         waiters.attempt_failed(&[id.number]);
@@ -219,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clear_no_takes_back_its_own_attempt_only() {
+    fn a_failed_attempt_does_not_cancel_an_earlier_unknown_one() {
         let (waiters, id, _answered) = waiting();
         assert!(waiters.take(id.number).is_some());
         assert!(waiters.take(id.number).is_some());
@@ -228,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_answers_the_one_who_waits_for_it() {
+    fn a_record_is_delivered_to_its_waiting_caller() {
         let (waiters, id, mut answered) = waiting();
         let kind = CommandKind::Mark;
         let outcome = Outcome::Done(Vec::new());

@@ -48,7 +48,7 @@ struct Proposed<'a> {
 /// Like [`submit`], but for a client's request: requires a serving node and records the request's origin.
 ///
 /// # Errors
-/// As [`submit`].
+/// See [`submit`].
 pub(crate) fn submit_request<'a>(
     shared: &'a Shared,
     origin: Option<&Origin>,
@@ -98,7 +98,8 @@ fn propose<'a>(
     if shared.journal.tail_bytes() > MAX_TAIL_BYTES || (when == SubmitWhen::Serving && shared.busy.get()) {
         return Err(Unavailable::Busy);
     }
-    let (begun, applied) = (Instant::now(), shared.counters.log_bytes());
+    let begun = Instant::now();
+    let applied = shared.counters.log_bytes();
     // Register the waiter before queueing the intent: the batcher skips numbers that have no waiter.
     let answered = shared.waiters.wait(id, intent).ok_or(Unavailable::Busy)?;
     let waiting = Waiting { shared, id };

@@ -18,7 +18,7 @@ use super::batcher::MAX_BATCH_BYTES;
 /// Number of batches started during one long round, so that a request waits only a small fraction of a round.
 const BATCHES_PER_ROUND: u32 = 24;
 /// Minimum time between two overlapping batches. This is the resolution of tokio's timers.
-const SHORTEST_GAP: Duration = Duration::from_millis(1);
+const MIN_GAP: Duration = Duration::from_millis(1);
 /// A batch that takes this many rounds may be stuck. No further batch starts then, so that later requests can still
 /// fail with a definite outcome.
 const OVERDUE_ROUNDS: u32 = 3;
@@ -29,18 +29,19 @@ pub(super) struct Window<'a> {
     /// Each attempt resolves to its number and whether its batch was committed.
     attempts: FuturesUnordered<BoxFuture<'a, (u64, bool)>>,
     /// Start time and size of each attempt in flight, keyed by its number.
-    under_way: BTreeMap<u64, (Instant, usize)>,
+    in_flight: BTreeMap<u64, (Instant, usize)>,
     last: u64,
     /// Duration of the last attempt; zero if it failed.
     round: Duration,
 }
 
 impl<'a> Window<'a> {
-    /// Adds an attempt that resolves to true if its batch was committed. It only makes progress while the window is awaited.
+    /// Adds an attempt that resolves to true if its batch was committed. It only makes progress while the window is
+    /// awaited.
     pub(super) fn push(&mut self, bytes: usize, attempt: impl Future<Output = bool> + Send + 'a) {
         self.last += 1;
         let number = self.last;
-        self.under_way.insert(number, (Instant::now(), bytes));
+        self.in_flight.insert(number, (Instant::now(), bytes));
         self.attempts.push(attempt.map(move |is_committed| (number, is_committed)).boxed());
     }
 
@@ -58,7 +59,7 @@ impl<'a> Window<'a> {
 
     /// Waits until another batch may start. It overlaps with others only if `may_overlap` returns true.
     pub(super) async fn room(&mut self, may_overlap: impl Fn() -> bool) {
-        while !self.under_way.is_empty() {
+        while !self.in_flight.is_empty() {
             let due = self.next_due();
             let is_due = async {
                 sleep_until(due?).await;
@@ -74,16 +75,16 @@ impl<'a> Window<'a> {
 
     /// Returns the earliest start of the next batch, or `None` if an attempt in flight must finish first.
     fn next_due(&self) -> Option<Instant> {
-        let ((oldest, _), (newest, _)) = (self.under_way.values().next()?, self.under_way.values().next_back()?);
-        let due = (*newest + (self.round / BATCHES_PER_ROUND).max(SHORTEST_GAP)).max(Instant::now());
+        let ((oldest, _), (newest, _)) = (self.in_flight.values().next()?, self.in_flight.values().next_back()?);
+        let due = (*newest + (self.round / BATCHES_PER_ROUND).max(MIN_GAP)).max(Instant::now());
         // On a slow link, more bytes in flight would only queue up.
-        let bytes: usize = self.under_way.values().map(|(_, bytes)| bytes).sum();
-        let is_long = self.round >= 2 * SHORTEST_GAP;
+        let bytes: usize = self.in_flight.values().map(|(_, bytes)| bytes).sum();
+        let is_long = self.round >= 2 * MIN_GAP;
         (is_long && bytes < MAX_BATCH_BYTES && due < *oldest + OVERDUE_ROUNDS * self.round).then_some(due)
     }
 
     fn note(&mut self, (number, is_committed): (u64, bool)) {
-        let began = self.under_way.remove(&number).filter(|_| is_committed);
+        let began = self.in_flight.remove(&number).filter(|_| is_committed);
         self.round = began.map_or(Duration::ZERO, |(began, _)| began.elapsed());
     }
 }

@@ -99,13 +99,14 @@ impl Elections<'_> {
         }
     }
 
-    /// Sends heartbeats while this node is the leader. Without a majority it mostly stays silent, because a follower that
-    /// hears it votes for no one else, and that vote may be needed. An occasional heartbeat detects a newer term.
+    /// Sends heartbeats while this node is the leader. Without a majority it mostly stays silent, because a follower
+    /// that hears it votes for no one else, and that vote may be needed. An occasional heartbeat detects a newer term.
     async fn send_heartbeats(self) -> Result<(), Ended> {
         let Elections { shared, raft, .. } = self;
         let mut ticks = interval(Duration::from_millis(shared.timing.heartbeat_ms));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (elected, mut sent) = (Instant::now(), Instant::now());
+        let elected = Instant::now();
+        let mut sent = Instant::now();
         loop {
             ticks.tick().await;
             // Read confirmations also count, since they do not wait for the followers' disks.
@@ -138,7 +139,8 @@ impl Elections<'_> {
                 continue;
             }
             if matches!(state.role, Role::Follower | Role::Leaderless { .. }) {
-                // End openraft's own, longer lease. A transfer from the leader to itself does that without electing anyone.
+                // End openraft's own, longer lease. A transfer from the leader to itself does that without electing
+                // anyone.
                 let release = TransferRequest::new(vote, vote.leader_id.node_id, None);
                 crate::ignore(self.raft.handle_transfer_leader(release).await?);
             }

@@ -25,7 +25,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Interval at which [`probe`] checks for acknowledgements.
 const PROBE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Measured commit times are capped at this value, because a longer one indicates a stall.
-const LONGEST_ROUND: Duration = Duration::from_secs(1);
+const MAX_ROUND: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(crate) struct Commits {
@@ -42,7 +42,7 @@ impl Commits {
 
     /// Records that one of this leader's batches was committed, and how long that took.
     pub(crate) fn note(&self, took: Duration) {
-        *self.next_due.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now() + took.min(LONGEST_ROUND));
+        *self.next_due.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now() + took.min(MAX_ROUND));
     }
 
     /// Returns how long this leader's next commit is overdue, or `None` before its first commit.
@@ -62,7 +62,8 @@ pub(crate) fn stalled(shared: &Shared) -> Duration {
 /// Tracks this node's progress and, on the leader, probes with blank entries. Runs until the task is aborted.
 pub(crate) async fn watch(shared: Arc<Shared>, raft: Raft, log: LogHandle) {
     let applied = shared.published.applied();
-    let (mut index, mut moved) = (*applied.borrow(), Instant::now());
+    let mut index = *applied.borrow();
+    let mut moved = Instant::now();
     loop {
         sleep(POLL_INTERVAL).await;
         let now = *applied.borrow();
@@ -86,7 +87,8 @@ pub(crate) async fn watch(shared: Arc<Shared>, raft: Raft, log: LogHandle) {
     }
 }
 
-/// Returns the members, including this node, that have synced the log up to `index`; `None` unless this node is leader.
+/// Returns the members, including this node, that have synced the log up to `index`, or `None` unless this node is
+/// leader.
 #[must_use]
 pub(crate) fn synced(raft: &Raft, index: u64) -> Option<BTreeSet<u64>> {
     let metrics = raft.metrics();

@@ -17,20 +17,21 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Delay after a transfer. It doubles each time, so that unhealthy nodes do not keep passing leadership around.
 const FIRST_PAUSE: Duration = Duration::from_secs(5);
 /// Maximum delay. After this long without a transfer, the delay is reset.
-const LONGEST_PAUSE: Duration = Duration::from_secs(300);
+const MAX_PAUSE: Duration = Duration::from_secs(300);
 
 /// Watches the leader's health until the task is aborted.
 pub(crate) async fn run(shared: Arc<Shared>, raft: Raft) {
-    let (mut pause, mut quiet) = (FIRST_PAUSE, Duration::ZERO);
+    let mut pause = FIRST_PAUSE;
+    let mut quiet = Duration::ZERO;
     loop {
         sleep(POLL_INTERVAL).await;
         quiet += POLL_INTERVAL;
         let Some((successor, reason)) = successor(&shared, &raft).await else { continue };
         tracing::warn!(successor, "{reason}; transferring leadership");
         ignore(timeout(FIRST_PAUSE, raft.trigger().transfer_leader(successor)).await);
-        pause = if std::mem::take(&mut quiet) >= LONGEST_PAUSE { FIRST_PAUSE } else { pause };
+        pause = if std::mem::take(&mut quiet) >= MAX_PAUSE { FIRST_PAUSE } else { pause };
         sleep(pause).await;
-        pause = (pause * 2).min(LONGEST_PAUSE);
+        pause = (pause * 2).min(MAX_PAUSE);
     }
 }
 

@@ -8,7 +8,7 @@ use super::stats;
 use crate::types::NodeHealth;
 
 /// Maximum number of damaged files listed by name.
-const NAMED_FILES: usize = 10;
+const MAX_NAMED_FILES: usize = 10;
 
 impl NodeHealth {
     /// Returns this node's health without accessing the disk.
@@ -19,7 +19,7 @@ impl NodeHealth {
             reaches: shared.peer_statuses.live(),
             sync: shared.sync_times.average(),
             pending_sync: shared.sync_times.pending(),
-            damaged_files: findings.damage.into_keys().take(NAMED_FILES).collect(),
+            damaged_files: findings.damage.into_keys().take(MAX_NAMED_FILES).collect(),
             snapshot_errors: shared.peers.snapshot_errors(),
             short_past: findings.short_past,
         }

@@ -15,7 +15,7 @@ use crate::types::LookupProblem;
 
 /// The file in the data directory. It is only a cache, and earlier releases ignore it.
 const FILE: &str = "addresses.toml";
-/// How often the results of lookups are logged and saved.
+/// Interval at which the results of lookups are logged and saved.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval between lookups while no connection is being opened, so that a failing name server is noticed early.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
@@ -58,7 +58,9 @@ pub(crate) fn problems(shared: &Shared) -> Vec<LookupProblem> {
 
 /// Looks the names up, logs problems, and saves the addresses, until the task is aborted.
 pub(crate) async fn watch(shared: &Shared) {
-    let (mut refreshed, mut logged, mut saved) = (Instant::now(), Vec::new(), Addresses::new());
+    let mut refreshed = Instant::now();
+    let mut logged = Vec::new();
+    let mut saved = Addresses::new();
     loop {
         sleep(POLL_INTERVAL).await;
         let hosts = hosts(shared);
@@ -80,7 +82,8 @@ pub(crate) async fn watch(shared: &Shared) {
         let known: Addresses = hosts.into_iter().filter_map(known).collect();
         // Until it has caught up, a node may not know all members.
         if known != saved && shared.phase.borrow().serves() {
-            let (dir, addresses) = (shared.dirs.root.clone(), known.clone());
+            let dir = shared.dirs.root.clone();
+            let addresses = known.clone();
             let written = tokio::task::spawn_blocking(move || save(&dir, &addresses)).await;
             match written.unwrap_or_else(|error| Err(io::Error::other(error))) {
                 Ok(()) => saved = known,

@@ -28,7 +28,8 @@ impl Busy {
 /// Keeps [`Shared::busy`] up to date until the task is aborted. It does not rely on client writes, because a node that
 /// is not ready receives none.
 pub(crate) async fn watch(shared: &Shared) {
-    let (mut refused, mut committed) = (0_u32, 0);
+    let mut refused = 0_u32;
+    let mut committed = 0;
     loop {
         sleep(CHECK_INTERVAL).await;
         let before = std::mem::replace(&mut committed, shared.counters.committed.load(Ordering::Relaxed));

@@ -15,7 +15,7 @@ use crate::node::shared::Shared;
 use crate::peers::messages::{PeerCall, PeerReply};
 use crate::types::Obstacles;
 
-/// How often peers are asked for their obstacles; also the timeout of such a request.
+/// Interval at which peers are asked for their obstacles; also the timeout of such a request.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Obstacles {

@@ -11,9 +11,9 @@ use crate::{Page, PageBack};
 
 /// A source of records and checkpoints. All methods may block.
 pub(crate) trait Archive: Send + Sync + 'static {
-    /// The position up to which bulk records were dropped.
+    /// Returns the position up to which bulk records were dropped.
     fn dropped(&self) -> Result<u64, Unreadable>;
-    /// The positions of the checkpoints, the newest first.
+    /// Returns the positions of the checkpoints, newest first.
     fn checkpoints(&self) -> Result<Vec<u64>, Unreadable>;
     /// Loads a checkpoint. Returns `None` if it is damaged or was just removed.
     fn load(&self, seq: u64, scope: Scope) -> Option<AppliedState>;

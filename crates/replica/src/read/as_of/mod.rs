@@ -27,8 +27,9 @@ use crate::{Replica, Unavailable, View, next_calendar};
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Minimum time that a rebuilt state stays cached after its last use.
 const KEPT_FOR: Duration = Duration::from_secs(60);
-/// Maximum number of distinct past states that readers may hold. A streamed list holds one until its client has read it.
-pub(crate) const HELD_STATES: usize = 2;
+/// Maximum number of distinct past states that readers may hold. A streamed list holds one until its client has read
+/// it.
+pub(crate) const MAX_HELD_STATES: usize = 2;
 /// Interval at which a waiting query checks whether a reader has released its state.
 const POLL: Duration = Duration::from_millis(10);
 
@@ -128,7 +129,7 @@ impl AsOf {
     /// Waits for earlier queries, then runs this one. Dropping the future cancels the work.
     async fn view(&self, archive: Arc<impl Archive>, query: Query) -> Result<View, AsOfError> {
         let mut cache = Arc::clone(&self.0).lock_owned().await;
-        while cache.other_moments_held(query.when) >= HELD_STATES {
+        while cache.other_moments_held(query.when) >= MAX_HELD_STATES {
             sleep(POLL).await;
         }
         let abandoned = CancellationToken::new();
@@ -186,7 +187,7 @@ impl Replica {
     /// Returns an earlier state, rebuilt from this node's own files. No quorum is needed.
     ///
     /// # Errors
-    /// When that state is no longer kept, the files cannot be read, or it takes too long.
+    /// Fails if that state is no longer kept, the files cannot be read, or it takes too long.
     pub async fn as_of(&self, query: Query) -> Result<View, AsOfError> {
         let answer = match self {
             Replica::InMemory(in_memory) => timeout(TIMEOUT, in_memory.as_of.view(Arc::clone(in_memory), query)).await,

@@ -197,7 +197,7 @@ async fn a_hole_in_the_log_is_refused() {
 }
 
 #[tokio::test]
-async fn a_log_is_never_made_over_another() {
+async fn creating_a_log_never_overwrites_another() {
     let disk = written().await;
     for place in [disk.log(), disk.dir.path().join("elsewhere")] {
         let refusal = LogStore::create(&place, &disk.wal()).expect_err("something is there");
@@ -207,7 +207,7 @@ async fn a_log_is_never_made_over_another() {
 }
 
 #[tokio::test]
-async fn a_log_that_is_open_is_said_to_be_in_use() {
+async fn opening_a_log_twice_reports_that_it_is_in_use() {
     let disk = written().await;
     let _open = disk.store();
     assert!(matches!(disk.refusal(), StoreError::InUse { .. }));

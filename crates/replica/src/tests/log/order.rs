@@ -16,7 +16,7 @@ use crate::types::TypeConfig;
 type LeaderId = openraft::alias::LeaderIdOf<TypeConfig>;
 
 #[tokio::test]
-async fn what_was_appended_is_readable_at_once_and_there_after_a_restart() {
+async fn appended_entries_are_readable_immediately_and_after_a_restart() {
     let disk = Disk::new();
     let mut store = disk.store();
     let flushed = append_unsynced(&mut store, 1, 0..=99).await;
@@ -118,7 +118,7 @@ async fn everything_can_be_truncated() {
 }
 
 #[tokio::test]
-async fn what_is_purged_stays_purged_after_a_restart() {
+async fn a_purge_survives_a_restart() {
     let disk = Disk::new();
     let mut store = disk.store();
     append(&mut store, 1, 0..=99).await;
@@ -221,7 +221,7 @@ async fn entries_that_only_the_wal_holds_stay_in_memory_and_others_need_not() {
 }
 
 #[tokio::test]
-async fn what_is_purged_makes_room_in_memory_for_what_comes() {
+async fn purged_entries_are_evicted_for_new_ones() {
     let disk = Disk::new();
     let mut store = disk.store_with_cache(0);
     append(&mut store, 1, 0..=19).await;
@@ -249,7 +249,7 @@ async fn an_entry_that_does_not_follow_is_refused() {
 }
 
 #[tokio::test]
-async fn what_the_cache_does_not_hold_is_read_from_the_database() {
+async fn uncached_entries_are_read_from_the_database() {
     let disk = Disk::new();
     let mut store = disk.store_with_cache(10_000);
     append(&mut store, 1, 0..=999).await;

@@ -72,7 +72,7 @@ async fn a_segment_is_reused_only_when_the_database_has_its_entries() {
 }
 
 #[tokio::test]
-async fn less_than_what_was_synced_is_refused() {
+async fn losing_synced_data_is_detected() {
     let disk = Disk::new();
     let mut store = disk.store();
     append(&mut store, 1, 0..=3).await;
@@ -92,7 +92,7 @@ async fn less_than_what_was_synced_is_refused() {
 }
 
 #[tokio::test]
-async fn a_purge_that_a_power_cut_took_back_does_no_harm() {
+async fn a_purge_lost_in_a_power_cut_does_no_harm() {
     let disk = Disk::new();
     let mut store = disk.store();
     store.save_vote(&vote(1)).await.expect("a vote is saved");

@@ -43,8 +43,8 @@ pub(super) enum Fault {
     Transfer(usize),
     /// At the start of the step, the connections of these nodes are closed so many times.
     DropConnections(Ranks, u32),
-    /// This node loses its disk, and tries to come back under its old id. That lasts until it is replaced, at the latest
-    /// after the last step.
+    /// This node loses its disk, and tries to come back under its old id. That lasts until it is replaced, at the
+    /// latest after the last step.
     EmptyDisk(usize),
     /// If a majority is connected, an operator replaces the node that has lost its disk.
     Replace,

@@ -70,7 +70,7 @@ async fn an_address_that_belongs_to_another_node_is_noticed() {
 }
 
 #[tokio::test]
-async fn a_removed_member_is_turned_away_also_on_a_connection_that_stands() {
+async fn a_removed_member_is_rejected_even_on_an_open_connection() {
     let keys = Keys::new();
     let two = Endpoint::start(keys.tls(2)).await;
     let one = two.caller(keys.tls(1));
@@ -82,7 +82,7 @@ async fn a_removed_member_is_turned_away_also_on_a_connection_that_stands() {
 }
 
 #[tokio::test]
-async fn plain_text_is_no_way_into_a_cluster_with_tls() {
+async fn a_tls_cluster_rejects_plaintext_connections() {
     let keys = Keys::new();
     let two = Endpoint::start(keys.tls(2)).await;
     refused(&two, plain(1)).await;
@@ -183,7 +183,7 @@ async fn a_frame_that_is_too_long_is_neither_sent_nor_awaited() {
 }
 
 #[tokio::test]
-async fn a_greeting_that_does_not_come_ends_the_connection() {
+async fn a_missing_greeting_times_out() {
     let two = Endpoint::impatient(plain(2)).await;
     let mut silent = TcpStream::connect(two.address).await.expect("a connection");
     let mut halfway = TcpStream::connect(two.address).await.expect("a connection");
@@ -194,7 +194,7 @@ async fn a_greeting_that_does_not_come_ends_the_connection() {
 }
 
 #[tokio::test]
-async fn stopping_ends_connections_that_stand() {
+async fn stopping_closes_open_connections() {
     let two = Endpoint::start(plain(2)).await;
     let mut link = greeted(&two, Purpose::Append).await;
     let stopped = tokio::time::timeout(Duration::from_secs(20), two.stop()).await;

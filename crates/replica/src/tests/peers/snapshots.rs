@@ -97,7 +97,7 @@ fn chunk(content: &'static [u8]) -> SnapshotPart {
 }
 
 #[tokio::test]
-async fn a_snapshot_that_is_not_what_was_said_is_refused_and_leaves_nothing_behind() {
+async fn a_snapshot_that_differs_from_its_header_is_rejected_and_removed() {
     let two = Endpoint::start(plain(2)).await;
     let cases = [
         ("one flipped bit", vec![begin(&["a"], 4), chunk(b"abce"), end(b"abcd")]),
@@ -132,7 +132,7 @@ async fn the_receiver_reports_progress_before_everything_has_arrived() {
 }
 
 #[tokio::test]
-async fn a_sender_that_stalls_is_given_up() {
+async fn a_stalled_sender_times_out() {
     let two = Endpoint::impatient(plain(2)).await;
     let answer = receiver_answer(&two, vec![begin(&["a"], 4), chunk(b"ab")]).await;
     assert!(matches!(answer, SnapshotAnswer::Refused(_)), "{answer:?}");
@@ -158,7 +158,7 @@ async fn a_new_snapshot_replaces_one_whose_sender_is_cut_off() {
 }
 
 #[tokio::test]
-async fn what_an_earlier_life_did_not_finish_is_cleared_away() {
+async fn unfinished_snapshots_from_an_earlier_run_are_removed() {
     let dir = tempfile::tempdir().expect("a directory");
     std::fs::create_dir_all(dir.path().join("incoming-1")).expect("made");
     std::fs::create_dir_all(dir.path().join("kept")).expect("made");

@@ -78,7 +78,7 @@ async fn answers_come_in_the_requests_order_and_one_connection_serves_every_sess
 }
 
 #[tokio::test]
-async fn an_answer_comes_while_the_requests_have_not_ended() {
+async fn responses_arrive_before_the_request_stream_ends() {
     let two = Endpoint::start(plain(2)).await;
     let one = two.caller(plain(1));
     let mut network = network(&one, &two).await;
@@ -213,7 +213,7 @@ async fn a_follower_hears_heartbeats_while_its_answer_is_on_the_way() {
 }
 
 #[tokio::test]
-async fn a_vote_is_asked_for_and_so_is_a_pre_vote() {
+async fn votes_and_pre_votes_reach_the_peer() {
     let two = Endpoint::start(plain(2)).await;
     let one = two.caller(plain(1));
     let mut network = network(&one, &two).await;
@@ -226,7 +226,7 @@ async fn a_vote_is_asked_for_and_so_is_a_pre_vote() {
 }
 
 #[tokio::test]
-async fn nobody_there_is_an_error_and_no_grant() {
+async fn an_unreachable_peer_returns_an_error_instead_of_a_vote() {
     let two = Endpoint::start(plain(2)).await;
     let one = two.caller(plain(1));
     let mut network = network(&one, &two).await;

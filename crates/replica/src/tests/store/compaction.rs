@@ -93,7 +93,7 @@ fn files_stay_few_however_often_it_is_flushed_and_restarted() {
 }
 
 #[test]
-fn a_directory_of_an_earlier_release_heals_and_still_opens_with_its_options() {
+fn data_of_an_earlier_release_is_compacted_and_stays_compatible() {
     let (_dir, db) = made();
     let path = db.dir().to_owned();
     // Earlier releases let RocksDB move each table down by itself.
@@ -144,7 +144,7 @@ fn a_damaged_table_is_reported_and_left_alone_while_the_others_are_merged() {
 }
 
 #[test]
-fn damage_goes_with_its_day() {
+fn dropping_a_day_clears_its_damage() {
     let (_dir, db) = made();
     flushes(&db, 1..=32, 100, || compact(&db));
     flushes(&db, 33..=40, 100, || compact(&db));

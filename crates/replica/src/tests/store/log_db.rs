@@ -16,7 +16,7 @@ fn filled(dir: &TempDir) -> LogDb {
 }
 
 #[test]
-fn a_batch_is_readable_at_once_and_after_a_sync_there_for_good() {
+fn a_batch_is_readable_immediately_and_durable_after_a_sync() {
     let dir = TempDir::new().expect("a temporary directory");
     let db = filled(&dir);
     db.sync().expect("a sync");
@@ -52,7 +52,7 @@ fn deleted_entries_are_gone_and_the_others_stay() {
 }
 
 #[test]
-fn a_file_goes_when_all_of_its_entries_may_and_not_before() {
+fn a_file_is_deleted_only_when_all_its_entries_are_purged() {
     let dir = TempDir::new().expect("a temporary directory");
     let db = filled(&dir);
     db.compact();
@@ -77,7 +77,7 @@ fn a_database_from_before_the_first_release_is_refused() {
 }
 
 #[test]
-fn one_is_only_made_where_nothing_is_and_only_opened_where_one_is() {
+fn create_requires_no_database_and_open_requires_one() {
     let dir = TempDir::new().expect("a temporary directory");
     let path = dir.path().join("log");
     assert!(matches!(LogDb::open(&path).err(), Some(StoreError::Missing { .. })));

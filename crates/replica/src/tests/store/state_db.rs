@@ -118,7 +118,7 @@ fn a_page_is_bounded_by_rows_and_by_bytes_but_never_empty() {
 }
 
 #[test]
-fn a_crash_takes_what_was_not_flushed_and_rows_and_values_agree() {
+fn a_crash_loses_unflushed_rows_and_values_consistently() {
     let dir = temporary();
     let db = made(&dir);
     write(&db, 1..=50);
@@ -133,7 +133,7 @@ fn a_crash_takes_what_was_not_flushed_and_rows_and_values_agree() {
 }
 
 #[test]
-fn what_a_crash_left_beyond_what_counts_is_not_there_twice() {
+fn rows_left_by_a_crash_are_not_duplicated() {
     let dir = temporary();
     let db = made(&dir);
     write(&db, 1..=50);
@@ -255,7 +255,7 @@ fn read_after(change: impl FnOnce(&mut Vec<u8>)) -> Result<Vec<Vec<u8>>, StoreEr
 }
 
 #[test]
-fn a_checkpoint_that_is_not_what_was_written_is_an_error_and_not_a_shorter_one() {
+fn a_corrupt_or_truncated_checkpoint_is_an_error() {
     /// Where the first chunk begins: its length, its checksum, its bytes.
     const FIRST: usize = 8;
     assert_eq!(read_after(|_| {}).map(|chunks| chunks.len()), Ok(3));
@@ -320,7 +320,7 @@ fn a_replacement_that_a_crash_interrupted_leaves_the_old_or_the_new_one() {
 }
 
 #[test]
-fn what_is_not_there_is_not_made_and_what_is_there_is_not_overwritten() {
+fn open_does_not_create_and_create_does_not_overwrite() {
     let dir = temporary();
     let path = dir.path().join("state");
     assert!(matches!(StateDb::open(&path), Err(StoreError::Missing { .. })));
@@ -333,7 +333,7 @@ fn what_is_not_there_is_not_made_and_what_is_there_is_not_overwritten() {
 }
 
 #[test]
-fn a_damaged_table_is_an_error_and_not_an_absence() {
+fn a_damaged_table_is_an_error_rather_than_a_missing_row() {
     let dir = temporary();
     let db = made(&dir);
     db.append((1..=2000).map(|seq| Row { seq, retention: Retention::Bulk, parts: [b"a row", b""] }), &[])

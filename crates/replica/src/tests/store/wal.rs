@@ -74,7 +74,7 @@ fn a_wal_is_created_once_and_must_exist() {
 }
 
 #[test]
-fn what_is_not_released_comes_back_in_order_and_the_file_takes_no_more_room() {
+fn unreleased_records_replay_in_order_and_the_file_does_not_grow() {
     let (_dir, path, mut wal) = small();
     let length = fs::metadata(&path).expect("a file").len();
     let mut expected = vec![(0, b"nothing".to_vec())];
@@ -112,7 +112,7 @@ fn a_segment_is_filled_to_its_end_and_the_file_to_its_last_segment() {
 }
 
 #[test]
-fn a_later_end_that_is_lower_holds_for_earlier_records() {
+fn a_truncation_applies_to_earlier_records() {
     for is_reopened in [false, true] {
         let (_dir, path, mut wal) = small();
         let ends = [100, 200, 300, 20, 21];
@@ -155,7 +155,7 @@ fn a_new_file_takes_disk_space_in_steps_of_many_records() {
 }
 
 #[test]
-fn a_damaged_segment_takes_those_before_it_along() {
+fn a_damaged_segment_invalidates_earlier_ones() {
     let (_dir, path, mut wal) = small();
     for round in 0..5 {
         wal.append(0, put(&[round; 3 * PAGE])).expect("there is room");

@@ -52,7 +52,8 @@ impl Timeline {
     }
 
     fn search(archive: &impl Archive, query: Query, earliest: u64) -> Result<Timeline, Unreadable> {
-        let (mut set_at, mut before) = (Vec::new(), query.last + 1);
+        let mut set_at = Vec::new();
+        let mut before = query.last + 1;
         while before > earliest && set_at.len() < query.times_set as usize {
             let page = archive.records_back(PageBack { before, limit: RECORDS_AT_A_TIME, audit_only: true })?;
             before = page.last().map_or(0, |oldest| oldest.seq);
@@ -64,7 +65,8 @@ impl Timeline {
     }
 }
 
-/// The first record whose state can be rebuilt: from the empty state, or from a checkpoint after what was dropped.
+/// Returns the first record whose state can be rebuilt: from the empty state, or from a checkpoint after what was
+/// dropped.
 fn earliest(archive: &impl Archive) -> Result<u64, AsOfError> {
     match archive.dropped()? {
         0 => Ok(1),

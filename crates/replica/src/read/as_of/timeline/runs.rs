@@ -12,7 +12,7 @@ impl Replica {
     /// Returns the runs up to record `last`, by which time had been set `times_set` times. Setting the time ends a run.
     ///
     /// # Errors
-    /// When the journal cannot be read.
+    /// Fails if the journal cannot be read.
     pub async fn runs(&self, last: u64, times_set: u32) -> Result<Vec<Range<u64>>, Unavailable> {
         let query = Query { when: When::Record(last), scope: Scope::WithoutUsage, last, times_set };
         let set_at = match self {
