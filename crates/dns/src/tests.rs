@@ -39,7 +39,7 @@ async fn a_lookup_outlives_callers_that_give_up_and_is_shared_by_them() {
     for _ in 0..3 {
         let error = resolver.resolve(HOST, Duration::ZERO).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
-        assert_eq!(error.to_string(), "cannot resolve node.example: no answer in time");
+        assert_eq!(error.to_string(), "cannot resolve node.example: the lookup timed out");
     }
     assert_eq!(resolver.name(HOST).sender_count(), 3, "the table, this test and one thread");
     age(&resolver, SLOW_LOOKUP);

@@ -135,7 +135,7 @@ async fn remove_leader(asked: &Node, leader: u64) -> Result<(), Unavailable> {
     let deadline = long_deadline();
     loop {
         match asked.replica.remove(leader, deadline).await {
-            Err(Unavailable::Membership(why)) if why.contains("can lead") && Instant::now() < deadline => {
+            Err(Unavailable::Membership(why)) if why.contains("can take over as leader") && Instant::now() < deadline => {
                 sleep(Duration::from_millis(100)).await;
             }
             result => return result,
@@ -218,7 +218,7 @@ async fn a_follower_with_a_rolled_back_disk_refuses_to_start() {
     copy(&fixture.path("older"), &two.dir);
     let two = fixture.restart(&two);
     let reason = two.wait_for_failure().await;
-    assert!(reason.contains("went back"), "{reason}");
+    assert!(reason.contains("rolled back"), "{reason}");
     // The others go on, and the node is replaced under a new id.
     reports(&three, 21..=22).await;
     one.replica.remove(two.id, long_deadline()).await.expect("it is out");

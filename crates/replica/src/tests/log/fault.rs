@@ -52,7 +52,7 @@ async fn a_flipped_bit_in_a_file_of_the_log_is_refused_or_changes_nothing() {
                 Err(refusal) => {
                     assert!(matches!(refusal, StoreError::Damaged { what: "log", .. }), "{refusal}");
                     let place = copy.log().display().to_string();
-                    says(&refusal, &["the log is damaged", "replace this node: on another one run", &place]);
+                    says(&refusal, &["the log is damaged", "cluster prepare --replace", &place]);
                     refused += 1;
                 }
             }
@@ -86,7 +86,7 @@ async fn a_missing_rocksdb_wal_is_refused_because_the_vote_is_gone() {
     store.save_vote(&vote(1)).await.expect("a vote is saved");
     let killed = disk.copy();
     fs::remove_file(killed.rocksdb_wal()).expect("the RocksDB WAL is removed");
-    says(&killed.refusal(), &["the vote is gone: the log holds no vote", "this node voted"]);
+    says(&killed.refusal(), &["the vote is missing: the log holds no vote", "this node voted"]);
 }
 
 #[tokio::test]
@@ -95,7 +95,7 @@ async fn a_lower_vote_is_refused() {
     let before = disk.copy();
     disk.store().save_vote(&vote(7)).await.expect("a vote is saved");
     before.take_wal(&disk);
-    says(&before.refusal(), &["the vote is gone: the log holds the vote", "this node voted"]);
+    says(&before.refusal(), &["the vote is missing: the log holds the vote", "this node voted"]);
 }
 
 #[tokio::test]
@@ -110,7 +110,7 @@ async fn a_missing_database_is_refused_and_not_made() {
 async fn a_missing_wal_is_refused() {
     let disk = written().await;
     fs::remove_file(disk.wal()).expect("the WAL is removed");
-    says(&disk.refusal(), &["there is no write-ahead log", "replace this node: on another one run"]);
+    says(&disk.refusal(), &["write-ahead log not found", "cluster prepare --replace"]);
 }
 
 #[tokio::test]
@@ -160,7 +160,7 @@ async fn an_older_copy_of_the_database_alone_is_refused_when_it_lacks_something(
             "the log is shorter than what was acknowledged: it is empty",
             "up to T1-N1.59",
             "must not vote",
-            "replace this node: on another one run",
+            "cluster prepare --replace",
         ],
     );
 }
@@ -171,7 +171,7 @@ async fn an_older_copy_of_the_wal_alone_is_refused() {
     let older = disk.copy();
     append(&mut disk.store(), 1, 10..=10).await;
     disk.take_wal(&older);
-    says(&disk.refusal(), &["the write-ahead log is damaged", "the log has seen later ones"]);
+    says(&disk.refusal(), &["the write-ahead log is damaged", "refers to later records"]);
 }
 
 #[tokio::test]

@@ -286,7 +286,7 @@ async fn a_follower_that_lost_its_log_is_refused_by_the_leader_and_the_others_go
     assert_eq!(two.machine.applied(), Vec::<u8>::new());
     let deadline = tokio::time::Instant::now() + TIMEOUT;
     let refused = two.peers.join(1, &one.address.to_string(), PeerCall::Status, deadline).await.expect_err("refused");
-    assert!(refused.to_string().contains("disk went back"), "it hears why: {refused}");
+    assert!(refused.to_string().contains("disk was rolled back"), "it hears why: {refused}");
     for node in [one, two, three] {
         node.stop().await;
     }

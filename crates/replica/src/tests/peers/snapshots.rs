@@ -152,7 +152,7 @@ async fn a_new_snapshot_replaces_one_whose_sender_is_cut_off() {
     while answer == SnapshotAnswer::Working {
         answer = cut_off.reader.expect().await.expect("an answer");
     }
-    assert_eq!(answer, SnapshotAnswer::Refused("a newer one has begun".to_owned()));
+    assert_eq!(answer, SnapshotAnswer::Refused("a newer snapshot transfer has started".to_owned()));
     assert_eq!(*lock(&two.double.installed), [("b".to_owned(), b"ok".to_vec())]);
     two.stop().await;
 }

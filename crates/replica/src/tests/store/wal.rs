@@ -220,7 +220,7 @@ fn a_damaged_record_before_complete_ones_is_refused() {
         change(&path, |bytes| bytes[lost * PAGE + 21] ^= 1);
         let refusal = refusal(&path);
         let none = refusal.contains("none of its segments begins with a complete record");
-        assert!(none == (lost == 0) && (none || refusal.contains("and later ones are")), "{refusal}");
+        assert!(none == (lost == 0) && (none || refusal.contains("later records are intact")), "{refusal}");
         fs::write(&path, &whole).expect("the file is written");
     }
 }
