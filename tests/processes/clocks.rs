@@ -144,7 +144,7 @@ fn nodes_get_new_addresses_one_by_one_and_all_at_once() {
     let id = cluster.nodes[2].id.to_string();
     run(&cluster, &["cluster", "update", &id, "--peer", &moved.to_string()]);
     let taken = cluster.cli(&["cluster", "update", "1", "--peer", &moved.to_string()]);
-    assert!(text(&taken).contains("has that peer address"), "{}", text(&taken));
+    assert!(text(&taken).contains("already uses that peer address"), "{}", text(&taken));
     // by its name; agents learn the new URL from the answers
     let url = format!("http://localhost:{}", cluster.nodes[2].api.port());
     run(&cluster, &["cluster", "update", &cluster.nodes[2].name, "--api", &url]);

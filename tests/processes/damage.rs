@@ -17,9 +17,9 @@ const WAL_PAGE: u64 = 4096;
 const DAMAGED: [&str; 5] = [
     "is damaged",
     "shorter than what was acknowledged",
-    "the vote is gone",
-    "this node has acknowledged",
-    "its disk went back",
+    "the vote is missing",
+    "this node acknowledged",
+    "disk was rolled back",
 ];
 
 /// The log's files with this ending that hold something, the largest last: RocksDB's write-ahead files end in `log`,
@@ -213,8 +213,8 @@ fn a_disk_put_back_to_an_older_copy_is_refused_by_the_leader() {
     wait_for("the node stays down, or the leader refuses it", || {
         let leader_log = cluster.nodes[leader].log_text()[from..].to_owned();
         let victim_log = cluster.nodes[victim].log_text()[own..].to_owned();
-        let down = victim_log.contains("its disk went back") && victim_log.contains("stays down");
-        if down || leader_log.contains("its log went back") { Ok(()) } else { Err(tail(&victim_log)) }
+        let down = victim_log.contains("disk was rolled back") && victim_log.contains("stays down");
+        if down || leader_log.contains("the peer has lost log entries") { Ok(()) } else { Err(tail(&victim_log)) }
     });
     cluster.report("SINCE", 1);
 

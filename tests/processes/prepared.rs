@@ -170,5 +170,5 @@ fn wrong_hosts_and_files_are_refused() {
     node.arguments = vec!["--prepared".to_owned(), file.display().to_string()];
     node.start();
     assert_eq!(node.wait_for_exit().code(), Some(2));
-    assert!(node.log_text().contains("is not from `cluster prepare`") && !node.log_text().contains("'secret"));
+    assert!(node.log_text().contains("was not written by `cluster prepare`") && !node.log_text().contains("'secret"));
 }

@@ -109,7 +109,7 @@ fn a_second_founding_is_rejected_and_the_real_disk_returns() {
     let real = trio.setup("real disk");
     copy(&trio.nodes[0].data, &real);
     lose_disk(&mut trio.nodes[0]);
-    expect_first_node_to_be_rejected(&mut trio, "founded under the same id");
+    expect_first_node_to_be_rejected(&mut trio, "created with the same id");
 
     replace_data(&mut trio.nodes[0], &real);
     trio.start();
@@ -157,7 +157,7 @@ fn a_voter_with_an_empty_log_is_rejected_by_nodes_that_have_restarted() {
     // Its ticket does not bring it back, either.
     fs::remove_dir_all(&cluster.nodes[2].data).expect("removed");
     let again = cluster.join_with(&ticket, &cluster.nodes[2]);
-    assert!(String::from_utf8_lossy(&again.stderr).contains("votes already"), "{again:?}");
+    assert!(String::from_utf8_lossy(&again.stderr).contains("is already a voter"), "{again:?}");
 }
 
 #[test]
@@ -173,5 +173,5 @@ fn a_clone_of_a_running_member_does_not_start() {
     cluster.wait_until_equal();
     clone.start();
     assert!(!clone.wait_for_exit().success());
-    logs(&clone, "its disk went back");
+    logs(&clone, "disk was rolled back");
 }

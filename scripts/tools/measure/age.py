@@ -146,7 +146,7 @@ class Workload:
 
     def join_by_snapshot(self) -> None:
         node = self.cluster.add_voter(300)
-        if "the snapshot is installed" not in node.log.read_text(encoding="utf-8"):
+        if "snapshot installed" not in node.log.read_text(encoding="utf-8"):
             raise Problem("the new node got no snapshot")
         self.check_use(node)
         self.by.command(0, "journal", "verify")
