@@ -42,7 +42,7 @@ fn wait_not_ready(node: &Node, reason: &str) {
 fn wait_for_majority_warnings(node: &Node, count: usize) {
     wait_for("warnings about the majority", || {
         let log = node.log_text();
-        let warnings = log.lines().filter(|line| line.contains("WARN") && line.contains("majority")).count();
+        let warnings = log.lines().filter(|line| line.contains("WARN") && line.contains("quorum ")).count();
         if warnings == count { Ok(()) } else { Err(format!("{warnings} warnings: {log}")) }
     });
 }

@@ -134,7 +134,11 @@ fn a_node_signs_nothing_until_its_expired_certificate_is_renewed() {
     };
     renew(&mut cluster, "-900d");
     for command in commands {
-        says(&cluster.cli(&[command, &["--timeout", "4s"]].concat()), 5, "renew the certificate with `quartermaster cluster cert`");
+        says(
+            &cluster.cli(&[command, &["--timeout", "4s"]].concat()),
+            5,
+            "renew the certificate with `quartermaster cluster cert`",
+        );
     }
     let borrow = cluster.ask(0, "POST", "/api/v1/sessions/1/borrow", br#"{"for_ms": 60000}"#).expect("a response");
     assert!(borrow.json().to_string().contains("certificate expired on"), "{borrow:?}");

@@ -135,7 +135,9 @@ async fn remove_leader(asked: &Node, leader: u64) -> Result<(), Unavailable> {
     let deadline = long_deadline();
     loop {
         match asked.replica.remove(leader, deadline).await {
-            Err(Unavailable::Membership(why)) if why.contains("can take over as leader") && Instant::now() < deadline => {
+            Err(Unavailable::Membership(why))
+                if why.contains("can take over as leader") && Instant::now() < deadline =>
+            {
                 sleep(Duration::from_millis(100)).await;
             }
             result => return result,
