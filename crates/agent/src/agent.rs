@@ -1,4 +1,4 @@
-//! Runs an agent: measures and reports in two loops, or once.
+//! The agent's main loops: one measures and one reports. Both can also run just once.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -16,12 +16,12 @@ use crate::source::{Reader, watch};
 use crate::spool::Spool;
 use crate::spool::disk::Disk;
 
-/// How long a stopping agent tries to deliver its last reports. What is not counted by then stays in the spool.
+/// Time that a stopping agent spends delivering its last reports. Undelivered reports stay in the spool.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
-/// How often the agent looks for a new credential while the cluster refuses the one it has.
+/// Interval between checks for a new credential while the cluster rejects the current one.
 const CREDENTIAL_CHECK: Duration = Duration::from_secs(5);
-/// How often reports are sent again at once with `once`: without their time if they are too old, and in a new epoch if
-/// their sequences were taken.
+/// Maximum number of immediate retries with `once`. Reports that are too old are resent without their time, and
+/// reports whose sequence numbers were taken are resent in a new epoch.
 const ONCE_RETRIES: u32 = 2;
 
 /// An agent with its state directory open.
@@ -29,7 +29,7 @@ const ONCE_RETRIES: u32 = 2;
 pub struct Agent<C> {
     meter: Arc<Mutex<Meter>>,
     scan_interval: Duration,
-    /// Without watches the agent is no slave.
+    /// False if the agent only reads sources, in which case it does not act as a slave.
     has_watches: bool,
     sources: Vec<Reader>,
     disk: Disk,
@@ -54,7 +54,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             files = state.files.len(),
             pending_reports = state.sealed.len(),
             state_dir = %directory,
-            "the agent has started"
+            "agent started"
         );
         let disk = spool.disk().clone();
         let (has_watches, sources) = (!config.watches.is_empty(), Reader::all(config.sources)?);
@@ -87,9 +87,9 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             () = stop => {}
         }
         match timeout(STOP_TIMEOUT, self.count_all()).await {
-            Ok(Ok(())) => tracing::info!("the agent has stopped; every report is counted"),
-            Ok(Err(error)) => tracing::warn!(%error, "the agent has stopped; uncounted reports stay in the spool"),
-            Err(_) => tracing::warn!("the agent has stopped; uncounted reports stay in the spool"),
+            Ok(Ok(())) => tracing::info!("agent stopped; all reports were counted"),
+            Ok(Err(error)) => tracing::warn!(%error, "agent stopped; uncounted reports remain in the spool"),
+            Err(_) => tracing::warn!("agent stopped; uncounted reports remain in the spool"),
         }
         Ok(())
     }
@@ -107,7 +107,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         if !self.has_watches && self.with_meter(|meter| Ok(meter.state().pending_bytes() == 0)).await? {
             return Ok(());
         }
-        // with a full spool there is more to measure when all of it is counted
+        // A full spool pauses measuring, so measure again once its reports have been counted.
         while self.measure().await? == MeasureResult::Full {
             self.send_all().await?;
         }
@@ -119,13 +119,13 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
                 Err(error) if self.with_meter(|meter| Ok(meter.kept.to_resend().is_some())).await? => {
                     return Err(AgentError::Client(error));
                 }
-                Err(error) => tracing::debug!(%error, "cannot ask whether the cluster was restored"),
+                Err(error) => tracing::debug!(%error, "cannot check whether the cluster was restored"),
             }
         }
         Ok(())
     }
 
-    /// Sends what is measured, and returns when the cluster has counted it.
+    /// Sends all pending reports and waits until the cluster has counted them.
     async fn send_all(&self) -> Result<(), AgentError> {
         self.with_meter(|meter| meter.seal(now_ms(), true)).await?;
         let mut retries = 0;
@@ -136,7 +136,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             }
             if batch.reports.is_empty() {
                 let done = self.with_meter(|meter| Ok(meter.state().is_settled())).await?;
-                return if done { Ok(()) } else { Err(AgentError::new("the spool cannot be written")) };
+                return if done { Ok(()) } else { Err(AgentError::new("cannot write the spool")) };
             }
             let (_, settled) = self.send(batch).await?.map_err(AgentError::Client)?;
             retries = if settled == SettleResult::All { 0 } else { retries + 1 };
@@ -194,7 +194,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
                 }
                 Err(error) => {
                     log_failure(&mut last_error, &error);
-                    // a refused login has its own time to wait
+                    // A rejected login has its own backoff.
                     if login::is_refused(&error) { Duration::ZERO } else { pace.failed(error.retry_after()) }
                 }
             };
@@ -202,8 +202,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         }
     }
 
-    /// Sends reports again that a restored cluster may have lost, at most until new ones are due after `wait`. Returns
-    /// how much of that time is left.
+    /// Resends reports that a restored cluster may have lost, for at most `wait`. Returns the remaining time.
     async fn resend_for(&self, wait: Duration) -> Result<Duration, AgentError> {
         let until = Instant::now() + wait;
         loop {
@@ -239,7 +238,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         work: impl FnOnce(&mut Meter) -> Result<T, AgentError> + Send + 'static,
     ) -> Result<T, AgentError> {
         let meter = Arc::clone(&self.meter);
-        // the state changes last, so a panic leaves it consistent
+        // The in-memory state is updated last, so it is still consistent after a panic.
         let work = move || work(&mut meter.lock().unwrap_or_else(PoisonError::into_inner));
         tokio::task::spawn_blocking(work).await.map_err(AgentError::new)?
     }
@@ -249,7 +248,7 @@ fn log_failure(last_error: &mut String, error: &ClientError) {
     let text = error.to_string();
     if *last_error != text {
         let tried: Vec<String> = error.tried().iter().map(|tried| format!("{}: {}", tried.node, tried.why)).collect();
-        tracing::warn!(error = text, ?tried, "cannot report; the reports stay in the spool");
+        tracing::warn!(error = text, ?tried, "cannot send reports; they remain in the spool");
         *last_error = text;
     }
 }
@@ -257,6 +256,6 @@ fn log_failure(last_error: &mut String, error: &ClientError) {
 fn log_recovery(last_error: &mut String) {
     if !last_error.is_empty() {
         last_error.clear();
-        tracing::info!("the cluster accepts reports again");
+        tracing::info!("the cluster is accepting reports again");
     }
 }

@@ -1,6 +1,6 @@
-//! The time at which bytes are measured.
+//! The clock that timestamps measurements.
 
-/// The wall clock: a report says when its bytes were measured, and the cluster assigns them to a license day.
+/// Returns the wall clock time. Reports carry the time of measurement, from which the cluster derives the license day.
 #[expect(clippy::disallowed_methods, reason = "a report has its time of measurement; the cluster decides on its day")]
 pub(crate) fn now_ms() -> u64 {
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();

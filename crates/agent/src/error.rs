@@ -1,14 +1,14 @@
-//! Why an agent stops.
+//! The agent's error type.
 
 use quartermaster_client::ClientError;
 
-/// Why an agent stops.
+/// An error that stops the agent.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AgentError {
-    /// It cannot start or continue.
+    /// The agent cannot start or continue.
     #[error("{0}")]
     Failed(String),
-    /// Its configuration is missing, unreadable or wrong.
+    /// The configuration is missing, unreadable or invalid.
     #[error("{0}")]
     Config(String),
     /// The cluster did not count everything; only with `once`.

@@ -6,7 +6,7 @@
 //! as it needs to recognize it and to find its holes, and never sends a file's content. Only license usage logs
 //! (`usage_log`) are read line by line.
 //!
-//! It also reads other license servers (`source`), and reports what they say.
+//! The agent also reads other license servers (`source`) and reports their licenses and usage.
 //!
 //! Each module imports only those before it: `files`, `spool`, `config`, `scan`, `meter`, `send`, `source`, `agent`.
 

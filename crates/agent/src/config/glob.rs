@@ -1,20 +1,20 @@
-//! Patterns for names, as a shell reads them: `*`, `?`, `[a-z]`, `[!0-9]`, `[[:digit:]]`, `{a,b}` and `{1..3}`.
+//! Shell-style patterns for file names: `*`, `?`, `[a-z]`, `[!0-9]`, `[[:digit:]]`, `{a,b}` and `{1..3}`.
 //!
-//! A pattern with brackets or braces also matches the name that is written exactly like it: such files exist.
+//! A pattern with brackets or braces also matches its own literal text, because real files have such names.
 //!
 //! globset is not used: its `?` and `[…]` match a byte, so they would miss names such as `ä.log`.
 
 use std::ops::RangeInclusive;
 
-/// Maximum number of patterns that the braces of one pattern stand for.
+/// Maximum number of patterns that one pattern's braces may expand to.
 const ALTERNATIVES: usize = 256;
 
-/// Why a text is no pattern.
+/// The reason why a pattern is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum PatternError {
-    #[error("`{0}` stands for more than {ALTERNATIVES} patterns")]
+    #[error("`{0}` expands to more than {ALTERNATIVES} patterns")]
     TooMany(String),
-    #[error("`{0}` does not begin with `/`")]
+    #[error("`{0}` is not an absolute path")]
     Relative(String),
     #[error("`{0}` contains `..`")]
     Parent(String),
@@ -23,13 +23,13 @@ pub(crate) enum PatternError {
 /// A pattern for one name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Glob {
-    /// Every bracket and brace stands for itself here.
+    /// The pattern with brackets and braces taken literally.
     written: Vec<Token>,
-    /// What a shell would make of them; empty if there are none.
+    /// The shell expansion of the brackets and braces; empty if there are none.
     expanded: Vec<Vec<Token>>,
 }
 
-/// What matches one byte of a name, or several.
+/// One element of a pattern.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Token {
     Byte(u8),
@@ -45,7 +45,7 @@ enum Token {
 }
 
 impl Glob {
-    /// Parses a pattern; fails if its braces stand for too many others.
+    /// Parses a pattern. Fails if its braces expand to too many alternatives.
     pub(crate) fn parse(text: &str) -> Result<Glob, PatternError> {
         let expanded = if has_brackets(text) { expand(text)? } else { Vec::new() };
         Ok(Glob { written: Glob::as_written(text).written, expanded: expanded.iter().map(|one| tokens(one)).collect() })
@@ -77,12 +77,12 @@ impl Glob {
     }
 }
 
-/// Whether a shell may read a pattern otherwise than as `*` and `?` alone.
+/// Returns true if the pattern contains brackets or braces that a shell would interpret.
 pub(crate) fn has_brackets(text: &str) -> bool {
     text.contains(['[', '{'])
 }
 
-/// The patterns that the braces of one pattern stand for.
+/// Expands the braces in a pattern.
 pub(crate) fn expand(text: &str) -> Result<Vec<String>, PatternError> {
     let (mut done, mut open) = (Vec::new(), vec![text.to_owned()]);
     while let Some(next) = open.pop() {
@@ -100,7 +100,7 @@ pub(crate) fn expand(text: &str) -> Result<Vec<String>, PatternError> {
     Ok(done)
 }
 
-/// Where the first braces that have alternatives begin and end, and these alternatives.
+/// Finds the first braces with alternatives, and returns their start, their end and the alternatives.
 fn braces(text: &str) -> Option<(usize, usize, Vec<String>)> {
     let bytes = text.as_bytes();
     let mut from = 0;
@@ -147,7 +147,7 @@ fn alternatives(text: &str, from: usize) -> Option<(usize, Vec<String>)> {
     None
 }
 
-/// The numbers of `1..3`, or of `01..03` with their zeros.
+/// Expands a range such as `1..3`, or `01..03` with zero padding.
 fn sequence(text: &str) -> Option<Vec<String>> {
     let (first, last) = text.split_once("..")?;
     let is_number = |text: &str| !text.is_empty() && text.len() < 10 && text.bytes().all(|byte| byte.is_ascii_digit());
@@ -158,7 +158,7 @@ fn sequence(text: &str) -> Option<Vec<String>> {
     let width = if padded { first.len().max(last.len()) } else { 0 };
     let (first, last): (u32, u32) = (first.parse().ok()?, last.parse().ok()?);
     let name = |number: u32| format!("{number:0width$}");
-    // one more than allowed, so that too many are noticed
+    // Generate one more than the limit, so that the caller notices the excess.
     let most = ALTERNATIVES + 1;
     Some(if first <= last {
         (first..=last).take(most).map(name).collect()

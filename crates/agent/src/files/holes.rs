@@ -1,8 +1,8 @@
-//! Tells a file's data from its holes. A file gets a hole when a program writes beyond its end, for example after the
-//! log was truncated under a program that does not append. Nobody wrote the hole's bytes, so they do not count.
+//! Distinguishes a file's data from its holes. A hole appears when a program writes beyond the end of a file, for example
+//! after its log was truncated and it does not use append mode. Nobody wrote those bytes, so they do not count.
 //!
-//! The file system says where data lies, in whole blocks. Within the first and the last block, and on file systems that
-//! do not know holes, a long run of NUL bytes beside the data is taken for the hole.
+//! The file system reports data ranges in whole blocks. Within the first and last block, and on file systems without
+//! hole support, a long run of NUL bytes next to the data is treated as a hole.
 
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
@@ -14,15 +14,14 @@ use crate::files::watched::File;
 
 /// Shortest run of NUL bytes that is a hole; shorter ones occur in binary records.
 const LEAST: u64 = 32;
-/// How many bytes are read at a time.
+/// Number of bytes read at a time.
 const CHUNK: u64 = 64 << 10;
 /// Maximum number of NUL bytes that are read to find where data begins or ends.
 const SEARCHED: u64 = 256 << 20;
-/// How much is read at the end of a file that ends with a hole: some file systems report data as a hole until it is
-/// on disk.
+/// Bytes read at the end of a file that ends with a hole, because some file systems report unflushed data as a hole.
 const UNWRITTEN: u64 = 4 << 20;
 
-/// How many bytes between two offsets hold data. Too few if the file is truncated meanwhile: the caller checks that.
+/// Counts the data bytes between two offsets. The caller must check that the file was not truncated in the meantime.
 pub(crate) fn data_bytes(file: &File, from: u64, to: u64) -> io::Result<u64> {
     let (mut at, mut sum) = (from, 0);
     while at < to {
@@ -38,7 +37,7 @@ pub(crate) fn data_bytes(file: &File, from: u64, to: u64) -> io::Result<u64> {
     Ok(sum)
 }
 
-/// Where the data after `from` ends in a file of `size` bytes; `from` if only a hole or preallocated space follows.
+/// Returns the end of the data after `from` in a file of `size` bytes, or `from` if only a hole or preallocation follows.
 pub(crate) fn end_of_data(file: &File, from: u64, size: u64) -> io::Result<u64> {
     let (mut at, mut found) = (from, from);
     while at < size {
@@ -64,7 +63,7 @@ fn next_data(file: &File, at: u64, to: u64) -> io::Result<(u64, u64)> {
     let begin = match file.seek(SeekFrom::Data(at)) {
         Ok(begin) => begin.min(to),
         Err(Errno::NXIO) => to,
-        // the file system does not know holes
+        // The file system does not support holes.
         Err(Errno::INVAL | Errno::OPNOTSUPP) => return Ok((at, to)),
         Err(error) => return Err(error.into()),
     };
@@ -92,12 +91,12 @@ fn trim(file: &File, from: u64, to: u64, before: u64, after: Option<u64>) -> io:
             return Ok(if to - from < before { (from, to) } else { (to, to) });
         }
         if first - from >= SEARCHED {
-            // too much to read: what the file occupies on disk limits how much it holds
+            // The range is too large to read, so bound the data by the space that the file occupies on disk.
             return Ok((to - (to - first).min(file.metadata()?.blocks().saturating_mul(512)), to));
         }
         let chunk = read(file, first, to.min(first + chunk_length(first - from)))?;
         if chunk.is_empty() {
-            // the file was truncated meanwhile
+            // The file was truncated concurrently.
             return Ok((to, to));
         }
         if let Some(at) = chunk.iter().position(|byte| *byte != 0) {

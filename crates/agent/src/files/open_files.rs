@@ -16,11 +16,11 @@ const MAX_OPEN: u64 = 512;
 #[derive(Debug)]
 struct OpenFile {
     file: File,
-    /// When it grew last, in milliseconds since 1970.
+    /// The time at which the file last grew, in Unix milliseconds.
     grew_ms: u64,
-    /// When it was first seen to be deleted.
+    /// The time at which the file was first seen to be deleted.
     deleted_ms: Option<u64>,
-    /// Its metadata when it was counted last.
+    /// The file's metadata when it was last counted.
     counted: Option<Stamp>,
 }
 
@@ -51,7 +51,7 @@ impl OpenFiles {
         }
         let file = match open(path) {
             Ok(file) => file,
-            // moved or deleted since it was found: the next scan handles it
+            // The file was moved or deleted since it was found. The next scan handles that.
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error),
         };
@@ -74,7 +74,7 @@ impl OpenFiles {
     pub(crate) fn is_done(&mut self, id: FileId, now_ms: u64, quiet_ms: u64) -> bool {
         self.files.get_mut(&id).is_none_or(|open| {
             let deleted_ms = *open.deleted_ms.get_or_insert(now_ms);
-            // the clock may have been set
+            // Use absolute differences, because the clock may have been set back.
             now_ms.abs_diff(open.grew_ms) >= quiet_ms && now_ms.abs_diff(deleted_ms) >= quiet_ms
         })
     }

@@ -1,7 +1,7 @@
-//! Writes measured files to disk before their offsets are saved.
+//! Syncs measured files to disk before their offsets are saved.
 //!
-//! Few programs sync their logs, so a power cut takes the last lines. If the saved offset lay among them, the file would
-//! look rewritten after the boot, and count again from its beginning.
+//! Few programs sync their logs, so a power cut loses the last lines. If the saved offset pointed into those lines, the
+//! file would look rewritten after the reboot and be counted again from the start.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -52,7 +52,7 @@ impl Syncs {
         }
         let error = results.into_iter().filter_map(Result::err).find(|error| !is_unsupported(error));
         if let Some(error) = error.as_ref().filter(|_| !self.has_failed) {
-            tracing::warn!(%error, "cannot sync a watched file: after a power cut it may count again");
+            tracing::warn!(%error, "cannot sync a watched file; it may be counted again after a power cut");
         }
         self.has_failed = error.is_some();
     }

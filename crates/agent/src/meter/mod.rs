@@ -41,7 +41,7 @@ pub(crate) struct Meter {
     pub(crate) spool_bytes: u64,
     pub(crate) kept: Kept,
     pub(crate) cluster: KnownCluster,
-    /// Whether a cluster has named itself since the agent started.
+    /// True once a cluster has identified itself to this process.
     pub(crate) has_answer: bool,
     pub(crate) resending: Option<Resending>,
     /// Reports that are sent without their time, so that they count for the open day.
@@ -92,9 +92,9 @@ impl Meter {
         if (room == 0) != self.full {
             self.full = room == 0;
             if self.full {
-                tracing::error!(pending, "the spool is full: measuring is paused until the cluster accepts reports");
+                tracing::error!(pending, "the spool is full; measuring is paused until the cluster accepts reports");
             } else {
-                tracing::info!(pending, "the spool has space again: measuring continues");
+                tracing::info!(pending, "the spool has free space again; measuring has resumed");
             }
         }
         if self.full {
@@ -118,8 +118,8 @@ impl Meter {
         }
     }
 
-    /// After a failed write nothing has changed, so the agent tries again. After a failed sync the content on disk is
-    /// unknown, so the agent must stop. Without space, reports that are kept for a restore give way.
+    /// Handles a spool error. A failed write changes nothing, so the agent retries. After a failed sync the content on
+    /// disk is unknown, so the agent must stop. If the disk is full, reports kept for a restore are deleted.
     pub(crate) fn give_up_or_wait(&mut self, error: &io::Error) -> Result<(), AgentError> {
         if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) {
             self.kept.drop_oldest();
@@ -127,11 +127,11 @@ impl Meter {
         let directory = self.spool.disk().path("");
         if self.spool.is_unsure() {
             return Err(AgentError::new(format!(
-                "{}: {error}: the agent must restart from this directory",
+                "{}: {error}; restart the agent so that it reloads its state from this directory",
                 directory.display()
             )));
         }
-        tracing::error!(%error, directory = %directory.display(), "cannot write the spool; will try again");
+        tracing::error!(%error, directory = %directory.display(), "cannot write the spool; will retry");
         Ok(())
     }
 

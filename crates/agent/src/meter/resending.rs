@@ -1,5 +1,5 @@
-//! What the agent does when its cluster was restored: the cluster has forgotten the newest reports that it had counted,
-//! so the agent sends again those that it kept. A report that the cluster still knows is a `duplicate` and counts once.
+//! Resends kept reports after the cluster was restored from a backup and has lost its newest reports. A report that
+//! the cluster still has is recognized as a `duplicate`, so it counts only once.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -18,12 +18,12 @@ use crate::spool::state::SealedReport;
 pub(crate) struct Resending {
     segment: u64,
     left: VecDeque<KeptReport>,
-    /// Refused for a reason that may pass.
+    /// Reports that were rejected for a reason that may be temporary.
     refused: Vec<KeptReport>,
 }
 
 impl Meter {
-    /// Notes which cluster answers. If it was restored from the one before, all kept reports must be sent again.
+    /// Records which cluster responded. If it was restored from the previous one, all kept reports must be resent.
     pub(crate) fn answered_by(&mut self, cluster: &AnsweringCluster, now_ms: u64) -> io::Result<()> {
         let relation = self.cluster.relation(cluster);
         match relation {
@@ -35,10 +35,10 @@ impl Meter {
                     to = cluster.id,
                     reports,
                     bytes,
-                    "the cluster was restored: reports that it may have lost are sent again"
+                    "the cluster was restored; resending the reports that it may have lost"
                 );
             }
-            // it must not count what another cluster has counted
+            // An unrelated cluster must not count reports that another one has already counted.
             Relation::Other => self.kept.clear(),
         }
         if relation != Relation::Same {
@@ -52,8 +52,8 @@ impl Meter {
         Ok(())
     }
 
-    /// A report that was counted, as it is kept: without a time of its own, it counted now. Empty ones are kept, too: a
-    /// cluster remembers only a few gaps in a slave's sequences.
+    /// Converts a counted report to its kept form, dated now if it had no time. Empty reports are kept too, because a
+    /// cluster tolerates only a few gaps in a slave's sequence numbers.
     pub(crate) fn to_keep(&self, owner: Option<&String>, counted: &Report, now_ms: u64) -> Option<KeptReport> {
         let epoch = counted.epoch.as_deref().unwrap_or_default();
         let report = self.state().of(owner)?.report(epoch, counted.sequence?)?;
@@ -69,14 +69,14 @@ impl Meter {
         }
     }
 
-    /// Kept reports give way to those that wait.
+    /// Deletes kept reports to make room for pending ones.
     pub(crate) fn make_room(&mut self) {
         let room = self.spool_bytes.saturating_sub(self.state().pending_weight());
         self.kept.make_room(room);
     }
 
-    /// Whether an empty request is useful when there is nothing to report: its answer tells if the cluster was restored,
-    /// and what its backups cover.
+    /// Returns true if an empty request is worth sending. Its response shows whether the cluster was restored, and how far
+    /// its backups reach.
     pub(crate) fn has_reason_to_ask(&self) -> bool {
         !self.kept.is_empty() && self.state().is_settled()
     }
@@ -115,7 +115,7 @@ impl Meter {
         delivery: &Delivery,
         now_ms: u64,
     ) -> Result<SettleResult, AgentError> {
-        // if they are gone, a cluster that was restored meanwhile has answered
+        // If the segment is gone, the response came from a cluster that was restored again in the meantime.
         let Some(mut resending) = self.resending.take_if(|_| delivery.cluster.is_some()) else {
             return Ok(SettleResult::Retry);
         };
@@ -134,10 +134,10 @@ impl Meter {
         }
         self.keep(delivery.cluster.as_ref(), counted, now_ms);
         if too_old > 0 {
-            tracing::warn!(reports = too_old, "the restored cluster counts no reports that are so old");
+            tracing::warn!(reports = too_old, "the restored cluster rejected reports that are too old");
         }
         for (reason, reports) in refused {
-            tracing::error!(reports, reason, "the restored cluster did not count reports; they are tried again later");
+            tracing::error!(reports, reason, "the restored cluster rejected reports; will retry later");
         }
         resending.left.drain(..batch.reports.len());
         if resending.left.is_empty() {

@@ -1,9 +1,8 @@
-//! Which reports are sent, and what the cluster's response means for each.
+//! Selects the reports to send, and interprets the cluster's response to each.
 //!
-//! Before a report is sent for the first time, the spool records that. So a report that the cluster knows already is
-//! either our own, whose response was lost, or its sequence was used by another copy of this state: the machine was
-//! cloned, or restored from a snapshot. Such a report gets a sequence in a new epoch, which the other copy does not
-//! have.
+//! The spool records each report before it is first sent. If the cluster already knows a report, then either we sent it
+//! and lost the response, or another copy of this state (a cloned machine or a restored snapshot) used its sequence
+//! number. In the second case, the report is renumbered into a new epoch that the other copy does not have.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,7 +17,7 @@ use crate::spool::state::{AgentState, SealedReport, Step};
 
 /// Maximum size of a request, in bytes: less than the 1 MiB that a node accepts.
 pub(crate) const MAX_REQUEST_BYTES: u64 = 768 << 10;
-/// To which size requests shrink when there is no response in time, in bytes. A request has at least one report.
+/// Minimum size to which requests shrink after timeouts. A request always has at least one report.
 const REQUEST_LEAST: u64 = 16 << 10;
 /// Maximum number of reports in a request.
 pub(crate) const MAX_REQUEST_REPORTS: usize = 500;
@@ -41,7 +40,7 @@ pub(crate) struct Batch {
     pub(crate) weight: u64,
     /// Whether the reports were counted before the cluster was restored.
     pub(crate) is_resent: bool,
-    /// Clusters whose nodes must not take the reports.
+    /// Previous clusters, whose nodes must not receive the reports.
     pub(crate) left: Arc<LeftClusters>,
 }
 
@@ -54,7 +53,7 @@ pub(crate) enum SettleResult {
     Retry,
 }
 
-/// What to do with a report after the cluster's response.
+/// The action to take for a report after the cluster's response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict {
     Counted,
@@ -95,7 +94,7 @@ impl Meter {
         Ok(batch)
     }
 
-    /// A request without reports. It also must not go to a cluster that was left.
+    /// Returns a request without reports. Like any request, it must not go to a previous cluster.
     pub(crate) fn empty_batch(&self) -> Batch {
         Batch { left: Arc::clone(self.cluster.left()), ..Batch::default() }
     }
@@ -163,7 +162,7 @@ impl Meter {
                         slave = report.slave,
                         sequence,
                         time = report.time,
-                        "the report's license day is closed: it is sent again for the open day"
+                        "the report's license day is closed; resending it for the current day"
                     );
                     self.redated_reports.insert((report.slave.clone(), epoch, sequence));
                     settled = SettleResult::Retry;
@@ -178,10 +177,10 @@ impl Meter {
             }
         }
         for (reason, reports) in refused {
-            tracing::error!(reports, reason, "the cluster did not count reports; they will be sent again");
+            tracing::error!(reports, reason, "the cluster rejected reports; will retry");
         }
         if !*repeated {
-            // every report has its answer: those that remain were certainly not counted
+            // Every report has a result, so the remaining ones were definitely not counted.
             for (owner, before) in &batch.sent_before {
                 let owner = owner.as_ref();
                 steps.push(Step::Sent(*before).of(owner));
@@ -222,14 +221,14 @@ impl Meter {
         let reason = result.reason.as_deref().unwrap_or_default();
         match kept {
             Ok(true) => {
-                tracing::error!(sequence = report.sequence, bytes, reason, "never counted: written to {REFUSED}");
+                tracing::error!(sequence = report.sequence, bytes, reason, "a report can never be counted and was moved to {REFUSED}");
                 Ok(true)
             }
             Ok(false) => {
                 tracing::error!(
                     sequence = report.sequence,
                     reason,
-                    "{REFUSED} is full: move it away; the report waits"
+                    "{REFUSED} is full: move it away; the report stays in the spool until then"
                 );
                 Ok(false)
             }
@@ -238,7 +237,7 @@ impl Meter {
     }
 }
 
-/// The reports of all slaves: the first one of each, then the second ones, so that no slave keeps the others waiting.
+/// Interleaves the reports of all slaves, oldest first, so that no slave starves the others.
 fn oldest_first(state: &AgentState) -> impl Iterator<Item = (Option<&String>, &AgentState, &SealedReport)> {
     let longest = state.slaves().map(|(_, slave)| slave.sealed.len()).max().unwrap_or_default();
     (0..longest).flat_map(|number| {
@@ -251,9 +250,9 @@ fn log_copy(slave: &AgentState, taken: &BTreeSet<u64>) {
         slave = slave.slave,
         epoch = slave.epoch,
         sequences = ?taken,
-        "another copy of this agent's state has reported with these sequences: a new epoch begins, and the reports are \
-         sent again. If both copies run, give one of them a slave and an empty state_dir of its own, and \
-         start it with --existing skip"
+        "another copy of this agent's state has used these sequence numbers; resending the reports in a new epoch. If \
+             both copies are running, give one of them its own slave GUID and an empty state_dir, and start it with \
+             --existing skip"
     );
 }
 
@@ -262,7 +261,7 @@ pub(crate) fn fresh_name() -> String {
     uuid::Uuid::new_v4().to_string().to_uppercase()
 }
 
-/// `is_first` says that the report was never sent before, so that the response cannot be about an earlier attempt.
+/// Decides what to do with a report. If `is_first`, it was never sent before, so no result can refer to an earlier attempt.
 pub(crate) fn verdict(result: &ReportResult, report: &Report, is_first: bool) -> Verdict {
     if result.sequence != report.sequence {
         return Verdict::Wait;

@@ -1,8 +1,8 @@
-//! Finds out how much of a file's content is counted already, in another file or in one that is gone: after a log was
-//! copied, rotated, edited, restored or moved, or its disk was mounted anew.
+//! Determines how much of a file's content has already been counted in another file, which may no longer exist. This
+//! happens when a log is copied, rotated, edited, restored or moved, or its disk is remounted.
 //!
-//! Content and place decide. A kilobyte that is the same identifies a log wherever the file lies. Less could be equal
-//! by coincidence, so it counts only for a file that is named after the other one.
+//! Both content and location matter. One identical kilobyte identifies a log wherever the file is. A shorter match could
+//! be a coincidence, so it only counts if the file is named after the other one.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,16 +24,16 @@ use crate::spool::state::Tracked;
 
 /// Shortest content, in bytes, that is compared with that of other files.
 const LEAST: u64 = 32;
-/// Two logs that both go on may begin with this many equal bytes, in bytes. If more is equal, one was copied.
+/// Maximum common prefix of two independent logs, in bytes. A longer one means that one log is a copy.
 const ALIKE: u64 = 4 << 10;
 /// How much of an edited file is searched for the end of what was counted, in bytes.
 const EDITED: u64 = 4 << 20;
 /// Maximum number of files that one file is compared with because they begin alike or are in its place.
 const CANDIDATES: usize = 1_000;
-/// The same for files elsewhere that it may be named after.
+/// Maximum number of files in other directories that one file is compared with because of its name.
 const ELSEWHERE: usize = 100;
 
-/// How much of a file is known.
+/// The part of a file that has already been counted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Known {
     Nothing,
@@ -70,7 +70,7 @@ impl Contents {
             let is_live = tracked.gone_ms.is_none() && rotated_log_path(tracked.path()) == tracked.path();
             (Reverse(tracked.gone_ms), is_live, tracked.mark.created_ns)
         });
-        // what was just remembered is what a log at the same place most likely goes on from
+        // A log at the same path most likely continues the content that was remembered last.
         let remembered = scan.remembered.iter().filter_map(|id| Some((id, scan.file(*id)?)));
         for (id, tracked) in remembered.chain(known) {
             contents.add(*id, tracked);
@@ -152,7 +152,7 @@ pub(crate) struct Lookup<'a> {
     head: Vec<u8>,
     /// How much of it was counted before, in this file.
     compared: u64,
-    /// Whether nobody writes to the file at this moment.
+    /// True if no program is currently writing to the file.
     settled: bool,
     /// Whether its timestamps are older than the file.
     restored: bool,
@@ -231,8 +231,8 @@ impl<'a> Lookup<'a> {
         self.found.path == original.origin() || self.found.path == original.path()
     }
 
-    /// Whether the log had this content, and was seen empty since. No program says as much again as a long log holds: that
-    /// was restored.
+    /// Returns true if the log had this content and has been seen empty since. A program would not rewrite that much
+    /// identical text, so the content must have been restored.
     fn is_after_truncation(&self, original: &Tracked) -> bool {
         let was_empty = self.scan.file(self.found.id).is_some_and(Tracked::is_empty);
         was_empty && original.mark.is_same_file(&self.mark) && !original.mark.is_long()
@@ -242,7 +242,7 @@ impl<'a> Lookup<'a> {
         let known = &original.mark;
         let whole_head = known.head.length == HEAD_BYTES;
         if original.path() != original.origin() && self.found.path == original.origin() && !self.restored {
-            // the log was renamed, and its program has begun a new one; but an editor writes the same content again
+            // The log was renamed and its program started a new one, unless an editor is writing the same content again.
             let rotated = is_rotated(original.path(), original.origin());
             if rotated || !whole_head || !self.distinct {
                 return Ok(Known::Nothing);
@@ -251,7 +251,7 @@ impl<'a> Lookup<'a> {
         let elsewhere = self.found.path.parent() != original.path().parent();
         let same_name = [original.path(), original.origin()].map(name).contains(&name(&self.found.path));
         if elsewhere && same_name && !self.distinct && !self.restored {
-            // two programs that say the same
+            // Two programs wrote the same text.
             return Ok(Known::Nothing);
         }
         let Ok(live) = self.open_files.reader(id, original.path()) else {
@@ -262,7 +262,7 @@ impl<'a> Lookup<'a> {
         if !known.matches(&live)? {
             return self.unclear_if_alike(known);
         }
-        // what a copy has gained since it was scanned is for its own lookup to decide
+        // Anything that a copy has gained since it was scanned is handled by its own lookup.
         let is_beyond = original.copy_of.is_some() && self.length(shared).min(self.mark.offset) > known.offset;
         Ok(if is_beyond { Known::UpTo(known.offset, id) } else { shared })
     }
@@ -270,7 +270,7 @@ impl<'a> Lookup<'a> {
     /// What the file has in common with the file `live`, which is counted up to `known`.
     fn shared_with(&self, id: FileId, known: &Mark, live: &File, elsewhere: bool) -> io::Result<Known> {
         let size = self.mark.offset;
-        // a copy that was made since the last scan holds at least what the original had then
+        // A copy made since the last scan holds at least what the original had at that time.
         let earlier = self.scan.state.files.get(&id).map(|earlier| earlier.mark);
         let least = match earlier {
             Some(earlier) if earlier.offset > 0 && earlier.matches(live)? => earlier.offset.min(ALIKE),
@@ -284,7 +284,7 @@ impl<'a> Lookup<'a> {
         if known.is_prefix_of(self.file, size)? {
             return Ok(Known::UpTo(common_length(self.file, live, known.offset)?.max(known.offset), id));
         }
-        // both went on after the copy was made, or they only begin alike
+        // Either both files grew after the copy was made, or they merely start alike.
         let same = common_length(self.file, live, 0)?;
         let long = same >= least && same >= HEAD_BYTES;
         let copied = long && (!self.hollow || data_bytes(self.file, 0, same)? >= HEAD_BYTES);
@@ -307,7 +307,7 @@ impl<'a> Lookup<'a> {
         let in_place = self.is_in_place_of(original);
         let deleted = id.is_content() || self.open_files.get(id).is_some();
         if in_place && deleted && (!self.distinct || self.is_after_truncation(original)) && !self.restored {
-            // the log was deleted or truncated, and its program says the same again
+            // The log was deleted or truncated, and its program wrote the same text again.
             return Ok(Known::Nothing);
         }
         if known.is_prefix_of(self.file, size)? {
@@ -324,17 +324,17 @@ impl<'a> Lookup<'a> {
         let long_known = || Ok::<_, io::Error>(self.mark.long(self.file)?.is_some_and(|long| self.scan.knows(&long)));
         if alike && size < known.offset && self.compared == 0 && (self.restored || long_known()?) {
             if !self.settled && !self.restored {
-                // the rest of it may still be on its way
+                // The rest of the copy may not have been written yet.
                 return Ok(Known::Unclear);
             }
             tracing::warn!(
                 path = %self.found.path.display(),
                 bytes = size,
-                "begins like a file that was counted and is gone: taken as an older state of it, and not counted again"
+                "this file starts like a deleted file that was already counted; treating it as an older copy and skipping it"
             );
             return Ok(Known::UpTo(size, id));
         }
-        // changed in place, as databases and tables of logins are
+        // The file was changed in place, as databases and login tables are.
         let changed = in_place && known.is_same_file(&self.mark);
         let same_end = known.tail.length == TAIL_BYTES && known.has_tail(self.file)?;
         let same = changed && (same_end || alike && size == known.offset);

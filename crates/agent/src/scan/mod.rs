@@ -1,4 +1,4 @@
-//! Finds out what is new in the watched files. A scan changes nothing: it yields steps for the spool.
+//! Finds new data in the watched files. A scan has no side effects: it only produces steps for the spool.
 
 mod contents;
 mod links;

@@ -1,4 +1,4 @@
-//! Which names people and programs give to copies of a file.
+//! Recognizes the names that people and programs give to copies of a file.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;

@@ -1,4 +1,4 @@
-//! What the scans log about watches and files, each thing once.
+//! Logs notices about watches and files, each only once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ pub(crate) struct Notices {
     problems: BTreeMap<PathBuf, String>,
     /// The watches that were reported to match no file.
     unmatched: BTreeSet<usize>,
-    /// The files, and their bytes, that lay there when a watch began; by watch, and whether they are skipped.
+    /// Count and size of the files that existed when a watch started, by watch and by whether they are skipped.
     existing: BTreeMap<(usize, bool), (u64, u64)>,
 }
 
@@ -34,7 +34,7 @@ impl Notices {
                 let watch = &watches[*index].name;
                 tracing::warn!(
                     watch,
-                    "matches no file: check the path, and whether the agent may read its directories"
+                    "the watch matches no files: check the path and the permissions of its directories"
                 );
             }
         }
@@ -45,11 +45,11 @@ impl Notices {
         for ((index, skipped), (files, bytes)) in std::mem::take(&mut self.existing) {
             let watch = &watches[index];
             let effect = if skipped {
-                "it does not count"
+                "it is not counted"
             } else {
-                "it counts today; only --existing skip at the first start leaves it out"
+                "it is counted for today; use --existing skip at the first start to avoid that"
             };
-            tracing::warn!(watch = watch.name, files, bytes, "the files had content when the watch began: {effect}");
+            tracing::warn!(watch = watch.name, files, bytes, "the files already had content when the watch started: {effect}");
         }
     }
 
@@ -59,7 +59,7 @@ impl Notices {
             tracing::warn!(path = %path.display(), why, "cannot measure this path");
         }
         for path in self.problems.keys().filter(|path| !problems.contains_key(*path)) {
-            tracing::info!(path = %path.display(), "can be measured again, or no longer exists");
+            tracing::info!(path = %path.display(), "this path is readable again or no longer exists");
         }
         self.problems = problems;
     }

@@ -1,5 +1,5 @@
-//! What the last scans saw of each file, so that a file is read again only if it has changed. Its metadata must have been
-//! the same in two scans, because timestamps may be too coarse to show a change right after the first one.
+//! Remembers each file's metadata between scans, so that unchanged files are not read again. The metadata must be equal
+//! in two scans, because timestamps may be too coarse to show a change right after the first one.
 
 use std::collections::BTreeMap;
 use std::fs::Metadata;
@@ -7,15 +7,15 @@ use std::time::Duration;
 
 use crate::files::file::{FileId, Stamp};
 
-/// A file that was not written to for so long is complete.
+/// A file that has not been written to for this long is considered complete.
 const SETTLED: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, Copy)]
 struct Observation {
     stamp: Stamp,
-    /// The scan in which it had this metadata first.
+    /// The first scan that saw this metadata.
     since: u64,
-    /// The scan in which it was read last.
+    /// The last scan that read the file.
     read: u64,
 }
 

@@ -116,7 +116,7 @@ impl Walk {
                     self.take(watch, &below, depth + 1);
                 }
             }
-            Ok(about) if about.is_dir() => self.complain(path, format!("more than {DEPTH} levels of directories")),
+            Ok(about) if about.is_dir() => self.complain(path, format!("directories are nested more than {DEPTH} levels deep")),
             // a pipe, a socket or a device
             Ok(_) => {}
             // deleted since its directory was read, or not created yet
@@ -128,7 +128,7 @@ impl Walk {
     fn add(&mut self, path: &Path, about: &fs::Metadata) {
         self.matches = true;
         if self.files.len() >= MAX_FILES {
-            self.complain(path, format!("more than {MAX_FILES} files; split them among several agents"));
+            self.complain(path, format!("limit of {MAX_FILES} files reached; split them among several agents"));
         } else if self.ids.insert(FileId::from_metadata(about)) {
             self.files.push(FoundFile::new(path.to_owned(), about, self.watch));
         }

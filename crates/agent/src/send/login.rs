@@ -1,6 +1,6 @@
-//! Remembers a login that the cluster or a source refused. A few wrong passwords lock out the user and this machine's address, so
-//! the agent asks again only after the lock-out time, or when the file with its credential has changed. It remembers
-//! that on disk, because a timer or a service manager may start it every few seconds.
+//! Backs off after the cluster or a source rejects a login. A few wrong passwords lock out the user and this machine's
+//! address, so the agent retries only after the lockout time or when its credential file changes. The backoff is stored
+//! on disk, because a timer or a service manager may restart the agent every few seconds.
 
 use std::fs;
 use std::io::IsTerminal as _;
@@ -16,13 +16,13 @@ use crate::spool::disk::Disk;
 
 /// The file in the state directory.
 const NAME: &str = "refused-login";
-/// How long to wait after a refused login: the default lock-out time, and a minute more, so that the cluster has
-/// forgotten it. If a node says that the lock-out takes longer, the agent waits that long.
+/// Delay after a rejected login: the default lockout time plus a minute, so that the cluster has forgotten the failure.
+/// If a node reports a longer lockout, the agent waits that long.
 const LOCK_OUT_MS: u64 = 16 * 60_000;
-/// The longest lock-out that a cluster can have.
+/// The longest lockout that a cluster can be configured with.
 const LOCK_OUT_MOST_MS: u64 = 24 * 3_600_000;
 
-/// What changes when a file is written, replaced or touched: its inode, size, and times.
+/// A file's inode, size and times, which change whenever it is written, replaced or touched.
 type Stamp = Option<(u64, u64, i64, i64, i64, i64)>;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,7 +40,7 @@ pub(crate) struct Login {
     disk: Disk,
     /// The file in the state directory.
     record: String,
-    /// Who may refuse it, for the log.
+    /// The name of the server, for log messages.
     server: String,
     /// The files with the credential; none if it was typed.
     files: Vec<PathBuf>,
@@ -60,9 +60,9 @@ impl Login {
     }
 
     fn named(disk: Disk, files: Vec<PathBuf>, record: String, server: String) -> Login {
-        // if the record cannot be read, the worst case is one more attempt
+        // If the record cannot be read, the worst case is one extra attempt.
         let bytes = disk.read(&record).ok().flatten().unwrap_or_default();
-        // a credential that is typed may be another one now
+        // A credential that is typed interactively may be different this time.
         let typed = files.is_empty() && std::io::stdin().is_terminal();
         let refused = if typed { None } else { serde_json::from_slice(&bytes).ok() };
         Login { disk, record, server, files, read: Vec::new(), refused }
@@ -100,7 +100,7 @@ impl Login {
         self.read != self.stamps()
     }
 
-    /// How long the agent must not ask the cluster, because it would refuse the login again.
+    /// Returns the remaining backoff after a rejected login, if any.
     pub(crate) fn wait(&mut self, now_ms: u64) -> Option<Duration> {
         let stamps = self.stamps();
         let refused = self.refused.as_mut().filter(|refused| refused.files == stamps)?;
@@ -121,8 +121,8 @@ impl Login {
         tracing::error!(
             files = ?self.files,
             seconds = wait_ms / 1_000,
-            "{} refuses this login: the agent asks again after this time, or at once when the file with the \
-             credential is written or touched",
+            "{} rejected the login; the agent will retry after this delay, or as soon as the credential file is \
+                 modified or touched",
             self.server
         );
         let refused = RefusedLogin { at_ms: now_ms, wait_ms, lock_out_ms, files: self.read.clone() };
@@ -139,7 +139,7 @@ impl Login {
 
     fn write(&self, record: &[u8]) {
         if let Err(error) = self.disk.replace(&self.record, record) {
-            tracing::warn!(%error, "cannot write {}: after a restart the agent may ask too early", self.record);
+            tracing::warn!(%error, "cannot write {}; after a restart, the agent may retry the login too early", self.record);
         }
     }
 }

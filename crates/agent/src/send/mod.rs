@@ -1,7 +1,7 @@
-//! The agent's way to the cluster: its login, the configured nodes, and nodes that the cluster has named since.
+//! The agent's connection to the cluster: its login, the configured nodes, and the members learned from the cluster.
 //!
-//! The configured nodes are the first choice. When none of them serves, the agent tries the nodes that were members at
-//! its last report. So it goes on when all configured nodes have been replaced.
+//! The configured nodes are tried first. If none of them responds, the agent tries the nodes that were members at its
+//! last report, so it keeps working after all configured nodes have been replaced.
 
 pub(crate) mod login;
 
@@ -27,12 +27,12 @@ pub(crate) struct Connection<C> {
     client: Option<Client>,
     /// The members' URLs, as the cluster named them.
     members: Vec<String>,
-    /// Whether the cluster is known to take the credential.
+    /// True once the cluster has accepted the credential.
     is_accepted: bool,
 }
 
-/// Sends one request. Many go at once, but only with a credential that is known to be good: a wrong one would be locked
-/// out at once.
+/// Sends one request. Requests run concurrently only once the credential has been accepted, because a burst with a
+/// wrong one would cause an immediate lockout.
 pub(crate) async fn send<C: Fn() -> Result<Client, ClientError>>(
     shared: &Mutex<Connection<C>>,
     request: Request,
@@ -68,17 +68,17 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
         }
     }
 
-    /// How long the agent must not ask the cluster, because it refused the login.
+    /// Returns the remaining backoff after a rejected login, if any.
     pub(crate) fn wait(&mut self) -> Option<Duration> {
         self.login.wait(now_ms())
     }
 
-    /// The error of a request that is not sent, because the cluster refused the login.
+    /// Fails without sending anything while the login is in backoff.
     pub(crate) fn check_login(&mut self) -> Result<(), ClientError> {
         let Some(wait) = self.wait() else { return Ok(()) };
         let message = format!(
-            "the cluster has refused this login: it is not tried again for {} minutes, so that it is not locked out; \
-             write or touch the file with the credential to try at once",
+            "the cluster rejected the login; to avoid a lockout, it will not be retried for {} minutes; modify or \
+                 touch the credential file to retry immediately",
             wait.as_secs().div_ceil(60)
         );
         let error = Box::new(ApiError { code: "wrong_credentials".to_owned(), message, ..ApiError::default() });
@@ -91,7 +91,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
             return Ok(client.clone());
         }
         self.login.will_read();
-        // begins with a random node, so that many agents do not all connect to the first one
+        // Start with a random node, so that agents do not all connect to the first one.
         let client = (self.connect)()?.begin_anywhere();
         self.client = Some(client.clone());
         Ok(client)
@@ -116,7 +116,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
         result
     }
 
-    /// Takes note of how a request has ended.
+    /// Updates the login state after a request.
     fn note(&mut self, error: Option<&ClientError>) {
         self.is_accepted = error.is_none_or(|error| self.is_accepted && !is_refused(error));
         match error {
@@ -145,10 +145,10 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
             result => return result,
         };
         let Some(others) = client.with_other_nodes(&self.members) else { return Err(error) };
-        tracing::debug!(%error, nodes = ?others.nodes(), "no configured node serves: trying the members it named");
+        tracing::debug!(%error, nodes = ?others.nodes(), "no configured node is available; trying the other known members");
         match others.deliver_reports(reports, left).await {
             Ok(delivery) => Ok(Delivery { repeated: delivery.repeated || error.may_have_been_done(), ..delivery }),
-            // the first choice's error, unless the other one says more
+            // Report the configured nodes' error, unless the other one is more informative.
             Err(other) if !error.may_have_been_done() && (other.may_have_been_done() || other.tried().is_empty()) => {
                 Err(other)
             }
@@ -163,7 +163,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
         }
         match self.disk.replace(NODES, members.join("\n").as_bytes()) {
             Ok(_) => self.members = members.to_vec(),
-            Err(error) => tracing::warn!(%error, "cannot keep the addresses of the cluster's members"),
+            Err(error) => tracing::warn!(%error, "cannot save the addresses of the cluster's members"),
         }
     }
 }

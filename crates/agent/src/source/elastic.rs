@@ -1,4 +1,4 @@
-//! An Elasticsearch cluster: its license, and its nodes.
+//! Reads the license and node count of an Elasticsearch cluster.
 
 use quartermaster_types::api::{SourceLicense, SourceProblem, Timestamp};
 

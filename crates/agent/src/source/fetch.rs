@@ -1,4 +1,4 @@
-//! One GET of a source.
+//! Performs a single GET request to a source.
 
 use std::error::Error;
 
@@ -11,7 +11,7 @@ use super::shape::Shape;
 use super::{Failed, Reader};
 use crate::config::source::Scheme;
 
-/// Largest response: a Splunk pool lists about 100 bytes for each of its indexers.
+/// Maximum size of a response. A Splunk pool lists about 100 bytes for each of its indexers.
 const RESPONSE_BYTES: usize = 16 << 20;
 
 impl Reader {
@@ -33,14 +33,14 @@ impl Reader {
         }
         let mut body = Vec::new();
         while let Some(chunk) =
-            response.chunk().await.map_err(|_cause| failed(Problem::Unreadable, "the response is cut off"))?
+            response.chunk().await.map_err(|_cause| failed(Problem::Unreadable, "the response is truncated"))?
         {
             if body.len() + chunk.len() > RESPONSE_BYTES {
-                return Err(failed(Problem::TooLarge, &format!("the response has over {RESPONSE_BYTES} bytes")));
+                return Err(failed(Problem::TooLarge, &format!("the response exceeds {RESPONSE_BYTES} bytes")));
             }
             body.extend_from_slice(&chunk);
         }
-        shape.parse(&body).map_err(|_cause| failed(Problem::Unreadable, "the response is no whole JSON"))
+        shape.parse(&body).map_err(|_cause| failed(Problem::Unreadable, "the response is not valid JSON"))
     }
 
     /// The file is read each time, so that a secret can be replaced while the agent runs.
@@ -60,7 +60,7 @@ impl Reader {
 fn cause(error: &(dyn Error + 'static)) -> String {
     let cause = std::iter::successors(Some(error), |error| Error::source(*error)).last().unwrap_or(error).to_string();
     if cause.contains("CaUsedAsEndEntity") {
-        "its certificate is self-signed: set certificate_sha256, and no ca".to_owned()
+        "the certificate is self-signed: set certificate_sha256 instead of ca".to_owned()
     } else if cause.contains("peer certificate") {
         format!("{cause}; set ca or certificate_sha256")
     } else {

@@ -1,9 +1,9 @@
-//! Fields as servers of many versions write them.
+//! Lenient parsers for fields whose format differs between server versions.
 
 use quartermaster_types::api::SourceMeter;
 use serde_json::Value;
 
-/// Longest text that a cluster takes, in characters.
+/// Maximum length of a text that the cluster accepts, in characters.
 pub(super) const MAX_TEXT_CHARS: usize = 200;
 
 /// A whole number, also as a float or in quotes. `None` for a negative one, which means unlimited or unknown.
@@ -21,12 +21,12 @@ pub(super) fn is_true(value: &Value) -> bool {
     *value == true || *value == "true" || number(value) == Some(1)
 }
 
-/// A text that a cluster takes.
+/// Sanitizes a text so that the cluster accepts it.
 pub(super) fn tidy(text: &str) -> String {
     text.trim().chars().map(|letter| if letter.is_control() { ' ' } else { letter }).take(MAX_TEXT_CHARS).collect()
 }
 
-/// The same of a field; `None` if it is absent or empty.
+/// Returns a field's sanitized text, or `None` if it is absent or empty.
 pub(super) fn text(value: &Value) -> Option<String> {
     value.as_str().map(tidy).filter(|text| !text.is_empty())
 }

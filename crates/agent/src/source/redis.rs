@@ -1,4 +1,4 @@
-//! A Redis Enterprise cluster: its license, and its shards. The fields `license` and `key` are never touched.
+//! Reads the license and shard usage of a Redis Enterprise cluster. The fields `license` and `key` are never read.
 
 use quartermaster_types::api::{SourceLicense, Timestamp};
 
@@ -29,7 +29,7 @@ pub(super) async fn read(reader: &Reader) -> Result<Found, Failed> {
         return Err(Failed::missing("license"));
     }
     let count = |field: &str| number(&response[field]);
-    // Versions before 7.2 tell no use, and have one limit for all shards.
+    // Versions before 7.2 report no usage, and have one limit for all shards.
     let kinds = ["ram", "flash"]
         .map(|kind| (kind, count(&format!("{kind}_shards_limit")), count(&format!("{kind}_shards_in_use"))));
     let used = kinds.iter().filter_map(|(.., used)| *used).reduce(u64::saturating_add);

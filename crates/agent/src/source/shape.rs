@@ -1,4 +1,4 @@
-//! Reads only the named fields of a response. A tree of all its values could take a hundred times its size.
+//! Parses only the named fields of a response. A full JSON tree could take a hundred times the response's size.
 
 use std::fmt;
 

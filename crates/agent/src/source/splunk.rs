@@ -1,4 +1,4 @@
-//! A Splunk license manager: its licenses, and today's volume of the active stacks and their pools.
+//! Reads a Splunk license manager's licenses, and today's volume of its active stacks and their pools.
 
 use std::collections::BTreeSet;
 
@@ -80,7 +80,7 @@ fn quota(content: &Value) -> Option<u64> {
         .filter(|_| !is_true(&content["is_unlimited"]))
 }
 
-/// Version 9 says peers, and leaves the older field null.
+/// Returns a pool's used bytes. Version 9 renamed slaves to peers, and leaves the older field null.
 fn used(pool: &Value) -> Option<u64> {
     ["used_bytes", "peers_usage_bytes", "slaves_usage_bytes"].into_iter().find_map(|field| number(&pool[field]))
 }
@@ -99,7 +99,7 @@ async fn list(reader: &Reader, collection: &str) -> Result<Vec<(String, Value)>,
             all.push((name, entry.get_mut("content").map(Value::take).unwrap_or_default()));
         }
         if total.max(all.len() as u64) > PER_SOURCE as u64 {
-            return Err(Failed::new(SourceProblem::TooLarge, format!("it has over {PER_SOURCE} {collection}")));
+            return Err(Failed::new(SourceProblem::TooLarge, format!("the source has more than {PER_SOURCE} {collection}")));
         }
         if all.is_empty() && collection == "groups" || all.len() == offset && (offset as u64) < total {
             return Err(Failed::missing(collection));

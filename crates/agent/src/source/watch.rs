@@ -1,4 +1,4 @@
-//! Reads each source every minute, and tells the cluster. Readings are absolute, so none is kept or sent again.
+//! Reads each source every minute and reports it to the cluster. Readings are absolute, so none is stored or resent.
 
 use std::time::Duration;
 
@@ -18,9 +18,9 @@ use crate::send::{Connection, send};
 use crate::spool::disk::Disk;
 
 const INTERVAL: Duration = Duration::from_secs(60);
-/// The time between the reads of two sources, so that all that a cluster takes fit into the interval.
+/// Delay between the reads of two sources, chosen so that the maximum number of sources fits into the interval.
 const SPACING: Duration = Duration::from_millis(25);
-/// How long a reading waits for the cluster. After that, the next one is better.
+/// Timeout for sending a reading to the cluster. After that, the next reading supersedes it.
 const PATIENCE: Duration = Duration::from_secs(25);
 
 /// Runs forever. Each source has its own pace, so that a slow one delays no other.
@@ -38,9 +38,9 @@ pub(crate) async fn run<C: Fn() -> Result<Client, ClientError>>(
             let why = round(reader, &mut login, cluster).await.map_or_else(|error| error.to_string(), |read| read.why);
             match why.as_str() {
                 same if same == shown => {}
-                "" => tracing::info!(source = reader.config.name, "the source is read and reported again"),
+                "" => tracing::info!(source = reader.config.name, "the source is being read and reported again"),
                 why => {
-                    tracing::warn!(source = reader.config.name, why, "the source is not fully read, or not reported")
+                    tracing::warn!(source = reader.config.name, why, "cannot fully read or report the source")
                 }
             }
             shown = why;
@@ -61,7 +61,7 @@ pub(crate) async fn once<C: Fn() -> Result<Client, ClientError>>(
     for read in rounds.buffer_unordered(AT_ONCE).collect::<Vec<_>>().await {
         let read = read?;
         if read.report.problem.is_some() {
-            tracing::warn!(source = read.name, why = read.why, "the source is not fully read");
+            tracing::warn!(source = read.name, why = read.why, "cannot fully read the source");
             failed += 1;
         }
     }
@@ -81,11 +81,11 @@ async fn round<C: Fn() -> Result<Client, ClientError>>(
     let request = Request::post(["sources", &read.name, "readings"]).json(&read.report);
     let sent = timeout(PATIENCE, send(cluster, request))
         .await
-        .map_err(|_cause| AgentError::new("the cluster does not respond"))?;
+        .map_err(|_cause| AgentError::new("timed out waiting for the cluster"))?;
     match sent {
         Ok(()) => Ok(read),
         Err(error) if matches!(error.refusal(), Some(Refusal::NotAllowed { .. })) => Err(AgentError::Config(format!(
-            "this user may not report on the source {}: it needs the role reporter, and to be unbound or have this --source",
+            "this user may not report on the source {}: it needs the reporter role, and must be unbound or bound to it with --source",
             read.name
         ))),
         Err(error) => Err(AgentError::Client(error)),
@@ -94,16 +94,16 @@ async fn round<C: Fn() -> Result<Client, ClientError>>(
 
 impl Reader {
     fn login(&self, disk: &Disk) -> Login {
-        // Other settings deserve a new attempt.
+        // Changed settings allow a new login attempt.
         let settings = format!("{} {} {:?}", self.config.name, self.config.url, self.config.credential);
         let files = self.config.credential.iter().map(|(_, file)| file.clone()).collect();
         Login::of_source(disk.clone(), files, &self.config.name, &hash(settings.as_bytes())[..16])
     }
 
-    /// A wrong password each minute would lock the account.
+    /// Reads the source unless its login is in backoff. A wrong password every minute would lock the account.
     async fn read_unless_refused(&self, login: &mut Login) -> Checked {
         if login.wait(now_ms()).is_some() {
-            let why = "it has refused this login; write or touch the credential's file to try again at once";
+            let why = "the source rejected the login; modify or touch the credential file to retry immediately";
             return self.failed(Failed::new(SourceProblem::Unauthorized, why));
         }
         login.will_read();

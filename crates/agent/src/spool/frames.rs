@@ -1,5 +1,5 @@
-//! The frames of the agent's files: each has a length and a checksum, so that a reader finds the whole ones in a file
-//! that is cut off or damaged.
+//! Framing for the agent's files. Each frame has a length and a checksum, so that a reader can find the intact frames in
+//! a truncated or damaged file.
 
 use quartermaster_core::codec;
 use quartermaster_core::codec::sha256::sha256;

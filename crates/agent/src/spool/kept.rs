@@ -1,9 +1,9 @@
-//! Reports that the cluster has counted and no backup covers yet. A cluster that is restored from its last backup has
-//! forgotten them, and gets them again.
+//! Stores reports that the cluster has counted but that no backup covers yet. A cluster that is restored from its last
+//! backup has lost them, and the agent sends them again.
 //!
-//! They are in segment files, to which each answer appends one frame. Whole segments are deleted, the oldest first: when
-//! a backup covers them, when they are too old to count on their day, or when reports that wait need the space. The
-//! files are read only after a restore, and to learn what the first and the last one cover.
+//! The reports are stored in segment files, with one frame appended per response. Segments are deleted whole, oldest
+//! first, when a backup covers them, when they are too old to count on their day, or when pending reports need the space.
+//! The files are only read after a restore, and to learn what the first and last segment cover.
 
 use std::collections::VecDeque;
 use std::io;
@@ -15,18 +15,18 @@ use crate::spool::disk::Disk;
 use crate::spool::frames;
 use crate::spool::state::SealedReport;
 
-/// What the segments' names begin with; a number follows.
+/// Prefix of segment file names; a number follows.
 const PREFIX: &str = "kept-";
 /// The format number of a frame's body.
 const FORMAT: u8 = 1;
-/// How many segments a full spool has.
+/// Number of segments in a full spool.
 const SEGMENTS: u64 = 64;
-/// How long reports go into one segment, so that it can be deleted when they are too old.
+/// Maximum time span of one segment, so that it can be deleted once its reports are too old.
 const SEGMENT_MS: u64 = 12 * 3_600_000;
-/// How long reports that the cluster refused wait until they are sent again.
+/// Delay before reports that the cluster rejected are resent.
 const REFUSED_MS: u64 = 3_600_000;
-/// How long a report may count on its own day: the rest of that day and three more, and some time for a day that is
-/// longer and a clock that is wrong.
+/// Maximum age at which a report can still count on its own day: the rest of that day and three more, plus a margin
+/// for long days and clock errors.
 const KEPT_MS: u64 = (4 * 24 + 2) * 3_600_000;
 
 /// A counted report, and its slave.
@@ -102,7 +102,7 @@ pub(crate) struct Kept {
 impl Kept {
     pub(crate) fn open(disk: Disk, spool_bytes: u64, resend_to: u64) -> Kept {
         let files = disk.files(PREFIX).unwrap_or_else(|error| {
-            tracing::warn!(%error, "cannot list the reports that are kept for a restore");
+            tracing::warn!(%error, "cannot list the reports kept for a restore");
             Vec::new()
         });
         let number = |(name, size): (String, u64)| Some((name.strip_prefix(PREFIX)?.parse().ok()?, size));
@@ -133,12 +133,12 @@ impl Kept {
         }
         let frame = Frame { record, reports };
         while let Err(error) = self.append(&frame, backup, now_ms) {
-            // what a restored cluster has not counted again does not give way
+            // Never delete reports that a restored cluster has not counted again yet.
             if self.segments.front().is_none_or(|first| first.number <= self.resend_to) {
                 if !std::mem::replace(&mut self.is_failing, true) {
                     tracing::error!(
                         %error,
-                        "cannot keep counted reports: if the cluster is restored, they may be missing there"
+                        "cannot keep counted reports; they may be missing if the cluster is restored"
                     );
                 }
                 return;
@@ -209,7 +209,7 @@ impl Kept {
         if let Some(first) = self.segments.front() {
             if first.number <= self.resend_to {
                 tracing::warn!(
-                    "reports that a restored cluster may have lost are deleted: they are too old, or there is no space"
+                    "deleted reports that a restored cluster may have lost, because they are too old or the spool is full"
                 );
             }
             self.remove(first.number);
@@ -219,7 +219,7 @@ impl Kept {
     pub(crate) fn remove(&mut self, number: u64) {
         self.segments.retain(|segment| segment.number != number);
         if let Err(error) = self.disk.remove(&name(number)) {
-            tracing::warn!(%error, "cannot delete reports that need not be kept any more");
+            tracing::warn!(%error, "cannot delete kept reports that are no longer needed");
         }
     }
 
@@ -271,7 +271,7 @@ impl Kept {
                 segment.summary.insert(Summary::default()).add(&frame);
             }
             // the others in it will be duplicates
-            Err(error) => tracing::warn!(%error, "all reports of a segment will be sent again, not only the refused"),
+            Err(error) => tracing::warn!(%error, "cannot rewrite a segment; all its reports will be resent, not only the rejected ones"),
         }
     }
 
@@ -304,7 +304,7 @@ fn name(number: u64) -> String {
 fn read(disk: &Disk, number: u64) -> Vec<Frame> {
     let name = name(number);
     let bytes = disk.read(&name).unwrap_or_else(|error| {
-        tracing::warn!(%error, name, "cannot read reports that are kept for a restore");
+        tracing::warn!(%error, name, "cannot read the reports kept for a restore");
         None
     });
     let bytes = bytes.unwrap_or_default();
@@ -324,7 +324,7 @@ fn read(disk: &Disk, number: u64) -> Vec<Frame> {
         }
     }
     if skipped > 0 {
-        tracing::warn!(name, bytes = skipped, "a part of the reports that are kept for a restore is damaged");
+        tracing::warn!(name, bytes = skipped, "some of the reports kept for a restore are damaged");
     }
     found
 }

@@ -1,6 +1,6 @@
-//! The cluster that the agent reports to, and those that were restored under another id since. The agent remembers them
-//! on disk: after a restore it sends reports again, and it does not go back to a node of the old cluster, unless an
-//! operator deletes the file.
+//! Remembers on disk which cluster the agent reports to, and the clusters from which that one was restored. After a
+//! restore, the agent resends its kept reports and never returns to a node of the old cluster, unless an operator
+//! deletes the file.
 
 use std::io;
 use std::sync::Arc;
@@ -43,12 +43,12 @@ pub(crate) enum Relation {
 impl KnownCluster {
     pub(crate) fn open(disk: Disk) -> KnownCluster {
         let bytes = disk.read(NAME).unwrap_or_else(|error| {
-            tracing::warn!(%error, "cannot read which cluster this agent reports to");
+            tracing::warn!(%error, "cannot read the id of the cluster that this agent reports to");
             None
         });
         let stored: Stored = bytes.map_or_else(Stored::default, |bytes| {
             serde_json::from_slice(&bytes).unwrap_or_else(|error| {
-                tracing::warn!(%error, "the file {NAME} is damaged: the agent learns its cluster anew");
+                tracing::warn!(%error, "the file {NAME} is damaged; the agent will rediscover its cluster");
                 Stored::default()
             })
         });

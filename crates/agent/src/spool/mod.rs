@@ -33,14 +33,14 @@ const SLAVE: &str = "slave";
 const LOCK: &str = "lock";
 /// The format number of a frame's body.
 const FORMAT: u8 = 1;
-/// The format number of a frame with steps that version 0.1 does not know: that version then refuses the spool, instead
-/// of taking it for damaged.
+/// The format number of a frame with steps that version 0.1 does not support. That version then rejects the spool
+/// instead of treating it as damaged.
 const NEWER_FORMAT: u8 = 2;
-/// The same for steps that version 0.2 does not know.
+/// The format number of a frame with steps that version 0.2 does not support.
 const NEWEST_FORMAT: u8 = 3;
 /// The file is compacted when it is larger than twice the state plus this many bytes.
 const GROWTH: u64 = 1 << 20;
-/// It is not compacted while more than this waits for the cluster: that would be one frame, too large to be read.
+/// Compaction is skipped while more than this is pending, because the single resulting frame would be too large to read.
 const FRAME_WEIGHT: u64 = codec::MAX_VALUE_BYTES as u64 / 2;
 
 /// How many tracked files one frame holds when the whole state is written.
@@ -81,13 +81,13 @@ impl Spool {
         let failed = |error: io::Error| AgentError::new(format!("cannot use {}: {error}", disk.path("").display()));
         let known = disk.read(SLAVE).map_err(failed)?.map(|bytes| String::from_utf8_lossy(&bytes).trim().to_owned());
         let lost = match disk.read(NAME).map_err(failed)? {
-            None => known.is_some().then(|| "there is none".to_owned()),
+            None => known.is_some().then(|| "the file is missing".to_owned()),
             Some(bytes) => match read(&bytes)? {
                 Read::Good { state, base, end } => {
                     check_owner(&disk, &state, slave)?;
                     if bytes.len() as u64 > end {
                         let cut = bytes.len() as u64 - end;
-                        tracing::warn!(bytes = cut, "the spool's last write was incomplete and is ignored");
+                        tracing::warn!(bytes = cut, "ignoring an incomplete last write in the spool");
                     }
                     if known.is_none() {
                         write_slave(&disk, &state.slave).map_err(failed)?;
@@ -109,8 +109,8 @@ impl Spool {
         if let Some(why) = &lost {
             tracing::error!(
                 why,
-                "the spool is lost: a new epoch begins, the files' current content is taken as counted, and what was \
-                 measured but not yet reported will not be reported"
+                "the spool is lost; starting a new epoch. The files' current content is treated as counted, and usage \
+                     that was measured but not yet reported is lost"
             );
         }
         let slave = slave.map(str::to_owned).or(known).unwrap_or_else(&fresh);
@@ -176,7 +176,7 @@ impl Spool {
                 Ok(())
             }
             Err(error) => {
-                // it is unknown which of the two files has the name now
+                // It is now unknown which of the two files has the spool's name.
                 self.unsure = true;
                 Err(error)
             }
@@ -196,7 +196,7 @@ pub(crate) fn peek(disk: &Disk) -> Result<Option<AgentState>, AgentError> {
 
 fn lock(disk: &Disk) -> Result<File, AgentError> {
     let failed = |error: &dyn std::fmt::Display| {
-        AgentError::new(format!("cannot lock {}: {error}; does another agent use it?", disk.path(LOCK).display()))
+        AgentError::new(format!("cannot lock {}: {error}; is another agent using it?", disk.path(LOCK).display()))
     };
     let file = disk.open(LOCK).map_err(|error| failed(&error))?;
     flock(&file, FlockOperation::NonBlockingLockExclusive).map_err(|error| failed(&error))?;
@@ -208,7 +208,7 @@ fn check_owner(disk: &Disk, state: &AgentState, slave: Option<&str>) -> Result<(
     match slave.filter(|slave| *slave != state.slave) {
         None => Ok(()),
         Some(slave) => Err(AgentError::new(format!(
-            "{} holds the spool of slave {}: give slave {slave} a state directory of its own",
+            "{} holds the spool of slave {}: use a separate state directory for slave {slave}",
             disk.path("").display(),
             state.slave
         ))),
@@ -272,12 +272,12 @@ fn read(bytes: &[u8]) -> Result<Read, AgentError> {
         match (frame, &mut good) {
             (Frame::Whole(state), None) => good = Some((state, at as u64)),
             (Frame::Steps(steps), Some((state, _))) => steps.into_iter().for_each(|step| state.apply(step)),
-            _ => return Ok(Read::Damaged(format!("an unexpected frame before byte {at}"))),
+            _ => return Ok(Read::Damaged(format!("unexpected frame before byte {at}"))),
         }
     }
     let Some((state, base)) = good else { return Ok(Read::Damaged("its first frame is missing".to_owned())) };
     if frames::next_after(bytes, at).is_some() {
-        return Ok(Read::Damaged(format!("a frame with a wrong checksum at byte {at}")));
+        return Ok(Read::Damaged(format!("checksum mismatch at byte {at}")));
     }
     Ok(Read::Good { state, base, end: at as u64 })
 }

@@ -1,14 +1,14 @@
-//! Which lines a license usage log had, so that they are known again in a copy, an excerpt or an edited file.
+//! Summarizes the lines of a license usage log, so that they are recognized in a copy, an excerpt or an edited file.
 //!
-//! A license master writes its lines in the order of time. So the indexers and the span of time are enough, and the
-//! hashes of the lines in its first and last millisecond.
+//! A license master writes its lines in time order. It is therefore enough to store the indexers, the time span, and
+//! the hashes of the lines in the first and last millisecond.
 
 use std::collections::BTreeSet;
 
 use quartermaster_core::codec::sha256::sha256;
 use serde::{Deserialize, Serialize};
 
-/// Most lines of one millisecond that are told apart.
+/// Maximum number of distinct lines remembered for one millisecond.
 const EDGE_LINES: usize = 10_000;
 
 /// The lines that were read of one log.

@@ -1,6 +1,5 @@
-//! The agent's persistent state: up to which offset each file is counted, what is measured but not yet reported, and
-//! which reports are not yet acknowledged. It changes only by steps, each of which is on disk before it is applied
-//! here.
+//! The agent's persistent state: each file's counted offset, usage that has been measured but not reported, and reports
+//! that have not been acknowledged. It only changes through steps, each of which is on disk before it is applied.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ffi::OsStr;

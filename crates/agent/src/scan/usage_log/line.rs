@@ -1,11 +1,11 @@
-//! Reads the lines of Splunk's `license_usage.log`. Its license master writes what each indexer used:
+//! Parses the lines of Splunk's `license_usage.log`, in which a license master records each indexer's usage:
 //!
 //! ```text
 //! 09-18-2020 10:02:11.793 +0100 INFO  LicenseUsage - type=Usage s="/var/log/a" st="syslog" h="web-1" o="" idx="main" i="18F9C3EA-EBB2-497C-801A-098D0C52F9E2" pool="auto_generated_pool_enterprise" b=2034451 poolsz=53687091200
 //! ```
 //!
-//! `i` is the indexer's GUID, `b` the number of bytes. `s` and `h` are empty if Splunk has squashed them. Summaries of
-//! a day (`type=RolloverSummary`) repeat what these lines have said.
+//! `i` is the indexer's GUID and `b` the number of bytes. `s` and `h` are empty if Splunk has squashed them. Daily
+//! summaries (`type=RolloverSummary`) only repeat these lines, and are ignored.
 
 use chrono::NaiveDate;
 use memchr::memmem;
@@ -13,7 +13,7 @@ use memchr::memmem;
 use crate::config::MAX_LABEL_BYTES;
 use crate::spool::state::Label;
 
-/// What precedes the fields of a line that counts. Before it stands the component, and perhaps a thread's name.
+/// The marker before the fields of a usage line. It follows the component and an optional thread name.
 const USAGE: &[u8] = b" - type=Usage ";
 const COMPONENT: &[u8] = b" LicenseUsage";
 
@@ -22,7 +22,7 @@ const COMPONENT: &[u8] = b" LicenseUsage";
 pub(crate) enum Line<'a> {
     /// Bytes that an indexer used.
     Usage {
-        /// When, in milliseconds since 1970; `None` if the time is not readable.
+        /// The line's time in Unix milliseconds; `None` if it cannot be parsed.
         at_ms: Option<u64>,
         /// All fields before the number of bytes. The same text appears in many lines.
         series: &'a [u8],
@@ -41,7 +41,7 @@ impl Line<'_> {
             return Line::Malformed;
         }
         let fields = &line[begin + USAGE.len()..];
-        // the numbers come last, so that no text in quotes can be taken for them
+        // The numbers come last, so search from the end to avoid matching quoted text.
         let Some(end) = memmem::rfind(fields, b" b=") else { return Line::Malformed };
         let digits = &fields[end + 3..];
         let length = digits.iter().take_while(|byte| byte.is_ascii_digit()).count();

@@ -1,9 +1,9 @@
-//! Reads what a Splunk license master has written about its indexers, and reports it for each indexer as a slave.
+//! Reads the usage that a Splunk license master logs for its indexers, and reports each indexer as a slave.
 //!
-//! A log is known by its first line, whatever its file is called: Splunk renames full logs, and people copy them. The
-//! spool has for each log up to where it was read, and [which lines](crate::spool::seen) it had. A file that was edited is
-//! read again, and lines that any log had do not count again. All that is written together with the reports, so each line
-//! counts once.
+//! A log is identified by its first line rather than its name, because Splunk renames full logs and people copy them.
+//! For each log, the spool stores the read offset and [which lines](crate::spool::seen) it contained. An edited file is
+//! read again, but lines seen in any log are skipped. This state is written together with the reports, so each line
+//! counts exactly once.
 
 mod line;
 mod log_file;
@@ -24,9 +24,9 @@ use crate::files::watched;
 use crate::scan::walk::{FoundFile, Walk, walk};
 use crate::spool::state::{AgentState, LogId, Step};
 
-/// Lines of this age still reach their own day at any hour: the cluster takes reports for three days before today.
+/// Lines up to this age can always be assigned to their own day, because the cluster accepts reports for three days back.
 const RECENT_MS: u64 = 3 * 24 * 3_600_000;
-/// How many logs that no longer exist are remembered.
+/// Maximum number of deleted logs that are remembered.
 const GONE_KEPT: usize = 1_000;
 
 /// The result of reading the logs.
@@ -44,7 +44,7 @@ pub(crate) struct UsageLogs {
     problems: BTreeMap<PathBuf, String>,
 }
 
-/// What tells a watch's first scan from later ones. The same path may have been watched for its own bytes before.
+/// Returns the key that marks a watch as scanned. It differs from the key of a plain watch on the same path.
 fn key(watch: &Watch) -> String {
     format!("license usage in {}", watch.name)
 }
@@ -66,10 +66,10 @@ impl UsageLogs {
         }
         let Walk { files, mut problems, unmatched, .. } = walk(&self.watches);
         for watch in unmatched.iter().map(|index| &self.watches[*index]) {
-            problems.insert(watch.name.clone().into(), "no file matches: check the path".to_owned());
+            problems.insert(watch.name.clone().into(), "no files match: check the path".to_owned());
         }
         let (mut reading, mut present) = (Reading::new(state, now_ms, budget), BTreeSet::new());
-        // rotation may move what is to be skipped to a name that the first walk did not see
+        // Walk twice, because rotation may move content that must be skipped to a name that the first walk missed.
         let again = self.watches.iter().any(|watch| skips(state, watch)).then_some(&self.watches);
         for found in self.ordered(files).into_iter().chain(again.into_iter().flat_map(|watches| walk(watches).files)) {
             let watch = &self.watches[found.watch];
@@ -85,7 +85,7 @@ impl UsageLogs {
             }
         }
         for (path, why) in problems.iter().filter(|(path, why)| self.problems.get(*path) != Some(why)) {
-            tracing::warn!(path = %path.display(), why, "cannot read this license usage log, or not all of it");
+            tracing::warn!(path = %path.display(), why, "cannot fully read this license usage log");
         }
         self.problems = problems;
         let (more, mut steps) = (reading.is_full(), reading.finish());

@@ -1,4 +1,4 @@
-//! One pass over the logs: decides for each new line whether it counts.
+//! A single pass over the logs, which decides for each new line whether it counts.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -12,17 +12,17 @@ use super::sums::Sums;
 use crate::spool::seen::{Seen, Stamped};
 use crate::spool::state::{AgentState, LogId, LogPosition, Step};
 
-/// How much is read between two writes to the spool, in bytes.
+/// Maximum bytes read between two writes to the spool.
 const SCAN_BYTES: u64 = 256 << 20;
 /// Lines older than this count on the current day in any case, because the cluster closes a license day after three
 /// days. They are reported together, without a time.
 const OLD_MS: u64 = 5 * 24 * 3_600_000;
-/// By how much a line may be earlier than one before it, because threads overtake each other.
+/// Maximum time by which a line may precede the previous one, since threads can log out of order.
 const JITTER_MS: u64 = 1_000;
-/// How often a pass searches a file for a line, so that an unsorted file takes no longer than others.
+/// Maximum number of searches for a line per file and pass, so that an unsorted file cannot slow the pass down.
 const SEARCHES: u32 = 8;
 
-/// What counts of a file.
+/// The rules for which lines of a file count.
 #[derive(Clone, Copy)]
 pub(super) struct Terms {
     /// Whether nothing counts that an unknown log has now.
@@ -102,7 +102,7 @@ impl<'a> Reading<'a> {
         self.changed.insert(id_of(&codec::encode(0, &(log, &seen))), (0, seen));
     }
 
-    /// Reads what is new in a file. Returns what people should know about it.
+    /// Reads the new lines of a file. Returns a warning for the operator, if any.
     pub(super) fn read(&mut self, file: &LogFile, terms: Terms) -> io::Result<Option<&'static str>> {
         let (mut before, mut cursor) = (
             Vec::new(),
@@ -133,8 +133,8 @@ impl<'a> Reading<'a> {
         }
         result.map(|()| match () {
             () if self.is_full() => None,
-            () if cursor.seen.is_empty() && cursor.offset > 0 => Some("none of its lines is understood as usage"),
-            () if cursor.offset < file.length => Some("its last line has no line end, and counts when it has one"),
+            () if cursor.seen.is_empty() && cursor.offset > 0 => Some("none of its lines is a usage line"),
+            () if cursor.offset < file.length => Some("its last line is incomplete and will be counted once it ends"),
             () => None,
         })
     }
@@ -147,7 +147,7 @@ impl<'a> Reading<'a> {
             let whole = match memrchr(b'\n', &chunk) {
                 Some(last) => last + 1,
                 None if chunk.len() < CHUNK_BYTES => break,
-                // no line is so long: the file is damaged
+                // No real line is this long, so the file is damaged.
                 None => chunk.len(),
             };
             let mut begin = 0;
@@ -223,17 +223,17 @@ impl<'a> Reading<'a> {
     /// Logs what did not count as usual, and returns the steps for the spool.
     pub(super) fn finish(self) -> Vec<Step> {
         if self.malformed > 0 {
-            tracing::error!(lines = self.malformed, "lines of license usage logs are not readable and do not count");
+            tracing::error!(lines = self.malformed, "skipped malformed lines in license usage logs");
         }
         if let Tally(lines @ 1.., bytes) = self.old {
-            let effect = "they count today; only existing = \"recent\" or \"skip\" at the first start leaves them out";
-            tracing::warn!(lines, bytes, "license usage logs have lines older than the days that are open: {effect}");
+            let effect = "they are counted for today; use existing = \"recent\" or \"skip\" at the first start to avoid that";
+            tracing::warn!(lines, bytes, "license usage logs contain lines from days that are already closed: {effect}");
         }
         if let Tally(lines @ 1.., bytes) = self.left_out {
-            tracing::warn!(lines, bytes, "license usage logs had lines before their watch began: these do not count");
+            tracing::warn!(lines, bytes, "skipped lines that license usage logs contained before their watch started");
         }
         if let Tally(lines @ 1.., bytes) = self.known {
-            tracing::info!(lines, bytes, "license usage logs repeat lines that were read before: they count once");
+            tracing::info!(lines, bytes, "skipped duplicate lines in license usage logs");
         }
         let mut steps = self.sums.steps();
         for (log, (offset, seen)) in self.changed {

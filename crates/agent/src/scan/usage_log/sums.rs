@@ -1,4 +1,4 @@
-//! Adds up lines by indexer, label and quarter of an hour, and makes reports of them.
+//! Sums usage lines by indexer, label and quarter hour, and turns the sums into reports.
 
 use std::collections::{BTreeMap, HashMap};
 
