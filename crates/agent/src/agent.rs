@@ -9,7 +9,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use crate::clock::now_ms;
 use crate::config::AgentConfig;
 use crate::error::AgentError;
-use crate::meter::sending::{Batch, SettleResult, fresh_name};
+use crate::meter::sending::{Batch, ResponseOutcome, fresh_name};
 use crate::meter::{MeasureResult, Meter};
 use crate::send::{Connection, login};
 use crate::source::{Reader, watch};
@@ -19,10 +19,10 @@ use crate::spool::disk::Disk;
 /// Time that a stopping agent spends delivering its last reports. Undelivered reports stay in the spool.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval between checks for a new credential while the cluster rejects the current one.
-const CREDENTIAL_CHECK: Duration = Duration::from_secs(5);
+const CREDENTIAL_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum number of immediate retries with `once`. Reports that are too old are resent without their time, and
 /// reports whose sequence numbers were taken are resent in a new epoch.
-const ONCE_RETRIES: u32 = 2;
+const MAX_ONCE_RETRIES: u32 = 2;
 
 /// An agent with its state directory open.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     /// rejected and its file has changed.
     ///
     /// # Errors
-    /// If the directory cannot be used, is in use by another agent, or belongs to another slave.
+    /// Fails if the directory cannot be used, is in use by another agent, or belongs to another slave.
     pub fn open(config: AgentConfig, connect: C) -> Result<Agent<C>, AgentError> {
         let directory = config.state_dir.display();
         std::fs::create_dir_all(&config.state_dir)
@@ -57,7 +57,8 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             "agent started"
         );
         let disk = spool.disk().clone();
-        let (has_watches, sources) = (!config.watches.is_empty(), Reader::all(config.sources)?);
+        let has_watches = !config.watches.is_empty();
+        let sources = Reader::all(config.sources)?;
         let meter = Meter::new(spool, config.watches, config.pool, config.spool_bytes);
         Ok(Agent {
             meter: Arc::new(Mutex::new(meter)),
@@ -72,7 +73,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     /// Measures and reports until `stop` completes, then does both once more.
     ///
     /// # Errors
-    /// If the spool's state on disk is unknown after a failed sync. The next start reads it from disk.
+    /// Fails if the spool's state on disk is unknown after a failed sync. The next start reads it from disk.
     pub async fn run(&self, stop: impl Future<Output = ()>) -> Result<(), AgentError> {
         let work = async {
             self.measure().await?;
@@ -97,7 +98,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     /// Measures and reads the sources once, and returns when the cluster has everything.
     ///
     /// # Errors
-    /// If the cluster did not count every report, a source was not read, or the spool failed.
+    /// Fails if the cluster did not count every report, a source was not read, or the spool failed.
     pub async fn once(&self) -> Result<(), AgentError> {
         let counted = self.count_all().await;
         counted.and(watch::once(&self.sources, &self.disk, &self.connection).await)
@@ -138,9 +139,9 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
                 let done = self.with_meter(|meter| Ok(meter.state().is_settled())).await?;
                 return if done { Ok(()) } else { Err(AgentError::new("cannot write the spool")) };
             }
-            let (_, settled) = self.send(batch).await?.map_err(AgentError::Client)?;
-            retries = if settled == SettleResult::All { 0 } else { retries + 1 };
-            if retries > ONCE_RETRIES {
+            let (_, outcome) = self.send(batch).await?.map_err(AgentError::Client)?;
+            retries = if outcome == ResponseOutcome::All { 0 } else { retries + 1 };
+            if retries > MAX_ONCE_RETRIES {
                 return Err(AgentError::new("the cluster did not count every report"));
             }
         }
@@ -171,7 +172,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         loop {
             let refused = self.connection.lock().await.wait();
             if let Some(wait) = refused {
-                sleep(wait.min(CREDENTIAL_CHECK)).await;
+                sleep(wait.min(CREDENTIAL_CHECK_INTERVAL)).await;
                 continue;
             }
             self.with_meter(|meter| meter.seal(now_ms(), false)).await?;
@@ -181,14 +182,14 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
                 continue;
             }
             let wait = match self.send(batch).await? {
-                Ok((response, settled)) => {
+                Ok((response, outcome)) => {
                     log_recovery(&mut last_error);
                     let left = self.with_meter(|meter| Ok(!meter.state().is_settled())).await?;
                     let asked = pace.after(&Ok(response));
-                    let wait = match settled {
-                        SettleResult::All if left => Duration::ZERO,
-                        SettleResult::All => asked,
-                        SettleResult::Retry => pace.failed(None),
+                    let wait = match outcome {
+                        ResponseOutcome::All if left => Duration::ZERO,
+                        ResponseOutcome::All => asked,
+                        ResponseOutcome::Retry => pace.failed(None),
                     };
                     self.resend_for(wait).await?
                 }
@@ -207,7 +208,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         let until = Instant::now() + wait;
         loop {
             let batch = self.with_meter(|meter| Ok(meter.begin_resending())).await?;
-            let is_last = batch.reports.is_empty() || !matches!(self.send(batch).await?, Ok((_, SettleResult::All)));
+            let is_last = batch.reports.is_empty() || !matches!(self.send(batch).await?, Ok((_, ResponseOutcome::All)));
             let left = until.saturating_duration_since(Instant::now());
             if is_last || left.is_zero() {
                 return Ok(left);
@@ -216,13 +217,14 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     }
 
     /// Sends reports, and processes the response.
-    async fn send(&self, batch: Batch) -> Result<Result<(Acknowledged, SettleResult), ClientError>, AgentError> {
+    async fn send(&self, batch: Batch) -> Result<Result<(Acknowledged, ResponseOutcome), ClientError>, AgentError> {
         let sent = self.connection.lock().await.report(&batch.reports, &batch.left).await;
         match sent {
             Ok(delivery) => {
-                let settle = move |meter: &mut Meter| Ok((meter.settle(&batch, &delivery, now_ms())?, delivery));
-                let (settled, delivery) = self.with_meter(settle).await?;
-                Ok(Ok((delivery.response, settled)))
+                let handle =
+                    move |meter: &mut Meter| Ok((meter.handle_response(&batch, &delivery, now_ms())?, delivery));
+                let (outcome, delivery) = self.with_meter(handle).await?;
+                Ok(Ok((delivery.response, outcome)))
             }
             Err(error) => {
                 let failed = error.clone();

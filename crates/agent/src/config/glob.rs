@@ -7,12 +7,12 @@
 use std::ops::RangeInclusive;
 
 /// Maximum number of patterns that one pattern's braces may expand to.
-const ALTERNATIVES: usize = 256;
+const MAX_ALTERNATIVES: usize = 256;
 
 /// The reason why a pattern is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum PatternError {
-    #[error("`{0}` expands to more than {ALTERNATIVES} patterns")]
+    #[error("`{0}` expands to more than {MAX_ALTERNATIVES} patterns")]
     TooMany(String),
     #[error("`{0}` is not an absolute path")]
     Relative(String),
@@ -51,7 +51,7 @@ impl Glob {
         Ok(Glob { written: Glob::as_written(text).written, expanded: expanded.iter().map(|one| tokens(one)).collect() })
     }
 
-    /// A pattern in which only `*` and `?` are special.
+    /// Returns a pattern in which only `*` and `?` are special.
     pub(crate) fn as_written(text: &str) -> Glob {
         let token = |byte: u8| match byte {
             b'*' => Token::Star,
@@ -61,7 +61,7 @@ impl Glob {
         Glob { written: text.bytes().map(token).collect(), expanded: Vec::new() }
     }
 
-    /// A pattern without alternatives, as [`expand`] yields them.
+    /// Returns a pattern without alternatives, as [`expand`] yields them.
     pub(crate) fn as_expanded(text: &str) -> Glob {
         Glob { written: tokens(text), expanded: Vec::new() }
     }
@@ -70,7 +70,7 @@ impl Glob {
         matches(&self.written, name) || self.expanded.iter().any(|tokens| matches(tokens, name))
     }
 
-    /// The only name that matches, if there is no `*`, `?` or `[…]`.
+    /// Returns the only name that matches, if there is no `*`, `?` or `[…]`.
     pub(crate) fn only_name(&self) -> Option<Vec<u8>> {
         let byte = |token: &Token| if let Token::Byte(byte) = token { Some(*byte) } else { None };
         self.written.iter().map(byte).collect::<Option<_>>().filter(|_| self.expanded.is_empty())
@@ -84,7 +84,8 @@ pub(crate) fn has_brackets(text: &str) -> bool {
 
 /// Expands the braces in a pattern.
 pub(crate) fn expand(text: &str) -> Result<Vec<String>, PatternError> {
-    let (mut done, mut open) = (Vec::new(), vec![text.to_owned()]);
+    let mut done = Vec::new();
+    let mut open = vec![text.to_owned()];
     while let Some(next) = open.pop() {
         match braces(&next) {
             Some((from, to, options)) => {
@@ -93,7 +94,7 @@ pub(crate) fn expand(text: &str) -> Result<Vec<String>, PatternError> {
             }
             None => done.push(next),
         }
-        if open.len() + done.len() > ALTERNATIVES {
+        if open.len() + done.len() > MAX_ALTERNATIVES {
             return Err(PatternError::TooMany(text.to_owned()));
         }
     }
@@ -119,10 +120,12 @@ fn braces(text: &str) -> Option<(usize, usize, Vec<String>)> {
     None
 }
 
-/// The alternatives in the braces that begin at `from`, and where these end.
+/// Returns the alternatives in the braces that begin at `from`, and where these end.
 fn alternatives(text: &str, from: usize) -> Option<(usize, Vec<String>)> {
     let bytes = text.as_bytes();
-    let (mut depth, mut begin, mut options) = (0_usize, from + 1, Vec::new());
+    let mut depth = 0_usize;
+    let mut begin = from + 1;
+    let mut options = Vec::new();
     let mut at = from;
     while at < bytes.len() {
         match bytes[at] {
@@ -159,7 +162,7 @@ fn sequence(text: &str) -> Option<Vec<String>> {
     let (first, last): (u32, u32) = (first.parse().ok()?, last.parse().ok()?);
     let name = |number: u32| format!("{number:0width$}");
     // Generate one more than the limit, so that the caller notices the excess.
-    let most = ALTERNATIVES + 1;
+    let most = MAX_ALTERNATIVES + 1;
     Some(if first <= last {
         (first..=last).take(most).map(name).collect()
     } else {
@@ -169,7 +172,8 @@ fn sequence(text: &str) -> Option<Vec<String>> {
 
 fn tokens(text: &str) -> Vec<Token> {
     let bytes = text.as_bytes();
-    let (mut at, mut tokens) = (0, Vec::new());
+    let mut at = 0;
+    let mut tokens = Vec::new();
     while at < bytes.len() {
         let token = match bytes[at] {
             b'*' => Token::Star,
@@ -193,11 +197,12 @@ fn tokens(text: &str) -> Vec<Token> {
     tokens
 }
 
-/// The class at the beginning of `text`, and its length; `None` if it does not end.
+/// Returns the class at the beginning of `text`, and its length, or `None` if it does not end.
 fn class(text: &[u8]) -> Option<(usize, Token)> {
     let negated = matches!(text.get(1), Some(b'!' | b'^'));
     let first = if negated { 2 } else { 1 };
-    let (mut at, mut ranges) = (first, Vec::new());
+    let mut at = first;
+    let mut ranges = Vec::new();
     loop {
         let byte = *text.get(at)?;
         if byte == b']' && at > first {
@@ -216,9 +221,11 @@ fn class(text: &[u8]) -> Option<(usize, Token)> {
     }
 }
 
-/// A class such as `[:digit:]`, and its length.
+/// Returns a class such as `[:digit:]`, and its length.
 fn named_class(text: &[u8]) -> Option<(usize, Vec<RangeInclusive<u8>>)> {
-    let (digit, lower, upper) = (b'0'..=b'9', b'a'..=b'z', b'A'..=b'Z');
+    let digit = b'0'..=b'9';
+    let lower = b'a'..=b'z';
+    let upper = b'A'..=b'Z';
     let classes = [
         ("[:digit:]", vec![digit.clone()]),
         ("[:lower:]", vec![lower.clone()]),
@@ -230,9 +237,12 @@ fn named_class(text: &[u8]) -> Option<(usize, Vec<RangeInclusive<u8>>)> {
     classes.into_iter().find(|(name, _)| text.starts_with(name.as_bytes())).map(|(name, ranges)| (name.len(), ranges))
 }
 
-/// Whether a name matches. The running time is at most proportional to the product of both lengths, for any pattern.
+/// Returns true if a name matches. The running time is at most proportional to the product of both lengths, for any
+/// pattern.
 fn matches(pattern: &[Token], name: &[u8]) -> bool {
-    let (mut p, mut n, mut star) = (0, 0, None);
+    let mut p = 0;
+    let mut n = 0;
+    let mut star = None;
     while n < name.len() {
         let mut width = 1;
         let one = match pattern.get(p) {
@@ -265,7 +275,7 @@ fn matches(pattern: &[Token], name: &[u8]) -> bool {
     pattern[p..].iter().all(|token| *token == Token::Star)
 }
 
-/// The bytes of the first character, in UTF-8.
+/// Returns the bytes of the first character, in UTF-8.
 fn letter(name: &[u8]) -> &[u8] {
     let more = name[1..].iter().take_while(|byte| (0x80..0xc0).contains(*byte)).count();
     &name[..=if name[0] < 0xc0 { 0 } else { more }]

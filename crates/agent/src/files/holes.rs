@@ -1,5 +1,5 @@
-//! Distinguishes a file's data from its holes. A hole appears when a program writes beyond the end of a file, for example
-//! after its log was truncated and it does not use append mode. Nobody wrote those bytes, so they do not count.
+//! Distinguishes a file's data from its holes. A hole appears when a program writes beyond the end of a file, for
+//! example after its log was truncated and it does not use append mode. Nobody wrote those bytes, so they do not count.
 //!
 //! The file system reports data ranges in whole blocks. Within the first and last block, and on file systems without
 //! hole support, a long run of NUL bytes next to the data is treated as a hole.
@@ -13,38 +13,42 @@ use rustix::io::Errno;
 use crate::files::watched::File;
 
 /// Shortest run of NUL bytes that is a hole; shorter ones occur in binary records.
-const LEAST: u64 = 32;
+const MIN_HOLE_BYTES: u64 = 32;
 /// Number of bytes read at a time.
 const CHUNK: u64 = 64 << 10;
 /// Maximum number of NUL bytes that are read to find where data begins or ends.
-const SEARCHED: u64 = 256 << 20;
+const MAX_SEARCHED_BYTES: u64 = 256 << 20;
 /// Bytes read at the end of a file that ends with a hole, because some file systems report unflushed data as a hole.
 const UNWRITTEN: u64 = 4 << 20;
 
 /// Counts the data bytes between two offsets. The caller must check that the file was not truncated in the meantime.
 pub(crate) fn data_bytes(file: &File, from: u64, to: u64) -> io::Result<u64> {
-    let (mut at, mut sum) = (from, 0);
+    let mut at = from;
+    let mut sum = 0;
     while at < to {
         let (begin, end) = next_data(file, at, to)?;
         if begin == to {
-            let (first, last) = trim(file, at.max(to.saturating_sub(UNWRITTEN)), to, LEAST, Some(LEAST))?;
+            let (first, last) =
+                trim(file, at.max(to.saturating_sub(UNWRITTEN)), to, MIN_HOLE_BYTES, Some(MIN_HOLE_BYTES))?;
             return Ok(sum + (last - first));
         }
-        let (first, last) = trim(file, begin, end, least_beside(begin > at), (end < to).then_some(1))?;
+        let (first, last) = trim(file, begin, end, min_hole_bytes(begin > at), (end < to).then_some(1))?;
         sum += last - first;
         at = end;
     }
     Ok(sum)
 }
 
-/// Returns the end of the data after `from` in a file of `size` bytes, or `from` if only a hole or preallocation follows.
+/// Returns the end of the data after `from` in a file of `size` bytes, or `from` if only a hole or preallocation
+/// follows.
 pub(crate) fn end_of_data(file: &File, from: u64, size: u64) -> io::Result<u64> {
-    let (mut at, mut found) = (from, from);
+    let mut at = from;
+    let mut found = from;
     while at < size {
         let (begin, end) = next_data(file, at, size)?;
-        let before = least_beside(begin > at && begin < size);
+        let before = min_hole_bytes(begin > at && begin < size);
         let begin = if begin == size { at.max(size.saturating_sub(UNWRITTEN)) } else { begin };
-        let (first, last) = trim(file, begin, end, before, Some(least_beside(end < size)))?;
+        let (first, last) = trim(file, begin, end, before, Some(min_hole_bytes(end < size)))?;
         if last > first {
             found = last;
         }
@@ -53,12 +57,12 @@ pub(crate) fn end_of_data(file: &File, from: u64, size: u64) -> io::Result<u64> 
     Ok(found)
 }
 
-/// Whether these bytes belong to a hole.
+/// Returns true if these bytes belong to a hole.
 pub(crate) fn is_hole(bytes: &[u8]) -> bool {
-    bytes.len() as u64 >= LEAST && bytes.iter().all(|byte| *byte == 0)
+    bytes.len() as u64 >= MIN_HOLE_BYTES && bytes.iter().all(|byte| *byte == 0)
 }
 
-/// The next range of data at or after `at`; an empty one at `to` if only a hole follows.
+/// Returns the next range of data at or after `at`; an empty one at `to` if only a hole follows.
 fn next_data(file: &File, at: u64, to: u64) -> io::Result<(u64, u64)> {
     let begin = match file.seek(SeekFrom::Data(at)) {
         Ok(begin) => begin.min(to),
@@ -77,20 +81,21 @@ fn next_data(file: &File, at: u64, to: u64) -> io::Result<(u64, u64)> {
     }
 }
 
-/// The shortest run of NUL bytes that belongs to a hole: any, if the file system reports a hole right beside it.
-const fn least_beside(hole: bool) -> u64 {
-    if hole { 1 } else { LEAST }
+/// Returns the shortest run of NUL bytes that belongs to a hole: any, if the file system reports a hole right beside
+/// it.
+const fn min_hole_bytes(hole: bool) -> u64 {
+    if hole { 1 } else { MIN_HOLE_BYTES }
 }
 
-/// The range without a run of at least `before` NUL bytes at its beginning and, if `after` is given, of at least so many
-/// at its end.
+/// Returns the range without a run of at least `before` NUL bytes at its beginning and, if `after` is given, of at
+/// least so many at its end.
 fn trim(file: &File, from: u64, to: u64, before: u64, after: Option<u64>) -> io::Result<(u64, u64)> {
     let mut first = from;
     loop {
         if first >= to {
             return Ok(if to - from < before { (from, to) } else { (to, to) });
         }
-        if first - from >= SEARCHED {
+        if first - from >= MAX_SEARCHED_BYTES {
             // The range is too large to read, so bound the data by the space that the file occupies on disk.
             return Ok((to - (to - first).min(file.metadata()?.blocks().saturating_mul(512)), to));
         }
@@ -106,7 +111,7 @@ fn trim(file: &File, from: u64, to: u64, before: u64, after: Option<u64>) -> io:
         first += chunk.len() as u64;
     }
     let mut last = to;
-    while after.is_some() && last > first && to - last < SEARCHED {
+    while after.is_some() && last > first && to - last < MAX_SEARCHED_BYTES {
         let chunk = read(file, first.max(last.saturating_sub(chunk_length(to - last))), last)?;
         if chunk.is_empty() {
             break;
@@ -121,12 +126,12 @@ fn trim(file: &File, from: u64, to: u64, before: u64, after: Option<u64>) -> io:
     Ok((if first - from < before { from } else { first }, if to - last < after { to } else { last }))
 }
 
-/// A few bytes suffice in the usual case: a log neither begins nor ends with NUL bytes.
+/// Returns a few bytes suffice in the usual case: a log neither begins nor ends with NUL bytes.
 const fn chunk_length(searched: u64) -> u64 {
-    if searched == 0 { LEAST } else { CHUNK }
+    if searched == 0 { MIN_HOLE_BYTES } else { CHUNK }
 }
 
-/// The bytes between two offsets; fewer if the file was truncated meanwhile.
+/// Returns the bytes between two offsets; fewer if the file was truncated meanwhile.
 fn read(file: &File, from: u64, to: u64) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; usize::try_from(to - from).unwrap_or(0)];
     let filled = file.fill(&mut bytes, from)?;
@@ -151,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_was_written_is_data() {
+    fn holes_are_not_counted_as_data() {
         let line = "a line of a log\n".repeat(100);
         let length = line.len() as u64;
         for begin in [0, 1_000, 4_096, 5_000, 1 << 20, 500 << 30] {

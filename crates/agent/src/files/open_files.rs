@@ -44,7 +44,7 @@ impl OpenFiles {
         self.files.get(&id).map(|open| &open.file)
     }
 
-    /// A reader of the file that was found at `path`; `None` if it is no longer there.
+    /// Returns a reader of the file that was found at `path`, or `None` if it is no longer there.
     pub(crate) fn reader(&self, id: FileId, path: &Path) -> io::Result<Option<File>> {
         if let Some(file) = self.get(id) {
             return Ok(Some(file.clone()));
@@ -70,7 +70,7 @@ impl OpenFiles {
         }
     }
 
-    /// Whether a deleted file has neither grown nor been deleted within the last `quiet_ms` milliseconds.
+    /// Returns true if a deleted file has neither grown nor been deleted within the last `quiet_ms` milliseconds.
     pub(crate) fn is_done(&mut self, id: FileId, now_ms: u64, quiet_ms: u64) -> bool {
         self.files.get_mut(&id).is_none_or(|open| {
             let deleted_ms = *open.deleted_ms.get_or_insert(now_ms);
@@ -79,7 +79,7 @@ impl OpenFiles {
         })
     }
 
-    /// A file's metadata when it was counted last.
+    /// Returns a file's metadata when it was counted last.
     pub(crate) fn counted(&self, id: FileId) -> Option<Stamp> {
         self.files.get(&id)?.counted
     }

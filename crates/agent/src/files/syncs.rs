@@ -17,7 +17,7 @@ const MAX_FILE_SYNCS: usize = 32;
 #[derive(Debug, Default)]
 pub(crate) struct Syncs {
     by_device: BTreeMap<u64, Unsynced>,
-    /// Whether the last attempt failed, so that a lasting failure is logged once.
+    /// True if the last attempt failed, so that a lasting failure is logged once.
     has_failed: bool,
 }
 
@@ -38,7 +38,8 @@ impl Syncs {
         }
     }
 
-    /// Returns when the added files are on disk. A failure does not stop the counting: it matters only after a power cut.
+    /// Returns when the added files are on disk. A failure does not stop the counting: it matters only after a power
+    /// cut.
     pub(crate) fn finish(&mut self) {
         if self.by_device.is_empty() {
             return;
@@ -58,7 +59,7 @@ impl Syncs {
     }
 }
 
-/// Whether the file system has nothing to sync, as one that is read-only.
+/// Returns true if the file system has nothing to sync, as one that is read-only.
 fn is_unsupported(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::ReadOnlyFilesystem | ErrorKind::Unsupported)
 }

@@ -20,7 +20,7 @@ use crate::spool::known_cluster::KnownCluster;
 use crate::spool::state::{AgentState, Label, Step};
 
 /// Maximum size of the rows in one write to the spool, in bytes.
-const ROUND_BYTES: u64 = 32 << 20;
+const MAX_ROUND_BYTES: u64 = 32 << 20;
 
 /// The result of measuring.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,7 +49,7 @@ pub(crate) struct Meter {
     /// The current limit for the size of a request, in bytes.
     pub(crate) request_bytes: u64,
     usage_logs: UsageLogs,
-    /// Whether the agent reports for itself, and not only for the indexers in usage logs.
+    /// True if the agent reports for itself, and not only for the indexers in usage logs.
     is_slave: bool,
     full: bool,
 }
@@ -100,10 +100,10 @@ impl Meter {
         if self.full {
             return Ok(MeasureResult::Full);
         }
-        let round = self.tailer.scan(self.spool.state(), now_ms, room.min(ROUND_BYTES));
+        let round = self.tailer.scan(self.spool.state(), now_ms, room.min(MAX_ROUND_BYTES));
         let mut steps = round.steps;
         self.report_rows(round.rows, now_ms, &mut steps);
-        let logs = self.usage_logs.read(self.spool.state(), now_ms, room.min(ROUND_BYTES));
+        let logs = self.usage_logs.read(self.spool.state(), now_ms, room.min(MAX_ROUND_BYTES));
         steps.extend(logs.steps);
         let committed = self.spool.commit(steps);
         self.make_room();

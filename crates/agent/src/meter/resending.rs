@@ -8,7 +8,7 @@ use quartermaster_client::{AnsweringCluster, Delivery, Report};
 
 use crate::error::AgentError;
 use crate::meter::Meter;
-use crate::meter::sending::{Batch, MAX_REPORT_HEAD_BYTES, MAX_REQUEST_REPORTS, SettleResult, Verdict, verdict};
+use crate::meter::sending::{Batch, MAX_REPORT_HEAD_BYTES, MAX_REQUEST_REPORTS, ResponseOutcome, Verdict, verdict};
 use crate::spool::kept::KeptReport;
 use crate::spool::known_cluster::Relation;
 use crate::spool::state::SealedReport;
@@ -75,14 +75,14 @@ impl Meter {
         self.kept.make_room(room);
     }
 
-    /// Returns true if an empty request is worth sending. Its response shows whether the cluster was restored, and how far
-    /// its backups reach.
+    /// Returns true if an empty request is worth sending. Its response shows whether the cluster was restored, and how
+    /// far its backups reach.
     pub(crate) fn has_reason_to_ask(&self) -> bool {
         !self.kept.is_empty() && self.state().is_settled()
     }
 
-    /// The oldest kept reports that a restored cluster may have lost, as many as fit into one request; none if all are
-    /// counted again.
+    /// Returns the oldest kept reports that a restored cluster may have lost, as many as fit into one request; none if
+    /// all are counted again.
     pub(crate) fn begin_resending(&mut self) -> Batch {
         while self.resending.is_none() {
             let Some(segment) = self.kept.to_resend().filter(|_| self.has_answer) else { return self.empty_batch() };
@@ -109,17 +109,18 @@ impl Meter {
 
     /// Processes the response to reports that were sent again. They are kept again, until a new backup covers them.
     /// Those that the cluster may count later do not hold up the others.
-    pub(crate) fn settle_resent(
+    pub(crate) fn handle_resent_response(
         &mut self,
         batch: &Batch,
         delivery: &Delivery,
         now_ms: u64,
-    ) -> Result<SettleResult, AgentError> {
+    ) -> Result<ResponseOutcome, AgentError> {
         // If the segment is gone, the response came from a cluster that was restored again in the meantime.
         let Some(mut resending) = self.resending.take_if(|_| delivery.cluster.is_some()) else {
-            return Ok(SettleResult::Retry);
+            return Ok(ResponseOutcome::Retry);
         };
-        let (mut counted, mut too_old) = (Vec::new(), 0);
+        let mut counted = Vec::new();
+        let mut too_old = 0;
         let mut refused: BTreeMap<&str, u64> = BTreeMap::new();
         for ((kept, report), result) in resending.left.iter().zip(&batch.reports).zip(&delivery.response.results) {
             match verdict(result, report, false) {
@@ -145,6 +146,6 @@ impl Meter {
         } else {
             self.resending = Some(resending);
         }
-        Ok(SettleResult::All)
+        Ok(ResponseOutcome::All)
     }
 }

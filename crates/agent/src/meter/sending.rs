@@ -18,7 +18,7 @@ use crate::spool::state::{AgentState, SealedReport, Step};
 /// Maximum size of a request, in bytes: less than the 1 MiB that a node accepts.
 pub(crate) const MAX_REQUEST_BYTES: u64 = 768 << 10;
 /// Minimum size to which requests shrink after timeouts. A request always has at least one report.
-const REQUEST_LEAST: u64 = 16 << 10;
+const MIN_REQUEST_BYTES: u64 = 16 << 10;
 /// Maximum number of reports in a request.
 pub(crate) const MAX_REQUEST_REPORTS: usize = 500;
 /// Upper limit for the size of a report without its rows in a request, in bytes.
@@ -26,7 +26,7 @@ pub(crate) const MAX_REPORT_HEAD_BYTES: u64 = 1_024;
 /// The file for reports that will never be counted, one per line.
 const REFUSED: &str = "refused.ndjson";
 /// Maximum size of that file, in bytes; beyond it, such reports stay in the spool.
-const REFUSED_BYTES: u64 = 16 << 20;
+const MAX_REFUSED_BYTES: u64 = 16 << 20;
 
 /// The reports of a request.
 #[derive(Debug, Clone, Default)]
@@ -38,7 +38,7 @@ pub(crate) struct Batch {
     pub(crate) sent_before: BTreeMap<Option<String>, u64>,
     /// Upper limit for its size, in bytes.
     pub(crate) weight: u64,
-    /// Whether the reports were counted before the cluster was restored.
+    /// True if the reports were counted before the cluster was restored.
     pub(crate) is_resent: bool,
     /// Previous clusters, whose nodes must not receive the reports.
     pub(crate) left: Arc<LeftClusters>,
@@ -46,7 +46,7 @@ pub(crate) struct Batch {
 
 /// The result of processing the cluster's response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum SettleResult {
+pub(crate) enum ResponseOutcome {
     /// Every report is done.
     All,
     /// Some reports must be sent again.
@@ -68,7 +68,7 @@ pub(crate) enum Verdict {
 }
 
 impl Meter {
-    /// The oldest reports that fit into one request. They are recorded as sent.
+    /// Returns the oldest reports that fit into one request. They are recorded as sent.
     pub(crate) fn begin_sending(&mut self) -> Result<Batch, AgentError> {
         let state = self.state();
         let mut batch = self.empty_batch();
@@ -104,7 +104,7 @@ impl Meter {
     pub(crate) fn sending_failed(&mut self, batch: &Batch, error: &ClientError) -> Result<(), AgentError> {
         let server_error = matches!(error, ClientError::Refused { status: 500.., .. });
         if server_error || error.may_have_been_done() {
-            self.request_bytes = (batch.weight / 2).clamp(REQUEST_LEAST, MAX_REQUEST_BYTES);
+            self.request_bytes = (batch.weight / 2).clamp(MIN_REQUEST_BYTES, MAX_REQUEST_BYTES);
             return Ok(());
         }
         let steps = batch.sent_before.iter().map(|(owner, sequence)| Step::Sent(*sequence).of(owner.as_ref()));
@@ -126,27 +126,29 @@ impl Meter {
     }
 
     /// Processes the cluster's response to a request.
-    pub(crate) fn settle(
+    pub(crate) fn handle_response(
         &mut self,
         batch: &Batch,
         delivery: &Delivery,
         now_ms: u64,
-    ) -> Result<SettleResult, AgentError> {
+    ) -> Result<ResponseOutcome, AgentError> {
         let Delivery { response, repeated, cluster, .. } = delivery;
         self.request_bytes = (self.request_bytes * 2).min(MAX_REQUEST_BYTES);
         if let Some(Err(error)) = cluster.as_ref().map(|cluster| self.answered_by(cluster, now_ms)) {
-            return self.give_up_or_wait(&error).map(|()| SettleResult::Retry);
+            return self.give_up_or_wait(&error).map(|()| ResponseOutcome::Retry);
         }
         if batch.is_resent {
-            return self.settle_resent(batch, delivery, now_ms);
+            return self.handle_resent_response(batch, delivery, now_ms);
         }
-        let (mut steps, mut kept) = (Vec::new(), Vec::new());
-        let mut settled = SettleResult::All;
+        let mut steps = Vec::new();
+        let mut kept = Vec::new();
+        let mut settled = ResponseOutcome::All;
         let mut refused: BTreeMap<&str, u64> = BTreeMap::new();
         let mut taken: BTreeMap<Option<&String>, BTreeSet<u64>> = BTreeMap::new();
         for ((report, owner), result) in batch.reports.iter().zip(&batch.owners).zip(&response.results) {
             let owner = owner.as_ref();
-            let (epoch, sequence) = (report.epoch.clone().unwrap_or_default(), report.sequence.unwrap_or_default());
+            let epoch = report.epoch.clone().unwrap_or_default();
+            let sequence = report.sequence.unwrap_or_default();
             let sent_before = batch.sent_before.get(&owner.cloned());
             let is_first = !*repeated
                 && self.state().of(owner).is_some_and(|slave| slave.epoch == epoch)
@@ -165,14 +167,14 @@ impl Meter {
                         "the report's license day is closed; resending it for the current day"
                     );
                     self.redated_reports.insert((report.slave.clone(), epoch, sequence));
-                    settled = SettleResult::Retry;
+                    settled = ResponseOutcome::Retry;
                 }
                 Verdict::SetAside if self.set_aside(report, result)? => {
                     steps.push(Step::SetAside { epoch, sequence }.of(owner));
                 }
                 Verdict::SetAside | Verdict::Wait => {
                     *refused.entry(result.reason.as_deref().unwrap_or("no reason given")).or_insert(0) += 1;
-                    settled = SettleResult::Retry;
+                    settled = ResponseOutcome::Retry;
                 }
             }
         }
@@ -187,7 +189,7 @@ impl Meter {
                 if let Some((slave, taken)) = self.state().of(owner).zip(taken.get(&owner)) {
                     log_copy(slave, taken);
                     steps.push(Step::Renumbered { epoch: fresh_name(), after: *before }.of(owner));
-                    settled = SettleResult::Retry;
+                    settled = ResponseOutcome::Retry;
                 }
             }
         }
@@ -200,7 +202,7 @@ impl Meter {
                 });
                 Ok(settled)
             }
-            Err(error) => self.give_up_or_wait(&error).map(|()| SettleResult::Retry),
+            Err(error) => self.give_up_or_wait(&error).map(|()| ResponseOutcome::Retry),
         }
     }
 
@@ -211,7 +213,7 @@ impl Meter {
         let kept = disk.open(REFUSED).and_then(|file| {
             let end = file.metadata()?.len();
             let line = serde_json::json!({ "reason": result.reason, "report": report });
-            let kept = end < REFUSED_BYTES;
+            let kept = end < MAX_REFUSED_BYTES;
             if kept {
                 disk.write_at(&file, format!("{line}\n").as_bytes(), end)?;
                 disk.sync(&file)?;
@@ -221,7 +223,12 @@ impl Meter {
         let reason = result.reason.as_deref().unwrap_or_default();
         match kept {
             Ok(true) => {
-                tracing::error!(sequence = report.sequence, bytes, reason, "a report can never be counted and was moved to {REFUSED}");
+                tracing::error!(
+                    sequence = report.sequence,
+                    bytes,
+                    reason,
+                    "a report can never be counted and was moved to {REFUSED}"
+                );
                 Ok(true)
             }
             Ok(false) => {
@@ -256,12 +263,13 @@ fn log_copy(slave: &AgentState, taken: &BTreeSet<u64>) {
     );
 }
 
-/// A new unique name for an epoch or a slave.
+/// Returns a new unique name for an epoch or a slave.
 pub(crate) fn fresh_name() -> String {
     uuid::Uuid::new_v4().to_string().to_uppercase()
 }
 
-/// Decides what to do with a report. If `is_first`, it was never sent before, so no result can refer to an earlier attempt.
+/// Decides what to do with a report. If `is_first`, it was never sent before, so no result can refer to an earlier
+/// attempt.
 pub(crate) fn verdict(result: &ReportResult, report: &Report, is_first: bool) -> Verdict {
     if result.sequence != report.sequence {
         return Verdict::Wait;

@@ -1,8 +1,8 @@
 //! Determines how much of a file's content has already been counted in another file, which may no longer exist. This
 //! happens when a log is copied, rotated, edited, restored or moved, or its disk is remounted.
 //!
-//! Both content and location matter. One identical kilobyte identifies a log wherever the file is. A shorter match could
-//! be a coincidence, so it only counts if the file is named after the other one.
+//! Both content and location matter. One identical kilobyte identifies a log wherever the file is. A shorter match
+//! could be a coincidence, so it only counts if the file is named after the other one.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,15 +23,15 @@ use crate::scan::walk::FoundFile;
 use crate::spool::state::Tracked;
 
 /// Shortest content, in bytes, that is compared with that of other files.
-const LEAST: u64 = 32;
+const MIN_COMPARED_BYTES: u64 = 32;
 /// Maximum common prefix of two independent logs, in bytes. A longer one means that one log is a copy.
-const ALIKE: u64 = 4 << 10;
+const MAX_COMMON_PREFIX_BYTES: u64 = 4 << 10;
 /// How much of an edited file is searched for the end of what was counted, in bytes.
-const EDITED: u64 = 4 << 20;
+const MAX_EDIT_SEARCH_BYTES: u64 = 4 << 20;
 /// Maximum number of files that one file is compared with because they begin alike or are in its place.
-const CANDIDATES: usize = 1_000;
+const MAX_CANDIDATES: usize = 1_000;
 /// Maximum number of files in other directories that one file is compared with because of its name.
-const ELSEWHERE: usize = 100;
+const MAX_CANDIDATES_ELSEWHERE: usize = 100;
 
 /// The part of a file that has already been counted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,7 +42,7 @@ pub(crate) enum Known {
     /// It is the beginning of a file that exists.
     CopyOf {
         original: FileId,
-        /// Whether it is long enough for a copy. Otherwise it may be a log that only begins alike.
+        /// True if it is long enough for a copy. Otherwise it may be a log that only begins alike.
         complete: bool,
     },
     /// A file changes at this moment; the next scan decides.
@@ -51,8 +51,8 @@ pub(crate) enum Known {
     Later,
 }
 
-/// The counted contents, by beginning, place and name. Each list begins with what has gone last, and ends with the newest
-/// files and the logs that are not rotated. What years of rotation have left lies between them.
+/// The counted contents, by beginning, place and name. Each list begins with what has gone last, and ends with the
+/// newest files and the logs that are not rotated. What years of rotation have left lies between them.
 #[derive(Debug, Default)]
 pub(crate) struct Contents {
     by_head: BTreeMap<Fingerprint, Vec<FileId>>,
@@ -62,7 +62,7 @@ pub(crate) struct Contents {
 }
 
 impl Contents {
-    /// All contents that are known so far in a scan.
+    /// Returns all contents that are known so far in a scan.
     pub(crate) fn new(scan: &ScanResult<'_>) -> Contents {
         let mut contents = Contents::default();
         let mut known: Vec<_> = scan.files().collect();
@@ -79,7 +79,7 @@ impl Contents {
     }
 
     pub(crate) fn add(&mut self, id: FileId, tracked: &Tracked) {
-        if tracked.mark.offset < LEAST {
+        if tracked.mark.offset < MIN_COMPARED_BYTES {
             return;
         }
         let long = tracked.mark.head.length == HEAD_BYTES;
@@ -96,9 +96,9 @@ impl Contents {
         }
     }
 
-    /// Whether this file has content that was counted at the same path.
+    /// Returns true if this file has content that was counted at the same path.
     pub(crate) fn is_back(&self, scan: &ScanResult<'_>, open_files: &OpenFiles, found: &FoundFile) -> bool {
-        let named = likeliest(self.by_place.get(&found.path), CANDIDATES);
+        let named = likeliest(self.by_place.get(&found.path), MAX_CANDIDATES);
         let mut here = named.filter_map(|id| scan.file(id)).filter(|tracked| tracked.path() == found.path).peekable();
         if here.peek().is_none() {
             return false;
@@ -107,18 +107,18 @@ impl Contents {
         here.any(|tracked| tracked.mark.is_prefix_of(&file, found.stamp.size).unwrap_or(false))
     }
 
-    /// The files that may have the content of a file: those that begin with `head`, and those that it is named after.
-    /// With a head, these matter only if they are too short to have one, or are in the same directory.
+    /// Returns the files that may have the content of a file: those that begin with `head`, and those that it is named
+    /// after. With a head, these matter only if they are too short to have one, or are in the same directory.
     fn candidates(&self, path: &Path, head: Option<Fingerprint>) -> BTreeSet<FileId> {
         let names = original_names(name(path));
         let mut found: BTreeSet<FileId> =
-            likeliest(head.and_then(|head| self.by_head.get(&head)), CANDIDATES).collect();
+            likeliest(head.and_then(|head| self.by_head.get(&head)), MAX_CANDIDATES).collect();
         for name in names {
-            found.extend(likeliest(self.by_place.get(&path.with_file_name(OsStr::from_bytes(&name))), CANDIDATES));
+            found.extend(likeliest(self.by_place.get(&path.with_file_name(OsStr::from_bytes(&name))), MAX_CANDIDATES));
             if head.is_none() {
-                found.extend(likeliest(self.by_name.get(&(name.clone(), true)), ELSEWHERE));
+                found.extend(likeliest(self.by_name.get(&(name.clone(), true)), MAX_CANDIDATES_ELSEWHERE));
             }
-            found.extend(likeliest(self.by_name.get(&(name, false)), ELSEWHERE));
+            found.extend(likeliest(self.by_name.get(&(name, false)), MAX_CANDIDATES_ELSEWHERE));
         }
         found
     }
@@ -131,7 +131,7 @@ fn likeliest(list: Option<&Vec<FileId>>, limit: usize) -> impl Iterator<Item = F
     first.iter().chain(rest.iter().rev().take(limit / 2)).copied()
 }
 
-/// Whether log rotation gives this name to a copy of `log`.
+/// Returns true if log rotation gives this name to a copy of `log`.
 pub(crate) fn is_rotated(path: &Path, log: &Path) -> bool {
     is_rotated_name(name(path), name(log))
 }
@@ -154,13 +154,13 @@ pub(crate) struct Lookup<'a> {
     compared: u64,
     /// True if no program is currently writing to the file.
     settled: bool,
-    /// Whether its timestamps are older than the file.
+    /// True if its timestamps are older than the file.
     restored: bool,
-    /// Whether its beginning identifies it; a text that only repeats its first line does not.
+    /// True if its beginning identifies it; a text that only repeats its first line does not.
     distinct: bool,
-    /// Whether it begins with a hole.
+    /// True if it begins with a hole.
     hollow: bool,
-    /// Whether all other new files were looked up already.
+    /// True if all other new files were looked up already.
     last: bool,
 }
 
@@ -174,7 +174,8 @@ impl<'a> Lookup<'a> {
     ) -> io::Result<Lookup<'a>> {
         let head = bytes_at(file, 0, mark.head.length)?.unwrap_or_default();
         let hollow = holes::is_hole(&head);
-        let (restored, distinct) = (is_restored(&file.metadata()?), !hollow && !is_repetitive(&head));
+        let restored = is_restored(&file.metadata()?);
+        let distinct = !hollow && !is_repetitive(&head);
         Ok(Lookup { scan, open_files, found, file, mark, head, compared, settled, restored, distinct, hollow, last })
     }
 
@@ -183,10 +184,14 @@ impl<'a> Lookup<'a> {
         // files that begin with a hole are few, and all of them are compared
         let identifies = self.distinct || self.hollow;
         let head = (self.mark.head.length == HEAD_BYTES && identifies).then_some(self.mark.head);
-        let (mut best, mut best_rank) = (Known::Nothing, (0, false));
+        let mut best = Known::Nothing;
+        let mut best_rank = (0, false);
         let mut tails = BTreeMap::new();
         for id in contents.candidates(&self.found.path, head) {
-            let Some(original) = self.scan.file(id).filter(|original| original.mark.offset >= LEAST) else { continue };
+            let Some(original) = self.scan.file(id).filter(|original| original.mark.offset >= MIN_COMPARED_BYTES)
+            else {
+                continue;
+            };
             if id == self.found.id || self.begins_otherwise(original) {
                 continue;
             }
@@ -219,14 +224,14 @@ impl<'a> Lookup<'a> {
         }
     }
 
-    /// Whether the file cannot have this content, by its first bytes alone. In its place it may be edited.
+    /// Returns true if the file cannot have this content, by its first bytes alone. In its place it may be edited.
     fn begins_otherwise(&self, original: &Tracked) -> bool {
         let known = &original.mark.head;
         let begin = usize::try_from(known.length).ok().and_then(|length| self.head.get(..length));
         !self.is_in_place_of(original) && begin.is_some_and(|begin| Fingerprint::of(begin) != *known)
     }
 
-    /// Whether the file has the name that the other one had.
+    /// Returns true if the file has the name that the other one had.
     fn is_in_place_of(&self, original: &Tracked) -> bool {
         self.found.path == original.origin() || self.found.path == original.path()
     }
@@ -242,7 +247,8 @@ impl<'a> Lookup<'a> {
         let known = &original.mark;
         let whole_head = known.head.length == HEAD_BYTES;
         if original.path() != original.origin() && self.found.path == original.origin() && !self.restored {
-            // The log was renamed and its program started a new one, unless an editor is writing the same content again.
+            // The log was renamed and its program started a new one, unless an editor is writing the same content
+            // again.
             let rotated = is_rotated(original.path(), original.origin());
             if rotated || !whole_head || !self.distinct {
                 return Ok(Known::Nothing);
@@ -273,7 +279,9 @@ impl<'a> Lookup<'a> {
         // A copy made since the last scan holds at least what the original had at that time.
         let earlier = self.scan.state.files.get(&id).map(|earlier| earlier.mark);
         let least = match earlier {
-            Some(earlier) if earlier.offset > 0 && earlier.matches(live)? => earlier.offset.min(ALIKE),
+            Some(earlier) if earlier.offset > 0 && earlier.matches(live)? => {
+                earlier.offset.min(MAX_COMMON_PREFIX_BYTES)
+            }
             Some(_) | None => known.offset.min(HEAD_BYTES),
         };
         if is_prefix(self.file, live, size)? {
@@ -291,7 +299,7 @@ impl<'a> Lookup<'a> {
         Ok(if copied { Known::UpTo(same, id) } else { Known::Nothing })
     }
 
-    /// The original was truncated or moved since it was scanned.
+    /// Returns the original was truncated or moved since it was scanned.
     fn unclear_if_alike(&self, known: &Mark) -> io::Result<Known> {
         let size = self.mark.offset;
         Ok(if size < known.head.length || known.shares_head(self.file, size)? {
@@ -303,7 +311,8 @@ impl<'a> Lookup<'a> {
 
     /// Compares with content whose file is gone: only its fingerprints are left.
     fn compare_with_content(&self, id: FileId, original: &Tracked) -> io::Result<Known> {
-        let (size, known) = (self.mark.offset, &original.mark);
+        let size = self.mark.offset;
+        let known = &original.mark;
         let in_place = self.is_in_place_of(original);
         let deleted = id.is_content() || self.open_files.get(id).is_some();
         if in_place && deleted && (!self.distinct || self.is_after_truncation(original)) && !self.restored {
@@ -341,7 +350,8 @@ impl<'a> Lookup<'a> {
         Ok(if same { Known::UpTo(known.offset, id) } else { Known::Nothing })
     }
 
-    /// Whether rotation made this file before the log was counted last: the log went on between copying and truncation.
+    /// Returns true if rotation made this file before the log was counted last: the log went on between copying and
+    /// truncation.
     fn was_copied_before_last_count(&self, id: FileId, log: &Tracked) -> io::Result<bool> {
         let Some(counted) = self.scan.truncated.get(&id) else { return Ok(false) };
         let stamp = Stamp::from_metadata(&self.file.metadata()?);
@@ -351,7 +361,7 @@ impl<'a> Lookup<'a> {
     /// Searches for the last counted bytes in a file that was edited or whose older lines were deleted.
     fn find_edited(&self, tails: &BTreeMap<Fingerprint, FileId>) -> io::Result<Known> {
         let size = self.mark.offset;
-        let from = size.saturating_sub(EDITED);
+        let from = size.saturating_sub(MAX_EDIT_SEARCH_BYTES);
         let bytes = bytes_at(self.file, from, size - from)?.unwrap_or_default();
         let lines = bytes.iter().enumerate().rev().filter(|(_, byte)| **byte == b'\n').map(|(at, _)| at + 1);
         for end in std::iter::once(bytes.len()).chain(lines) {
@@ -367,7 +377,7 @@ impl<'a> Lookup<'a> {
     }
 }
 
-/// Whether a text only repeats one line. Such content identifies nothing.
+/// Returns true if a text only repeats one line. Such content identifies nothing.
 fn is_repetitive(text: &[u8]) -> bool {
     let mut ends = text.iter().enumerate().filter(|(_, byte)| **byte == b'\n').map(|(at, _)| at);
     let line = match (ends.next(), ends.next()) {
@@ -383,7 +393,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_that_repeats_one_line_identifies_nothing() {
+    fn repetitive_text_does_not_identify_a_file() {
         let text = b"a line of app.log\n".repeat(30);
         assert!(is_repetitive(&text) && is_repetitive(&text[5..300]) && is_repetitive(&[b'x'; 100]));
         assert!(!is_repetitive(b"one\ntwo\nthree\n") && !is_repetitive(&[&text[..], b"end"].concat()));

@@ -6,38 +6,40 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 /// Maximum number of words of a name that are looked at.
-const WORDS: usize = 12;
+const MAX_WORDS: usize = 12;
 
-/// The names that the original of a copy with this name may have, as `app.log` for `app.log.1`, `app.log~`,
+/// Returns the names that the original of a copy with this name may have, as `app.log` for `app.log.1`, `app.log~`,
 /// `.app.log.Xa81bc`, `app-20261125.log` and `Copy of app.log`; and the name itself.
 pub(crate) fn original_names(name: &[u8]) -> BTreeSet<Vec<u8>> {
     let ends = |byte: &u8| !byte.is_ascii_alphanumeric() && byte.is_ascii();
     let breaks: Vec<usize> = name.iter().enumerate().filter(|(_, byte)| ends(byte)).map(|(at, _)| at).collect();
-    let begins = std::iter::once(0).chain(breaks.iter().map(|at| at + 1)).take(WORDS);
+    let begins = std::iter::once(0).chain(breaks.iter().map(|at| at + 1)).take(MAX_WORDS);
     let mut names = BTreeSet::from([name.to_vec()]);
     for begin in begins {
         let ends = breaks.iter().copied().chain([name.len()]).filter(|end| *end > begin);
-        names.extend(ends.take(WORDS).map(|end| name[begin..end].to_vec()));
+        names.extend(ends.take(MAX_WORDS).map(|end| name[begin..end].to_vec()));
     }
     if let Some(dot) = name.iter().rposition(|byte| *byte == b'.') {
-        let stems = breaks.iter().filter(|at| (1..dot).contains(*at)).take(WORDS);
+        let stems = breaks.iter().filter(|at| (1..dot).contains(*at)).take(MAX_WORDS);
         names.extend(stems.map(|at| [&name[..*at], &name[dot..]].concat()));
     }
     names
 }
 
-/// The log that was rotated to this name, as `app.log` for `app.log.1` and `app.log-20261125`; else the name itself.
+/// Returns the log that was rotated to this name, as `app.log` for `app.log.1` and `app.log-20261125`; else the name
+/// itself.
 fn rotated_log(name: &[u8]) -> &[u8] {
     let end = name.iter().rposition(|byte| !byte.is_ascii_digit() && !b".-_T:".contains(byte)).map_or(0, |at| at + 1);
     if end > 0 && name[end..].iter().any(u8::is_ascii_digit) { &name[..end] } else { name }
 }
 
-/// The path of the log that was rotated to this one.
+/// Returns the path of the log that was rotated to this one.
 pub(crate) fn rotated_log_path(path: &Path) -> PathBuf {
     path.with_file_name(OsStr::from_bytes(rotated_log(path.file_name().unwrap_or_default().as_bytes())))
 }
 
-/// Whether log rotation gives this name to `original`, as `app.log.1`, `app.log-20261125` and `app-20261125.log`.
+/// Returns true if log rotation gives this name to `original`, as `app.log.1`, `app.log-20261125` and
+/// `app-20261125.log`.
 pub(crate) fn is_rotated_name(name: &[u8], original: &[u8]) -> bool {
     let dot = original.iter().rposition(|byte| *byte == b'.').filter(|dot| *dot > 0).unwrap_or(original.len());
     let (stem, extension) = original.split_at(dot);

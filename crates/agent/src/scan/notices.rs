@@ -15,12 +15,12 @@ pub(crate) struct Notices {
 }
 
 impl Notices {
-    /// Whether the last scan could not read this path.
+    /// Returns true if the last scan could not read this path.
     pub(crate) fn has_problem(&self, path: &Path) -> bool {
         self.problems.contains_key(path)
     }
 
-    /// Notes a file that had content when its watch began.
+    /// Records a file that had content when its watch began.
     pub(crate) fn add_existing(&mut self, watch: usize, skipped: bool, bytes: u64) {
         let (files, sum) = self.existing.entry((watch, skipped)).or_default();
         *files += 1;
@@ -49,7 +49,12 @@ impl Notices {
             } else {
                 "it is counted for today; use --existing skip at the first start to avoid that"
             };
-            tracing::warn!(watch = watch.name, files, bytes, "the files already had content when the watch started: {effect}");
+            tracing::warn!(
+                watch = watch.name,
+                files,
+                bytes,
+                "the files already had content when the watch started: {effect}"
+            );
         }
     }
 

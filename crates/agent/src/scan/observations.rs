@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::files::file::{FileId, Stamp};
 
 /// A file that has not been written to for this long is considered complete.
-const SETTLED: Duration = Duration::from_secs(10);
+const COMPLETE_AFTER: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, Copy)]
 struct Observation {
@@ -27,13 +27,13 @@ pub(crate) struct Observations {
 }
 
 impl Observations {
-    /// Notes a file's metadata before it is read.
+    /// Records a file's metadata before it is read.
     pub(crate) fn see(&mut self, id: FileId, stamp: Stamp) {
         let since = self.files.get(&id).filter(|seen| seen.stamp == stamp).map_or(self.round, |seen| seen.since);
         self.files.insert(id, Observation { stamp, since, read: since });
     }
 
-    /// Notes that all of a file is counted. Without this, the next scan reads it again.
+    /// Records that all of a file is counted. Without this, the next scan reads it again.
     pub(crate) fn was_read(&mut self, id: FileId) {
         self.files.entry(id).and_modify(|seen| seen.read = self.round);
     }
@@ -42,11 +42,11 @@ impl Observations {
         self.files.get(&id).is_some_and(|seen| seen.stamp == stamp && seen.read > seen.since)
     }
 
-    /// Whether a file was the same in the last scan, or has not been written to for a while.
+    /// Returns true if a file was the same in the last scan, or has not been written to for a while.
     pub(crate) fn is_settled(&self, id: FileId, about: &Metadata) -> bool {
         let stamp = Stamp::from_metadata(about);
         let same = self.files.get(&id).is_some_and(|seen| seen.stamp == stamp && seen.since < self.round);
-        same || about.modified().is_ok_and(|at| at.elapsed().is_ok_and(|since| since > SETTLED))
+        same || about.modified().is_ok_and(|at| at.elapsed().is_ok_and(|since| since > COMPLETE_AFTER))
     }
 
     pub(crate) fn retain(&mut self, keep: impl Fn(FileId) -> bool) {

@@ -18,9 +18,9 @@ use crate::files::watched;
 /// Maximum number of files that one agent measures; each uses about half a kilobyte of memory.
 pub(crate) const MAX_FILES: usize = 1_000_000;
 /// Maximum depth of directories below a watch.
-const DEPTH: usize = 64;
+const MAX_DEPTH: usize = 64;
 /// Maximum number of unreadable paths that are logged.
-const PROBLEMS: usize = 1_000;
+const MAX_PROBLEMS: usize = 1_000;
 
 /// A file that matches a watch.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,13 +48,13 @@ pub(crate) struct Walk {
     /// The watches that match no file.
     pub(crate) unmatched: Vec<usize>,
     watch: usize,
-    /// Whether the current pattern matches a path.
+    /// True if the current pattern matches a path.
     exists: bool,
-    /// Whether the current watch matches a file.
+    /// True if the current watch matches a file.
     matches: bool,
 }
 
-/// All files that match the watches, in a fixed order.
+/// Returns all files that match the watches, in a fixed order.
 pub(crate) fn walk(watches: &[Watch]) -> Walk {
     let mut walk = Walk::default();
     for (index, watch) in watches.iter().enumerate() {
@@ -89,7 +89,7 @@ impl Walk {
                 self.step(watch, path, after, depth);
                 for (name, _) in self.entries(path).into_iter().filter(|(_, kind)| kind.is_dir()) {
                     let below = path.join(name);
-                    if depth < DEPTH && !watch.excludes(&below) {
+                    if depth < MAX_DEPTH && !watch.excludes(&below) {
                         self.step(watch, &below, rest, depth + 1);
                     }
                 }
@@ -106,7 +106,7 @@ impl Walk {
         self.exists |= about.is_ok();
         match about {
             Ok(about) if about.is_file() => self.add(path, &about),
-            Ok(about) if about.is_dir() && depth < DEPTH => {
+            Ok(about) if about.is_dir() && depth < MAX_DEPTH => {
                 for (name, kind) in self.entries(path) {
                     let below = path.join(name);
                     // links to directories are not followed
@@ -116,7 +116,9 @@ impl Walk {
                     self.take(watch, &below, depth + 1);
                 }
             }
-            Ok(about) if about.is_dir() => self.complain(path, format!("directories are nested more than {DEPTH} levels deep")),
+            Ok(about) if about.is_dir() => {
+                self.complain(path, format!("directories are nested more than {MAX_DEPTH} levels deep"))
+            }
             // a pipe, a socket or a device
             Ok(_) => {}
             // deleted since its directory was read, or not created yet
@@ -134,7 +136,7 @@ impl Walk {
         }
     }
 
-    /// The entries of a directory, sorted by name.
+    /// Returns the entries of a directory, sorted by name.
     fn entries(&mut self, path: &Path) -> Vec<(OsString, fs::FileType)> {
         let read = watched::read_dir(path).and_then(|entries| {
             entries.map(|entry| entry.and_then(|entry| Ok((entry.file_name(), entry.file_type()?)))).collect()
@@ -154,7 +156,7 @@ impl Walk {
     }
 
     fn complain(&mut self, path: &Path, why: impl ToString) {
-        if self.problems.len() < PROBLEMS {
+        if self.problems.len() < MAX_PROBLEMS {
             self.problems.insert(path.to_owned(), why.to_string());
         }
     }

@@ -20,7 +20,7 @@ const NAME: &str = "refused-login";
 /// If a node reports a longer lockout, the agent waits that long.
 const LOCK_OUT_MS: u64 = 16 * 60_000;
 /// The longest lockout that a cluster can be configured with.
-const LOCK_OUT_MOST_MS: u64 = 24 * 3_600_000;
+const MAX_LOCK_OUT_MS: u64 = 24 * 3_600_000;
 
 /// A file's inode, size and times, which change whenever it is written, replaced or touched.
 type Stamp = Option<(u64, u64, i64, i64, i64, i64)>;
@@ -54,7 +54,7 @@ impl Login {
         Login::named(disk, files, NAME.to_owned(), "the cluster".to_owned())
     }
 
-    /// The login at a source. `key` tells its record from the others.
+    /// Returns the login at a source. `key` tells its record from the others.
     pub(crate) fn of_source(disk: Disk, files: Vec<PathBuf>, name: &str, key: &str) -> Login {
         Login::named(disk, files, format!("{NAME}-{key}"), format!("source {name}"))
     }
@@ -68,7 +68,7 @@ impl Login {
         Login { disk, record, server, files, read: Vec::new(), refused }
     }
 
-    /// Whether the credential is in files, and can be read again.
+    /// Returns true if the credential is in files, and can be read again.
     pub(crate) const fn has_files(&self) -> bool {
         !self.files.is_empty()
     }
@@ -76,13 +76,15 @@ impl Login {
     fn stamps(&self) -> Vec<Stamp> {
         let stamp = |path: &PathBuf| {
             let about = fs::metadata(path).ok()?;
-            let (changed, written) = ((about.ctime(), about.ctime_nsec()), (about.mtime(), about.mtime_nsec()));
+            let changed = (about.ctime(), about.ctime_nsec());
+            let written = (about.mtime(), about.mtime_nsec());
             Some((about.ino(), about.size(), changed.0, changed.1, written.0, written.1))
         };
         self.files.iter().map(stamp).collect()
     }
 
-    /// Call this before the credential is read. Syncs files that are new, so that a power cut does not leave them empty.
+    /// Call this before the credential is read. Syncs files that are new, so that a power cut does not leave them
+    /// empty.
     pub(crate) fn will_read(&mut self) {
         let stamps = self.stamps();
         if stamps != self.read {
@@ -95,7 +97,7 @@ impl Login {
         self.read = stamps;
     }
 
-    /// Whether the files have changed since the credential was read.
+    /// Returns true if the files have changed since the credential was read.
     pub(crate) fn has_changed(&self) -> bool {
         self.read != self.stamps()
     }
@@ -114,7 +116,7 @@ impl Login {
     pub(crate) fn refuse(&mut self, asked: Option<Duration>, now_ms: u64) {
         // a lock-out is over when the node says so
         let asked_ms =
-            asked.map(|asked| u64::try_from(asked.as_millis()).unwrap_or(u64::MAX).min(LOCK_OUT_MOST_MS) + 1_000);
+            asked.map(|asked| u64::try_from(asked.as_millis()).unwrap_or(u64::MAX).min(MAX_LOCK_OUT_MS) + 1_000);
         let before_ms = self.refused.as_ref().map_or(LOCK_OUT_MS, |refused| refused.lock_out_ms);
         let lock_out_ms = before_ms.max(asked_ms.unwrap_or_default());
         let wait_ms = asked_ms.unwrap_or(lock_out_ms);
@@ -144,7 +146,7 @@ impl Login {
     }
 }
 
-/// Whether the cluster did not accept the credential, or locked the user out.
+/// Returns true if the cluster did not accept the credential, or locked the user out.
 pub(crate) fn is_refused(error: &ClientError) -> bool {
     match error {
         ClientError::Refused { status, error, .. } => *status == 401 || error.code == "locked_out",

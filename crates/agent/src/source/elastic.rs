@@ -28,7 +28,8 @@ pub(super) async fn read(reader: &Reader) -> Result<Found, Failed> {
     let license = &response["license"];
     let (id, kind) = text(&license["uid"]).zip(text(&license["type"])).ok_or_else(|| Failed::missing("license"))?;
     let time = |field: &str| number(&license[field]).map(Timestamp::from_millis);
-    let (most_nodes, most_units) = (number(&license["max_nodes"]), number(&license["max_resource_units"]));
+    let most_nodes = number(&license["max_nodes"]);
+    let most_units = number(&license["max_resource_units"]);
     let (unit, amount) = if most_units.is_some() { ("resource units", most_units) } else { ("nodes", most_nodes) };
     // An expired cluster refuses some reads; its license is reported all the same.
     let (nodes, partial) = match nodes(reader).await {

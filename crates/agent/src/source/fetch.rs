@@ -12,7 +12,7 @@ use super::{Failed, Reader};
 use crate::config::source::Scheme;
 
 /// Maximum size of a response. A Splunk pool lists about 100 bytes for each of its indexers.
-const RESPONSE_BYTES: usize = 16 << 20;
+const MAX_RESPONSE_BYTES: usize = 16 << 20;
 
 impl Reader {
     /// Returns what `shape` keeps of the JSON at a path below the source's URL. The path may have a query.
@@ -35,8 +35,8 @@ impl Reader {
         while let Some(chunk) =
             response.chunk().await.map_err(|_cause| failed(Problem::Unreadable, "the response is truncated"))?
         {
-            if body.len() + chunk.len() > RESPONSE_BYTES {
-                return Err(failed(Problem::TooLarge, &format!("the response exceeds {RESPONSE_BYTES} bytes")));
+            if body.len() + chunk.len() > MAX_RESPONSE_BYTES {
+                return Err(failed(Problem::TooLarge, &format!("the response exceeds {MAX_RESPONSE_BYTES} bytes")));
             }
             body.extend_from_slice(&chunk);
         }
@@ -56,7 +56,7 @@ impl Reader {
     }
 }
 
-/// The innermost error: those around it only say that a request has failed.
+/// Returns the innermost error: those around it only say that a request has failed.
 fn cause(error: &(dyn Error + 'static)) -> String {
     let cause = std::iter::successors(Some(error), |error| Error::source(*error)).last().unwrap_or(error).to_string();
     if cause.contains("CaUsedAsEndEntity") {

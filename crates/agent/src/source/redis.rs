@@ -24,7 +24,8 @@ const LICENSE: Shape = Shape::Object(FIELDS, &[("features", Shape::List(&Shape::
 pub(super) async fn read(reader: &Reader) -> Result<Found, Failed> {
     let response = reader.get("v1/license", LICENSE).await?;
     let time = |field: &str| response[field].as_str().and_then(|text| text.parse::<Timestamp>().ok());
-    let (starts, expires) = (time("activation_date"), time("expiration_date"));
+    let starts = time("activation_date");
+    let expires = time("expiration_date");
     if !response["expired"].is_boolean() || expires.is_none() && !response["expiration_date"].is_null() {
         return Err(Failed::missing("license"));
     }
@@ -37,7 +38,8 @@ pub(super) async fn read(reader: &Reader) -> Result<Found, Failed> {
     let limited = kinds.into_iter().filter(|(_, limit, used)| limit.is_some_and(|limit| limit > 0 || *used > Some(0)));
     meters.extend(limited.map(|(kind, limit, used)| meter(&format!("{kind} shards"), "shards", limit, used)));
     let is_trial = response["features"].as_array().is_some_and(|features| features.iter().any(|one| one == "trial"));
-    let (cluster, owner) = (text(&response["cluster_name"]), text(&response["owner"]));
+    let cluster = text(&response["cluster_name"]);
+    let owner = text(&response["owner"]);
     // A license has no id, but is for one cluster.
     let cluster_or_source = cluster.as_ref().unwrap_or(&reader.config.name);
     let [from, to] = [starts, expires].map(|time| time.map_or(0, Timestamp::millis));

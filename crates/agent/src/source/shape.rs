@@ -100,7 +100,8 @@ impl<'de> Visitor<'de> for Shape {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<Value, A::Error> {
-        let (mut fields, mut total) = (Map::new(), 0_u64);
+        let mut fields = Map::new();
+        let mut total = 0_u64;
         while let Some(name) = object.next_key::<String>()? {
             let Some(shape) = self.field(&name) else {
                 object.next_value::<IgnoredAny>()?;

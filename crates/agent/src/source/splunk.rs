@@ -9,7 +9,7 @@ use super::fields::{is_true, meter, number, text, tidy};
 use super::shape::Shape;
 use super::{Failed, Found, PER_SOURCE, Reader};
 
-/// The expiry of a perpetual license, in seconds since 1970.
+/// The expiry of a perpetual license, in seconds since the Unix epoch.
 const PERPETUAL: u64 = 2_147_483_647;
 /// Every installation has licenses of these types, also if it does not use them.
 const BUILT_IN: [&str; 2] = ["free", "forwarder"];
@@ -45,7 +45,8 @@ pub(super) async fn read(reader: &Reader) -> Result<Found, Failed> {
     let stack_of = |content: &Value| content["stack_id"].as_str().unwrap_or_default().to_lowercase();
     let mut found = Found::default();
     for (hash, license) in list(reader, "licenses").await? {
-        let (stack, kind) = (stack_of(&license), text(&license["type"]).unwrap_or_default());
+        let stack = stack_of(&license);
+        let kind = text(&license["type"]).unwrap_or_default();
         if BUILT_IN.contains(&&*kind) && !active.contains(&stack) {
             continue;
         }
@@ -62,7 +63,8 @@ pub(super) async fn read(reader: &Reader) -> Result<Found, Failed> {
             unit: "bytes".to_owned(),
         });
     }
-    let (stacks, pools) = (list(reader, "stacks").await?, list(reader, "pools").await?);
+    let stacks = list(reader, "stacks").await?;
+    let pools = list(reader, "pools").await?;
     for (id, stack) in stacks.iter().map(|(id, stack)| (id.to_lowercase(), stack)).filter(|(id, _)| active.contains(id))
     {
         let own = || pools.iter().filter(|(_, pool)| stack_of(pool) == id);
@@ -73,7 +75,7 @@ pub(super) async fn read(reader: &Reader) -> Result<Found, Failed> {
     Ok(found)
 }
 
-/// A pool's `quota` may be `MAX`.
+/// Returns a pool's `quota` may be `MAX`.
 fn quota(content: &Value) -> Option<u64> {
     number(&content["effective_quota"])
         .or_else(|| number(&content["quota"]))
@@ -99,7 +101,10 @@ async fn list(reader: &Reader, collection: &str) -> Result<Vec<(String, Value)>,
             all.push((name, entry.get_mut("content").map(Value::take).unwrap_or_default()));
         }
         if total.max(all.len() as u64) > PER_SOURCE as u64 {
-            return Err(Failed::new(SourceProblem::TooLarge, format!("the source has more than {PER_SOURCE} {collection}")));
+            return Err(Failed::new(
+                SourceProblem::TooLarge,
+                format!("the source has more than {PER_SOURCE} {collection}"),
+            ));
         }
         if all.is_empty() && collection == "groups" || all.len() == offset && (offset as u64) < total {
             return Err(Failed::missing(collection));

@@ -21,7 +21,7 @@ const INTERVAL: Duration = Duration::from_secs(60);
 /// Delay between the reads of two sources, chosen so that the maximum number of sources fits into the interval.
 const SPACING: Duration = Duration::from_millis(25);
 /// Timeout for sending a reading to the cluster. After that, the next reading supersedes it.
-const PATIENCE: Duration = Duration::from_secs(25);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// Runs forever. Each source has its own pace, so that a slow one delays no other.
 pub(crate) async fn run<C: Fn() -> Result<Client, ClientError>>(
@@ -30,20 +30,21 @@ pub(crate) async fn run<C: Fn() -> Result<Client, ClientError>>(
     cluster: &Mutex<Connection<C>>,
 ) {
     let watch = async |(reader, place): (&Reader, u32)| {
-        let (mut login, mut shown) = (reader.login(disk), String::new());
+        let mut login = reader.login(disk);
+        let mut last_logged = String::new();
         let mut rounds = interval_at(Instant::now() + SPACING * place, INTERVAL);
         rounds.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
             rounds.tick().await;
             let why = round(reader, &mut login, cluster).await.map_or_else(|error| error.to_string(), |read| read.why);
             match why.as_str() {
-                same if same == shown => {}
+                same if same == last_logged => {}
                 "" => tracing::info!(source = reader.config.name, "the source is being read and reported again"),
                 why => {
                     tracing::warn!(source = reader.config.name, why, "cannot fully read or report the source")
                 }
             }
-            shown = why;
+            last_logged = why;
         }
     };
     join_all(readers.iter().zip(0..).map(watch)).await;
@@ -79,7 +80,7 @@ async fn round<C: Fn() -> Result<Client, ClientError>>(
 ) -> Result<Checked, AgentError> {
     let read = reader.read_unless_refused(login).await;
     let request = Request::post(["sources", &read.name, "readings"]).json(&read.report);
-    let sent = timeout(PATIENCE, send(cluster, request))
+    let sent = timeout(REPORT_TIMEOUT, send(cluster, request))
         .await
         .map_err(|_cause| AgentError::new("timed out waiting for the cluster"))?;
     match sent {

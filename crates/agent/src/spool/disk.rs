@@ -29,7 +29,7 @@ impl Disk {
         self.dir.join(name)
     }
 
-    /// The file's bytes; `None` if there is no such file.
+    /// Returns the file's bytes, or `None` if there is no such file.
     pub(crate) fn read(&self, name: &str) -> io::Result<Option<Vec<u8>>> {
         match quartermaster_types::text::read_bytes(&self.path(name), MAX_FILE_BYTES) {
             Ok(bytes) => Ok(Some(bytes)),
@@ -130,7 +130,7 @@ impl FaultInjector {
         self.steps.store(steps, std::sync::atomic::Ordering::Relaxed);
     }
 
-    /// Whether an operation has failed.
+    /// Returns true if an operation has failed.
     pub(crate) fn has_failed(&self) -> bool {
         self.steps.load(std::sync::atomic::Ordering::Relaxed) < 0
     }

@@ -1,5 +1,5 @@
-//! Framing for the agent's files. Each frame has a length and a checksum, so that a reader can find the intact frames in
-//! a truncated or damaged file.
+//! Framing for the agent's files. Each frame has a length and a checksum, so that a reader can find the intact frames
+//! in a truncated or damaged file.
 
 use quartermaster_core::codec;
 use quartermaster_core::codec::sha256::sha256;
@@ -10,7 +10,7 @@ const MAGIC: [u8; 4] = *b"QmSp";
 /// Magic, length (4) and checksum (8).
 pub(crate) const HEADER: usize = 16;
 
-/// A frame with this value, encoded under a format number.
+/// Returns a frame with this value, encoded under a format number.
 pub(crate) fn frame(format: u8, value: &impl Serialize) -> Vec<u8> {
     let body = codec::encode(format, value);
     let mut bytes = Vec::with_capacity(HEADER + body.len());
@@ -25,7 +25,7 @@ fn checksum(body: &[u8]) -> [u8; 8] {
     *sha256(&[body]).first_chunk().expect("a SHA-256 has 32 bytes")
 }
 
-/// The body of the frame at `at`, if the frame is complete and its checksum matches.
+/// Returns the body of the frame at `at`, if the frame is complete and its checksum matches.
 pub(crate) fn body(bytes: &[u8], at: usize) -> Option<&[u8]> {
     let head = bytes.get(at..at + HEADER)?;
     let length = u32::from_le_bytes(*head[4..].first_chunk::<4>()?) as usize;

@@ -2,8 +2,8 @@
 //! backup has lost them, and the agent sends them again.
 //!
 //! The reports are stored in segment files, with one frame appended per response. Segments are deleted whole, oldest
-//! first, when a backup covers them, when they are too old to count on their day, or when pending reports need the space.
-//! The files are only read after a restore, and to learn what the first and last segment cover.
+//! first, when a backup covers them, when they are too old to count on their day, or when pending reports need the
+//! space. The files are only read after a restore, and to learn what the first and last segment cover.
 
 use std::collections::VecDeque;
 use std::io;
@@ -95,7 +95,7 @@ pub(crate) struct Kept {
     /// Segments up to this number were counted by a cluster that was restored since.
     resend_to: u64,
     segment_bytes: u64,
-    /// Whether the last reports could not be kept.
+    /// True if the last reports could not be kept.
     is_failing: bool,
 }
 
@@ -171,8 +171,8 @@ impl Kept {
         Ok(())
     }
 
-    /// Whether the next frame begins a segment: the last one is full, or old, or a backup covers a part of it, so that
-    /// the next backup covers the rest.
+    /// Returns true if the next frame begins a segment: the last one is full, or old, or a backup covers a part of it,
+    /// so that the next backup covers the rest.
     fn is_last_complete(&mut self, backup: Option<u64>, now_ms: u64) -> bool {
         let Some(summary) = self.segments.len().checked_sub(1).and_then(|last| self.summary(last)) else { return true };
         let is_done = |last: &Segment| last.size >= self.segment_bytes || last.number <= self.resend_to;
@@ -229,7 +229,7 @@ impl Kept {
         }
     }
 
-    /// The number of the newest segment that there ever was.
+    /// Returns the number of the newest segment that there ever was.
     pub(crate) const fn newest(&self) -> u64 {
         self.next - 1
     }
@@ -240,7 +240,7 @@ impl Kept {
         self.segments.iter_mut().for_each(|segment| segment.refused_ms = None);
     }
 
-    /// The oldest segment with reports that the restored cluster may have lost, and has not refused lately.
+    /// Returns the oldest segment with reports that the restored cluster may have lost, and has not refused lately.
     pub(crate) fn to_resend(&self) -> Option<u64> {
         let mut lost = self.segments.iter().take_while(|segment| segment.number <= self.resend_to);
         lost.find(|segment| segment.refused_ms.is_none()).map(|segment| segment.number)
@@ -271,11 +271,13 @@ impl Kept {
                 segment.summary.insert(Summary::default()).add(&frame);
             }
             // the others in it will be duplicates
-            Err(error) => tracing::warn!(%error, "cannot rewrite a segment; all its reports will be resent, not only the rejected ones"),
+            Err(error) => {
+                tracing::warn!(%error, "cannot rewrite a segment; all its reports will be resent, not only the rejected ones")
+            }
         }
     }
 
-    /// The reports in a segment, as far as they can be read.
+    /// Returns the reports in a segment, as far as they can be read.
     pub(crate) fn read(&self, number: u64) -> Vec<KeptReport> {
         read(&self.disk, number).into_iter().flat_map(|frame| frame.reports).collect()
     }
@@ -300,7 +302,7 @@ fn name(number: u64) -> String {
     format!("{PREFIX}{number:08}")
 }
 
-/// The frames of a segment that can be read. A crash cuts off the last one, and more may follow it.
+/// Returns the frames of a segment that can be read. A crash cuts off the last one, and more may follow it.
 fn read(disk: &Disk, number: u64) -> Vec<Frame> {
     let name = name(number);
     let bytes = disk.read(&name).unwrap_or_else(|error| {
@@ -308,7 +310,9 @@ fn read(disk: &Disk, number: u64) -> Vec<Frame> {
         None
     });
     let bytes = bytes.unwrap_or_default();
-    let (mut found, mut at, mut skipped) = (Vec::new(), 0, 0);
+    let mut found = Vec::new();
+    let mut at = 0;
+    let mut skipped = 0;
     while at < bytes.len() {
         let body = frames::body(&bytes, at);
         match body.map(|body| codec::decode(FORMAT, body)) {

@@ -40,8 +40,9 @@ const NEWER_FORMAT: u8 = 2;
 const NEWEST_FORMAT: u8 = 3;
 /// The file is compacted when it is larger than twice the state plus this many bytes.
 const GROWTH: u64 = 1 << 20;
-/// Compaction is skipped while more than this is pending, because the single resulting frame would be too large to read.
-const FRAME_WEIGHT: u64 = codec::MAX_VALUE_BYTES as u64 / 2;
+/// Compaction is skipped while more than this is pending, because the single resulting frame would be too large to
+/// read.
+const MAX_FRAME_WEIGHT: u64 = codec::MAX_VALUE_BYTES as u64 / 2;
 
 /// How many tracked files one frame holds when the whole state is written.
 const FILES_PER_FRAME: usize = 10_000;
@@ -62,7 +63,7 @@ pub(crate) struct Spool {
     end: u64,
     /// The size of the file after its last compaction, or where its first frame ends if it was read from disk.
     base: u64,
-    /// Whether a sync failed, so that the content on disk is unknown.
+    /// True if a sync failed, so that the content on disk is unknown.
     unsure: bool,
     _lock: File,
 }
@@ -136,7 +137,7 @@ impl Spool {
         self.end
     }
 
-    /// Whether a sync failed, so that the agent must restart from what is on disk.
+    /// Returns true if a sync failed, so that the agent must restart from what is on disk.
     pub(crate) const fn is_unsure(&self) -> bool {
         self.unsure
     }
@@ -165,7 +166,7 @@ impl Spool {
 
     /// Rewrites the file when most of it is obsolete.
     fn compact(&mut self) -> io::Result<()> {
-        if self.end < self.base * 2 + GROWTH || self.state.pending_weight() > FRAME_WEIGHT {
+        if self.end < self.base * 2 + GROWTH || self.state.pending_weight() > MAX_FRAME_WEIGHT {
             return Ok(());
         }
         let bytes = encode_state(&self.state);

@@ -9,7 +9,7 @@ use quartermaster_core::codec::sha256::sha256;
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of distinct lines remembered for one millisecond.
-const EDGE_LINES: usize = 10_000;
+const MAX_EDGE_LINES: usize = 10_000;
 
 /// The lines that were read of one log.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,7 +47,7 @@ impl Edge {
         if self.at_ms != at_ms {
             *self = Edge { at_ms, lines: BTreeSet::new() };
         }
-        if self.lines.len() < EDGE_LINES {
+        if self.lines.len() < MAX_EDGE_LINES {
             self.lines.insert(line);
         }
     }
@@ -62,7 +62,7 @@ impl Seen {
         self.indexers.is_empty()
     }
 
-    /// The time of the latest line.
+    /// Returns the time of the latest line.
     pub(crate) const fn last_ms(&self) -> u64 {
         self.last.at_ms
     }
@@ -83,7 +83,8 @@ impl Seen {
         self.indexers.insert(line.indexer);
     }
 
-    /// The clock of this line's master was set back, so the times from here on will come again. Whether that matters.
+    /// Returns the clock of this line's master was set back, so the times from here on will come again. Whether that
+    /// matters.
     pub(crate) fn turn_back(&mut self, line: Stamped<'_>) -> bool {
         let matters = self.last.at_ms >= line.at_ms && self.indexers.contains(&line.indexer);
         if matters {

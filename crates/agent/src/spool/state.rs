@@ -31,8 +31,8 @@ pub(crate) struct Tracked {
     renamed: Option<Vec<u8>>,
     /// The file that it is a copy of. It is not counted until the original is truncated or the two differ.
     pub(crate) copy_of: Option<FileId>,
-    /// Since when it has been missing, in milliseconds since 1970. What it held is still known, also under the id of its
-    /// content: see [`FileId::of_content`].
+    /// Since when it has been missing, in milliseconds since the Unix epoch. What it held is still known, also under
+    /// the id of its content: see [`FileId::of_content`].
     pub(crate) gone_ms: Option<u64>,
 }
 
@@ -50,19 +50,19 @@ impl Tracked {
         Path::new(OsStr::from_bytes(self.renamed.as_ref().unwrap_or(&self.origin)))
     }
 
-    /// A file at `path` that continues one that was first found at `origin`.
+    /// Returns a file at `path` that continues one that was first found at `origin`.
     pub(crate) fn continuing(origin: &Path, path: &Path, mark: Mark) -> Tracked {
         let mut tracked = Tracked::new(origin, mark);
         tracked.seen_at(path);
         tracked
     }
 
-    /// Whether the file was empty when it was last seen.
+    /// Returns true if the file was empty when it was last seen.
     pub(crate) const fn is_empty(&self) -> bool {
         self.mark.offset == 0
     }
 
-    /// The same file, missing since `now_ms` if it was there until now.
+    /// Returns the same file, missing since `now_ms` if it was there until now.
     pub(crate) fn missing(mut self, now_ms: u64) -> Tracked {
         self.gone_ms.get_or_insert(now_ms);
         self
@@ -79,7 +79,7 @@ impl Tracked {
 /// Measured bytes that do not have a sequence yet.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct OpenReport {
-    /// When its first bytes were measured, in milliseconds since 1970.
+    /// When its first bytes were measured, in milliseconds since the Unix epoch.
     pub(crate) at_ms: u64,
     pub(crate) rows: BTreeMap<Label, u64>,
     /// Upper limit for its size in a request, in bytes.
@@ -109,7 +109,7 @@ pub(crate) struct AgentState {
     pub(crate) epoch: String,
     /// The sequence of the next report.
     pub(crate) next: u64,
-    /// Whether an earlier spool was lost. Content that files have when their watch starts is then not counted: it was
+    /// True if an earlier spool was lost. Content that files have when their watch starts is then not counted: it was
     /// counted before or is lost.
     pub(crate) after_loss: bool,
     pub(crate) files: BTreeMap<FileId, Tracked>,
@@ -146,7 +146,7 @@ pub(crate) type LogId = [u8; 16];
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LogPosition {
     pub(crate) offset: u64,
-    /// When it was read last, in milliseconds since 1970.
+    /// When it was read last, in milliseconds since the Unix epoch.
     pub(crate) read_ms: u64,
 }
 
@@ -206,7 +206,7 @@ pub(crate) enum Step {
 }
 
 impl Step {
-    /// Whether version 0.1 reads this step.
+    /// Returns true if version 0.1 reads this step.
     pub(crate) const fn is_released(&self) -> bool {
         match self {
             Step::Tracked(..)
@@ -257,27 +257,27 @@ impl AgentState {
         }
     }
 
-    /// The agent's own slave (`None`), then the others.
+    /// Returns the agent's own slave (`None`), then the others.
     pub(crate) fn slaves(&self) -> impl Iterator<Item = (Option<&String>, &AgentState)> {
         std::iter::once((None, self)).chain(self.others.iter().map(|(slave, state)| (Some(slave), state)))
     }
 
-    /// The state of one of the slaves.
+    /// Returns the state of one of the slaves.
     pub(crate) fn of(&self, owner: Option<&String>) -> Option<&AgentState> {
         owner.map_or(Some(self), |slave| self.others.get(slave))
     }
 
-    /// A report that is not yet acknowledged.
+    /// Returns a report that is not yet acknowledged.
     pub(crate) fn report(&self, epoch: &str, sequence: u64) -> Option<&SealedReport> {
         self.sealed.iter().find(|report| report.sequence == sequence && report.epoch == epoch)
     }
 
-    /// Whether every report is counted or set aside.
+    /// Returns true if every report is counted or set aside.
     pub(crate) fn is_settled(&self) -> bool {
         self.slaves().all(|(_, slave)| slave.sealed.is_empty())
     }
 
-    /// Whether a report was certainly never sent, by this agent or one that had this state before.
+    /// Returns true if a report was certainly never sent, by this agent or one that had this state before.
     pub(crate) fn is_unsent(&self, report: &SealedReport) -> bool {
         report.epoch == self.epoch && self.sent.is_some_and(|sent| report.sequence > sent)
     }
@@ -368,7 +368,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_measured_is_carried_by_the_next_sequence_and_forgotten_when_counted() {
+    fn measured_bytes_get_the_next_sequence_and_are_dropped_once_counted() {
         let mut state = AgentState::new("S".to_owned(), "e".to_owned(), false);
         let rows = |bytes| vec![(Label::default(), bytes)];
         state.apply(Step::Measured { at_ms: 5, rows: rows(10), weight: 20 });

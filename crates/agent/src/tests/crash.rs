@@ -1,5 +1,5 @@
-//! Property test: after random file operations, crashes between any two disk operations, lost responses, and restores of
-//! the cluster from its last backup, each byte is counted exactly once in the newest cluster.
+//! Property test: after random file operations, crashes between any two disk operations, lost responses, and restores
+//! of the cluster from its last backup, each byte is counted exactly once in the newest cluster.
 
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
@@ -223,7 +223,7 @@ impl World {
             let refused = ClientError::Unknown { tried: Vec::new(), key: String::new() };
             drop(self.fixture.meter().sending_failed(batch, &refused));
         } else if !answer_lost {
-            drop(self.fixture.meter().settle(batch, &answer, now));
+            drop(self.fixture.meter().handle_response(batch, &answer, now));
         }
     }
 
@@ -349,7 +349,7 @@ proptest! {
 }
 
 #[test]
-fn a_start_that_is_interrupted_anywhere_begins_one_agent_once() {
+fn an_interrupted_first_start_creates_exactly_one_identity() {
     for steps in 1..12 {
         let mut fixture = Fixture::new();
         fixture.kill();

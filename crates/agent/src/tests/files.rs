@@ -162,7 +162,7 @@ fn a_directory_that_was_moved_or_restored_does_not_count_again() {
 }
 
 #[test]
-fn a_disk_that_was_away_goes_on_where_it_was() {
+fn counting_resumes_after_a_disk_is_remounted() {
     for hours in [1, 30, 10_000] {
         for remounted in [false, true] {
             let (mut fixture, size) = counted(200);
@@ -188,7 +188,7 @@ fn a_disk_that_was_away_goes_on_where_it_was() {
 }
 
 #[test]
-fn what_lay_there_before_the_first_start_counts_once_or_not_at_all() {
+fn existing_content_counts_at_most_once() {
     for existing in [Existing::Count, Existing::Skip] {
         let mut fixture = Fixture::watching(|logs| {
             vec![WatchSettings { path: text(logs), existing: Some(existing), ..WatchSettings::default() }]
@@ -223,7 +223,7 @@ fn brackets_and_braces_select_files_unless_a_path_exists_as_written() {
 }
 
 #[test]
-fn logs_count_however_long_the_text_is_with_which_all_begin() {
+fn logs_with_a_long_common_header_all_count() {
     let banner = b"the worker has started and reads its configuration; nothing tells its runs apart\n".repeat(40);
     let mut fixture = Fixture::new();
     let mut written = 0;
@@ -265,7 +265,7 @@ fn a_copy_goes_on_after_its_original_is_gone() {
 }
 
 #[test]
-fn a_truncated_log_that_says_the_same_again_counts() {
+fn a_truncated_log_that_repeats_its_content_counts_again() {
     let mut fixture = Fixture::new();
     let text = b"connected\nwaiting for work\n".repeat(100);
     for round in 1..4 {

@@ -12,7 +12,7 @@ use quartermaster_client::{Acknowledged, AnsweringCluster, Delivery, Report, Rep
 use tempfile::TempDir;
 
 use crate::config::{AgentConfig, AgentSettings, WatchSettings};
-use crate::meter::sending::SettleResult;
+use crate::meter::sending::ResponseOutcome;
 use crate::meter::{MeasureResult, Meter};
 use crate::spool::Spool;
 use crate::spool::disk::{Disk, FaultInjector};
@@ -302,7 +302,7 @@ impl Fixture {
                 return;
             }
             let answer = self.cluster.take(&batch.reports);
-            if self.meter().settle(&batch, &answer, now).expect("settled") == SettleResult::Retry
+            if self.meter().handle_response(&batch, &answer, now).expect("settled") == ResponseOutcome::Retry
                 && self.cluster.refuses.is_some()
             {
                 return;

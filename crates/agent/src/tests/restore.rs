@@ -43,7 +43,7 @@ impl Fixture {
 }
 
 #[test]
-fn what_no_backup_covers_is_sent_again_on_its_own_day_after_any_number_of_restores() {
+fn reports_after_the_last_backup_are_resent_after_any_number_of_restores() {
     for (restores, restart) in [(1, false), (1, true), (3, true)] {
         let mut fixture = Fixture::new();
         for length in [100, 20, 3] {
@@ -73,7 +73,7 @@ fn what_no_backup_covers_is_sent_again_on_its_own_day_after_any_number_of_restor
 }
 
 #[test]
-fn a_backup_or_four_days_end_the_keeping() {
+fn kept_reports_are_deleted_after_a_backup_or_four_days() {
     let mut fixture = Fixture::new();
     for length in [100, 20] {
         fixture.report(length);
@@ -93,7 +93,7 @@ fn a_backup_or_four_days_end_the_keeping() {
 }
 
 #[test]
-fn another_cluster_gets_only_what_it_has_not_seen_and_the_old_one_nothing_any_more() {
+fn an_unrelated_cluster_gets_only_new_reports() {
     let mut fixture = Fixture::new();
     fixture.report(100);
     let first = std::mem::replace(&mut fixture.cluster, Counted::new("other"));
@@ -127,7 +127,7 @@ fn without_its_file_the_agent_goes_back_to_the_old_cluster() {
 }
 
 #[test]
-fn nodes_that_do_not_name_their_cluster_are_served_as_ever() {
+fn nodes_that_report_no_cluster_id_still_work() {
     let mut fixture = Fixture::new();
     fixture.cluster.id.clear();
     fixture.report(100);
@@ -141,7 +141,7 @@ fn nodes_that_do_not_name_their_cluster_are_served_as_ever() {
 }
 
 #[test]
-fn kept_reports_give_way_to_waiting_ones() {
+fn kept_reports_are_evicted_for_pending_ones() {
     let mut fixture = Fixture::new();
     fixture.limit_spool(200_000);
     let name = |round, file| format!("{round}-{file}-{}.log", "x".repeat(150));
@@ -163,7 +163,7 @@ fn kept_reports_give_way_to_waiting_ones() {
 }
 
 #[test]
-fn under_a_quota_kept_reports_give_way_and_counting_goes_on() {
+fn a_disk_quota_evicts_kept_reports_and_counting_continues() {
     let mut fixture = Fixture::new();
     let round = |fixture: &mut Fixture, expected: u64| {
         (0..100).for_each(|file| fixture.append(&format!("{file}-{}.log", "x".repeat(150)), b"1"));
@@ -182,7 +182,7 @@ fn under_a_quota_kept_reports_give_way_and_counting_goes_on() {
 }
 
 #[test]
-fn reports_that_cannot_be_kept_count_all_the_same() {
+fn reports_that_cannot_be_kept_are_still_counted() {
     let mut fixture = Fixture::new();
     fs::create_dir(fixture.state_dir().join("kept-00000001")).expect("in the way of the first segment");
     for length in [100, 20] {
@@ -224,7 +224,7 @@ fn refused_reports_wait_and_the_others_are_sent_again_at_once() {
 }
 
 #[test]
-fn damaged_files_cost_only_what_was_in_them() {
+fn a_damaged_segment_loses_only_its_own_reports() {
     let mut fixture = Fixture::new();
     for length in [100, 20, 3, 4] {
         fixture.report(length);

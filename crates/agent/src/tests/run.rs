@@ -117,7 +117,7 @@ async fn an_agent_that_runs_once_succeeds_although_kept_reports_are_refused() ->
 }
 
 #[tokio::test]
-async fn a_running_agent_sends_again_while_it_goes_on() -> Result<(), AgentError> {
+async fn a_running_agent_resends_while_it_keeps_measuring() -> Result<(), AgentError> {
     let (node, folder) = (Node::start().await, tempfile::tempdir().expect("a directory"));
     for length in [100, 20] {
         write(folder.path(), length);

@@ -98,7 +98,7 @@ fn a_request_that_was_repeated_may_be_its_own_duplicate() {
     fixture.cluster.take(&batch.reports);
     let answer = Delivery { repeated: true, ..fixture.cluster.take(&batch.reports) };
     assert_eq!(answer.response.results[0].status, "duplicate");
-    fixture.meter().settle(&batch, &answer, now).expect("settled");
+    fixture.meter().handle_response(&batch, &answer, now).expect("settled");
     assert_eq!((fixture.finish(), fixture.cluster.epochs()), (100, 1));
 }
 

@@ -16,7 +16,7 @@ fn filled() -> Fixture {
 }
 
 #[test]
-fn a_last_step_that_is_not_whole_never_happened() {
+fn an_incomplete_last_frame_is_ignored() {
     let mut fixture = filled();
     let path = fixture.state_dir().join("spool");
     let good = fs::read(&path).expect("read");
@@ -66,7 +66,7 @@ fn a_spool_of_another_slave_or_another_version_is_left_alone() {
     fixture.kill();
     let disk = crate::spool::disk::Disk::new(&fixture.state_dir());
     let other = crate::spool::Spool::open(disk.clone(), Some("somebody else"), || "x".to_owned());
-    assert!(other.expect_err("another slave").to_string().contains("a state directory of its own"));
+    assert!(other.expect_err("another slave").to_string().contains("a separate state directory"));
     let before = peek(&disk).expect("readable");
     assert_eq!(status(&fixture.state_dir()).expect("a status").pending_bytes, 60);
 
@@ -77,7 +77,7 @@ fn a_spool_of_another_slave_or_another_version_is_left_alone() {
 }
 
 #[test]
-fn the_file_does_not_grow_for_ever() {
+fn compaction_bounds_the_file_size() {
     let mut fixture = Fixture::new();
     for file in 0..300 {
         fixture.append(&format!("{file:03}.log"), &bytes(40));

@@ -15,7 +15,7 @@ fn only_app_log() -> Fixture {
 }
 
 #[test]
-fn what_is_appended_counts_under_its_file() {
+fn appended_bytes_are_reported_under_their_file() {
     let mut fixture = Fixture::new();
     fixture.append("a.log", &bytes(100));
     fixture.append("b.log", &bytes(50));
@@ -51,7 +51,7 @@ fn a_renamed_file_is_followed_within_the_watch_and_out_of_it() {
 }
 
 #[test]
-fn a_copy_that_rotation_made_adds_only_what_the_original_had_beyond() {
+fn a_rotated_copy_adds_only_its_uncounted_bytes() {
     for mut fixture in [Fixture::new(), only_app_log()] {
         fixture.append("app.log", &bytes(100));
         fixture.measure();
@@ -85,7 +85,7 @@ fn a_copy_that_is_seen_before_its_original_is_cut_off_does_not_count_twice() {
 }
 
 #[test]
-fn a_file_that_is_cut_off_and_copied_between_two_looks_is_the_original_of_its_copy() {
+fn a_file_truncated_and_copied_between_scans_is_the_original() {
     let mut fixture = Fixture::new();
     fixture.append("app.log", &bytes(100));
     fixture.measure();
@@ -96,7 +96,7 @@ fn a_file_that_is_cut_off_and_copied_between_two_looks_is_the_original_of_its_co
 }
 
 #[test]
-fn an_empty_file_is_no_copy_and_may_become_one() {
+fn an_empty_file_can_become_a_copy_later() {
     // a truncated log next to its rotated copy
     let mut fixture = Fixture::new();
     fixture.append("app.log.1", &bytes(40));
@@ -200,7 +200,7 @@ fn a_copy_whose_original_is_replaced_is_a_copy_of_what_took_its_place() {
 }
 
 #[test]
-fn what_two_copies_have_beyond_their_original_counts_once() {
+fn bytes_shared_by_two_copies_count_once() {
     for cut in [true, false] {
         let mut fixture = Fixture::new();
         fixture.append("app.log", &bytes(100));
@@ -327,7 +327,7 @@ fn a_file_replaced_by_a_longer_copy_of_itself_adds_only_the_rest() {
 }
 
 #[test]
-fn one_file_with_many_names_is_one_file_and_what_is_no_file_is_left_alone() {
+fn links_count_once_and_special_files_are_ignored() {
     let mut fixture = Fixture::new();
     fixture.append("a", &bytes(100));
     fs::hard_link(fixture.log("a"), fixture.log("hard")).expect("linked");
@@ -354,7 +354,7 @@ fn a_file_outside_that_is_linked_into_the_watch_counts() {
 }
 
 #[test]
-fn what_was_there_before_may_be_skipped_and_is_skipped_after_a_loss() {
+fn existing_content_is_skipped_on_request_and_after_a_lost_spool() {
     let mut fixture = Fixture::watching(|logs| {
         vec![WatchSettings { path: text(logs), existing: Some(Existing::Skip), ..WatchSettings::default() }]
     });
@@ -426,7 +426,7 @@ fn reports_are_small_enough_and_hold_one_quarter_of_an_hour() {
 }
 
 #[test]
-fn what_the_cluster_refuses_is_kept_or_dated_anew_and_never_counted_twice() {
+fn rejected_reports_are_kept_or_redated_and_never_counted_twice() {
     let mut fixture = Fixture::new();
     fixture.append("a", &bytes(100));
     fixture.cluster.too_old = true;

@@ -1,7 +1,8 @@
 //! Parses the lines of Splunk's `license_usage.log`, in which a license master records each indexer's usage:
 //!
 //! ```text
-//! 09-18-2020 10:02:11.793 +0100 INFO  LicenseUsage - type=Usage s="/var/log/a" st="syslog" h="web-1" o="" idx="main" i="18F9C3EA-EBB2-497C-801A-098D0C52F9E2" pool="auto_generated_pool_enterprise" b=2034451 poolsz=53687091200
+//! 09-18-2020 10:02:11.793 +0100 INFO  LicenseUsage - type=Usage s="/var/log/a" st="syslog" h="web-1" o="" idx="main"
+//! i="18F9C3EA-EBB2-497C-801A-098D0C52F9E2" pool="auto_generated_pool_enterprise" b=2034451 poolsz=53687091200
 //! ```
 //!
 //! `i` is the indexer's GUID and `b` the number of bytes. `s` and `h` are empty if Splunk has squashed them. Daily
@@ -54,10 +55,11 @@ impl Line<'_> {
     }
 }
 
-/// The indexer and the label of a series; `None` if it names no indexer.
+/// Returns the indexer and the label of a series, or `None` if it names no indexer.
 pub(crate) fn series(fields: &[u8]) -> Option<(String, Label)> {
     let text = String::from_utf8_lossy(fields);
-    let (mut indexer, mut label) = (None, Label::default());
+    let mut indexer = None;
+    let mut label = Label::default();
     let mut rest = text.trim_start();
     while let Some((name, after)) = rest.split_once('=') {
         let (value, next) = value(after);
@@ -74,8 +76,8 @@ pub(crate) fn series(fields: &[u8]) -> Option<(String, Label)> {
     indexer.filter(|indexer| !indexer.is_empty()).map(|indexer| (indexer, label))
 }
 
-/// The value at the beginning of `text`, and what follows it. A quote ends a value only if another field or nothing
-/// follows: a source may contain quotes, and end with a backslash.
+/// Returns the value at the beginning of `text`, and what follows it. A quote ends a value only if another field or
+/// nothing follows: a source may contain quotes, and end with a backslash.
 fn value(text: &str) -> (String, &str) {
     let Some(quoted) = text.strip_prefix('"') else {
         let end = text.find(' ').unwrap_or(text.len());
@@ -86,7 +88,7 @@ fn value(text: &str) -> (String, &str) {
     (shortened(&quoted[..end].replace("\\\"", "\"")), quoted.get(end + 1..).unwrap_or_default())
 }
 
-/// Whether `text`, which follows a quote, begins with another field.
+/// Returns true if `text`, which follows a quote, begins with another field.
 fn is_end(text: &str) -> bool {
     let Some(next) = text.strip_prefix(' ') else { return text.is_empty() };
     next.split_once('=').is_some_and(|(name, _)| !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_lowercase()))
@@ -96,13 +98,14 @@ fn shortened(text: &str) -> String {
     text[..text.floor_char_boundary(MAX_LABEL_BYTES)].to_owned()
 }
 
-/// The time at the beginning of a line, such as `09-18-2020 10:02:11.793 +0100`.
+/// Returns the time at the beginning of a line, such as `09-18-2020 10:02:11.793 +0100`.
 fn time(line: &[u8]) -> Option<u64> {
     let text = std::str::from_utf8(line.get(..29)?).ok()?;
     let number = |range: std::ops::Range<usize>| text.get(range)?.parse::<u32>().ok();
     let date = NaiveDate::from_ymd_opt(i32::try_from(number(6..10)?).ok()?, number(0..2)?, number(3..5)?)?;
     let time = date.and_hms_milli_opt(number(11..13)?, number(14..16)?, number(17..19)?, number(20..23)?)?;
-    let (hours, minutes) = (i64::from(number(25..27)?), i64::from(number(27..29)?));
+    let hours = i64::from(number(25..27)?);
+    let minutes = i64::from(number(27..29)?);
     let ahead_ms = (hours * 60 + minutes) * 60_000;
     let local_ms = time.and_utc().timestamp_millis();
     let ms = if text.as_bytes()[24] == b'-' { local_ms + ahead_ms } else { local_ms - ahead_ms };
@@ -123,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_says_which_indexer_used_how_much() {
+    fn a_usage_line_yields_its_indexer_and_bytes() {
         let labels = ["/var/log/a", "syslog", "web-1", "main"].map(str::to_owned);
         assert_eq!(read(LINE), (Some(1_600_419_731_793), "18F9C3EA".to_owned(), labels, 2_034_451));
         assert_eq!(read(&LINE.replace("LicenseUsage -", "LicenseUsage [4711 LMStackMgr] -")), read(LINE));

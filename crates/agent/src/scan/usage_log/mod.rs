@@ -24,16 +24,17 @@ use crate::files::watched;
 use crate::scan::walk::{FoundFile, Walk, walk};
 use crate::spool::state::{AgentState, LogId, Step};
 
-/// Lines up to this age can always be assigned to their own day, because the cluster accepts reports for three days back.
+/// Lines up to this age can always be assigned to their own day, because the cluster accepts reports for three days
+/// back.
 const RECENT_MS: u64 = 3 * 24 * 3_600_000;
 /// Maximum number of deleted logs that are remembered.
-const GONE_KEPT: usize = 1_000;
+const MAX_DELETED_LOGS: usize = 1_000;
 
 /// The result of reading the logs.
 #[derive(Debug, Default)]
 pub(crate) struct Outcome {
     pub(crate) steps: Vec<Step>,
-    /// Whether there is more to read at once.
+    /// True if there is more to read at once.
     pub(crate) more: bool,
 }
 
@@ -49,7 +50,7 @@ fn key(watch: &Watch) -> String {
     format!("license usage in {}", watch.name)
 }
 
-/// Whether this is a watch's first scan, and what its logs hold does not count.
+/// Returns true if this is a watch's first scan, and what its logs hold does not count.
 fn skips(state: &AgentState, watch: &Watch) -> bool {
     (state.after_loss || watch.existing == Existing::Skip) && !state.scanned_watches.contains(&key(watch))
 }
@@ -68,14 +69,16 @@ impl UsageLogs {
         for watch in unmatched.iter().map(|index| &self.watches[*index]) {
             problems.insert(watch.name.clone().into(), "no files match: check the path".to_owned());
         }
-        let (mut reading, mut present) = (Reading::new(state, now_ms, budget), BTreeSet::new());
+        let mut reading = Reading::new(state, now_ms, budget);
+        let mut present = BTreeSet::new();
         // Walk twice, because rotation may move content that must be skipped to a name that the first walk missed.
         let again = self.watches.iter().any(|watch| skips(state, watch)).then_some(&self.watches);
         for found in self.ordered(files).into_iter().chain(again.into_iter().flat_map(|watches| walk(watches).files)) {
             let watch = &self.watches[found.watch];
             let read = LogFile::open(&found.path).and_then(|file| {
                 let Some(file) = file else { return Ok(None) };
-                let (skips, cutoff_ms) = (skips(state, watch), cutoff(state, watch, now_ms).unwrap_or(0));
+                let skips = skips(state, watch);
+                let cutoff_ms = cutoff(state, watch, now_ms).unwrap_or(0);
                 reading.read(&file, Terms { skips, cutoff_ms, is_main: present.insert(file.id) })
             });
             let problem = read.map_or_else(|error| Some(error.to_string()), |remark| remark.map(str::to_owned));
@@ -88,7 +91,8 @@ impl UsageLogs {
             tracing::warn!(path = %path.display(), why, "cannot fully read this license usage log");
         }
         self.problems = problems;
-        let (more, mut steps) = (reading.is_full(), reading.finish());
+        let more = reading.is_full();
+        let mut steps = reading.finish();
         let new = self.watches.iter().filter(|watch| !state.cutoffs.contains_key(&key(watch)));
         steps.extend(new.filter_map(|watch| Some(Step::Cutoff(key(watch), cutoff(state, watch, now_ms)?))));
         if !more {
@@ -120,6 +124,6 @@ fn forget_oldest(state: &AgentState, present: &BTreeSet<LogId>) -> Vec<Step> {
     let gone = state.logs.iter().filter(|(log, _)| !present.contains(*log));
     let mut gone: Vec<(u64, LogId)> = gone.map(|(log, position)| (position.read_ms, *log)).collect();
     gone.sort_unstable();
-    gone.truncate(gone.len().saturating_sub(GONE_KEPT));
+    gone.truncate(gone.len().saturating_sub(MAX_DELETED_LOGS));
     gone.into_iter().map(|(_, log)| Step::ForgottenLog(log)).collect()
 }

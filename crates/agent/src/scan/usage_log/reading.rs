@@ -13,23 +13,23 @@ use crate::spool::seen::{Seen, Stamped};
 use crate::spool::state::{AgentState, LogId, LogPosition, Step};
 
 /// Maximum bytes read between two writes to the spool.
-const SCAN_BYTES: u64 = 256 << 20;
+const MAX_SCAN_BYTES: u64 = 256 << 20;
 /// Lines older than this count on the current day in any case, because the cluster closes a license day after three
 /// days. They are reported together, without a time.
 const OLD_MS: u64 = 5 * 24 * 3_600_000;
 /// Maximum time by which a line may precede the previous one, since threads can log out of order.
 const JITTER_MS: u64 = 1_000;
 /// Maximum number of searches for a line per file and pass, so that an unsorted file cannot slow the pass down.
-const SEARCHES: u32 = 8;
+const MAX_SEARCHES: u32 = 8;
 
 /// The rules for which lines of a file count.
 #[derive(Clone, Copy)]
 pub(super) struct Terms {
-    /// Whether nothing counts that an unknown log has now.
+    /// True if nothing counts that an unknown log has now.
     pub(super) skips: bool,
     /// Lines before this time do not count.
     pub(super) cutoff_ms: u64,
-    /// Whether this file stands for its log, if several begin alike.
+    /// True if this file stands for its log, if several begin alike.
     pub(super) is_main: bool,
 }
 
@@ -53,7 +53,7 @@ struct Cursor<'a> {
     seen: Seen,
     /// The other logs that may have its next lines.
     others: Vec<Seen>,
-    /// Whether its last line was new.
+    /// True if its last line was new.
     was_new: bool,
 }
 
@@ -81,7 +81,7 @@ impl<'a> Reading<'a> {
     }
 
     pub(super) const fn is_full(&self) -> bool {
-        self.sums.weight >= self.budget || self.read >= SCAN_BYTES
+        self.sums.weight >= self.budget || self.read >= MAX_SCAN_BYTES
     }
 
     /// Up to where a log was read, and its lines.
@@ -90,7 +90,7 @@ impl<'a> Reading<'a> {
         self.changed.get(&log).map(|(offset, seen)| (*offset, Some(seen))).or_else(stored)
     }
 
-    /// The other logs that reach up to a time.
+    /// Returns the other logs that reach up to a time.
     fn others(&self, own: LogId, from_ms: u64) -> impl Iterator<Item = (&LogId, &Seen)> {
         let stored = self.state.seen.iter().filter(|(log, _)| !self.changed.contains_key(*log));
         let all = stored.chain(self.changed.iter().map(|(log, (_, seen))| (log, seen)));
@@ -206,7 +206,7 @@ impl<'a> Reading<'a> {
     fn go_back(&mut self, cursor: &mut Cursor<'_>, line: Stamped<'_>, raw: &[u8], offset: u64) {
         self.searches += 1;
         let is_repeated = self.position(id_of(raw)).is_some()
-            || self.searches <= SEARCHES && cursor.file.has_before(line.text, offset);
+            || self.searches <= MAX_SEARCHES && cursor.file.has_before(line.text, offset);
         if is_repeated {
             self.retire(cursor.file.id, std::mem::take(&mut cursor.seen));
         } else if cursor.seen.turn_back(line) && cursor.was_new {
@@ -226,8 +226,13 @@ impl<'a> Reading<'a> {
             tracing::error!(lines = self.malformed, "skipped malformed lines in license usage logs");
         }
         if let Tally(lines @ 1.., bytes) = self.old {
-            let effect = "they are counted for today; use existing = \"recent\" or \"skip\" at the first start to avoid that";
-            tracing::warn!(lines, bytes, "license usage logs contain lines from days that are already closed: {effect}");
+            let effect =
+                "they are counted for today; use existing = \"recent\" or \"skip\" at the first start to avoid that";
+            tracing::warn!(
+                lines,
+                bytes,
+                "license usage logs contain lines from days that are already closed: {effect}"
+            );
         }
         if let Tally(lines @ 1.., bytes) = self.left_out {
             tracing::warn!(lines, bytes, "skipped lines that license usage logs contained before their watch started");

@@ -25,7 +25,7 @@ pub(super) struct Sums {
 }
 
 impl Sums {
-    /// The number of a series, and the hash of its indexer; `None` if it names none.
+    /// Returns the number of a series, and the hash of its indexer, or `None` if it names none.
     pub(super) fn series(&mut self, text: &[u8]) -> Option<(usize, u64)> {
         if let Some(known) = self.numbers.get(text) {
             return *known;
@@ -50,8 +50,8 @@ impl Sums {
         *latest_ms = at_ms.max(*latest_ms);
     }
 
-    /// The steps that report what was read: a report for each indexer and quarter of an hour, or several if it would be
-    /// too large.
+    /// Returns the steps that report what was read: a report for each indexer and quarter of an hour, or several if it
+    /// would be too large.
     pub(super) fn steps(self) -> Vec<Step> {
         let mut reports: BTreeMap<(&String, u64), Report<'_>> = BTreeMap::new();
         for ((number, slot), (bytes, latest_ms)) in &self.sums {
@@ -68,7 +68,8 @@ impl Sums {
                     steps.push(Step::For { slave: indexer.clone(), step: Box::new(step) });
                 }
             };
-            let (mut chunk, mut size) = (Vec::new(), 0);
+            let mut chunk = Vec::new();
+            let mut size = 0;
             for (label, bytes) in rows {
                 let weight = weight(label, u64::MAX);
                 if size + weight > MAX_REPORT_BYTES || chunk.len() == MAX_REPORT_ROWS {

@@ -88,7 +88,7 @@ fn counted(fixture: &Fixture) -> BTreeMap<(String, u64), u64> {
 }
 
 #[test]
-fn the_lines_name_their_host_and_not_the_settings() {
+fn a_usage_log_watch_rejects_label_settings() {
     let watch = WatchSettings { path: "/a".to_owned(), format: Some(WatchFormat::LicenseUsage), ..Default::default() };
     let named = WatchSettings { host: Some("h".to_owned()), ..watch.clone() };
     for (watch, is_good) in [(watch, true), (named, false)] {
@@ -143,7 +143,7 @@ fn a_crash_at_any_step_neither_loses_nor_repeats_a_line() {
                 && let Ok(batch) = fixture.meter().begin_sending()
             {
                 let answer = fixture.cluster.take(&batch.reports);
-                drop(fixture.meter().settle(&batch, &answer, now));
+                drop(fixture.meter().handle_response(&batch, &answer, now));
             }
             fixture.restart();
         }
@@ -238,7 +238,7 @@ fn a_first_line_without_a_time_hides_no_older_log() {
 }
 
 #[test]
-fn recent_leaves_out_what_is_too_old_at_first_but_no_later_backlog() {
+fn recent_skips_old_lines_only_at_the_first_start() {
     const DAY: u64 = 24 * 60 * MINUTE;
     let mut fixture = fixture(Existing::Recent);
     let mut master = Master::new(2, 1, fixture.now_ms - 3 * DAY - 30 * MINUTE - 1);
