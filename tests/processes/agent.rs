@@ -239,7 +239,7 @@ fn an_agent_with_a_wrong_password_does_not_lock_itself_out() {
     agent.start();
     fs::write(&password, "changed again").expect("written");
     wait_for("the refusal in the log", || match agent.log_text() {
-        log if log.contains("the cluster refuses this login") => Ok(()),
+        log if log.contains("the cluster rejected the login") => Ok(()),
         log => Err(log),
     });
     fs::write(&password, PASSWORD).expect("written");
