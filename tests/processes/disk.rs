@@ -119,7 +119,7 @@ fn a_merge_without_room_waits_and_the_node_goes_on() {
     restart(&mut cluster, 0, &[]);
     disk.leave(40);
     report(&cluster, 351..451);
-    wait_for_log(&cluster.nodes[0], "a merge of the journal's files waits for room");
+    wait_for_log(&cluster.nodes[0], "not enough disk space to merge the journal's files");
     wait_for_item(&cluster, "merges_skipped", Some("n1"));
     restart(&mut cluster, 0, &[]);
     wait_for_item(&cluster, "merges_skipped", Some("n1"));
@@ -191,7 +191,7 @@ fn a_full_disk_is_announced_and_then_costs_only_the_oldest_usage_records() {
     let forecast = cluster.view(0)["members"][1]["disk_forecast"].clone();
     assert!(forecast["days_left"].as_u64().is_some_and(|days| (10..=22).contains(&days)), "{forecast}");
     says(&cluster.cli(&["status"]), 0, "the disk of n2 cannot hold");
-    wait_for_log(&cluster.nodes[1], "the retention does not fit the disk");
+    wait_for_log(&cluster.nodes[1], "the disk is too small for the configured retention");
 
     disk.leave(28);
     wait_for_log(&cluster.nodes[1], "drop_when_full is off");
