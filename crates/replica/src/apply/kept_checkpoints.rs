@@ -76,7 +76,7 @@ mod tests {
 
     const MB: u64 = 1 << 20;
 
-    /// What stays of a checkpoint after each of 30 records. A record takes a megabyte, and record 17 closes a day.
+    /// Returns the checkpoints kept if one follows each of 30 records. Each record takes 1 MB, and record 17 closes a day.
     fn kept(bytes: u64, budget: u64) -> Vec<u64> {
         let mut kept = Vec::new();
         for seq in 1..=30 {

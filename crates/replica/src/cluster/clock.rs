@@ -83,7 +83,7 @@ pub(crate) enum TimeStatus {
 #[derive(Debug)]
 pub(crate) struct Clock {
     inner: Mutex<ClockState>,
-    /// Whether this node's wall clock is far behind those of a majority.
+    /// True if this node's wall clock is far behind those of a majority.
     is_slow: AtomicBool,
     /// Notified when a request is waiting for the clock sync.
     pub(super) awaited: Notify,

@@ -192,7 +192,7 @@ mod tests {
         History { voters: [1].into(), membership: Some(index), only_voter_at: Some(index), ..member() }
     }
 
-    /// What node 2, with the history `own`, concludes about node `peer`.
+    /// Returns the verdict of node 2, whose history is `own`, on node `peer`.
     fn verdict(own: &History, peer: u64, theirs: &History) -> Result<(), LinkError> {
         HistoryCheck::default().compare(2, peer, [own, theirs, own])
     }

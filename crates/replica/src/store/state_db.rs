@@ -87,7 +87,7 @@ pub struct StoredRow {
 pub struct StateDb {
     pub(crate) db: DB,
     dir: PathBuf,
-    /// Whether rows were written since the database was opened.
+    /// True once rows have been written since the database was opened.
     has_appended: AtomicBool,
     /// Held while finished checkpoints are named, removed or linked, so that a snapshot contains all that it lists.
     pub(super) checkpoint_names: Mutex<()>,

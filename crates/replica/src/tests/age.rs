@@ -1,4 +1,4 @@
-//! Nodes that have flushed very often, and nodes with damaged files.
+//! Tests of nodes that have flushed many times, and of nodes with damaged files.
 
 use std::fs;
 use std::path::{Path, PathBuf};

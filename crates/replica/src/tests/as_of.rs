@@ -1,4 +1,4 @@
-//! The past from real files: across retention, damage, a snapshot and the first release's data.
+//! Tests of as-of queries on real files: across retention, damage, a snapshot and data from the first release.
 
 use std::sync::Arc;
 

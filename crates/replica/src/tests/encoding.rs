@@ -1,4 +1,4 @@
-//! The bytes of openraft's values, as versions 0.1 and 0.2 store and send them.
+//! Checks that openraft's values are encoded exactly as versions 0.1 and 0.2 store and send them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Nodes in one process for the tests of this module: real databases in temporary directories, real TLS on loopback.
+//! A test fixture that runs nodes in one process, with real databases in temporary directories and TLS on loopback.
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;

@@ -1,4 +1,4 @@
-//! Disks that hang and nodes that are down: what the nodes say, and what commands on the members do.
+//! Tests of health reports and membership changes when disks hang or nodes are down.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Tests of the identity module: certificates say what was asked for, and secrets stay hidden.
+//! Tests of certificates, tickets and identity files, including that secrets stay hidden.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;

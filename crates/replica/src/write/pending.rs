@@ -31,11 +31,11 @@ pub(crate) struct ProposalResult {
 /// The progress of an intent at the time its caller gave up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ProposalProgress {
-    /// It was still queued behind others and was never proposed.
+    /// The intent was still queued and was never proposed.
     Queued,
-    /// It was proposed, but definitely not appended to any log.
+    /// The intent was proposed, but definitely not appended to any log.
     NotProposed,
-    /// It was handed to the log or the leader, and may have been applied.
+    /// The intent was handed to the log or the leader, and may have been applied.
     MaybeProposed,
 }
 

@@ -95,7 +95,7 @@ mod tests {
 
     use super::*;
 
-    /// When four batches begin, in milliseconds after a first one has ended. Time is simulated.
+    /// Returns the start times of four batches, in simulated milliseconds after a first batch has ended.
     async fn starts(first: (u64, bool), later_ms: u64, bytes: usize, may_overlap: bool) -> Vec<u128> {
         let taking = |ms, is_committed| sleep(Duration::from_millis(ms)).map(move |()| is_committed);
         let mut window = Window::default();

@@ -1,5 +1,5 @@
-//! Random histories of a log, with a crash after each step: acknowledged entries are there, and truncated ones do not
-//! replace those that were appended after them.
+//! Property test with a crash after each step of a random history: acknowledged entries survive, and truncated
+//! entries never replace their successors.
 
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt};
 use proptest::collection::vec;

@@ -1,4 +1,4 @@
-//! Disk faults in the log: the node reports them and does not start, instead of voting.
+//! Tests of disk faults in the log. The node must report them and refuse to start.
 
 use std::fs;
 

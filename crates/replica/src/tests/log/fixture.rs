@@ -1,4 +1,4 @@
-//! Fixtures of the log's tests: the log of a node on disk, copies of it as a crash leaves them, and entries.
+//! Fixtures for the log tests: a log on disk, crash-consistent copies of it, and entries.
 
 use std::fs;
 use std::io;

@@ -1,4 +1,4 @@
-//! The order of the log's calls, when each is durable, and that the log opens again after a crash between any two.
+//! Tests of the ordering and durability of log operations, and of reopening the log after a crash between any two.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};

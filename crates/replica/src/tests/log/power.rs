@@ -1,4 +1,4 @@
-//! Power cuts: what the database had not synced is lost there, and comes back from the WAL. If synced data is missing,
+//! Tests of power cuts. Data that the database had not synced is recovered from the WAL. If synced data is missing,
 //! the log does not open.
 
 use std::fs;

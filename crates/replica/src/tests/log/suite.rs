@@ -1,4 +1,4 @@
-//! openraft's own test suite on this log store, with a state machine in memory beside it.
+//! Runs openraft's storage test suite against this log store and an in-memory state machine.
 
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,7 +1,7 @@
-//! Clients that read, edit, report and take seats at every node, and note what they are told.
+//! Clients that read, edit, report and take seats at every node, and record the responses.
 //!
-//! A write that was "not done" is left out of the history, so it must never show. One with an unknown outcome is sent
-//! again, to any node, until it is answered; it must count once.
+//! A write that definitely failed is left out of the history, so it must never become visible. A write with an unknown
+//! outcome is retried at any node until it gets a response, and must count exactly once.
 
 use std::cell::{Cell, RefCell};
 use std::time::Duration;

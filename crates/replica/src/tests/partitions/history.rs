@@ -1,4 +1,4 @@
-//! What clients saw, and the check that one server, taking one request at a time, could have answered so.
+//! Records the history that clients observed, and checks that it is linearizable.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;

@@ -1,4 +1,4 @@
-//! What must hold on each node at all times, and between the nodes in the end.
+//! Invariants that must hold on each node at all times, and across nodes at the end of a run.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! A member that has lost its disk: it must not come back under its old id, and an operator replaces it.
+//! Simulates a member that loses its disk. It must not rejoin under its old id, and an operator replaces it.
 
 use std::time::Duration;
 

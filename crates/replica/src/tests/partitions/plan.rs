@@ -1,4 +1,4 @@
-//! What goes wrong in a run: faults in steps, written by hand or drawn from a seed.
+//! Fault plans: sequences of faults that are written by hand or generated from a seed.
 
 use std::fmt;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Runs a plan: imposes each step's faults on a cluster under load, heals it, and checks what clients saw.
 //!
-//! Whatever must happen gets [`LONG`] for it. How long it took is only noted, for the campaign to judge.
+//! Every expected event has a timeout of [`LONG`]. The actual time is only recorded, for the campaign to evaluate.
 
 use std::cell::RefCell;
 use std::pin::pin;

@@ -1,4 +1,4 @@
-//! The `state` database after many flushes: its tables are merged, no row is lost, and damage stays where it is.
+//! Tests of the `state` database after many flushes: tables are merged, no row is lost, and damage does not spread.
 
 use std::fs;
 use std::path::{Path, PathBuf};

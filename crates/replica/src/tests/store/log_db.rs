@@ -1,4 +1,4 @@
-//! The `log` database: entries, named values, and what is deleted when.
+//! Tests of the `log` database: entries, named values and deletion.
 
 use tempfile::TempDir;
 

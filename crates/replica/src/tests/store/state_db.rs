@@ -1,4 +1,4 @@
-//! The `state` database: what it stores, and that a crash or damage never leaves part of a write unnoticed.
+//! Tests of the `state` database, including that a partial write after a crash or damage is always detected.
 
 use std::collections::BTreeSet;
 use std::fs;

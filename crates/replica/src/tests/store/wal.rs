@@ -1,4 +1,4 @@
-//! The write-ahead log: what it holds after reuse, half-written records and damage.
+//! Tests of the write-ahead log: segment reuse, half-written records and damage.
 
 use std::collections::VecDeque;
 use std::fs;

@@ -71,7 +71,7 @@ fn earliest(archive: &impl Archive) -> Result<u64, AsOfError> {
     match archive.dropped()? {
         0 => Ok(1),
         dropped => (archive.checkpoints()?.into_iter().rfind(|seq| *seq >= dropped))
-            .ok_or_else(|| AsOfError::failed("there is no checkpoint")),
+            .ok_or_else(|| AsOfError::failed("no checkpoint found")),
     }
 }
 
