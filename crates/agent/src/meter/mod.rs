@@ -79,7 +79,7 @@ impl Meter {
         self.spool.state()
     }
 
-    /// How many bytes of the spool's file are known to be on disk.
+    /// Returns the number of spool bytes that are known to be on disk.
     #[cfg(test)]
     pub(crate) const fn synced(&self) -> u64 {
         self.spool.synced()

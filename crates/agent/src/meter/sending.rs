@@ -59,11 +59,11 @@ pub(crate) enum Verdict {
     Counted,
     /// Another copy of this state used its sequence.
     Renumber,
-    /// Its license day is closed and it was not counted: send it again for the open day.
+    /// The report was not counted because its license day is closed. Resend it for the open day.
     Redate,
-    /// It will never be counted.
+    /// The report will never be counted.
     SetAside,
-    /// It may be counted later, when someone has corrected the cause.
+    /// The report may be counted later, once someone has fixed the cause.
     Wait,
 }
 

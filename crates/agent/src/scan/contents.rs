@@ -26,7 +26,7 @@ use crate::spool::state::Tracked;
 const MIN_COMPARED_BYTES: u64 = 32;
 /// Maximum common prefix of two independent logs, in bytes. A longer one means that one log is a copy.
 const MAX_COMMON_PREFIX_BYTES: u64 = 4 << 10;
-/// How much of an edited file is searched for the end of what was counted, in bytes.
+/// Maximum number of bytes of an edited file that are searched for the last counted bytes.
 const MAX_EDIT_SEARCH_BYTES: u64 = 4 << 20;
 /// Maximum number of files that one file is compared with because they begin alike or are in its place.
 const MAX_CANDIDATES: usize = 1_000;
@@ -37,9 +37,9 @@ const MAX_CANDIDATES_ELSEWHERE: usize = 100;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Known {
     Nothing,
-    /// Its bytes up to this offset were counted in that file.
+    /// The bytes up to this offset were counted in the given file.
     UpTo(u64, FileId),
-    /// It is the beginning of a file that exists.
+    /// The file is a prefix of an existing file.
     CopyOf {
         original: FileId,
         /// True if it is long enough for a copy. Otherwise it may be a log that only begins alike.
@@ -47,7 +47,7 @@ pub(crate) enum Known {
     },
     /// A file changes at this moment; the next scan decides.
     Unclear,
-    /// It begins like a file that is gone. That one may be among the other new files, which come first.
+    /// The file starts like a missing one, which may be among the other new files. Look those up first.
     Later,
 }
 
@@ -148,9 +148,9 @@ pub(crate) struct Lookup<'a> {
     found: &'a FoundFile,
     file: &'a File,
     mark: Mark,
-    /// Its first bytes.
+    /// The file's first bytes.
     head: Vec<u8>,
-    /// How much of it was counted before, in this file.
+    /// Number of bytes that were previously counted in this file.
     compared: u64,
     /// True if no program is currently writing to the file.
     settled: bool,
@@ -179,9 +179,9 @@ impl<'a> Lookup<'a> {
         Ok(Lookup { scan, open_files, found, file, mark, head, compared, settled, restored, distinct, hollow, last })
     }
 
-    /// How much of the file is counted already.
+    /// Determines the part of the file that has already been counted.
     pub(crate) fn known(&self, contents: &Contents) -> io::Result<Known> {
-        // files that begin with a hole are few, and all of them are compared
+        // Few files begin with a hole, so all of them are compared.
         let identifies = self.distinct || self.hollow;
         let head = (self.mark.head.length == HEAD_BYTES && identifies).then_some(self.mark.head);
         let mut best = Known::Nothing;
@@ -214,7 +214,8 @@ impl<'a> Lookup<'a> {
         if best == Known::Nothing && !tails.is_empty() { self.find_edited(&tails) } else { Ok(best) }
     }
 
-    /// How many bytes are known. What is unclear precedes everything but certainty about the whole file.
+    /// Returns the number of known bytes for ranking. An unclear result outranks everything but a match of the whole
+    /// file.
     const fn length(&self, known: Known) -> u64 {
         match known {
             Known::Nothing => 0,
@@ -273,7 +274,7 @@ impl<'a> Lookup<'a> {
         Ok(if is_beyond { Known::UpTo(known.offset, id) } else { shared })
     }
 
-    /// What the file has in common with the file `live`, which is counted up to `known`.
+    /// Compares the file with the existing file `live`, which has been counted up to `known`.
     fn shared_with(&self, id: FileId, known: &Mark, live: &File, elsewhere: bool) -> io::Result<Known> {
         let size = self.mark.offset;
         // A copy made since the last scan holds at least what the original had at that time.

@@ -109,7 +109,7 @@ impl Walk {
             Ok(about) if about.is_dir() && depth < MAX_DEPTH => {
                 for (name, kind) in self.entries(path) {
                     let below = path.join(name);
-                    // links to directories are not followed
+                    // Links to directories are not followed, because they could form a cycle.
                     if kind.is_symlink() && watched::metadata(&below).is_ok_and(|about| about.is_dir()) {
                         continue;
                     }
@@ -119,9 +119,9 @@ impl Walk {
             Ok(about) if about.is_dir() => {
                 self.complain(path, format!("directories are nested more than {MAX_DEPTH} levels deep"))
             }
-            // a pipe, a socket or a device
+            // Ignore pipes, sockets and devices.
             Ok(_) => {}
-            // deleted since its directory was read, or not created yet
+            // The path was deleted since its directory was read, or has not been created yet.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => self.complain(path, error),
         }

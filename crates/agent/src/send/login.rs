@@ -106,7 +106,7 @@ impl Login {
     pub(crate) fn wait(&mut self, now_ms: u64) -> Option<Duration> {
         let stamps = self.stamps();
         let refused = self.refused.as_mut().filter(|refused| refused.files == stamps)?;
-        // the clock may have been set back
+        // The clock may have been set back.
         refused.at_ms = refused.at_ms.min(now_ms);
         let left = (refused.at_ms + refused.wait_ms).checked_sub(now_ms).filter(|left| *left > 0)?;
         Some(Duration::from_millis(left))
@@ -114,7 +114,7 @@ impl Login {
 
     /// Records that the cluster refused the credential that was read last.
     pub(crate) fn refuse(&mut self, asked: Option<Duration>, now_ms: u64) {
-        // a lock-out is over when the node says so
+        // Use the lockout time that the node reports, if any.
         let asked_ms =
             asked.map(|asked| u64::try_from(asked.as_millis()).unwrap_or(u64::MAX).min(MAX_LOCK_OUT_MS) + 1_000);
         let before_ms = self.refused.as_ref().map_or(LOCK_OUT_MS, |refused| refused.lock_out_ms);

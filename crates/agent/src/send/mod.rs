@@ -123,12 +123,12 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
             None => self.login.accept(),
             Some(error) if is_refused(error) => {
                 self.login.refuse(error.retry_after(), now_ms());
-                // a typed password is not asked for again
+                // Do not prompt again for a typed password.
                 if self.login.has_files() {
                     self.client = None;
                 }
             }
-            // the CA may have changed
+            // Rebuild the client, because the CA file may have changed.
             Some(ClientError::NoNode { .. }) if self.login.has_files() => {
                 if let Ok(fresh) = (self.connect)() {
                     self.client = Some(fresh.begin_anywhere());

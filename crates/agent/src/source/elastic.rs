@@ -37,7 +37,7 @@ pub(super) async fn read(reader: &Reader) -> Result<Found, Failed> {
         Err(failed) => (None, Some(failed)),
     };
     let mut meters = vec![meter("nodes", "nodes", most_nodes, nodes)];
-    // How many are in use depends on the contract.
+    // The number of resource units in use depends on the contract, so only the limit is reported.
     meters.extend(most_units.map(|limit| meter(unit, unit, Some(limit), None)));
     let license = SourceLicense {
         id,

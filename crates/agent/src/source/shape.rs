@@ -11,7 +11,7 @@ use super::fields::{MAX_TEXT_CHARS, number};
 /// The maximum number of items that are kept of a list: one more than a source may have, so that an excess shows.
 const MAX_ITEMS: usize = PER_SOURCE + 1;
 
-/// What to keep of a JSON value. A value of another type becomes null.
+/// Describes the parts of a JSON value to keep. A value of another type becomes null.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Shape {
     /// A number, a boolean or the beginning of a string.
@@ -37,7 +37,7 @@ impl Shape {
         if matches!(self, Shape::Scalar) { value.into() } else { Value::Null }
     }
 
-    /// What to keep of a field of an object.
+    /// Returns the shape of an object's field, or `None` if the field is not kept.
     fn field(self, name: &str) -> Option<Shape> {
         match self {
             Shape::Object(scalars, _) if scalars.contains(&name) => Some(Shape::Scalar),

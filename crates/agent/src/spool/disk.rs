@@ -140,7 +140,7 @@ impl FaultInjector {
         self.quota.set(bytes).expect("the first limit");
     }
 
-    /// How many bytes the quota still allows; `None` without one.
+    /// Returns the bytes that the quota still allows, or `None` if there is no quota.
     fn room(&self, dir: &Path) -> io::Result<Option<usize>> {
         let Some(quota) = self.quota.get() else { return Ok(None) };
         let used = fs::read_dir(dir)?.map(|entry| Ok(entry?.metadata()?.len())).sum::<io::Result<u64>>()?;
@@ -152,7 +152,7 @@ impl FaultInjector {
         if left > 1 {
             self.fail_after(left - 1);
         } else if left == 1 {
-            // from now on every operation fails
+            // All further operations fail too.
             self.fail_after(-1);
         }
         left == 1 || left < 0

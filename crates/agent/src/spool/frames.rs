@@ -33,7 +33,7 @@ pub(crate) fn body(bytes: &[u8], at: usize) -> Option<&[u8]> {
     (head[..4] == MAGIC && head[8..] == checksum(body)).then_some(body)
 }
 
-/// Where the first whole frame after `at` begins.
+/// Returns the offset of the first intact frame after `at`.
 pub(crate) fn next_after(bytes: &[u8], at: usize) -> Option<usize> {
     (at + 1..bytes.len()).find(|later| bytes[*later..].starts_with(&MAGIC) && body(bytes, *later).is_some())
 }

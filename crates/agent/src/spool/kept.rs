@@ -44,7 +44,7 @@ struct Frame {
     reports: Vec<KeptReport>,
 }
 
-/// What a segment holds.
+/// A summary of a segment's reports.
 #[derive(Debug, Clone, Copy, Default)]
 struct Summary {
     first_record: u64,
@@ -75,7 +75,7 @@ struct Segment {
     size: u64,
     /// `None` until it is needed.
     summary: Option<Summary>,
-    /// When its reports were sent again, but refused for a reason that may pass.
+    /// The time at which the segment's reports were resent and temporarily rejected.
     refused_ms: Option<u64>,
 }
 
@@ -117,7 +117,7 @@ impl Kept {
         self.segments.is_empty()
     }
 
-    /// How many reports there are, and their bytes. Reads all segments that were not read before.
+    /// Returns the number and total bytes of the kept reports. Reads all segments that have not been read yet.
     pub(crate) fn totals(&mut self) -> (usize, u64) {
         (0..self.segments.len()).fold((0, 0), |(reports, bytes), index| {
             let summary = self.summary(index).unwrap_or_default();
@@ -156,7 +156,7 @@ impl Kept {
         let file = self.disk.open(&name(number))?;
         let written = self.disk.write_at(&file, &bytes, size).and_then(|()| self.disk.sync(&file));
         if let Err(error) = written.and_then(|()| if is_new { self.disk.sync_dir() } else { Ok(()) }) {
-            // the part that was written takes space that the spool may need
+            // Remove the partial write, because the spool may need the space.
             drop(self.disk.write_at(&file, &[], size));
             return Err(error);
         }
@@ -186,7 +186,7 @@ impl Kept {
         while self.summary(0).is_some_and(|summary| summary.newest_ms.saturating_add(KEPT_MS) < now_ms) {
             self.drop_oldest();
         }
-        // those that are sent again come first, and no backup of this cluster covers them
+        // Skip the segments that are being resent, because no backup of this cluster covers them.
         let first = self.segments.partition_point(|segment| segment.number <= self.resend_to);
         while let Some(number) = self.segments.get(first).map(|segment| segment.number) {
             if self.summary(first).zip(backup).is_none_or(|(summary, backup)| summary.last_record > backup) {
@@ -262,7 +262,7 @@ impl Kept {
         }
         let Some(segment) = self.segments.iter_mut().find(|segment| segment.number == number) else { return };
         segment.refused_ms = Some(now_ms);
-        // no backup covers them
+        // No backup covers these reports.
         let frame = Frame { record: u64::MAX, reports: refused };
         let bytes = frames::frame(FORMAT, &frame);
         match self.disk.replace(&name(number), &bytes) {
@@ -270,7 +270,7 @@ impl Kept {
                 segment.size = bytes.len() as u64;
                 segment.summary.insert(Summary::default()).add(&frame);
             }
-            // the others in it will be duplicates
+            // The reports that were already counted will be recognized as duplicates.
             Err(error) => {
                 tracing::warn!(%error, "cannot rewrite a segment; all its reports will be resent, not only the rejected ones")
             }
@@ -291,7 +291,7 @@ impl Kept {
         }))
     }
 
-    /// How many bytes of each segment are known to be on disk.
+    /// Returns the number of bytes of each segment that are known to be on disk.
     #[cfg(test)]
     pub(crate) fn synced(&self) -> std::collections::BTreeMap<String, u64> {
         self.segments.iter().map(|segment| (name(segment.number), segment.size)).collect()

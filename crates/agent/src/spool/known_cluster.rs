@@ -19,11 +19,11 @@ struct Stored {
     id: String,
     /// Newest first.
     left: Vec<String>,
-    /// Up to which segment kept reports were counted by the cluster before this one.
+    /// The last segment whose reports were counted by the previous cluster.
     resend_to: u64,
 }
 
-/// What the agent knows of its cluster.
+/// The agent's record of its cluster.
 #[derive(Debug)]
 pub(crate) struct KnownCluster {
     disk: Disk,
@@ -31,11 +31,11 @@ pub(crate) struct KnownCluster {
     left: Arc<LeftClusters>,
 }
 
-/// How the cluster that answered is related to the known one.
+/// The relation between the cluster that responded and the known one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Relation {
     Same,
-    /// It was restored from the known one, or from one before it.
+    /// The cluster was restored from the known one, or from one of its predecessors.
     Restored,
     Other,
 }
@@ -66,7 +66,7 @@ impl KnownCluster {
         &self.left
     }
 
-    /// Up to which segment kept reports may be missing in this cluster.
+    /// Returns the last segment whose reports may be missing in this cluster.
     pub(crate) const fn resend_to(&self) -> u64 {
         self.stored.resend_to
     }

@@ -44,7 +44,7 @@ const GROWTH: u64 = 1 << 20;
 /// read.
 const MAX_FRAME_WEIGHT: u64 = codec::MAX_VALUE_BYTES as u64 / 2;
 
-/// How many tracked files one frame holds when the whole state is written.
+/// Number of tracked files per frame when the whole state is written.
 const FILES_PER_FRAME: usize = 10_000;
 
 #[derive(Serialize, Deserialize)]
@@ -59,7 +59,7 @@ pub(crate) struct Spool {
     disk: Disk,
     state: AgentState,
     file: File,
-    /// Where the last complete frame ends.
+    /// The end offset of the last complete frame.
     end: u64,
     /// The size of the file after its last compaction, or where its first frame ends if it was read from disk.
     base: u64,
@@ -131,7 +131,7 @@ impl Spool {
         &self.disk
     }
 
-    /// How many bytes of the file are known to be on disk.
+    /// Returns the number of bytes that are known to be on disk.
     #[cfg(test)]
     pub(crate) const fn synced(&self) -> u64 {
         self.end
@@ -260,7 +260,7 @@ fn read(bytes: &[u8]) -> Result<Read, AgentError> {
     let mut at = 0;
     let mut good: Option<(Box<AgentState>, u64)> = None;
     while let Some(body) = frames::body(bytes, at) {
-        // all formats are read; with any other number the decoder says that another version wrote it
+        // Accept every known format. For any other number, the decoder reports that another version wrote the frame.
         let format = body.first().map_or(FORMAT, |format| (*format).clamp(FORMAT, NEWEST_FORMAT));
         let frame = match codec::decode(format, body) {
             Ok(frame) => frame,

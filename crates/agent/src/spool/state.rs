@@ -23,16 +23,16 @@ pub(crate) struct Label {
 /// A tracked file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Tracked {
-    /// Up to which offset it is counted.
+    /// The offset up to which the file has been counted.
     pub(crate) mark: Mark,
     /// The path under which its bytes are reported: the first one it had.
     origin: Vec<u8>,
-    /// Its current path, if it was renamed.
+    /// The file's current path, if it was renamed.
     renamed: Option<Vec<u8>>,
     /// The file that it is a copy of. It is not counted until the original is truncated or the two differ.
     pub(crate) copy_of: Option<FileId>,
-    /// Since when it has been missing, in milliseconds since the Unix epoch. What it held is still known, also under
-    /// the id of its content: see [`FileId::of_content`].
+    /// The time at which the file went missing, in Unix milliseconds. Its content is still remembered; see
+    /// [`FileId::of_content`].
     pub(crate) gone_ms: Option<u64>,
 }
 
@@ -79,7 +79,7 @@ impl Tracked {
 /// Measured bytes that do not have a sequence yet.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct OpenReport {
-    /// When its first bytes were measured, in milliseconds since the Unix epoch.
+    /// The time of the first measurement, in Unix milliseconds.
     pub(crate) at_ms: u64,
     pub(crate) rows: BTreeMap<Label, u64>,
     /// Upper limit for its size in a request, in bytes.
@@ -121,8 +121,8 @@ pub(crate) struct AgentState {
     pub(crate) counted_bytes: u64,
     /// Bytes of reports that were set aside since the spool was created.
     pub(crate) set_aside_bytes: u64,
-    /// Up to which sequence of the epoch reports may have been sent; `None` if the spool is of version 0.1, which did
-    /// not record it. The spool stores it as a step.
+    /// The last sequence of the epoch that may have been sent; `None` for a spool from version 0.1, which did not
+    /// record it. The spool stores it as a step.
     #[serde(skip)]
     pub(crate) sent: Option<u64>,
     /// Other slaves that this agent reports for, by GUID: the indexers in Splunk's license usage logs. The spool stores
@@ -142,11 +142,11 @@ pub(crate) struct AgentState {
 /// The beginning of a hash of a log's first line.
 pub(crate) type LogId = [u8; 16];
 
-/// Up to where a license usage log is read.
+/// The read position in a license usage log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LogPosition {
     pub(crate) offset: u64,
-    /// When it was read last, in milliseconds since the Unix epoch.
+    /// The time of the last read, in Unix milliseconds.
     pub(crate) read_ms: u64,
 }
 
@@ -161,7 +161,7 @@ pub(crate) enum Step {
     Begun(String),
     /// Bytes were measured.
     Measured {
-        /// When.
+        /// The time of the measurement.
         at_ms: u64,
         /// The bytes measured for each label.
         rows: Vec<(Label, u64)>,
@@ -189,7 +189,7 @@ pub(crate) enum Step {
     },
     /// A step of another slave, which begins with the first one.
     For {
-        /// Its GUID.
+        /// The slave's GUID.
         slave: String,
         step: Box<Step>,
     },
@@ -199,7 +199,7 @@ pub(crate) enum Step {
     Read(LogId, LogPosition),
     /// A license usage log is no longer there.
     ForgottenLog(LogId),
-    /// Which lines a license usage log has had.
+    /// The summary of a license usage log's lines was updated.
     Seen(LogId, Seen),
     /// A watch leaves out lines before this time.
     Cutoff(String, u64),
@@ -312,7 +312,7 @@ impl AgentState {
             Step::Sent(sequence) => self.sent = Some(sequence),
             Step::Renumbered { epoch, after } => self.renumber(epoch, after),
             Step::For { slave, step } => {
-                // an epoch of its own, because the agent itself may report under the same GUID
+                // Use a separate epoch, because the agent itself may report under the same GUID.
                 let fresh = || AgentState::new(slave.clone(), format!("{}-usage", self.epoch), false);
                 self.others.entry(slave.clone()).or_insert_with(fresh).apply(*step);
             }

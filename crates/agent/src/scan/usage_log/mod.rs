@@ -113,7 +113,7 @@ impl UsageLogs {
     }
 }
 
-/// Before which time a watch's lines do not count. It is fixed when the watch begins, so no later backlog is dropped.
+/// Returns the time before which lines are skipped. It is fixed when the watch starts, so a later backlog still counts.
 fn cutoff(state: &AgentState, watch: &Watch, now_ms: u64) -> Option<u64> {
     let begins = watch.existing == Existing::Recent && !state.scanned_watches.contains(&key(watch));
     state.cutoffs.get(&key(watch)).copied().or_else(|| begins.then(|| now_ms.saturating_sub(RECENT_MS)))

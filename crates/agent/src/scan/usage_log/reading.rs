@@ -48,7 +48,7 @@ struct Cursor<'a> {
     file: &'a LogFile,
     terms: Terms,
     offset: u64,
-    /// Up to where its lines are only taken note of.
+    /// Lines before this offset are remembered but not counted.
     counts_from: u64,
     seen: Seen,
     /// The other logs that may have its next lines.
@@ -62,7 +62,7 @@ pub(super) struct Reading<'a> {
     now_ms: u64,
     budget: u64,
     sums: Sums,
-    /// How many bytes were read.
+    /// Number of bytes read so far.
     read: u64,
     searches: u32,
     /// The offsets and lines of the logs that have changed.
@@ -74,7 +74,7 @@ pub(super) struct Reading<'a> {
 }
 
 impl<'a> Reading<'a> {
-    /// It reads until the rows reach about `budget` bytes.
+    /// Starts a pass that reads until the rows reach about `budget` bytes.
     pub(super) fn new(state: &'a AgentState, now_ms: u64, budget: u64) -> Reading<'a> {
         let (sums, changed, [old, left_out, known]) = Default::default();
         Reading { state, now_ms, budget, sums, read: 0, searches: 0, changed, malformed: 0, old, left_out, known }
@@ -84,7 +84,7 @@ impl<'a> Reading<'a> {
         self.sums.weight >= self.budget || self.read >= MAX_SCAN_BYTES
     }
 
-    /// Up to where a log was read, and its lines.
+    /// Returns a log's read offset and the summary of its lines.
     fn position(&self, log: LogId) -> Option<(u64, Option<&Seen>)> {
         let stored = || Some((self.state.logs.get(&log)?.offset, self.state.seen.get(&log)));
         self.changed.get(&log).map(|(offset, seen)| (*offset, Some(seen))).or_else(stored)
@@ -126,7 +126,7 @@ impl<'a> Reading<'a> {
         }
         let start = cursor.offset;
         let result = if start < file.length { self.read_on(&mut cursor, before) } else { Ok(()) };
-        // What is skipped must be seen whole, or the rest would count later.
+        // Content that is skipped must be read in full, or the remainder would be counted later.
         if cursor.offset > start && (cursor.offset >= cursor.counts_from || result.is_ok() && file.before(0)?.is_some())
         {
             self.changed.insert(file.id, (cursor.offset, cursor.seen.clone()));

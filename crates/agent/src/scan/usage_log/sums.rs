@@ -11,7 +11,7 @@ use crate::spool::state::{Label, Step};
 /// The latest time of a report's lines, and their bytes by label.
 type Report<'a> = (u64, BTreeMap<&'a Label, u64>);
 
-/// What was read since the last write to the spool.
+/// The usage read since the last write to the spool.
 #[derive(Default)]
 pub(super) struct Sums {
     /// The number of each series and the hash of its indexer, by its text.
