@@ -140,9 +140,8 @@ impl Meter {
         if batch.is_resent {
             return self.handle_resent_response(batch, delivery, now_ms);
         }
-        let mut steps = Vec::new();
-        let mut kept = Vec::new();
-        let mut settled = ResponseOutcome::All;
+        let (mut steps, mut kept) = (Vec::new(), Vec::new());
+        let mut outcome = ResponseOutcome::All;
         let mut refused: BTreeMap<&str, u64> = BTreeMap::new();
         let mut taken: BTreeMap<Option<&String>, BTreeSet<u64>> = BTreeMap::new();
         for ((report, owner), result) in batch.reports.iter().zip(&batch.owners).zip(&response.results) {
@@ -167,14 +166,14 @@ impl Meter {
                         "the report's license day is closed; resending it for the current day"
                     );
                     self.redated_reports.insert((report.slave.clone(), epoch, sequence));
-                    settled = ResponseOutcome::Retry;
+                    outcome = ResponseOutcome::Retry;
                 }
                 Verdict::SetAside if self.set_aside(report, result)? => {
                     steps.push(Step::SetAside { epoch, sequence }.of(owner));
                 }
                 Verdict::SetAside | Verdict::Wait => {
                     *refused.entry(result.reason.as_deref().unwrap_or("no reason given")).or_insert(0) += 1;
-                    settled = ResponseOutcome::Retry;
+                    outcome = ResponseOutcome::Retry;
                 }
             }
         }
@@ -189,7 +188,7 @@ impl Meter {
                 if let Some((slave, taken)) = self.state().of(owner).zip(taken.get(&owner)) {
                     log_copy(slave, taken);
                     steps.push(Step::Renumbered { epoch: fresh_name(), after: *before }.of(owner));
-                    settled = ResponseOutcome::Retry;
+                    outcome = ResponseOutcome::Retry;
                 }
             }
         }
@@ -200,7 +199,7 @@ impl Meter {
                 self.redated_reports.retain(|(slave, epoch, sequence)| {
                     state.slaves().any(|(_, state)| state.slave == *slave && state.report(epoch, *sequence).is_some())
                 });
-                Ok(settled)
+                Ok(outcome)
             }
             Err(error) => self.give_up_or_wait(&error).map(|()| ResponseOutcome::Retry),
         }
