@@ -1,4 +1,4 @@
-//! What `agent status` shows.
+//! The summary that `agent status` shows.
 
 use std::path::Path;
 
@@ -35,11 +35,11 @@ pub struct AgentStatus {
 /// Reads the summary of a state directory; works while an agent uses it.
 ///
 /// # Errors
-/// If there is no spool, or it is damaged.
+/// Fails if there is no spool, or it is damaged.
 pub fn status(state_dir: &Path) -> Result<AgentStatus, AgentError> {
     let disk = Disk::new(state_dir);
     let state = spool::peek(&disk)?
-        .ok_or_else(|| AgentError::new(format!("there is no agent's spool in {}", state_dir.display())))?;
+        .ok_or_else(|| AgentError::new(format!("no agent spool found in {}", state_dir.display())))?;
     let (kept_reports, kept_bytes) = Kept::open(disk, 0, 0).totals();
     Ok(AgentStatus {
         kept_reports,

@@ -22,9 +22,9 @@ use crate::error::AgentError;
 use crate::spool::state::Label;
 
 /// Maximum size of a configuration file, in bytes.
-const FILE_BYTES: usize = 1 << 20;
+const MAX_FILE_BYTES: usize = 1 << 20;
 /// Maximum number of watches; each file is compared with all of them.
-const WATCHES: usize = 256;
+const MAX_WATCHES: usize = 256;
 /// Default interval between scans, in milliseconds.
 const SCAN_INTERVAL_MS: u64 = 5_000;
 /// Default limit for unacknowledged reports, in bytes: enough for an outage of days with thousands of busy files.
@@ -39,7 +39,7 @@ const EDITOR_NAMES: [&str; 2] = [".*.sw[a-p]", "#*#"];
 /// Maximum length of a sourcetype, source, host or index in the cluster, in bytes.
 pub(crate) const MAX_LABEL_BYTES: usize = 4_096;
 /// Maximum length of a slave's or pool's name in the cluster, in characters.
-const NAME_CHARS: usize = 100;
+const MAX_NAME_CHARS: usize = 100;
 /// Default log filter.
 const LOG: &str = "info";
 
@@ -48,28 +48,28 @@ const LOG: &str = "info";
 #[serde(default, deny_unknown_fields)]
 #[command(next_help_heading = "Agent settings")]
 pub struct AgentSettings {
-    /// The slave's GUID [default: generated once, and kept in the state directory]
+    /// Slave GUID [default: generated once and kept in the state directory]
     #[arg(long, value_name = "GUID")]
     pub slave: Option<String>,
-    /// Directory for the agent's state, with measured bytes that are not yet reported
+    /// Directory for the agent's state, including usage that has not been reported yet
     #[arg(long, env = "QUARTERMASTER_AGENT_STATE_DIR", value_name = "DIR")]
     pub state_dir: Option<PathBuf>,
-    /// The host in reports [default: this machine's name]
+    /// Host name to include in reports [default: this machine's name]
     #[arg(long, value_name = "NAME")]
     pub host: Option<String>,
-    /// The index in reports
+    /// Index name to include in reports
     #[arg(long, value_name = "NAME")]
     pub index: Option<String>,
-    /// The pool that the slave asks to be counted in
+    /// Pool to request for this slave
     #[arg(long, value_name = "NAME")]
     pub pool: Option<String>,
     /// Interval between scans of the files, in milliseconds [default: 5000]
     #[arg(long, value_name = "MS")]
     pub scan_interval_ms: Option<u64>,
-    /// Limit for unacknowledged reports, in bytes; measuring pauses when it is reached [default: 67108864]
+    /// Maximum size of unacknowledged reports, in bytes; measuring pauses at this limit [default: 67108864]
     #[arg(long, value_name = "BYTES")]
     pub spool_bytes: Option<u64>,
-    /// Whether content counts that files have when their watch begins [default: count]
+    /// How to treat content that files already have when their watch starts [default: count]
     #[arg(long, value_name = "COUNT|SKIP|RECENT", value_enum, hide_possible_values = true)]
     pub existing: Option<Existing>,
     /// Log filter, such as info or quartermaster=debug [default: info]
@@ -96,10 +96,10 @@ pub struct AgentSettings {
     /// File with a token.
     #[arg(skip)]
     pub token_file: Option<PathBuf>,
-    /// What is measured.
+    /// The files to measure.
     #[arg(skip)]
     pub watch: Vec<WatchSettings>,
-    /// Which license servers are read.
+    /// The license servers to read.
     #[arg(skip)]
     pub source: Vec<SourceSettings>,
 }
@@ -108,15 +108,15 @@ pub struct AgentSettings {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct WatchSettings {
-    /// A file, a directory with all below it, or a pattern with `*`, `?` and `**`.
+    /// A file, a directory (watched recursively), or a pattern with `*`, `?` and `**`.
     pub path: String,
     /// The sourcetype to report.
     pub sourcetype: Option<String>,
     /// Sourcetypes by file name pattern; the longest pattern that matches overrides `sourcetype`.
     pub sourcetypes: BTreeMap<String, String>,
-    /// The host, if not the agent's.
+    /// Overrides the agent's host.
     pub host: Option<String>,
-    /// The index, if not the agent's.
+    /// Overrides the agent's index.
     pub index: Option<String>,
     /// Patterns of files that are not measured: file names, or whole paths if the pattern contains a `/`.
     pub exclude: Option<Vec<String>>,
@@ -124,11 +124,11 @@ pub struct WatchSettings {
     pub count_compressed: Option<bool>,
     /// Whether content counts that is in the files when the watch starts, if it is not as for the agent.
     pub existing: Option<Existing>,
-    /// What the files' content says about usage; by default their own bytes count.
+    /// The format of files that describe usage. By default, the files' own bytes are counted.
     pub format: Option<WatchFormat>,
 }
 
-/// The format of watched files whose content says what was used.
+/// The format of watched files whose content describes usage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 pub enum WatchFormat {
     /// `license_usage.log` of a Splunk license master: each indexer counts as a slave.
@@ -140,12 +140,12 @@ pub enum WatchFormat {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum Existing {
-    /// They count.
+    /// Count the existing content.
     #[default]
     Count,
-    /// They do not.
+    /// Skip the existing content.
     Skip,
-    /// Of a license usage log, the lines count that still reach their own day.
+    /// In a license usage log, count only the lines that can still be assigned to their own day.
     Recent,
 }
 
@@ -155,7 +155,7 @@ pub struct Watch {
     /// The configured path, which identifies the watch in the agent's state.
     pub(crate) name: String,
     pub(crate) pattern: Pattern,
-    /// The same without the names that a license usage log gets when it is rotated or copied.
+    /// The pattern without the suffixes that a license usage log gets when it is rotated or copied.
     pub(crate) unrotated: Pattern,
     label: Label,
     /// Sourcetypes by name; the first pattern that matches counts.
@@ -180,9 +180,9 @@ pub struct AgentConfig {
     pub scan_interval: Duration,
     /// Limit for unacknowledged reports, in bytes.
     pub spool_bytes: u64,
-    /// What is measured.
+    /// The files to measure.
     pub watches: Vec<Watch>,
-    /// Which license servers are read.
+    /// The license servers to read.
     pub sources: Vec<SourceConfig>,
     /// Log filter.
     pub log: String,
@@ -196,10 +196,10 @@ impl AgentSettings {
     /// Reads a TOML file. The paths of its watches are relative to its directory.
     ///
     /// # Errors
-    /// If the file cannot be read, or has an unknown setting.
+    /// Fails if the file cannot be read, or has an unknown setting.
     pub fn read(path: &Path) -> Result<AgentSettings, AgentError> {
         let failed = |why: String| AgentError::config(format!("{}: {why}", path.display()));
-        let text = text::read_at_most(path, FILE_BYTES).map_err(|error| failed(error.to_string()))?;
+        let text = text::read_at_most(path, MAX_FILE_BYTES).map_err(|error| failed(error.to_string()))?;
         let mut settings: AgentSettings = toml::from_str(&text)
             .map_err(|error| failed(text::parse_error(&text, error.span().map(|span| span.start), error.message())))?;
         for watch in &mut settings.watch {
@@ -236,26 +236,30 @@ impl AgentSettings {
     /// Fills in defaults and validates the settings.
     ///
     /// # Errors
-    /// If a required setting is missing, or the cluster would not accept a value.
+    /// Fails if a required setting is missing, or the cluster would not accept a value.
     pub fn decide(self) -> Result<AgentConfig, AgentError> {
         let refused = |why: String| Err(AgentError::config(why));
         let Some(state_dir) = self.state_dir else {
-            return refused("state_dir is missing: set it in the file, or use --state-dir".to_owned());
+            return refused("state_dir is required: set it in the configuration file or with --state-dir".to_owned());
         };
         for (what, name) in [("slave", &self.slave), ("pool", &self.pool)] {
             if let Some(name) = name.as_ref().filter(|name| !is_name(name)) {
-                return refused(format!("`{name}` names no {what}: use 1 to {NAME_CHARS} characters without `/`"));
+                return refused(format!(
+                    "invalid {what} name `{name}`: expected 1 to {MAX_NAME_CHARS} characters without `/`"
+                ));
             }
         }
         let spool_bytes = self.spool_bytes.unwrap_or(SPOOL_BYTES);
         let scan_interval_ms = self.scan_interval_ms.unwrap_or(SCAN_INTERVAL_MS);
         if !SPOOL_RANGE.contains(&spool_bytes) || scan_interval_ms == 0 {
             let (least, most) = SPOOL_RANGE.into_inner();
-            return refused(format!("spool_bytes must be {least} to {most}, scan_interval_ms at least 1"));
-        }
-        if self.watch.len() > WATCHES || (self.watch.is_empty() && self.source.is_empty()) {
             return refused(format!(
-                "{} watches; give 1 to {WATCHES}, as [[watch]] in the file or as --watch PATH; or give a [[source]]",
+                "spool_bytes must be between {least} and {most}, and scan_interval_ms must be at least 1"
+            ));
+        }
+        if self.watch.len() > MAX_WATCHES || (self.watch.is_empty() && self.source.is_empty()) {
+            return refused(format!(
+                "found {} watches, expected 1 to {MAX_WATCHES}: use [[watch]] or --watch PATH, or configure a [[source]]",
                 self.watch.len()
             ));
         }
@@ -284,15 +288,17 @@ impl Watch {
         watch.path = paths::resolve_parents(&watch.path)
             .map_err(|why| AgentError::config(format!("watch {}: {why}", watch.path)))?;
         let refused = |why: String| AgentError::config(format!("watch {}: {why}", watch.path));
-        // Splunk renames a full log to `license_usage.log.1`, and what was not read yet must still be found
+        // Splunk renames a full log to `license_usage.log.1`, and its unread lines must still be found.
         let path = if watch.format.is_some() { format!("{}*", watch.path) } else { watch.path.clone() };
         let labelled = watch.sourcetype.is_some() || watch.host.is_some() || watch.index.is_some();
         if watch.format.is_some() && (labelled || !watch.sourcetypes.is_empty()) {
-            return Err(refused("its lines name sourcetype, host and index; leave these settings out".to_owned()));
+            return Err(refused(
+                "sourcetype, host and index come from the log's lines; remove these settings".to_owned(),
+            ));
         }
         if watch.format.is_none() && watch.existing.unwrap_or(existing) == Existing::Recent {
             return Err(refused(
-                "existing = \"recent\" needs the dates of a license usage log: use count or skip".to_owned(),
+                "existing = \"recent\" is only supported for license usage logs: use count or skip".to_owned(),
             ));
         }
         let pattern = Pattern::parse(&path).map_err(|error| refused(error.to_string()))?;
@@ -303,7 +309,7 @@ impl Watch {
             index: watch.index.clone().unwrap_or_else(|| under.index.clone()),
         };
         let mut sourcetypes: Vec<(String, String)> = watch.sourcetypes.clone().into_iter().collect();
-        // the longest first: it is the most specific
+        // Longest pattern first, because it is the most specific.
         sourcetypes.sort_by_key(|(pattern, _)| std::cmp::Reverse(pattern.len()));
         let names = [&label.sourcetype, &label.host, &label.index];
         if names.into_iter().chain(sourcetypes.iter().map(|(_, name)| name)).any(|word| word.len() > MAX_LABEL_BYTES) {
@@ -329,12 +335,12 @@ impl Watch {
         })
     }
 
-    /// Whether its files say what the indexers of a Splunk license master used.
+    /// Returns true if the watch reads Splunk license usage logs.
     pub(crate) fn is_usage_log(&self) -> bool {
         self.format == Some(WatchFormat::LicenseUsage)
     }
 
-    /// Whether a file or directory is excluded.
+    /// Returns true if a file or directory is excluded.
     pub(crate) fn excludes(&self, path: &Path) -> bool {
         let name = path.file_name().unwrap_or_default().as_bytes();
         self.exclude
@@ -342,12 +348,12 @@ impl Watch {
             .any(|(pattern, whole)| pattern.matches(if *whole { path.as_os_str().as_bytes() } else { name }))
     }
 
-    /// Whether the watch selects this file.
+    /// Returns true if the watch selects this file.
     pub(crate) fn covers(&self, path: &Path) -> bool {
         self.pattern.covers(path) && !self.excludes(path)
     }
 
-    /// The label under which the file's bytes are reported.
+    /// Returns the label under which the file's bytes are reported.
     pub(crate) fn label(&self, path: &Path) -> Label {
         let name = path.file_name().unwrap_or(OsStr::new("")).as_bytes();
         let named = self.sourcetypes.iter().find(|(pattern, _)| pattern.matches(name));
@@ -361,7 +367,7 @@ impl Watch {
 }
 
 fn is_name(name: &str) -> bool {
-    let fits = (1..=NAME_CHARS).contains(&name.chars().count());
+    let fits = (1..=MAX_NAME_CHARS).contains(&name.chars().count());
     fits && !name.trim().is_empty() && !name.chars().any(|letter| letter.is_control() || letter == '/')
 }
 
@@ -380,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_says_what_is_watched_and_how_it_is_called() {
+    fn the_configuration_file_defines_watches_and_labels() {
         let config = decided(
             r#"
             slave = "A"
@@ -418,8 +424,8 @@ mod tests {
             (format!("state_dir = 'd'\nslaves = 'x'\n{watch}"), "unknown field `slaves`"),
             (watch.to_owned(), "state_dir"),
             ("state_dir = 'd'".to_owned(), "0 watches"),
-            ("state_dir = 'd'\n[[watch]]\npath = 'a'".to_owned(), "does not begin with `/`"),
-            (format!("state_dir = 'd'\nslave = 'a/b'\n{watch}"), "names no slave"),
+            ("state_dir = 'd'\n[[watch]]\npath = 'a'".to_owned(), "is not an absolute path"),
+            (format!("state_dir = 'd'\nslave = 'a/b'\n{watch}"), "invalid slave name"),
             (format!("state_dir = 'd'\nspool_bytes = 5\n{watch}"), "spool_bytes"),
             (format!("state_dir = 'd'\n{watch}\nformat = 'csv'"), "unknown variant `csv`"),
             (format!("state_dir = 'd'\nscan_interval_ms = 0\n{watch}"), "scan_interval_ms"),

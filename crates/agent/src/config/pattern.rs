@@ -1,8 +1,8 @@
 //! Path patterns that select files: `/var/log/app.log`, a directory, `/home/*/logs/**/*.log`, `/var/log/{a,b}/*.log`.
 //!
 //! `*`, `?` and `[…]` match within one path component, `**` matches any number of directories. If a pattern matches a
-//! directory, it selects everything below it. A path that exists as it is written precedes what `[…]` and `{…}` stand
-//! for.
+//! directory, it selects everything below it. A path that exists literally takes precedence over the expansion of
+//! `[…]` and `{…}`.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
@@ -26,7 +26,7 @@ pub(crate) enum Part {
 pub(crate) struct Pattern {
     /// The components as they are written: only `*` and `?` are special.
     pub(crate) written: Vec<Part>,
-    /// What a shell makes of `[…]` and `{…}`; empty if there are none.
+    /// The shell expansion of `[…]` and `{…}`; empty if there are none.
     pub(crate) expanded: Vec<Vec<Part>>,
 }
 
@@ -39,7 +39,7 @@ impl Pattern {
         Ok(Pattern { written, expanded })
     }
 
-    /// Whether the pattern matches this path or a directory above it.
+    /// Returns true if the pattern matches this path or a directory above it.
     pub(crate) fn covers(&self, path: &Path) -> bool {
         let names: Vec<&[u8]> = path
             .components()
@@ -80,7 +80,7 @@ fn covers(parts: &[Part], names: &[&[u8]]) -> bool {
 }
 
 impl Part {
-    /// Whether one name matches.
+    /// Returns true if one name matches.
     pub(crate) fn matches(&self, name: &OsStr) -> bool {
         match self {
             Part::Name(exact) => exact == name.as_bytes(),
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pattern_covers_files_and_what_lies_below_directories() {
+    fn a_pattern_matches_files_and_directory_contents() {
         for (pattern, path, covered) in [
             ("/var/log", "/var/log/a/b.log", true),
             ("/var/log", "/var/logs/b.log", false),

@@ -1,8 +1,8 @@
-//! Identifies a file and finds out how much of it is new. A file is recognized by its device and inode, its creation
-//! time, and fingerprints of its first bytes and of the last bytes that are counted.
+//! Identifies a file and determines how much of it is new. A file is recognized by its device and inode, its creation
+//! time, and fingerprints of its first bytes and of the last counted bytes.
 //!
-//! As long as a file only grows, little more than these bytes is read: how much is new follows from its size and its
-//! holes.
+//! As long as a file only grows, little more than the fingerprints is read: the amount of new data follows from the
+//! file's size and holes.
 
 use std::fs::Metadata;
 use std::io;
@@ -19,13 +19,13 @@ use crate::files::watched::File;
 pub(crate) const HEAD_BYTES: u64 = 1_024;
 /// Length of the fingerprint before the counted offset, in bytes. It shows whether a file was appended to or rewritten.
 pub(crate) const TAIL_BYTES: u64 = 256;
-/// The length of a log's beginning that is remembered on its own, in bytes: an older state of the log that is restored
-/// later begins with it, and another log does not, however long the text is with which both begin.
+/// Length of a log's prefix that is remembered separately. An older copy of the log that is restored later starts with
+/// this prefix, whereas a different log with the same header does not.
 const LONG_BYTES: u64 = 64 << 10;
 /// The device number under which the content of deleted and truncated files is remembered. No real device has it.
 const NO_DEVICE: u64 = u64::MAX;
-/// How often a file that changes while it is compared is tried before it is left to the next scan.
-const COMPARE_TRIES: usize = 3;
+/// Maximum attempts to compare a file that keeps changing, before it is left to the next scan.
+const MAX_COMPARE_ATTEMPTS: usize = 3;
 
 #[cfg(test)]
 thread_local! {
@@ -48,8 +48,8 @@ impl FileId {
         FileId { device: about.dev(), inode: about.ino() }
     }
 
-    /// The id under which counted content is remembered when its file is deleted or truncated. Equal content has the
-    /// same id.
+    /// Returns the id under which counted content is remembered when its file is deleted or truncated. Equal content
+    /// has the same id.
     pub(crate) fn of_content(mark: &Mark) -> FileId {
         let hash = sha256(&[&mark.offset.to_le_bytes(), &mark.head.hash, &mark.tail.hash]);
         FileId { device: NO_DEVICE, inode: u64::from_le_bytes(*hash.first_chunk().expect("a SHA-256 has 32 bytes")) }
@@ -61,13 +61,13 @@ impl FileId {
         FileId { device: NO_DEVICE, inode: u64::from_le_bytes(*hash.first_chunk().expect("a SHA-256 has 32 bytes")) }
     }
 
-    /// The id of a file that does not exist.
+    /// Returns the id of a file that does not exist.
     #[cfg(test)]
     pub(crate) const fn made_up(inode: u64) -> FileId {
         FileId { device: 0, inode }
     }
 
-    /// Whether this stands for remembered content or a link's target, not for a file.
+    /// Returns true if this stands for remembered content or a link's target, not for a file.
     pub(crate) const fn is_content(self) -> bool {
         self.device == NO_DEVICE
     }
@@ -138,7 +138,7 @@ pub(crate) fn bytes_at(file: &File, from: u64, length: u64) -> io::Result<Option
 pub(crate) struct Mark {
     /// All bytes before it are counted.
     pub(crate) offset: u64,
-    /// The file's creation time, in nanoseconds since 1970; 0 if the file system does not record it.
+    /// The file's creation time, in nanoseconds since the Unix epoch; 0 if the file system does not record it.
     pub(crate) created_ns: u64,
     /// Fingerprint of the file's beginning.
     pub(crate) head: Fingerprint,
@@ -159,7 +159,7 @@ pub(crate) enum Comparison {
 
 /// Compares a file with what is known about it.
 pub(crate) fn compare(file: &File, before: Option<&Mark>) -> io::Result<Comparison> {
-    for _ in 0..COMPARE_TRIES {
+    for _ in 0..MAX_COMPARE_ATTEMPTS {
         let seen = compare_once(file, before)?;
         if seen != Comparison::Unstable {
             return Ok(seen);
@@ -195,7 +195,7 @@ fn compare_once(file: &File, before: Option<&Mark>) -> io::Result<Comparison> {
     Ok(if grown { Comparison::Grown(mark) } else { Comparison::Rewritten(mark) })
 }
 
-/// What a file has gained.
+/// The data that was added to a file.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Growth {
     pub(crate) bytes: u64,
@@ -203,13 +203,13 @@ pub(crate) struct Growth {
     pub(crate) long: Option<Mark>,
     /// Its metadata while it had these bytes.
     pub(crate) stamp: Stamp,
-    /// Whether the file still had the content of both marks afterwards. If not, whatever was read from it since the
+    /// True if the file still had the content of both marks afterwards. If not, whatever was read from it since the
     /// comparison may be of other content.
     pub(crate) is_stable: bool,
 }
 
-/// Measures the data from an offset up to `mark`, in a file that had the mark `before`. This must be the last read before
-/// the mark is stored.
+/// Measures the data from an offset up to `mark`, in a file that had the mark `before`. This must be the last read
+/// before the mark is stored.
 pub(crate) fn growth(file: &File, before: &Mark, from: u64, mark: &Mark) -> io::Result<Growth> {
     let bytes = holes::data_bytes(file, from, mark.offset)?;
     let long = if before.is_long() && from == before.offset { None } else { mark.long(file)? };
@@ -219,7 +219,7 @@ pub(crate) fn growth(file: &File, before: &Mark, from: u64, mark: &Mark) -> io::
     Ok(Growth { bytes, long, stamp, is_stable })
 }
 
-/// Whether two creation times may be those of one file. A file system that does not record them gives 0.
+/// Returns true if two creation times may be those of one file. A file system that does not record them gives 0.
 const fn is_same_time(one: u64, other: u64) -> bool {
     one == 0 || other == 0 || one == other
 }
@@ -230,7 +230,7 @@ impl Mark {
         Mark { tail: Fingerprint::of(&[]), ..*self }
     }
 
-    /// The mark of the first [`LONG_BYTES`] of this mark's file; `None` if it is shorter.
+    /// Returns the mark of the first [`LONG_BYTES`] of this mark's file, or `None` if it is shorter.
     pub(crate) fn long(&self, file: &File) -> io::Result<Option<Mark>> {
         if !self.is_long() {
             return Ok(None);
@@ -239,49 +239,51 @@ impl Mark {
         Ok(tail.map(|tail| Mark { offset: LONG_BYTES, tail, ..*self }))
     }
 
-    /// Whether the file has at least [`LONG_BYTES`].
+    /// Returns true if the file has at least [`LONG_BYTES`].
     pub(crate) const fn is_long(&self) -> bool {
         self.offset >= LONG_BYTES
     }
 
-    /// Whether the file's bytes do not count yet.
+    /// Returns true if the file's bytes do not count yet.
     pub(crate) const fn is_uncertain(&self) -> bool {
         self.offset > 0 && self.tail.length == 0
     }
 
-    /// Whether both marks belong to the same file, according to its creation time.
+    /// Returns true if both marks belong to the same file, according to its creation time.
     pub(crate) const fn is_same_file(&self, other: &Mark) -> bool {
         self.created_ns != 0 && self.created_ns == other.created_ns
     }
 
-    /// Whether `file` is the file of this mark and has only been appended to.
+    /// Returns true if `file` is the file of this mark and has only been appended to.
     pub(crate) fn matches(&self, file: &File) -> io::Result<bool> {
         let about = file.metadata()?;
         Ok(is_same_time(self.created_ns, creation_time(&about)) && self.is_prefix_of(file, about.len())?)
     }
 
-    /// Whether a file of `size` bytes begins with the counted content, according to the fingerprints.
+    /// Returns true if a file of `size` bytes begins with the counted content, according to the fingerprints.
     pub(crate) fn is_prefix_of(&self, file: &File, size: u64) -> io::Result<bool> {
         Ok(size >= self.offset && self.head.is_at(file, 0)? && self.tail.is_at(file, self.offset - self.tail.length)?)
     }
 
-    /// Whether the last counted bytes are where they were.
+    /// Returns true if the last counted bytes are where they were.
     pub(crate) fn has_tail(&self, file: &File) -> io::Result<bool> {
         self.tail.is_at(file, self.offset - self.tail.length)
     }
 
-    /// Whether a file of `size` bytes could be the beginning of the counted content.
+    /// Returns true if a file of `size` bytes could be the beginning of the counted content.
     pub(crate) fn shares_head(&self, file: &File, size: u64) -> io::Result<bool> {
         Ok(size >= self.head.length && self.head.is_at(file, 0)?)
     }
 }
 
-/// Whether `original` begins with the first `size` bytes of `copy`, according to the first and the last of them.
+/// Returns true if `original` begins with the first `size` bytes of `copy`, according to the first and the last of
+/// them.
 pub(crate) fn is_prefix(copy: &File, original: &File, size: u64) -> io::Result<bool> {
     if size > original.metadata()?.len() {
         return Ok(false);
     }
-    let (head, tail) = (size.min(HEAD_BYTES), size.min(TAIL_BYTES));
+    let head = size.min(HEAD_BYTES);
+    let tail = size.min(TAIL_BYTES);
     let same = |from, length| -> io::Result<bool> {
         let bytes = bytes_at(copy, from, length)?;
         Ok(bytes.is_some() && bytes == bytes_at(original, from, length)?)
@@ -301,7 +303,8 @@ pub(crate) fn common_length(one: &File, other: &File, same: u64) -> io::Result<u
         };
         Ok(left.iter().zip(&right).position(|(left, right)| left != right))
     };
-    let (mut low, mut high) = (same / HEAD_BYTES, size.div_ceil(HEAD_BYTES));
+    let mut low = same / HEAD_BYTES;
+    let mut high = size.div_ceil(HEAD_BYTES);
     while low < high {
         let middle = low + (high - low) / 2;
         match block(middle)? {
@@ -315,7 +318,8 @@ pub(crate) fn common_length(one: &File, other: &File, same: u64) -> io::Result<u
     Ok(low * HEAD_BYTES + block(low)?.unwrap_or_default() as u64)
 }
 
-/// Whether a file's content is older than the file's last change: it was copied or restored with its timestamps.
+/// Returns true if a file's content is older than the file's last change: it was copied or restored with its
+/// timestamps.
 pub(crate) fn is_restored(about: &Metadata) -> bool {
     /// A file that is written has both times at once; renaming it right afterwards is no sign of a copy.
     const APART_S: i64 = 60;
@@ -375,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn another_file_in_the_same_place_is_another_file() {
+    fn a_replacement_at_the_same_path_is_a_different_file() {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("a");
         fs::write(&path, b"the same head and nothing else").expect("written");
@@ -386,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_is_the_beginning_of_its_original() {
+    fn a_copy_is_a_prefix_of_its_original() {
         let dir = tempfile::tempdir().expect("a directory");
         let paths = ["long", "short", "other"].map(|name| dir.path().join(name));
         let text = "line\n".repeat(1_000);
@@ -402,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn two_files_are_the_same_up_to_a_byte() {
+    fn the_common_prefix_of_two_files_is_found() {
         let one: Vec<u8> = (0..20_000_u32).flat_map(u32::to_le_bytes).collect();
         let write = |bytes: &[u8]| {
             let file = tempfile::tempfile().expect("a file");

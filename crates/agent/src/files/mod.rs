@@ -1,4 +1,4 @@
-//! Watched files: how they are opened, recognized and measured.
+//! Opens, identifies and measures watched files.
 
 pub(crate) mod compressed;
 pub(crate) mod file;

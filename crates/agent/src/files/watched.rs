@@ -1,5 +1,5 @@
-//! The agent's operations on watched files and directories. Other programs may change these between any two operations;
-//! tests do that.
+//! All of the agent's operations on watched files and directories. Other programs may change the files between any two
+//! operations, which tests simulate through a hook.
 
 use std::fs::{self, Metadata, OpenOptions, ReadDir};
 use std::io;
@@ -46,7 +46,7 @@ impl File {
         sync(&self.0, false)
     }
 
-    /// The same for all files of its file system.
+    /// Syncs the whole file system that holds this file.
     pub(crate) fn sync_file_system(&self) -> io::Result<()> {
         sync(&self.0, true)
     }

@@ -1,4 +1,4 @@
-//! The directories around a file that no watch finds any more, each read once in a scan.
+//! Searches nearby directories for a file that no watch matches any more. Each directory is read once per scan.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -13,9 +13,9 @@ use crate::scan::result::ScanResult;
 use crate::scan::walk::FoundFile;
 
 /// Maximum number of subdirectories that are searched for a file that was moved or copied there.
-const SUBDIRECTORIES: usize = 1_000;
-/// How often in a scan a directory is read again because it has changed.
-const REREADS: usize = 32;
+const MAX_SUBDIRECTORIES: usize = 1_000;
+/// Maximum number of times per scan that a changed directory is read again.
+const MAX_REREADS: usize = 32;
 
 /// Directories by path; each is a map from inode to name, and whether the name is a directory.
 #[derive(Default)]
@@ -26,7 +26,8 @@ pub(crate) struct Listings {
 }
 
 impl Listings {
-    /// The file's current path and metadata in the directory of `path`; with `deep`, also in the directories there.
+    /// Returns the file's current path and metadata in the directory of `path`; with `deep`, also in the directories
+    /// there.
     pub(crate) fn find(&mut self, path: &Path, id: FileId, deep: bool) -> Option<(PathBuf, Stamp)> {
         let directory = path.parent()?;
         if let Some(found) = self.find_in(directory, id) {
@@ -45,7 +46,7 @@ impl Listings {
                     return is_same.then(|| (path, Stamp::from_metadata(&about)));
                 }
                 // renamed since the directory was read
-                _ if self.reread < REREADS => self.directories.remove(directory),
+                _ if self.reread < MAX_REREADS => self.directories.remove(directory),
                 _ => return None,
             };
             self.reread += 1;
@@ -62,7 +63,7 @@ impl Listings {
 
     fn directories(&mut self, directory: &Path) -> Vec<PathBuf> {
         let names = self.read(directory).values().filter(|(_, is_directory)| *is_directory);
-        names.take(SUBDIRECTORIES).map(|(name, _)| directory.join(name)).collect()
+        names.take(MAX_SUBDIRECTORIES).map(|(name, _)| directory.join(name)).collect()
     }
 
     /// Files that no watch selects and that begin with the content of a truncated one: log rotation made them, and they

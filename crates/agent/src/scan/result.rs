@@ -1,4 +1,4 @@
-//! The results of one scan so far: changes to the agent's state that are not yet applied.
+//! The intermediate result of a scan: changes to the agent's state that have not been applied yet.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -54,7 +54,7 @@ impl<'a> ScanResult<'a> {
         }
     }
 
-    /// All files and contents.
+    /// Returns all files and contents.
     pub(crate) fn files(&self) -> impl Iterator<Item = (&FileId, &Tracked)> {
         let unchanged = self.state.files.iter().filter(|(id, _)| !self.changed.contains_key(*id));
         unchanged.chain(self.changed.iter().filter_map(|(id, tracked)| Some((id, tracked.as_ref()?))))
@@ -77,7 +77,7 @@ impl<'a> ScanResult<'a> {
         }
     }
 
-    /// Whether this content is counted.
+    /// Returns true if this content is counted.
     pub(crate) fn knows(&self, content: &Mark) -> bool {
         self.file(FileId::of_content(content)).is_some()
     }
@@ -115,7 +115,7 @@ impl<'a> ScanResult<'a> {
         files.sort_unstable();
         // files that were deleted for certain precede those whose disk may be mounted again
         contents.truncate(contents.len().saturating_sub(CONTENTS_KEPT));
-        tracing::debug!(files = excess, "forgets deleted files: if they are restored, they count again");
+        tracing::debug!(files = excess, "forgetting deleted files; they will be counted again if they are restored");
         contents.into_iter().chain(files).take(excess).for_each(|(_, id)| self.forget(id));
     }
 
@@ -129,12 +129,12 @@ impl<'a> ScanResult<'a> {
         *self.rows.entry(label).or_default() += bytes;
     }
 
-    /// Whether the size limit is reached.
+    /// Returns true if the size limit is reached.
     pub(crate) fn is_full(&self) -> bool {
         self.weight >= self.budget
     }
 
-    /// The steps that apply this scan to the state, and the rows to report.
+    /// Returns the steps that apply this scan to the state, and the rows to report.
     pub(crate) fn steps(self) -> (Vec<Step>, BTreeMap<Label, u64>) {
         let step = |(id, tracked): (FileId, Option<Tracked>)| match tracked {
             Some(tracked) => Some(Step::Tracked(id, Box::new(tracked))),

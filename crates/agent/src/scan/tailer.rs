@@ -1,5 +1,5 @@
-//! Scans the watched files: finds out which ones grew, were rewritten, are new, moved or missing, and how many bytes
-//! are new. A scan does not change the agent's state; its steps are applied once they are on disk.
+//! Scans the watched files to find those that have grown or are new, rewritten, moved or missing, and counts their new
+//! bytes. A scan does not change the agent's state; its steps are applied once they are on disk.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -39,7 +39,7 @@ type Problems = BTreeMap<PathBuf, String>;
 pub(crate) struct ScanOutcome {
     pub(crate) steps: Vec<Step>,
     pub(crate) rows: BTreeMap<Label, u64>,
-    /// Whether the size limit ended the scan early.
+    /// True if the size limit ended the scan early.
     pub(crate) more: bool,
 }
 
@@ -62,7 +62,7 @@ pub(crate) struct Tailer {
     open_files: OpenFiles,
     syncs: Syncs,
     notices: Notices,
-    /// Whether a file that is to be skipped changed too fast to be read.
+    /// True if a file that is to be skipped changed too fast to be read.
     restless: bool,
 }
 
@@ -328,7 +328,8 @@ impl Tailer {
         match self.compare(id, file, Some(before), scan.now_ms)? {
             Comparison::Grown(mark) if before.copy_of.is_some() && mark.offset > before.mark.offset => {
                 let watch = self.watches.iter().position(|watch| watch.covers(before.origin()));
-                let (path, stamp) = (before.path().to_owned(), Stamp::from_metadata(&file.metadata()?));
+                let path = before.path().to_owned();
+                let stamp = Stamp::from_metadata(&file.metadata()?);
                 return Ok(watch.map(|watch| FoundFile { id, path, stamp, watch }));
             }
             Comparison::Grown(mark) => {
@@ -501,7 +502,7 @@ impl Tailer {
     }
 }
 
-/// Whether this is a watch's first scan, and what its files hold does not count.
+/// Returns true if this is a watch's first scan, and what its files hold does not count.
 fn skips(state: &AgentState, watch: &Watch) -> bool {
     (state.after_loss || watch.existing == Existing::Skip) && !state.scanned_watches.contains(&watch.name)
 }

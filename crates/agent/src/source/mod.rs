@@ -1,6 +1,7 @@
-//! Reads other license servers through their documented APIs, by GET alone, and makes one neutral report of each.
+//! Reads other license servers through their documented APIs, using only GET, and builds a vendor-neutral report of
+//! each.
 //!
-//! Only named fields are copied. No response is logged or quoted: some have the license's text in them.
+//! Only known fields are copied. Responses are never logged or quoted, because some contain the license text.
 
 mod elastic;
 mod fetch;
@@ -21,20 +22,20 @@ use quartermaster_types::api::{Date, SourceKind, SourceLicense, SourceMeter, Sou
 use crate::config::source::{SourceConfig, SourceSettings, decide};
 use crate::error::AgentError;
 
-/// How long all requests to one source may take together.
+/// Timeout for all requests to one source together.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// How many sources a single pass reads at a time.
-const AT_ONCE: usize = 200;
-/// Most licenses of a source, and most meters: as many as a cluster takes.
-const PER_SOURCE: usize = 1_000;
-/// A daily counter is not read so near to its midnight: the server's clock may be on the other side.
+/// Maximum number of sources that a single pass reads concurrently.
+const MAX_CONCURRENT_READS: usize = 200;
+/// Maximum number of licenses, and of meters, per source. This is the cluster's limit.
+const MAX_PER_SOURCE: usize = 1_000;
+/// A daily counter is not read this close to midnight, because the server's clock may be on the other side of it.
 const MIDNIGHT: Duration = Duration::from_secs(120);
 
-/// Why a source was not read.
+/// The reason why a source could not be read.
 #[derive(Debug)]
 struct Failed {
     problem: SourceProblem,
-    /// For people.
+    /// A human-readable description.
     why: String,
 }
 
@@ -44,11 +45,11 @@ impl Failed {
     }
 
     fn missing(what: &str) -> Failed {
-        Failed::new(SourceProblem::Unreadable, format!("the response has no {what}: are kind and url right?"))
+        Failed::new(SourceProblem::Unreadable, format!("the response has no {what}: check the kind and url settings"))
     }
 }
 
-/// What a source said.
+/// The data read from a source.
 #[derive(Debug, Default)]
 struct Found {
     licenses: Vec<SourceLicense>,
@@ -62,13 +63,13 @@ struct Found {
 pub struct Checked {
     /// The source's name.
     pub name: String,
-    /// What the cluster is told.
+    /// The report to send to the cluster.
     pub report: SourceReport,
-    /// What went wrong, for people; empty if nothing did.
+    /// A description of the failure; empty on success.
     pub why: String,
 }
 
-/// A source, and the way to it.
+/// A source and the client that reads it.
 #[derive(Debug)]
 pub(crate) struct Reader {
     config: SourceConfig,
@@ -78,7 +79,8 @@ pub(crate) struct Reader {
 impl Reader {
     /// Sources that trust the same certificates and use the same proxy share a client.
     pub(crate) fn all(sources: Vec<SourceConfig>) -> Result<Vec<Reader>, AgentError> {
-        let (mut clients, mut readers) = (BTreeMap::new(), Vec::new());
+        let mut clients = BTreeMap::new();
+        let mut readers = Vec::new();
         for config in sources {
             let key = (config.trust.clone(), config.proxy.clone());
             if !clients.contains_key(&key) {
@@ -99,12 +101,15 @@ impl Reader {
                 _ => redis::read(self).await,
             }
         };
-        let (began, late) = (Timestamp::now(), format!("no whole response within {} s", TIMEOUT.as_secs()));
+        let began = Timestamp::now();
+        let late = format!("timed out after {} s", TIMEOUT.as_secs());
         let found =
             tokio::time::timeout(TIMEOUT, reading).await.unwrap_or(Err(Failed::new(SourceProblem::Timeout, late)));
         match found {
-            Ok(found) if found.licenses.len().max(found.meters.len()) > PER_SOURCE => self
-                .failed(Failed::new(SourceProblem::TooLarge, format!("it has over {PER_SOURCE} licenses or meters"))),
+            Ok(found) if found.licenses.len().max(found.meters.len()) > MAX_PER_SOURCE => self.failed(Failed::new(
+                SourceProblem::TooLarge,
+                format!("the source has more than {MAX_PER_SOURCE} licenses or meters"),
+            )),
             Ok(found) => self.found(found, began),
             Err(failed) => self.failed(failed),
         }
@@ -116,7 +121,8 @@ impl Reader {
             meters.iter_mut().filter(|meter| meter.daily).for_each(|meter| meter.used = None);
         }
         // A list that changes between two pages may repeat an entry.
-        let (mut ids, mut names) = (BTreeSet::new(), BTreeSet::new());
+        let mut ids = BTreeSet::new();
+        let mut names = BTreeSet::new();
         licenses.retain(|license| ids.insert(license.id.clone()));
         meters.retain(|meter| names.insert(meter.name.clone()));
         let day = date(at).and_then(|date| date.to_string().parse::<Date>().ok());
@@ -136,10 +142,11 @@ impl Reader {
 /// Reads each source once.
 ///
 /// # Errors
-/// If their settings are wrong.
+/// Fails if their settings are wrong.
 pub async fn check_sources(sources: Vec<SourceSettings>) -> Result<Vec<Checked>, AgentError> {
     let readers = Reader::all(decide(sources)?)?;
-    let mut checked: Vec<Checked> = stream::iter(&readers).map(Reader::read).buffer_unordered(AT_ONCE).collect().await;
+    let mut checked: Vec<Checked> =
+        stream::iter(&readers).map(Reader::read).buffer_unordered(MAX_CONCURRENT_READS).collect().await;
     checked.sort_by(|one, other| one.name.cmp(&other.name));
     Ok(checked)
 }

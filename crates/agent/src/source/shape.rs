@@ -5,11 +5,11 @@ use std::fmt;
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value};
 
-use super::PER_SOURCE;
+use super::MAX_PER_SOURCE;
 use super::fields::{MAX_TEXT_CHARS, number};
 
 /// The maximum number of items that are kept of a list: one more than a source may have, so that an excess shows.
-const MAX_ITEMS: usize = PER_SOURCE + 1;
+const MAX_ITEMS: usize = MAX_PER_SOURCE + 1;
 
 /// Describes the parts of a JSON value to keep. A value of another type becomes null.
 #[derive(Debug, Clone, Copy)]

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::fields::{is_true, meter, number, text, tidy};
 use super::shape::Shape;
-use super::{Failed, Found, PER_SOURCE, Reader};
+use super::{Failed, Found, MAX_PER_SOURCE, Reader};
 
 /// The expiry of a perpetual license, in seconds since the Unix epoch.
 const PERPETUAL: u64 = 2_147_483_647;
@@ -100,10 +100,10 @@ async fn list(reader: &Reader, collection: &str) -> Result<Vec<(String, Value)>,
             let name = text(&entry["name"]).ok_or_else(|| Failed::missing("name"))?;
             all.push((name, entry.get_mut("content").map(Value::take).unwrap_or_default()));
         }
-        if total.max(all.len() as u64) > PER_SOURCE as u64 {
+        if total.max(all.len() as u64) > MAX_PER_SOURCE as u64 {
             return Err(Failed::new(
                 SourceProblem::TooLarge,
-                format!("the source has more than {PER_SOURCE} {collection}"),
+                format!("the source has more than {MAX_PER_SOURCE} {collection}"),
             ));
         }
         if all.is_empty() && collection == "groups" || all.len() == offset && (offset as u64) < total {

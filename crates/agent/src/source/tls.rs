@@ -31,7 +31,7 @@ pub(super) fn client(trust: &Trust, proxy: Option<&Proxy>) -> Result<reqwest::Cl
         Trust::Ca(file) => {
             let pem = quartermaster_types::text::read(file).map_err(|error| format!("{}: {error}", file.display()))?;
             let roots = reqwest::Certificate::from_pem_bundle(pem.as_bytes()).ok().filter(|roots| !roots.is_empty());
-            builder.tls_certs_only(roots.ok_or_else(|| format!("{} has no certificate in PEM", file.display()))?)
+            builder.tls_certs_only(roots.ok_or_else(|| format!("{} contains no PEM certificate", file.display()))?)
         }
         Trust::Pinned(hash) => {
             let provider = Arc::new(crypto::aws_lc_rs::default_provider());
@@ -42,7 +42,9 @@ pub(super) fn client(trust: &Trust, proxy: Option<&Proxy>) -> Result<reqwest::Cl
             builder.tls_backend_preconfigured(config.with_no_client_auth())
         }
     };
-    builder.build().map_err(|error| format!("no certificate can be trusted ({error}): set ca or certificate_sha256"))
+    builder
+        .build()
+        .map_err(|error| format!("no trusted certificates are available ({error}): set ca or certificate_sha256"))
 }
 
 /// Accepts one certificate, whatever its names and dates. The server must still prove that it has the key.
@@ -63,7 +65,7 @@ impl ServerCertVerifier for Pinned {
     ) -> Result<ServerCertVerified, Error> {
         match hash(certificate) {
             found if found == self.hash => Ok(ServerCertVerified::assertion()),
-            found => Err(Error::General(format!("its certificate has another SHA-256: {found}"))),
+            found => Err(Error::General(format!("the certificate's SHA-256 does not match: found {found}"))),
         }
     }
 

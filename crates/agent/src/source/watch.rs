@@ -10,7 +10,7 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 
 use super::tls::hash;
-use super::{AT_ONCE, Checked, Failed, Reader};
+use super::{Checked, Failed, MAX_CONCURRENT_READS, Reader};
 use crate::clock::now_ms;
 use crate::error::AgentError;
 use crate::send::login::Login;
@@ -59,7 +59,7 @@ pub(crate) async fn once<C: Fn() -> Result<Client, ClientError>>(
 ) -> Result<(), AgentError> {
     let rounds = stream::iter(readers).map(async |reader| round(reader, &mut reader.login(disk), cluster).await);
     let mut failed = 0;
-    for read in rounds.buffer_unordered(AT_ONCE).collect::<Vec<_>>().await {
+    for read in rounds.buffer_unordered(MAX_CONCURRENT_READS).collect::<Vec<_>>().await {
         let read = read?;
         if read.report.problem.is_some() {
             tracing::warn!(source = read.name, why = read.why, "cannot fully read the source");

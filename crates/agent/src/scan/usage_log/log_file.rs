@@ -42,15 +42,17 @@ impl LogFile {
         if is_compressed(&file)? {
             return Ok(None);
         }
-        let (length, id) = (file.metadata()?.len(), read_id(&file)?);
+        let length = file.metadata()?.len();
+        let id = read_id(&file)?;
         match id {
             Some(id) => Ok(Some(LogFile { file, id, length })),
             None if length == 0 => Ok(None),
-            None => Err(io::Error::other("it has no whole line")),
+            None => Err(io::Error::other("the file contains no complete line")),
         }
     }
 
-    /// The bytes from an offset on; `None` if the file was truncated meanwhile, so that they may be the next log's.
+    /// Returns the bytes from an offset on, or `None` if the file was truncated meanwhile, so that they may be the next
+    /// log's.
     pub(super) fn read(&self, offset: u64, most: u64) -> io::Result<Option<Vec<u8>>> {
         let mut buffer = vec![0; usize::try_from(most).unwrap_or(CHUNK_BYTES).min(CHUNK_BYTES)];
         let length = self.file.fill(&mut buffer, offset)?;
@@ -63,7 +65,7 @@ impl LogFile {
         self.read(offset.saturating_sub(TAIL_BYTES), offset.min(TAIL_BYTES))
     }
 
-    /// Whether the file has this line before an offset.
+    /// Returns true if the file has this line before an offset.
     pub(super) fn has_before(&self, line: &[u8], offset: u64) -> bool {
         let starts = (offset.saturating_sub(SEARCH_BYTES)..offset).step_by(CHUNK_BYTES / 2);
         starts
