@@ -87,7 +87,7 @@ pub struct AgentSettings {
     /// The HTTP proxy through which the nodes are reached.
     #[arg(skip)]
     pub proxy: Option<String>,
-    /// The user who reports.
+    /// The user to report as.
     #[arg(skip)]
     pub user: Option<String>,
     /// File with the user's password.
@@ -122,7 +122,7 @@ pub struct WatchSettings {
     pub exclude: Option<Vec<String>>,
     /// True if compressed files count. By default they do only if `path` ends in an extension such as `.gz`.
     pub count_compressed: Option<bool>,
-    /// Whether content counts that is in the files when the watch starts, if it is not as for the agent.
+    /// Overrides the agent's setting for content that files already have when the watch starts.
     pub existing: Option<Existing>,
     /// The format of files that describe usage. By default, the files' own bytes are counted.
     pub format: Option<WatchFormat>,

@@ -32,7 +32,7 @@ pub struct SourceSettings {
     pub certificate_sha256: Option<String>,
     /// The HTTP proxy through which the server is reached.
     pub proxy: Option<String>,
-    /// The user who reads it.
+    /// The user to log in as.
     pub user: Option<String>,
     /// File with that user's password.
     pub password_file: Option<PathBuf>,
@@ -52,7 +52,7 @@ pub struct SourceConfig {
     pub(crate) url: Url,
     pub(crate) trust: Trust,
     pub(crate) proxy: Option<Proxy>,
-    /// How it is asked, and the file with the secret.
+    /// The authentication scheme and the file with the secret.
     pub(crate) credential: Option<(Scheme, PathBuf)>,
     pub(crate) zone: Option<TimeZone>,
 }
@@ -142,7 +142,7 @@ impl SourceSettings {
             (Some(user), Some(file), None, None) => Ok(Some((Scheme::Basic { user }, file))),
             (None, None, Some(file), None) => Ok(Some((Scheme::Bearer, file))),
             (None, None, None, Some(file)) if self.kind == SourceKind::Elastic => Ok(Some((Scheme::ApiKey, file))),
-            _ => Err("invalid credential settings: use user and password_file, token_file, or (for Elasticsearch) api_key_file".to_owned()),
+            _ => Err("set either user and password_file, token_file, or (Elasticsearch only) api_key_file".to_owned()),
         }
     }
 
