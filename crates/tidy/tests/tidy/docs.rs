@@ -8,7 +8,8 @@ use super::{File, Violation, expect_none, files, line_of, read, root, snippet, s
 const METRICS: &str = "crates/replica/src/metrics.rs";
 
 fn pages() -> Vec<File> {
-    let mut all: Vec<File> = ["README.md", "CHANGELOG.md"].iter().map(|name| read(&root().join(name))).collect();
+    let mut all: Vec<File> =
+        ["README.md", "CHANGELOG.md", "CONTRIBUTING.md"].iter().map(|name| read(&root().join(name))).collect();
     all.extend(files("docs", ".md"));
     all
 }
