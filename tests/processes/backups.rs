@@ -64,7 +64,7 @@ fn digest(cluster: &Cluster, seq: u64) -> Value {
 }
 
 #[test]
-fn a_backup_under_load_restores_to_a_cluster_that_goes_on() {
+fn a_backup_under_load_restores_to_a_working_cluster() {
     let mut cluster = Cluster::licensed(3);
     let (file, stops) = (cluster.path("eu.backup"), AtomicBool::new(false));
     let last = thread::scope(|scope| {

@@ -189,7 +189,7 @@ fn an_intact_disk_brings_a_node_back_under_its_own_id() {
 }
 
 #[test]
-fn a_disk_put_back_to_an_older_copy_is_refused_by_the_leader() {
+fn the_leader_rejects_a_rolled_back_disk() {
     let mut cluster = Cluster::licensed(3);
     for _ in 0..10 {
         cluster.report("BEFORE", 1);

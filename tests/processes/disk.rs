@@ -110,7 +110,7 @@ fn restart(cluster: &mut Cluster, index: usize, arguments: &[&str]) {
 }
 
 #[test]
-fn a_merge_without_room_waits_and_the_node_goes_on() {
+fn a_merge_waits_for_disk_space_while_the_node_keeps_serving() {
     let mut cluster = Cluster::licensed(1);
     let Some(disk) = SmallDisk::under(&mut cluster.nodes[0]) else { return };
     restart(&mut cluster, 0, &[]);
@@ -167,7 +167,7 @@ fn ten_days(cluster: &mut Cluster) -> Vec<u64> {
 }
 
 #[test]
-fn a_full_disk_is_announced_and_then_costs_only_the_oldest_usage_records() {
+fn a_full_disk_warns_and_then_drops_only_the_oldest_usage_records() {
     let mut cluster = Cluster::licensed(2);
     // A token that outlives the ten days.
     let token = cluster.write("POST", "/api/v1/tokens", &json!({"label": "test", "ttl_ms": 100 * 86_400_000_u64}));

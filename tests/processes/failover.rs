@@ -152,7 +152,7 @@ fn a_whole_cluster_that_was_killed_comes_back_by_itself() {
 }
 
 #[test]
-fn a_leader_that_slept_answers_nothing_stale() {
+fn a_paused_leader_serves_no_stale_reads() {
     let mut cluster = Cluster::licensed(3);
     cluster.report("SLEEPER", 100);
     let old = cluster.leader();

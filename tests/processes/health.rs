@@ -89,7 +89,7 @@ fn every_health_response_shows_a_lost_majority_until_it_is_back() {
 }
 
 #[test]
-fn a_node_that_is_cut_off_refuses_without_waiting_and_still_shows_what_it_has() {
+fn a_partitioned_node_fails_fast_and_still_serves_stale_reads() {
     let mut cluster = Cluster::start(3);
     // Longer than any client here waits.
     cluster.nodes[2].stop();

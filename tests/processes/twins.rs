@@ -118,7 +118,7 @@ fn a_second_founding_is_rejected_and_the_real_disk_returns() {
 }
 
 #[test]
-fn a_copy_from_the_time_when_a_node_was_alone_is_rejected() {
+fn a_disk_copy_from_the_single_node_phase_is_rejected() {
     let mut trio = founded_alone();
     let old = trio.setup("old disk");
     stop(&mut trio.nodes[0]);
